@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// serveAdminRecords serves the HTTP data API on the admin port, for the console.
+// serveAdminRecords implements admin.Records for the console. The operator may publish and subscribe in any tenant.
 func (b *Broker) serveAdminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
 	clientAuth, err := b.cfg.TLS.clientAuth()
 	switch {

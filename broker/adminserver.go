@@ -66,7 +66,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	return err
 }
 
-// adminTLS returns the admin server's TLS configuration, or nil for plain HTTP. Handshakes use the current CA file.
+// adminTLS returns the admin server's TLS configuration, or nil for plain HTTP. The client CAs reload on change.
 func (b *Broker) adminTLS() (*tls.Config, error) {
 	if !b.cfg.Admin.TLS {
 		return nil, nil //nolint:nilnil // documented: plain HTTP
@@ -91,7 +91,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 	return out, nil
 }
 
-// serveHTTP starts an admin server on addr, which runs until the stop function is called. name prefixes its errors.
+// serveHTTP starts an admin server on addr. It runs until stop is called, and a server error is fatal to the broker.
 func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Config) (ln net.Listener, stop context.CancelFunc, err error) {
 	none := func() {}
 	srv, err := admin.New(*cfg)

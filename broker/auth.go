@@ -38,13 +38,13 @@ type Kubernetes struct {
 	APIServer string `json:"api_server,omitempty"`
 	CAFile    string `json:"ca_file,omitempty"`
 	TokenFile string `json:"token_file,omitempty"`
-	// AllowTTL and DenyTTL are how long a decision is cached (60 s and 10 s). Timeout limits each review (2 s).
+	// AllowTTL (default 60 s) and DenyTTL (default 10 s) are how long allowed and denied decisions are cached. Timeout
+	// (default 2 s) limits each review by the API server; when it expires, the client receives a retryable error.
 	AllowTTL Duration `json:"allow_ttl,omitzero"`
 	DenyTTL  Duration `json:"deny_ttl,omitzero"`
 	Timeout  Duration `json:"timeout,omitzero"`
 }
 
-// validate returns all configuration errors, joined. k may be nil.
 func (k *Kubernetes) validate() error {
 	if k == nil {
 		return nil
@@ -66,7 +66,6 @@ func (k *Kubernetes) validate() error {
 	return errors.Join(errs...)
 }
 
-// withDefaults returns a copy of k with the defaults filled in, or nil if k is nil.
 func (k *Kubernetes) withDefaults() *Kubernetes {
 	if k == nil {
 		return nil

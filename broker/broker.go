@@ -28,7 +28,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Broker is a running broker.
+// Broker is a running broker. Start creates it, and Shutdown must be called to release its resources.
 type Broker struct {
 	cfg     Config
 	log     *slog.Logger
@@ -99,7 +99,7 @@ func (b *Broker) HealthAddr() net.Addr {
 	return b.health.Addr()
 }
 
-// CAFile returns the path of the broker's certificate. A generated certificate can serve as the CA file of clients.
+// CAFile returns the path of the server certificate. If the broker generated it, clients can use it as their CA file.
 func (b *Broker) CAFile() string { return b.caFile }
 
 // Network returns the QUIC socket settings that the kernel granted.
@@ -113,7 +113,6 @@ func (b *Broker) Admin() interface {
 	return b.api
 }
 
-// fail records the first fatal error and unblocks Wait.
 func (b *Broker) fail(err error) {
 	b.failOnce.Do(func() {
 		b.failure = err
@@ -159,12 +158,12 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(err, b.Shutdown(stop))
 }
 
-// ErrLocked reports that another broker is using the data directory.
+// ErrLocked is returned by Start if another broker is using the data directory.
 var ErrLocked = datadir.ErrLocked
 
-// Shutdown stops the broker in the order given in the package comment. ctx limits the wait
-// for publishes and subscribers; everything is closed regardless. A second call waits for
-// the first and returns the same error.
+// Shutdown stops the broker in the order given in the package comment. ctx limits the wait for publishes, leadership
+// transfers and subscribers. Everything is closed even if ctx ends. A second call waits for the first and returns the
+// same error.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	b.shutdownOnce.Do(func() {
 		b.shutdownErr = b.stop(ctx)

@@ -46,8 +46,7 @@ func (b *Broker) openCertificate(context.Context) error {
 	return nil
 }
 
-// certificateFor returns the public certificate if it is valid for the client's SNI name, and otherwise the main
-// certificate.
+// certificateFor returns the public certificate if it covers the client's SNI name, or else the main certificate.
 func (b *Broker) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if b.publicCert != nil && hello != nil {
 		if c, err := b.publicCert.Certificate(hello); err == nil && c.Leaf.VerifyHostname(hello.ServerName) == nil {
@@ -57,6 +56,7 @@ func (b *Broker) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	return b.cert.Certificate(hello)
 }
 
+// certificateExpiry returns the earlier expiry time of the main and the public certificate.
 func (b *Broker) certificateExpiry() time.Time {
 	if b.publicCert != nil && b.publicCert.NotAfter().Before(b.cert.NotAfter()) {
 		return b.publicCert.NotAfter()
@@ -64,7 +64,6 @@ func (b *Broker) certificateExpiry() time.Time {
 	return b.cert.NotAfter()
 }
 
-// openClientAuth configures client certificate authentication and loads the client CAs.
 func (b *Broker) openClientAuth(cfg *server.Config) (err error) {
 	if cfg.ClientAuth, err = b.cfg.TLS.clientAuth(); err != nil || cfg.ClientAuth == server.ClientAuthNone {
 		return err

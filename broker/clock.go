@@ -49,7 +49,7 @@ func (b *Broker) clockCheck() (_ admin.Check, hasProblem bool) {
 	return admin.Check{Name: "clock", Ready: true, Message: r.Describe()}, r.Problem != ""
 }
 
-// tokenClock returns the clock that checks the lifetime of tokens, or nil for time.Now.
+// tokenClock returns the clock that checks OIDC and Kubernetes tokens, or nil for time.Now.
 func (b *Broker) tokenClock() func() time.Time {
 	if b.cfg.Now != nil {
 		return b.cfg.Now

@@ -20,8 +20,8 @@ type Cluster struct {
 	// Advertise is the host:port at which other brokers reach this one. A host name is resolved for each connection.
 	// Required, unless Listen or Config.Advertise names a host.
 	Advertise string `json:"advertise,omitempty"`
-	// Join lists the peer addresses of cluster members, and may include this broker's own. A broker with no data and no
-	// Join bootstraps a new cluster.
+	// Join lists the peer addresses of cluster members, and may include this broker's own. If Join is empty, a broker
+	// that is not yet a member bootstraps a new cluster.
 	Join []string `json:"join,omitempty"`
 	// Found makes this broker bootstrap a cluster if no broker in Join belongs to one. Set it on exactly one broker, so
 	// that all brokers of a new cluster can start at once.
@@ -43,19 +43,20 @@ type Cluster struct {
 	CAFile   string `json:"ca_file,omitempty"`
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// Groups is the number of Raft groups for Quorum streams (default 8), Replicas the number of brokers in each
-	// (default 3), and Voters the number of catalog voters: 1, 3 or 5 (default 5). They apply at bootstrap. Afterwards,
-	// only the admin API can change Replicas and Voters.
+	// Groups is the number of Raft groups for Quorum streams (default 8). Replicas is the number of brokers in each
+	// group (default 3). Voters is the number of catalog voters: 1, 3 or 5 (default 5). All three apply only at
+	// bootstrap. Afterwards, use the admin API to change Replicas and Voters.
 	Groups   int `json:"groups,omitempty"`
 	Replicas int `json:"replicas,omitempty"`
 	Voters   int `json:"voters,omitempty"`
-	// Heartbeat is how long a follower waits for contact from its leader (default 500ms), Election how long a candidate
-	// waits for votes, and Lease how long a leader continues without a majority (both default to Heartbeat).
+	// Heartbeat is how long a follower waits for its leader before it starts an election (default 500ms). Election is
+	// how long a candidate waits for votes. Lease is how long a leader may lack a majority before it steps down.
+	// Election and Lease default to Heartbeat, and the three must satisfy Lease <= Heartbeat <= Election.
 	Heartbeat Duration `json:"heartbeat,omitzero"`
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`
 
-	// DialNet opens the connections to other brokers on which TLS runs. Tests inject faults with it. Nil uses plain TCP.
+	// DialNet opens the connections to other brokers, beneath TLS. Tests use it to inject faults. Defaults to TCP.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error) `json:"-"`
 }
 
@@ -64,7 +65,7 @@ const (
 	defaultReplicas = 3
 	defaultVoters   = 5
 	maxGroups       = 64
-	// minTimeout is the shortest timeout at which elections still complete on a busy host.
+	// minTimeout is the lower limit of Heartbeat and Election. Below it, elections may not complete on a busy host.
 	minTimeout = Duration(100 * time.Millisecond)
 )
 

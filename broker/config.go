@@ -34,7 +34,7 @@ type Config struct {
 	DataDir string `json:"data_dir,omitempty"`
 	// Listen is the UDP and TCP address for clients. Defaults to ":5000" ("127.0.0.1:5000" in development mode).
 	Listen string `json:"listen,omitempty"`
-	// Advertise is the host:port that the broker reports to clients as its address.
+	// Advertise is the host:port that the broker reports to clients as its address. Required in a cluster.
 	Advertise string `json:"advertise,omitempty"`
 	// NodeID identifies the broker. Defaults to the host name.
 	NodeID string `json:"node_id,omitempty"`
@@ -57,7 +57,7 @@ type Config struct {
 	Egress  Egress         `json:"egress,omitzero"`
 	// HTTP enables the HTTP data API.
 	HTTP *HTTP `json:"http,omitempty"`
-	// TenantLimits limits what each tenant can use. Defaults to no limits.
+	// TenantLimits limits each tenant's connections, subscriptions and publish rate. Defaults to no limits.
 	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
 	// Postgres configures streams stored in PostgreSQL.
 	Postgres Postgres `json:"postgres,omitzero"`
@@ -66,11 +66,11 @@ type Config struct {
 	// Relay runs the broker as a relay for the streams of another broker or cluster.
 	Relay *Relay `json:"relay,omitempty"`
 
-	// ShutdownTimeout limits the graceful shutdown in Run. Defaults to 15 s.
+	// ShutdownTimeout limits how long Run waits for a graceful shutdown before it closes connections. Defaults to 15 s.
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
 	// DiskReserveBytes reserves space for operations that must work on a full disk, such as deleting streams. Defaults
-	// to 16 MiB (64 MiB in a cluster), capped at an eighth of the volume. A negative value disables it.
+	// to 16 MiB (64 MiB in a cluster), capped at an eighth of the volume. A negative value disables the reserve.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
 	// FS is the file system that stores the logs. It defaults to Volume.
@@ -80,8 +80,8 @@ type Config struct {
 	Network network.Host     `json:"-"`
 	Volume  vfs.FS           `json:"-"`
 	Tuning  tuning.Overrides `json:"-"`
-	// Now is the clock for record timestamps, retention and token expiry. It is not checked for errors. If Now is nil,
-	// the broker uses the host's clock, checks it for jumps and compares it with the clocks of its peers.
+	// Now is the clock for record timestamps, retention and the expiry of OIDC and Kubernetes tokens. It is trusted. If
+	// Now is nil, the broker uses the host's clock, which it checks for jumps and compares with its peers' clocks.
 	Now func() time.Time `json:"-"`
 	// Log receives the broker's log, which is discarded if Log is nil. Registry receives the metrics that /metrics
 	// exports, and is created if nil. Version and Revision are exported as build information.
@@ -129,7 +129,7 @@ type Auth struct {
 	Keys map[string]string `json:"keys,omitempty"`
 	// SystemTenant is a tenant whose tokens can manage the streams of all tenants, subject to their permissions.
 	SystemTenant string `json:"system_tenant,omitempty"`
-	// Kubernetes also accepts ServiceAccount tokens.
+	// Kubernetes, if set, makes the broker accept ServiceAccount tokens in addition to the other token types.
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// OIDC lists the OpenID Connect issuers that tenants trust.
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
@@ -150,7 +150,7 @@ func (a *Auth) hasTenantBesides(tenant string) bool {
 // TenantLimits limits what each tenant can use of one broker.
 type TenantLimits = server.TenantLimits
 
-// TenantLimit is one tenant's limits.
+// TenantLimit limits one tenant's connections, subscriptions and publish rate.
 type TenantLimit = server.TenantLimit
 
 // Limits restricts the resources that clients can use. server.Config describes each field.
@@ -168,7 +168,8 @@ type Limits struct {
 	MaxRecordBytes         int      `json:"max_record_bytes,omitempty"`
 	MaxBatchBytes          int      `json:"max_batch_bytes,omitempty"`
 	PartialFrameBytes      int64    `json:"partial_frame_bytes,omitempty"`
-	// MaxStreams limits the number of streams in the catalog. Defaults to 10000.
+	// MaxStreams limits the streams and caches in the catalog, or those open on a relay. At the limit, requests to
+	// create or open another one fail. Defaults to 10000.
 	MaxStreams int `json:"streams,omitempty"`
 }
 
@@ -184,7 +185,7 @@ type StreamDefaults struct {
 	BatchEvents  int      `json:"batch_events,omitempty"`
 	BatchBytes   int      `json:"batch_bytes,omitempty"`
 	SegmentBytes int64    `json:"segment_bytes,omitempty"`
-	// Fsync is "Always" or "Interval". Defaults to "Always".
+	// Fsync is "Always" (default), to sync before each acknowledgement, or "Interval", to sync once per FsyncEvery.
 	Fsync      string   `json:"fsync,omitempty"`
 	FsyncEvery Duration `json:"fsync_every,omitzero"`
 }
@@ -197,13 +198,14 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	// MaxFlushDelay limits the batching delay of a write to a subscriber. Defaults to 200 µs. Zero disables the delay.
+	// MaxFlushDelay is the longest time that records wait to share a write to a subscriber. Defaults to 200 µs. Zero
+	// disables the delay.
 	MaxFlushDelay *Duration `json:"flush_delay,omitempty"`
 	// FlushDelay, if it is not zero, overrides MaxFlushDelay.
 	FlushDelay Duration `json:"-"`
 }
 
-// flushDelay returns the effective flush delay. The operator requires this default to equal the FelixBroker CRD's.
+// flushDelay returns the effective flush delay. Its default must equal defaultFlushDelay in controllers/desired.
 func (e *Egress) flushDelay() time.Duration {
 	if e.FlushDelay != 0 {
 		return time.Duration(e.FlushDelay)
@@ -220,7 +222,7 @@ func (c *Config) setDefaults() {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
 		c.HTTP = devHTTP(c.HTTP)
-		// The system tenant can manage all tenants, which development tokens must not do if there are others.
+		// Tokens of the system tenant can manage every tenant, so "dev" gets that role only if it is the only tenant.
 		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) {
 			c.Auth.SystemTenant = devTenant
 		}
@@ -344,7 +346,6 @@ func (e Egress) config() egress.Config {
 	}
 }
 
-// shardConfig returns the default configuration of shards.
 func (c *Config) shardConfig() stream.Config {
 	s := &c.Streams
 	onFull, _ := stream.ParseOnFull(s.OnFull) // Validate rejects an unknown value
@@ -365,7 +366,7 @@ func (c *Config) path(elem ...string) string {
 type Admin struct {
 	// Listen is the TCP address. Defaults to ":5001" ("127.0.0.1:5001" in development mode).
 	Listen string `json:"listen,omitempty"`
-	// TLS serves HTTPS with the broker's certificate.
+	// TLS makes the admin server use HTTPS, with the broker's main certificate.
 	TLS bool `json:"tls,omitempty"`
 	// ClientCAFile contains the CAs of admin client certificates. A client whose certificate has the URI
 	// admin.OperatorURI has all permissions and needs no token. Requires TLS.
@@ -408,9 +409,9 @@ type Postgres struct {
 	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
 	// TENANT.NAME, with any dots in the tenant doubled.
 	Flat bool `json:"flat,omitempty"`
-	// Connections limits the connections to each database, excluding the one for LISTEN. Defaults to 8 (minimum 4).
+	// Connections is the pool size for each database, excluding the LISTEN connection. Defaults to 8 (minimum 4).
 	Connections int `json:"connections,omitempty"`
-	// StatementTimeout limits each database statement. Defaults to 10s.
+	// StatementTimeout is how long a database statement may run before it fails. Defaults to 10s.
 	StatementTimeout Duration `json:"statement_timeout,omitzero"`
 	// NoListen disables LISTEN, so streams find new records only by polling.
 	NoListen bool `json:"no_listen,omitempty"`

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/yamlfile"
 )
 
-// ReadConfig reads a YAML file. It accepts the spellings of docs/reference/configuration.md and rejects unknown fields.
+// ReadConfig reads a YAML file as described in docs/reference/configuration.md. It rejects unknown fields.
 func ReadConfig(path string) (Config, error) {
 	b, err := usertext.ReadFile(path)
 	if err != nil {
@@ -37,6 +37,7 @@ var (
 	pathSettingPattern = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
 )
 
+// normalizeSetting returns the canonical spelling of an enum setting, and expands a leading ~ in a path setting.
 func normalizeSetting(field, text string) (string, error) {
 	if allowed := enumSettings[field]; allowed != nil && text != "" {
 		return parse.Enum(text, allowed...)
@@ -60,8 +61,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// restoreJoinedNodeID replaces NodeID with the id under which the broker joined its cluster, if an earlier release's
-// YAML parser had converted the configured text, for example from "no" to "false".
+// restoreJoinedNodeID keeps the node id under which the broker joined its cluster. That id can differ from NodeID,
+// because an earlier release's YAML parser converted some values, such as "no" to "false".
 func (c *Config) restoreJoinedNodeID() {
 	former := yamlfile.Coerced(c.NodeID)
 	if c.Cluster == nil || former == c.NodeID {

@@ -102,7 +102,7 @@ func (b *Broker) createDevStream(ctx context.Context) error {
 	return err
 }
 
-// dialAddr returns an address that reaches the listener at a, replacing a wildcard host with loopback.
+// dialAddr returns a listener's address in a form that can be dialed: a wildcard host becomes 127.0.0.1.
 func dialAddr(a net.Addr) string {
 	host, port, err := net.SplitHostPort(a.String())
 	if err != nil {

@@ -28,8 +28,8 @@ func (c *Config) diskReserve() int64 {
 	return cmp.Or(c.DiskReserveBytes, defaultStandaloneReserve)
 }
 
-// watchDisk starts a goroutine that refills the disk reserve and frees space when the disk is full. It runs before the
-// broker joins its cluster, because joining may need disk space.
+// watchDisk starts a goroutine that refills the disk reserve and, once the broker is serving, frees space on a full
+// disk. watchDisk runs before the broker joins its cluster, because joining may need disk space.
 func (b *Broker) watchDisk(ctx context.Context) error {
 	if b.reserve == nil {
 		return nil

@@ -1,8 +1,8 @@
 // Package broker starts a [Broker] from a [Config], wiring together everything from the
 // catalog to the QUIC listener, and shuts it down in order.
 //
-// Subpackages serve requests (server, admin), order records (stream) and store them
-// (seglog). None of them imports this package.
+// Subpackages accept client connections (server), serve requests (internal/native, internal/service, admin), order
+// records (stream) and store them (seglog). None of them imports this package.
 //
 // The configuration selects one of three modes: standalone broker, cluster member or relay.
 // A mode supplies a metadata store and backends to the reconciler in internal/registry, which
@@ -14,10 +14,10 @@
 //  1. The broker reports not ready, so that it receives no new traffic.
 //  2. The server drains. It rejects new connections, streams, publishes and subscriptions,
 //     and responds to every accepted publish.
-//  3. A cluster member transfers its leaderships. It continues to respond to peers until
-//     its subscribers have left.
-//  4. Shards close. Subscriptions receive the committed records and are then reset, so that
-//     clients resume elsewhere.
+//  3. Unreplicated shards close. Their subscriptions receive the committed records and are
+//     then reset, so that clients resume elsewhere.
+//  4. A cluster member transfers its leaderships and closes its replicated shards. It
+//     continues to respond to peers until its subscribers have left.
 //  5. Connections close, feeders finish, and logs are flushed and closed.
 //  6. The HTTP servers stop. They run until this point so that the shutdown can be
 //     observed.
@@ -25,8 +25,7 @@
 //
 // # Concurrency
 //
-// Broker is safe for concurrent use. The package's goroutines remove deleted streams, serve
-// HTTP, collect host information, reconcile with the catalog and watch for failures.
-// Shutdown waits for them, but abandons the host information collector after one second if
-// a disk hangs.
+// Broker is safe for concurrent use. Its goroutines serve HTTP, run the clock, refill the disk reserve, collect host
+// information, reconcile with the catalog and watch for failures. Shutdown waits for them, but abandons the clock and
+// the host information collector after one second each if a disk hangs.
 package broker

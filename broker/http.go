@@ -14,7 +14,7 @@ import (
 // HTTP configures the listener of the HTTP data API.
 type HTTP = server.HTTP
 
-// devHTTP returns a copy of h for development mode, where the host defaults to loopback and loopback needs no TLS.
+// devHTTP returns a copy of h for development mode. The host defaults to loopback, and a loopback host disables TLS.
 func devHTTP(h *HTTP) *HTTP {
 	if h == nil {
 		return nil

@@ -181,7 +181,7 @@ func (m *member) openForwarding() error {
 	return err
 }
 
-// start joins the cluster and opens the catalog's streams. It has no timeout of its own.
+// start joins the cluster, opens the catalog's streams and finishes any forced recovery. Only ctx limits the join.
 func (m *member) start(ctx context.Context) error {
 	b := m.b
 	m.warnAboutQuarantine()
@@ -209,7 +209,7 @@ func (m *member) start(ctx context.Context) error {
 	return b.metrics.CollectCluster(m.clusterMetrics)
 }
 
-// watchCluster passes leader changes to the routing table and fatal cluster errors to the broker.
+// watchCluster notifies routing of each leader change, and fails the broker if the cluster stops with an error.
 func (m *member) watchCluster(ctx context.Context) {
 	for {
 		changed := m.cluster.LeadersChanged()
@@ -332,7 +332,7 @@ func (b *Broker) advertisedPeer() string {
 	return dialAddr(b.member.peers.Addr())
 }
 
-// advertisedAdmin returns the address of the admin API, or "" if it is unknown.
+// advertisedAdmin returns the advertised client host with the admin port, or "" if that port is disabled or dynamic.
 func (b *Broker) advertisedAdmin() string {
 	_, port, err := net.SplitHostPort(b.cfg.Admin.Listen)
 	host, _, herr := net.SplitHostPort(b.cfg.Advertise)

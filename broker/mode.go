@@ -30,7 +30,7 @@ type mode interface {
 	configureServer(cfg *server.Config)
 	clusterAPI() admin.Cluster
 	checks() []admin.Check
-	// drain runs before client connections are closed, and the close method runs after. Both run even if open failed.
+	// drain runs before client connections are closed, and the close method after. Both run even if open failed.
 	drain(ctx context.Context) error
 	close(ctx context.Context) error
 }
@@ -86,8 +86,8 @@ func (s standalone) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Do not create the inventory if the baseline version could not be stored. The next start would infer a later
-	// format version from the inventory's existence.
+	// Create the inventory of logs, unless the data is at the baseline version and that version could not be stored.
+	// The next start would then infer a later format version from the inventory's existence.
 	if stored := b.restoreVersion(store); b.cfg.DataDir != "" && (stored || b.standaloneVersion != capability.Baseline) {
 		if err := inventory.Seed(b.cfg.FS, b.cfg.DataDir, store.State()); err != nil {
 			b.log.Warn("failed to create the inventory of logs", "error", err)

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// proxyProtocol is the protocol version, which is sent as the target of a peer.KindProxy connection.
+	// proxyProtocol is the proxy protocol's version. A peer.KindProxy connection with another Target is closed.
 	proxyProtocol = "1"
-	// proxyRingDivisor divides a relay's default tail ring budget for the proxy, leaving memory for the broker's own
+	// proxyRingDivisor limits the proxy's tail rings to a fraction of a relay's default, leaving memory for local
 	// shards.
 	proxyRingDivisor = 4
 )
@@ -46,7 +46,7 @@ func (m *member) openProxy() (err error) {
 				Tenant: tenant, Token: m.self.Node,
 			}, nil
 		},
-		// The proxy looks up mirrors for each subscription, so it can ignore streams that are removed or gain shards.
+		// The proxy looks up the mirror for each subscription, so it needs no notice of deleted streams or new shards.
 		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
 		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
 		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),

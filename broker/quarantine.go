@@ -26,7 +26,7 @@ func (m *member) warnAboutQuarantine() {
 	}
 }
 
-// deleteQuarantined deletes the data of diverged replicas and of removed instances.
+// deleteQuarantined deletes the quarantined data of this broker's diverged replicas and removed instances.
 func (m *member) deleteQuarantined() error {
 	dirs, err := m.scanQuarantine()
 	for _, dir := range dirs {

@@ -18,11 +18,12 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// recoverShardTimeout limits the recovery of one shard, including the replay of its group's log.
+// recoverShardTimeout limits the forced recovery of one shard, including the replay of its group's log. If it expires,
+// start-up fails, and the next start resumes the recovery.
 const recoverShardTimeout = 2 * time.Minute
 
-// Recovery requests the forced recovery of a cluster that has lost its majority. All brokers can have the same value,
-// and restarting with it does not repeat the recovery. See docs/operations/forced-recovery.md.
+// Recovery requests the forced recovery of a cluster that has lost its majority. It can be set identically on all
+// brokers, and restarting with it does not repeat the recovery. See docs/operations/forced-recovery.md.
 type Recovery struct {
 	// Cluster is the id of the cluster before the recovery.
 	Cluster string `json:"cluster"`

@@ -86,7 +86,7 @@ func (r *relayMode) close(context.Context) error {
 	return nil
 }
 
-// relayDirectory opens streams upstream on first use.
+// relayDirectory is a server.Directory that opens an upstream stream when a client first uses it.
 type relayDirectory struct {
 	*registry.Registry
 
@@ -101,7 +101,7 @@ func (d relayDirectory) Stream(name stream.Name) (*stream.Stream, error) {
 	return d.open(name)
 }
 
-// Cache implements server.CacheDirectory. A relay mirrors only the change log.
+// Cache implements server.CacheDirectory. A relay mirrors only a cache's change log, not its current contents.
 func (d relayDirectory) Cache(name stream.Name) (*stream.Stream, error) {
 	return d.open(stream.Name(catalog.CacheName(name.Tenant, name.Namespace, name.Stream)))
 }

@@ -26,7 +26,8 @@ type Relay struct {
 	IdleTimeout    Duration `json:"idle_timeout,omitzero"`
 	HistoryReaders int      `json:"history_readers,omitempty"`
 	Backfill       int      `json:"backfill,omitempty"`
-	// RingBytes limits the total size of all tail rings. Defaults to half of GOMEMLIMIT, or 4 GiB if that is unset.
+	// RingBytes limits the total size of all tail rings. Above it, the largest rings evict records, which subscribers
+	// must then read from the upstream. Defaults to half of GOMEMLIMIT, or 4 GiB if that is unset.
 	RingBytes int64 `json:"ring_bytes,omitempty"`
 }
 
@@ -51,7 +52,6 @@ type Upstream struct {
 
 func (r *Relay) pooled() bool { return r != nil && (len(r.Pool) > 0 || r.PoolSRV != "") }
 
-// withDefaults returns a copy of r with the defaults filled in, or nil if r is nil.
 func (r *Relay) withDefaults() *Relay {
 	if r == nil {
 		return nil
@@ -124,8 +124,6 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
 		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
-		// These timeouts are shorter than the client defaults, so that the relay responds before its own clients time
-		// out.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}
 	if file == "" {
@@ -137,6 +135,8 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 	return cfg, nil
 }
 
+// Timeouts for upstream requests. They are below the client defaults, so that a relay responds before its own clients
+// time out.
 const (
 	relayPublishTimeout = 20 * time.Second
 	relayRequestTimeout = 6 * time.Second

@@ -32,8 +32,8 @@ import (
 // Start fails, it releases everything that it acquired.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b, err := start(ctx, cfg)
-	// These errors require a second start, which quarantines the old data. Metrics cannot be registered twice, so a
-	// caller that supplies the registry must restart the broker itself.
+	// After these errors, a second start quarantines the old data and can succeed. Metrics cannot be registered twice,
+	// so a caller that supplies Config.Registry must restart the broker itself.
 	if (errors.Is(err, errQuarantine) || errors.Is(err, cluster.ErrDiverged)) && cfg.Registry == nil {
 		return start(ctx, cfg)
 	}
@@ -130,8 +130,8 @@ func (b *Broker) observeWALSync(took time.Duration, _ error) {
 	b.metrics.Log.WALSync.Observe(took.Seconds())
 }
 
-// relieveWAL asks the shards and Raft groups in keys to release their records, so that the write-ahead log can remove
-// its oldest file.
+// relieveWAL implements wal.Config.Pressure. It asks the shards and Raft groups in keys to release their records, so
+// that the write-ahead log can remove its oldest file.
 func (b *Broker) relieveWAL(keys []string) {
 	if !b.serving.Load() { // the write-ahead log calls again later
 		return
@@ -142,7 +142,7 @@ func (b *Broker) relieveWAL(keys []string) {
 	}
 }
 
-// reclaimWAL implements wal.Config.Reclaim.
+// reclaimWAL implements wal.Config.Reclaim. It is like relieveWAL, but runs while the log is below its size limit.
 func (b *Broker) reclaimWAL(pins map[string]uint64) {
 	if !b.serving.Load() { // the write-ahead log calls again later
 		return

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/broker/internal/metadata"
 )
 
-// checkVersion refuses a data directory that is finalized at a version that this release does not support. It runs
-// before anything in the directory is changed.
+// checkVersion rejects a data directory whose finalized format version this release does not support. It also sets
+// standaloneVersion. It runs before any stored data is changed.
 func (b *Broker) checkVersion() (err error) {
 	if b.cfg.Relay != nil {
 		return nil

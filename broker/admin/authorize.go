@@ -19,7 +19,7 @@ type TokenAuthorizer struct {
 	SystemTenant string
 }
 
-// Authorize verifies the token with the keys of the tenant named in the token.
+// Authorize verifies a bearer token and returns its principal. The token itself determines the tenant.
 func (a TokenAuthorizer) Authorize(ctx context.Context, token string) (Principal, error) {
 	p, err := a.Verifier.VerifyBearer(ctx, token)
 	if err != nil {
@@ -41,8 +41,8 @@ func (t tokenPrincipal) ID() string {
 	return t.principal.Tenant + "/" + t.principal.Subject
 }
 
-// Allows reports whether the token grants action on s. Unless the token belongs to the system tenant, s must also be in
-// the caller's tenant.
+// Allows reports whether the token grants action on the stream. A token of the system tenant may name any tenant, and
+// other tokens only their own. If the principal has an external authorizer (auth.Judge), that authorizer decides.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
 	action = actionOn(s, action)
 	if t.isSystemTenant && s.IsCache() {
@@ -55,7 +55,7 @@ func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) 
 	return d.Allowed, err
 }
 
-// AllowsEach returns the result of Allows for each name.
+// AllowsEach returns the result of Allows for each name. It queries an external authorizer in batches.
 func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error) {
 	if !t.principal.Judged() {
 		return allowsOneByOne(ctx, t, action, names)
@@ -121,7 +121,7 @@ func unauthenticated(message string) *Error {
 	return &Error{Status: http.StatusUnauthorized, Code: CodeUnauthenticated, Message: message, Retry: RetryFatal}
 }
 
-// mayRead reports whether the caller may view a stream.
+// mayRead reports whether the caller may view a stream's settings, which requires permission to manage or subscribe.
 func mayRead(ctx context.Context, p Principal, n Name) (bool, error) {
 	granted, err := p.Allows(ctx, auth.StreamManage, n)
 	if err != nil || granted {
@@ -135,7 +135,6 @@ type batchPrincipal interface {
 	AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error)
 }
 
-// allowsEach reports for each stream whether the caller may perform action on it.
 func allowsEach(ctx context.Context, p Principal, action auth.Action, names []Name) ([]bool, error) {
 	if m, ok := p.(batchPrincipal); ok {
 		return m.AllowsEach(ctx, action, names)

@@ -15,11 +15,12 @@ import (
 
 // Backups reads shard logs and restores streams, including shards that are stored on other brokers.
 type Backups interface {
-	// ReadLog returns committed records, starting at from or at the oldest retained offset, whichever is higher.
+	// ReadLog returns a page of committed records. It starts at the given offset, or at the oldest retained offset if
+	// that is higher.
 	ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error)
 	// BeginRestore creates a stream that rejects clients until FinishRestore.
 	BeginRestore(ctx context.Context, req RestoreRequest) (Stream, error)
-	// ImportLog appends encoded records to a stream that is being restored.
+	// ImportLog appends records, encoded like LogPage.Records, to a shard of a stream that is being restored.
 	ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error)
 	// FinishRestore advances each shard to Restore.ResumeOffset and opens the stream to clients.
 	FinishRestore(ctx context.Context, name Name, req FinishRestoreRequest) (Stream, error)
@@ -34,7 +35,7 @@ type ShardRef struct {
 
 // LogPage is a page of consecutive records from a shard's log.
 type LogPage struct {
-	// OldestOffset and NextOffset delimit the shard's committed records.
+	// OldestOffset is the shard's oldest retained offset, and NextOffset is one past its last committed record.
 	OldestOffset, NextOffset uint64
 	// Records is encoded as described in docs/internals/formats/backup.md.
 	Records []byte
@@ -59,7 +60,7 @@ type RestoreRequest struct {
 type FinishRestoreRequest struct {
 	// Incarnation of the stream being restored.
 	Incarnation string `json:"incarnation"`
-	// Offset that each shard must have reached.
+	// Next offset that each shard must have reached, in shard order.
 	NextOffsets []uint64 `json:"next_offsets"`
 }
 
@@ -82,7 +83,7 @@ type Restore struct {
 // ReasonStreamDeleted is the reason of a not_found error for a ShardRef whose incarnation is gone.
 const ReasonStreamDeleted = "stream_deleted"
 
-// ReasonFirstOffset is the reason of a conflict error for the restore of a Postgres stream that would not begin at its original offset.
+// ReasonFirstOffset is the reason of a conflict error if a Postgres stream cannot be restored at its original offset.
 const ReasonFirstOffset = "first_offset_differs"
 
 const (
@@ -90,9 +91,10 @@ const (
 	oldestHeader   = "Felix-Oldest-Offset"
 	nextHeader     = "Felix-Next-Offset"
 	logPattern     = "/v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/log"
-	// maxLogBody is the size limit of a log page, which must fit the largest record and its headers.
+	// maxLogBody limits the body of a log or state transfer. It must fit the largest record and its headers.
 	maxLogBody = wire.MaxPayload + 1024
-	// maxLogRequests limits concurrent log and state transfers, each of which buffers up to maxLogBody bytes.
+	// maxLogRequests limits concurrent log and state transfers, each of which buffers up to maxLogBody bytes. Further
+	// requests fail with CodeOverloaded.
 	maxLogRequests = 8
 )
 
@@ -125,8 +127,8 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 	return s.cfg.MaxBodyBytes
 }
 
-// shardRequest returns a handler that parses and authorizes a request for a shard and then calls next. slots is a
-// semaphore that limits concurrent transfers.
+// shardRequest returns a handler that checks that the caller may perform all actions on a shard's stream, and then
+// calls next. slots is a semaphore that limits concurrent transfers.
 func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		name, err := pathEntry(r)

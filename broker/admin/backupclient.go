@@ -12,14 +12,15 @@ import (
 	"strings"
 )
 
-// logBody is a request body of encoded log records.
+// logBody is a request body of encoded log records or state entries. Client.send does not encode it as JSON.
 type logBody []byte
 
 func (s ShardRef) path(part string) string {
 	return fmt.Sprintf("%s/shards/%d/%s", streamPath(s.Name), s.Shard, part)
 }
 
-// ReadLog returns committed records, starting at from or at the oldest retained offset, whichever is higher.
+// ReadLog returns a page of committed records. It starts at the given offset, or at the oldest retained offset if that
+// is higher.
 func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error) {
 	h, body, err := c.readPage(ctx, shard, "log", url.Values{"from": {strconv.FormatUint(from, 10)}})
 	if err != nil {
@@ -33,7 +34,7 @@ func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogP
 	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true"}, nil
 }
 
-// readPage reads a page of a shard's log or state.
+// readPage reads one page from a shard. The part parameter is "log" or "state".
 func (c *Client) readPage(ctx context.Context, shard ShardRef, part string, q url.Values) (http.Header, []byte, error) {
 	q.Set("incarnation", shard.Incarnation)
 	resp, err := c.send(ctx, http.MethodGet, shard.path(part), q, nil)
@@ -55,7 +56,7 @@ func (c *Client) readPage(ctx context.Context, shard ShardRef, part string, q ur
 	return resp.Header, body.Bytes(), nil
 }
 
-// BeginRestore creates a stream that rejects clients until FinishRestore. It is idempotent for the same source.
+// BeginRestore creates a stream that rejects clients until FinishRestore. It is idempotent for the same req.Source.
 func (c *Client) BeginRestore(ctx context.Context, req RestoreRequest) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodPost, "/v1/restores", nil, req, &st)

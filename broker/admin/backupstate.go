@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// StateBackups is the optional part of Backups that copies shard state.
+// StateBackups is the optional part of Backups that copies a shard's key-value state, such as consumer groups.
 type StateBackups interface {
 	// ReadState returns a page of a snapshot of a shard's state. An empty cursor takes a new
 	// snapshot. The error has CodeConflict if the cursor's snapshot has expired.
@@ -17,7 +17,7 @@ type StateBackups interface {
 	ImportState(ctx context.Context, shard ShardRef, entries []byte) (ImportResult, error)
 }
 
-// StatePage is a part of a shard's state.
+// StatePage is one page of a snapshot of a shard's key-value state.
 type StatePage struct {
 	// NextOffset is the offset of the first record that the snapshot does not include.
 	NextOffset uint64

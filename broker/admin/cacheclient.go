@@ -11,7 +11,7 @@ func cachePath(n CacheName) string {
 	return "/v1/caches/" + url.PathEscape(n.Tenant) + "/" + url.PathEscape(n.Namespace) + "/" + url.PathEscape(n.Cache)
 }
 
-// CreateCache creates a cache. It is idempotent for the same request id or settings.
+// CreateCache creates a cache. If it exists with the same request id or settings, it is returned and created is false.
 func (c *Client) CreateCache(ctx context.Context, spec CacheSpec, requestID string) (cache Cache, created bool, err error) {
 	status, err := c.do(ctx, http.MethodPost, "/v1/caches", nil, CreateCacheRequest{RequestID: requestID, Spec: spec}, &cache)
 	if errors.Is(err, &Error{Code: CodeNotFound}) {
@@ -20,7 +20,7 @@ func (c *Client) CreateCache(ctx context.Context, spec CacheSpec, requestID stri
 	return cache, status == http.StatusCreated, err
 }
 
-// Cache returns one cache.
+// Cache returns a cache's settings and state. If the cache does not exist, the error has code CodeNotFound.
 func (c *Client) Cache(ctx context.Context, name CacheName) (cache Cache, err error) {
 	_, err = c.do(ctx, http.MethodGet, cachePath(name), nil, nil, &cache)
 	return cache, err
@@ -60,13 +60,13 @@ func (c *Client) Entries(ctx context.Context) ([]Stream, error) {
 	return entries, nil
 }
 
-// UpdateCache changes settings of a cache.
+// UpdateCache replaces the settings that are set in change, provided that the cache matches change.If.
 func (c *Client) UpdateCache(ctx context.Context, name CacheName, change CacheChange) (cache Cache, err error) {
 	_, err = c.do(ctx, http.MethodPatch, cachePath(name), nil, change, &cache)
 	return cache, err
 }
 
-// DeleteCache deletes a cache and its contents if it matches the condition, which may be zero.
+// DeleteCache deletes a cache and its contents if the cache matches cond. The zero condition always matches.
 func (c *Client) DeleteCache(ctx context.Context, name CacheName, cond StreamCondition) error {
 	_, err := c.do(ctx, http.MethodDelete, cachePath(name), nil, DeleteRequest{If: cond}, nil)
 	return err

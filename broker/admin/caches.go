@@ -50,7 +50,6 @@ func readChange(r *http.Request, name Name) (change StreamChange, err error) {
 	return c.Entry(), err
 }
 
-// writeEntry writes entry as the response, in Cache form if it is a cache.
 func writeEntry(w http.ResponseWriter, status int, entry Stream) {
 	if entry.Spec.IsCache() {
 		writeJSON(w, status, CacheOf(entry))
@@ -63,7 +62,7 @@ var cacheActions = map[auth.Action]auth.Action{
 	auth.StreamSubscribe: auth.CacheRead, auth.StreamPublish: auth.CacheWrite, auth.StreamManage: auth.CacheManage,
 }
 
-// actionOn returns the permission that a stream action requires on a catalog entry.
+// actionOn returns the cache equivalent of a stream action if n names a cache, and otherwise the action itself.
 func actionOn(n Name, action auth.Action) auth.Action {
 	if n.IsCache() {
 		return cacheActions[action]

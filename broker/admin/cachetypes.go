@@ -106,8 +106,7 @@ func CacheOf(s Stream) Cache {
 
 // CreateCacheRequest is a request to create a cache.
 type CreateCacheRequest struct {
-	// Idempotency key of up to 128 bytes. Without a key, a retry succeeds only if the settings match the existing
-	// cache.
+	// Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the cache has the same settings.
 	RequestID string `json:"request_id,omitempty"`
 	// Settings of the new cache.
 	Spec CacheSpec `json:"spec"`

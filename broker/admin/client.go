@@ -25,15 +25,16 @@ type Client struct {
 	HTTP *http.Client
 }
 
+// maxResponseBytes limits the JSON responses that a Client reads. A larger response fails to decode.
 const maxResponseBytes = 64 << 20
 
-// CreateStream creates a stream. It is idempotent for the same request id or settings.
+// CreateStream creates a stream. If one exists with the same request id or settings, it returns that stream instead.
 func (c *Client) CreateStream(ctx context.Context, spec StreamSpec, requestID string) (st Stream, created bool, err error) {
 	status, err := c.do(ctx, http.MethodPost, "/v1/streams", nil, CreateRequest{RequestID: requestID, Spec: spec}, &st)
 	return st, status == http.StatusCreated, err
 }
 
-// Stream returns one stream.
+// Stream returns a stream's settings and state. If the stream does not exist, the error has code CodeNotFound.
 func (c *Client) Stream(ctx context.Context, name Name) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodGet, streamPath(name), nil, nil, &st)
@@ -62,7 +63,7 @@ func (c *Client) Streams(ctx context.Context, tenant, namespace string) ([]Strea
 	}
 }
 
-// UpdateStream changes settings of a stream.
+// UpdateStream replaces the settings that are set in change, provided that the stream matches change.If.
 func (c *Client) UpdateStream(ctx context.Context, name Name, change StreamChange) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodPatch, streamPath(name), nil, change, &st)
@@ -84,8 +85,7 @@ func (c *Client) DeleteStreamIf(ctx context.Context, name Name, cond StreamCondi
 	return err
 }
 
-// SubscriptionQuery filters and orders subscriptions. The zero value selects all that the caller may see, ordered by
-// ID.
+// SubscriptionQuery filters and orders subscriptions. The zero value lists the broker's visible subscriptions by ID.
 type SubscriptionQuery struct {
 	Stream Name   // the stream to list; the zero Name selects all streams
 	Sort   string // SortID, SortLag or SortDropped
@@ -94,7 +94,7 @@ type SubscriptionQuery struct {
 	Cluster bool
 }
 
-// Subscriptions lists the broker's subscriptions and their total count.
+// Subscriptions lists the subscriptions that match the query, for the streams that the caller may manage.
 func (c *Client) Subscriptions(ctx context.Context, query SubscriptionQuery) (SubscriptionList, error) {
 	q := url.Values{}
 	if query.Stream != (Name{}) {
@@ -114,7 +114,7 @@ func (c *Client) Subscriptions(ctx context.Context, query SubscriptionQuery) (Su
 	return list, err
 }
 
-// EndSubscription ends a subscription and leaves its connection open.
+// EndSubscription ends a subscription on this broker. The subscriber stays connected and may resubscribe.
 func (c *Client) EndSubscription(ctx context.Context, id uint64) error {
 	_, err := c.do(ctx, http.MethodDelete, "/v1/subscriptions/"+strconv.FormatUint(id, 10), nil, nil, nil)
 	return err
@@ -156,7 +156,7 @@ func streamPath(n Name) string {
 	return "/v1/streams/" + url.PathEscape(n.Tenant) + "/" + url.PathEscape(n.Namespace) + "/" + url.PathEscape(n.Stream)
 }
 
-// do sends a request and decodes the response into out, unless out is nil.
+// do sends a request and decodes a 2xx response into out, unless out is nil. Any other status yields an *Error.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, out any) (status int, err error) {
 	resp, err := c.send(ctx, method, path, q, in)
 	if err != nil {

@@ -10,14 +10,14 @@ type Cluster interface {
 	ClusterStatus(ctx context.Context) (ClusterStatus, error)
 	// SetDraining starts or cancels a drain. It returns when the change is committed.
 	SetDraining(ctx context.Context, node string, draining bool) error
-	// RemoveBroker permanently removes a drained broker. If force is set, the broker's unreplicated shards are
-	// abandoned.
+	// RemoveBroker permanently removes a broker. It fails while the broker has replicas or shards, except that force
+	// abandons the broker's unreplicated shards.
 	RemoveBroker(ctx context.Context, node string, force bool) error
-	// MoveReplica moves a group's replica between brokers.
+	// MoveReplica moves a Raft group's replica from one broker to another. Both are given by node id.
 	MoveReplica(ctx context.Context, group uint32, from, to string) error
-	// TransferLeader transfers a group's leadership, to the preferred leader if to is empty.
+	// TransferLeader makes the given broker the group's leader. An empty node id selects the preferred leader.
 	TransferLeader(ctx context.Context, group uint32, to string) error
-	// BalanceLeaders rebalances leaders immediately.
+	// BalanceLeaders transfers each group to its preferred leader, without the usual delays.
 	BalanceLeaders(ctx context.Context) error
 	// SetCluster sets the replication factor or increases the voter count.
 	// It returns when the change is committed; ClusterStatus reports progress.
@@ -41,9 +41,9 @@ type ClusterStatus struct {
 	Asked string `json:"asked"`
 	// Leader of the metadata group, if known.
 	Leader string `json:"leader,omitempty"`
-	// Why the cluster cannot accept changes.
+	// Why the cluster cannot accept changes. Omitted if it can.
 	Problem string `json:"problem,omitempty"`
-	// Last catalog index applied on the responding broker.
+	// Raft index of the last catalog change applied on the responding broker.
 	Index uint64 `json:"index"`
 	// Configured replication factor.
 	Replicas int `json:"replicas"`
@@ -145,7 +145,7 @@ type Load struct {
 	At time.Time `json:"at"`
 	// Total payload bytes of successful publishes.
 	IngressBytes uint64 `json:"ingress_bytes"`
-	// Total event bytes written to QUIC.
+	// Total bytes of events written to subscribers.
 	EgressBytes uint64 `json:"egress_bytes"`
 	// Total CPU time, or 0 if the platform does not report it.
 	CPUSeconds float64 `json:"cpu_seconds"`
@@ -168,7 +168,7 @@ func (u UDPBuffers) Sufficient() bool {
 	return (u.Receive == 0 || u.Receive >= u.Wanted) && (u.Send == 0 || u.Send >= u.Wanted)
 }
 
-// Disk is the file system of a broker's data directory.
+// Disk is the usage and health of the file system that contains a broker's data directory.
 type Disk struct {
 	// Capacity in bytes.
 	Total int64 `json:"total,omitempty"`
@@ -182,7 +182,7 @@ type Disk struct {
 
 // Certificate is a certificate or CA bundle that a broker uses.
 type Certificate struct {
-	// Purpose. "admin" is the CA bundle for admin clients.
+	// Purpose. "server" faces clients, "peer" faces other brokers, and "admin" is the CA bundle for admin clients.
 	// One of server, peer, admin.
 	Name string `json:"name"`
 	// Serial number in hexadecimal.
@@ -191,7 +191,7 @@ type Certificate struct {
 	NotAfter time.Time `json:"not_after,omitzero"`
 	// Sorted serial numbers of the trusted CAs, for tracking a CA rotation.
 	Trusts []string `json:"trusts,omitempty"`
-	// Why the files could not be reloaded. The last valid version stays in use.
+	// Why the files could not be reloaded. Brokers do not currently set it.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -240,9 +240,9 @@ type ClusterMove struct {
 
 	// Shard index.
 	Shard uint32 `json:"shard"`
-	// Current owner.
+	// Node id of the broker that currently owns the shard.
 	From string `json:"from"`
-	// Destination broker.
+	// Node id of the destination broker.
 	To string `json:"to"`
 	// Error of the last attempt.
 	Problem string `json:"problem,omitempty"`

@@ -20,7 +20,7 @@ func (c *Client) DrainBroker(ctx context.Context, node, requestID string) error 
 	return c.changeCluster(ctx, brokerPath(node)+"/drain", ClusterRequest{RequestID: requestID})
 }
 
-// UndrainBroker makes a broker eligible for placement again.
+// UndrainBroker cancels a drain, so that replicas and shards can be placed on the broker again.
 func (c *Client) UndrainBroker(ctx context.Context, node, requestID string) error {
 	return c.changeCluster(ctx, brokerPath(node)+"/undrain", ClusterRequest{RequestID: requestID})
 }
@@ -35,17 +35,17 @@ func (c *Client) RemoveBroker(ctx context.Context, node string, force bool, requ
 	return err
 }
 
-// MoveReplica moves a group's replica between brokers.
+// MoveReplica moves a Raft group's replica from one broker to another. Both are given by node id.
 func (c *Client) MoveReplica(ctx context.Context, group uint32, from, to, requestID string) error {
 	return c.changeCluster(ctx, groupPath(group)+"/move", ClusterRequest{RequestID: requestID, From: from, To: to})
 }
 
-// TransferLeader transfers a group's leadership, to the preferred leader if to is empty.
+// TransferLeader makes the given broker the group's leader. An empty node id selects the preferred leader.
 func (c *Client) TransferLeader(ctx context.Context, group uint32, to, requestID string) error {
 	return c.changeCluster(ctx, groupPath(group)+"/transfer", ClusterRequest{RequestID: requestID, To: to})
 }
 
-// BalanceLeaders rebalances leaders immediately.
+// BalanceLeaders transfers each group to its preferred leader, without the usual delays.
 func (c *Client) BalanceLeaders(ctx context.Context, requestID string) error {
 	return c.changeCluster(ctx, "/v1/cluster/balance", ClusterRequest{RequestID: requestID})
 }

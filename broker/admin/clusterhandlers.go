@@ -14,7 +14,7 @@ type ClusterRequest struct {
 	RequestID string `json:"request_id,omitempty"`
 	// Node id of the source broker. Required for a move.
 	From string `json:"from,omitempty"`
-	// Node id of the destination broker. Required for a move.
+	// Node id of the destination broker. Required for a replica move, and optional for a leadership transfer.
 	To string `json:"to,omitempty"`
 }
 
@@ -34,9 +34,9 @@ type clusterPrincipal interface {
 	AllowsCluster(ctx context.Context, change bool) (bool, error)
 }
 
-// AllowsCluster asks the principal's external authorizer (auth.Judge), if there is one. Otherwise it requires a token
-// of the system tenant, in which tenant.manage on "cluster" allows changes and stream.manage on "cluster" allows
-// viewing.
+// AllowsCluster asks the principal's external authorizer (auth.Judge), if there is one. Otherwise the token must belong
+// to the system tenant. On the resource "cluster", tenant.manage allows changes and viewing, and stream.manage allows
+// only viewing.
 func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, error) {
 	if t.principal.Judged() {
 		d, err := t.principal.DecideCluster(ctx, change)
@@ -126,7 +126,7 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 	return nil
 }
 
-// changeCluster returns a handler that authorizes a cluster operation, runs do, logs the result and responds with 204.
+// changeCluster returns a handler that authorizes, runs and logs a cluster operation. On success it responds with 204.
 func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		if err := s.requireCluster(r.Context(), p, true); err != nil {

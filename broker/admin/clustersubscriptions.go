@@ -14,10 +14,10 @@ type StreamFilter func(ctx context.Context, names []Name) ([]Name, error)
 
 // ClusterSubscriptions gives access to the subscriptions on all brokers of a cluster.
 type ClusterSubscriptions interface {
-	// List returns the subscriptions of the allowed streams. The query's limit is positive.
+	// List returns the subscriptions that match the query, for streams that pass the filter. query.Limit is positive.
 	List(ctx context.Context, query SubscriptionQuery, allowed StreamFilter) (SubscriptionList, error)
-	// End ends a subscription and returns it. The error has code CodeNotFound unless the
-	// subscription exists and its stream is allowed.
+	// End ends a subscription on the given broker and returns the subscription. The error has code CodeNotFound unless
+	// the subscription exists and its stream passes the filter.
 	End(ctx context.Context, node string, id uint64, allowed StreamFilter) (Subscription, error)
 }
 

@@ -8,9 +8,9 @@ import (
 
 // Consistency compares a cluster's replicas and manages those that diverged.
 type Consistency interface {
-	// VerifyGroup compares a group's replicas for a few seconds, starting at a cursor.
+	// VerifyGroup compares a group's replicas for a few seconds. The cursor is empty, or that of the previous result.
 	VerifyGroup(ctx context.Context, group uint32, cursor string) (Verification, error)
-	// DeleteQuarantined permanently deletes a broker's quarantined replicas.
+	// DeleteQuarantined permanently deletes the quarantined data of a broker's diverged replicas and removed instances.
 	DeleteQuarantined(ctx context.Context, node string) error
 }
 
@@ -53,7 +53,7 @@ func (c *Client) VerifyGroup(ctx context.Context, group uint32, cursor string) (
 	return v, err
 }
 
-// DeleteQuarantined permanently deletes a broker's quarantined replicas.
+// DeleteQuarantined permanently deletes the quarantined data of a broker's diverged replicas and removed instances.
 func (c *Client) DeleteQuarantined(ctx context.Context, node, requestID string) error {
 	_, err := c.do(ctx, http.MethodDelete, brokerPath(node)+"/quarantine", nil, ClusterRequest{RequestID: requestID}, nil)
 	return err
@@ -73,8 +73,7 @@ func (s *Server) consistencyRoutes(mux router) {
 	}))
 }
 
-// verifyGroup compares a group's replicas. It requires permission to change the cluster, because it reads every
-// replica's disk.
+// verifyGroup requires permission to change the cluster, because a comparison reads every replica's disk.
 func (s *Server) verifyGroup(w http.ResponseWriter, r *http.Request, p Principal) error {
 	if err := s.requireCluster(r.Context(), p, true); err != nil {
 		return err

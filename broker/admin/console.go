@@ -6,7 +6,6 @@ import "net/http"
 // which means that the caller presented the operator's certificate. It returns an error only before responding.
 type Records func(w http.ResponseWriter, r *http.Request, operator bool) error
 
-// consoleRoutes adds the console and the routes of the HTTP data API that it uses.
 func (s *Server) consoleRoutes(mux router) {
 	if s.cfg.Console != nil {
 		mux.Handle("GET /ui/", s.cfg.Console)

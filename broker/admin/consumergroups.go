@@ -10,8 +10,7 @@ import (
 
 // ConsumerGroups reports the consumer groups of a broker or its cluster.
 type ConsumerGroups interface {
-	// ConsumerGroups lists the groups of the streams that pass the allowed filter. The caller sorts and totals the
-	// list.
+	// ConsumerGroups lists the groups of the streams that pass the filter. The caller sorts and totals the list.
 	ConsumerGroups(ctx context.Context, allowed StreamFilter) (ConsumerGroupList, error)
 }
 
@@ -42,8 +41,9 @@ type ConsumerGroup struct {
 // ConsumerGroupShard is a group's progress on one shard. If the group has not polled the shard yet, the lag is measured
 // from the shard's oldest record.
 type ConsumerGroupShard struct {
-	Shard       uint32 `json:"shard"`
-	Broker      string `json:"broker,omitempty"`
+	Shard  uint32 `json:"shard"`
+	Broker string `json:"broker,omitempty"`
+	// Committed is the offset below which the group has finished all records. Tail is the shard's next offset.
 	Committed   uint64 `json:"committed"`
 	Tail        uint64 `json:"tail"`
 	Lag         uint64 `json:"lag"`

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// discardWarnings returns warnings about the stored records that a stream loses when its settings change from before to
-// after. A shard whose size this broker does not know is assumed to be affected.
+// discardWarnings returns warnings about the stored records that a stream loses in an update, given its old state and
+// its new settings. A shard whose size this broker does not know is assumed to be affected.
 func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 	memory := after.Durability == string(catalog.Memory)
 	exceeds := func(limit int64) bool {
@@ -37,7 +37,7 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 	return warnings
 }
 
-// isLimitLowered reports whether after is a stricter limit than before. Zero means unlimited.
+// isLimitLowered reports whether a change makes a limit stricter. Zero means unlimited.
 func isLimitLowered[T ~int64](before, after T) bool {
 	return after > 0 && (before == 0 || after < before)
 }

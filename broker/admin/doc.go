@@ -2,8 +2,8 @@
 // probes and metrics, and manages streams, subscriptions and cluster membership.
 // See docs/reference/admin-api.md for the endpoints and their permissions.
 //
-// The [Server] stores no broker state. It delegates to the
-// [Streams], [Subscriptions] and [Cluster] interfaces, which package broker implements.
+// The [Server] stores no broker state. It delegates to interfaces such as [Streams], [Subscriptions] and [Cluster],
+// which package broker/internal/adminapi implements.
 //
 // /healthz, /readyz, /metrics and /ui/ are unauthenticated. Every path under /v1 requires a
 // bearer token or the operator's client certificate.

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxFileName is the maximum length of a Kubernetes Secret key, which is also a valid file name length.
+// maxFileName is the maximum length of a Kubernetes Secret key. File systems also accept names of this length.
 const maxFileName = 253
 
 // FlatDSNFile returns the name of a tenant's DSN file in a shared directory: TENANT.NAME.

@@ -164,8 +164,8 @@ func toError(err error) *Error {
 // shortRetryMS is the suggested retry delay for a transient condition.
 const shortRetryMS = 500
 
-// transientError converts a catalog error that a retry can resolve, such as a deletion in progress or a concurrent
-// placement change.
+// transientError returns the API error for a catalog error that a retry can resolve, such as a deletion in progress or
+// a concurrent placement change. It returns false for other errors.
 func transientError(err error) (*Error, bool) {
 	for reason, target := range map[string]error{
 		"deleting": catalog.ErrDeleting, "importing": catalog.ErrImporting,

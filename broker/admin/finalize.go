@@ -8,7 +8,7 @@ import (
 // Upgrades reports and finalizes the format version of a cluster or a standalone broker.
 type Upgrades interface {
 	FormatVersions(ctx context.Context) (FormatVersions, error)
-	// Finalize raises the finalized version to the supported one, and returns the result.
+	// Finalize irreversibly raises the finalized version to the supported one, and returns the new versions.
 	Finalize(ctx context.Context) (FormatVersions, error)
 }
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 )
 
-// healthz serves the liveness probe. It fails only for problems that a restart would fix.
+// healthz serves the liveness probe. It fails only if Config.Liveness is set and returns an error.
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 	check, status := Check{Name: "live", Ready: true}, http.StatusOK
 	if s.cfg.Liveness != nil {
@@ -16,7 +16,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 	return nil
 }
 
-// readyz serves the readiness probe, with the result of each check.
+// readyz serves the readiness probe. It lists all checks, and responds with 503 if any of them is not ready.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	out := Readiness{Ready: true, Checks: []Check{}}
 	if s.cfg.Readiness != nil {

@@ -17,7 +17,7 @@ type StreamReader interface {
 // StreamWriter creates, updates and deletes streams. Its methods may return an *Error or an error of package catalog.
 // Other errors are reported as internal.
 type StreamWriter interface {
-	// CreateStream creates a stream. It is idempotent for the same request id or settings.
+	// CreateStream creates a stream, or returns an existing stream that has the same request id or settings.
 	CreateStream(ctx context.Context, spec StreamSpec, requestID string) (s Stream, created bool, err error)
 	UpdateStream(ctx context.Context, name Name, change StreamChange) (Stream, error)
 	DeleteStream(ctx context.Context, name Name) error
@@ -45,8 +45,7 @@ type Subscriptions interface {
 type Principal interface {
 	// ID identifies the caller in logs.
 	ID() string
-	// Allows reports whether the caller may perform action on a stream. An error means that the check could not
-	// complete.
+	// Allows reports whether the caller may perform action on a stream. An error means that the check itself failed.
 	Allows(ctx context.Context, action auth.Action, stream Name) (bool, error)
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// perAddressListener is a listener that limits the connections from each IP address. The port also serves health probes, so
-// idle connections from one client must not occupy every slot.
+// perAddressListener limits the connections from each IP address. The port also serves health probes, so idle
+// connections from one client must not occupy every slot.
 type perAddressListener struct {
 	net.Listener
 	limit int

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metricsHandler returns the Prometheus handler. If some metrics fail, it still serves the others.
+// metricsHandler returns the Prometheus handler. If some metrics cannot be gathered, it still serves the others.
 func (s *Server) metricsHandler() handler {
 	h := promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),

@@ -10,7 +10,7 @@ import (
 // OperatorURI is the URI SAN that grants a verified client certificate full access.
 const OperatorURI = "felix://operator"
 
-// operatorPrincipal is the principal of the Kubernetes operator. It has all permissions and needs no token or signing key.
+// operatorPrincipal is the Kubernetes operator's principal. It has all permissions and needs no token.
 type operatorPrincipal struct{}
 
 // ID implements Principal.

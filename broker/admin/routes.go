@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// handler writes a response, or returns an error for wrap to send.
+// handler writes a response, or returns an error that Server.wrap sends as JSON.
 type handler func(http.ResponseWriter, *http.Request) error
 
 func (s *Server) routes() http.Handler {
@@ -29,7 +29,7 @@ type router interface {
 	Handle(pattern string, h http.Handler)
 }
 
-// register adds the routes described in docs/reference/admin-api.openapi.yaml.
+// register adds the routes described in docs/reference/admin-api.openapi.yaml. HealthOnly omits those under /v1.
 func (s *Server) register(mux router) {
 	mux.Handle("/metrics", s.byMethod(map[string]handler{http.MethodGet: s.metricsHandler()}))
 	mux.Handle("/healthz", s.byMethod(map[string]handler{http.MethodGet: s.healthz}))
@@ -39,7 +39,6 @@ func (s *Server) register(mux router) {
 	}
 }
 
-// apiRoutes adds the routes that require authentication.
 func (s *Server) apiRoutes(mux router) {
 	mux.Handle("/v1/streams", s.byMethod(map[string]handler{
 		http.MethodGet:  s.authenticated(s.listStreams),
@@ -83,7 +82,7 @@ func (s *Server) byMethod(handlers map[string]handler) http.Handler {
 	})
 }
 
-// wrap limits the request body and sends the error that h returns, if any.
+// wrap adapts h to http.Handler. It limits the size of the request body and sends any error from h as JSON.
 func (s *Server) wrap(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, s.bodyLimit(r))

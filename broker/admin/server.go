@@ -46,13 +46,14 @@ type Config struct {
 	Liveness func() error
 	// TLS enables HTTPS if set. A verified client certificate with OperatorURI has full access.
 	TLS *tls.Config
-	// MaxBodyBytes limits a request body. Defaults to 1 MiB.
+	// MaxBodyBytes limits a JSON request body. A larger body is rejected with status 413. Defaults to 1 MiB.
 	MaxBodyBytes int64
-	// MaxConnections limits open connections. One IP address may use a quarter of them. Defaults to 256.
+	// MaxConnections limits open connections; further ones wait to be accepted. One IP address may use a quarter of the
+	// limit, and its further connections are closed. Defaults to 256.
 	MaxConnections int
-	// ShutdownTimeout limits how long Serve waits for requests in flight after its context ends. Defaults to 5 s.
+	// ShutdownTimeout is how long a stopping server waits for requests before it aborts them. Defaults to 5 s.
 	ShutdownTimeout time.Duration
-	// Log receives changes and errors. If nil, nothing is logged.
+	// Log receives a line for each change made through the API, and for internal errors. If nil, nothing is logged.
 	Log *slog.Logger
 }
 
@@ -78,7 +79,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Connection limits. The timeouts are short because most requests and responses are small.
+// Limits for each HTTP connection; see http.Server. The timeouts are short because most messages are small.
 const (
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
@@ -112,7 +113,7 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Handler returns the server's HTTP handler.
+// Handler returns the server's HTTP handler. Unlike Serve, it applies no connection limits or timeouts.
 func (s *Server) Handler() http.Handler { return s.handler }
 
 // Serve serves requests until ctx ends. It then closes the listener and waits for requests in flight. It returns nil
@@ -146,7 +147,6 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		return errors.Join(err, srv.Close())
 	case <-ctx.Done():
 	}
-	// ctx has ended, so the shutdown needs its own context.
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.ShutdownTimeout)
 	defer cancel()
 	unused.closeAll()

@@ -10,8 +10,7 @@ import (
 
 // CreateRequest is a request to create a stream.
 type CreateRequest struct {
-	// Idempotency key of up to 128 bytes. Without a key, a retry succeeds only if the settings match the existing
-	// stream.
+	// Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the stream has the same settings.
 	RequestID string `json:"request_id,omitempty"`
 	// Settings of the new stream.
 	Spec StreamSpec `json:"spec"`
@@ -31,9 +30,10 @@ type StreamList struct {
 	Next string `json:"next,omitempty"`
 }
 
+// maxPageEntries is the default and maximum number of streams or caches in one page of a list.
 const maxPageEntries = 1000
 
-// maxRequestIDBytes limits the length of a request ID, which the catalog stores.
+// maxRequestIDBytes limits a request ID, because the catalog stores it. A request with a longer ID is rejected.
 const maxRequestIDBytes = 128
 
 const namespaceDefault = "default"
@@ -70,7 +70,6 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 	return s.createEntry(w, r, p, req)
 }
 
-// createEntry creates a stream or a cache.
 func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
 	if req.Spec.Namespace == "" {
 		req.Spec.Namespace = namespaceDefault // set the default first, so that permissions are checked on the final name
@@ -116,7 +115,7 @@ func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal
 	return err
 }
 
-// listEntries returns a page of either streams or caches.
+// listEntries returns one page of the streams that the caller may view, or of the caches if the caches flag is set.
 func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamList, error) {
 	q := r.URL.Query()
 	limit, err := parseLimit(q, maxPageEntries)
@@ -140,7 +139,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 		return n.IsCache() != caches || compareNames(n, after) <= 0 || tenant != "" && n.Tenant != tenant || namespace != "" && n.Namespace != namespace
 	})
 	for len(all) > 0 && page.Next == "" {
-		next := all[:min(len(all), limit+1)] // authorize only as many entries as one page can need
+		next := all[:min(len(all), limit+1)] // authorize in page-sized batches; the extra entry shows whether another page follows
 		all = all[len(next):]
 		names := make([]Name, len(next))
 		for i := range next {
@@ -252,8 +251,7 @@ func parseLimit(q url.Values, maxLimit int) (int, error) {
 	return min(n, maxLimit), nil
 }
 
-// compareNames defines the order of lists. A page starts after the last name of the previous page, even if that stream
-// has been deleted.
+// compareNames defines the order of lists. Paging compares names, so it works even if the "after" stream was deleted.
 func compareNames(a, b Name) int {
 	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Stream, b.Stream))
 }

@@ -13,7 +13,7 @@ import (
 
 // Sort orders for subscriptions.
 const (
-	SortID      = "id"      // oldest first; the default
+	SortID      = "id"      // by node, then oldest first; the default
 	SortLag     = "lag"     // highest lag first
 	SortDropped = "dropped" // most records dropped first
 )
@@ -28,7 +28,7 @@ type SubscriptionList struct {
 	MissingBrokers []string `json:"missing_brokers,omitempty"`
 }
 
-// Rank sorts the subscriptions by SortID, SortLag or SortDropped and keeps the first limit entries. Total is unchanged.
+// Rank sorts the subscriptions by SortID, SortLag or SortDropped and truncates the list to limit. Total is unchanged.
 func (l *SubscriptionList) Rank(sort string, limit int) error {
 	order, err := subscriptionOrder(sort)
 	if err != nil {
@@ -39,6 +39,7 @@ func (l *SubscriptionList) Rank(sort string, limit int) error {
 	return nil
 }
 
+// maxSubscriptions is the default and maximum number of subscriptions in a response. A longer list is truncated.
 const maxSubscriptions = 10_000
 
 // listSubscriptions responds with the subscriptions of the streams that the caller may manage.
@@ -88,8 +89,7 @@ func (s *Server) querySubscriptions(ctx context.Context, p Principal, query Subs
 	return list, err
 }
 
-// visibleSubscriptions returns the subscriptions whose streams the caller may manage. It checks each stream's
-// permission once.
+// visibleSubscriptions returns the subscriptions whose streams the caller may manage, checking each stream once.
 func visibleSubscriptions(ctx context.Context, p Principal, all []Subscription) ([]Subscription, error) {
 	index := make(map[Name]int)
 	var names []Name
@@ -106,7 +106,6 @@ func visibleSubscriptions(ctx context.Context, p Principal, all []Subscription) 
 	return slices.DeleteFunc(slices.Clone(all), func(sub Subscription) bool { return !granted[index[sub.Name]] }), nil
 }
 
-// endSubscription ends one subscription. A caller without permission receives not_found.
 func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Principal) error {
 	id, err := subscriptionID(r)
 	if err != nil {

@@ -36,7 +36,7 @@ type Name struct {
 // String returns "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
-// Retention is a stream's retention policy. Zero means unlimited.
+// Retention is a stream's retention policy. A limit of zero means unlimited.
 type Retention struct {
 	// Maximum size in bytes, divided equally among the shards.
 	MaxBytes int64 `json:"max_bytes,omitempty"`
@@ -47,7 +47,7 @@ type Retention struct {
 	OnFull string `json:"on_full,omitempty"`
 }
 
-// Queue is the lag limit of each subscription. Unset fields use the broker's defaults.
+// Queue limits how far each subscription may lag behind its shard. Unset fields use the broker's defaults.
 type Queue struct {
 	// Maximum lag in frames.
 	Entries int `json:"entries,omitempty"`
@@ -69,7 +69,7 @@ type Fsync struct {
 
 // Database is the location of a Postgres stream's records.
 type Database struct {
-	// File on every broker that contains the connection string.
+	// File that contains the connection string. It must exist on every broker.
 	DSNFile string `json:"dsn_file,omitempty"`
 	// Stream name in the database. Defaults to the Felix stream name.
 	Stream string `json:"stream,omitempty"`
@@ -131,7 +131,7 @@ type StreamChange struct {
 	// New compression.
 	// One of none, zstd.
 	Compression *string `json:"compression,omitempty"`
-	// Cache is set only by CacheChange.Entry.
+	// Cache contains a cache's new size limits. It is set only by CacheChange.Entry.
 	Cache *CacheLimits `json:"-"`
 	// New owner. An empty value removes the owner.
 	Owner *Owner `json:"owner,omitempty"`
@@ -175,7 +175,7 @@ type Shard struct {
 	NextOffset uint64 `json:"next_offset"`
 	// Number of offsets between OldestOffset and NextOffset that a restore or recovery skipped.
 	GapOffsets uint64 `json:"gap_offsets,omitempty"`
-	// Size of the log.
+	// Size of the log in bytes.
 	LogBytes int64 `json:"log_bytes"`
 	// Bytes in the tail ring.
 	TailBytes int64 `json:"tail_bytes"`
@@ -218,7 +218,7 @@ type Subscription struct {
 	// Authenticated identity of the subscriber.
 	Principal string `json:"principal"`
 	// Delivery state: "live" (sending from the tail ring), "behind" (sending from the log), "waiting" (idle) or
-	// "blocked" (stalled for 1 s).
+	// "blocked" (stalled for at least 1 s).
 	State string `json:"state"`
 	// Action at the lag limit.
 	// One of DropNew, Block, CatchUp.

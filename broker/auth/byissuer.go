@@ -41,7 +41,7 @@ func (b ByIssuer) verifierFor(token string) TokenVerifier {
 	return b.Signed // also handles a token that is not a JWT, and reports why it is invalid
 }
 
-// Peeked contains the unverified claims of a token.
+// Peeked contains the unverified claims that Peek decodes. Do not use them to grant access.
 type Peeked struct {
 	Issuer  string   `json:"iss"`
 	Expires *float64 `json:"exp"`

@@ -17,7 +17,7 @@ func newCacheKey(tenant, token string) cacheKey {
 	return sha256.Sum256(buf)
 }
 
-// verifyResult is the result of a verification. Exactly one of principal and rejection is set.
+// verifyResult is the cacheable outcome of verifying a token. Exactly one of principal and rejection is set.
 type verifyResult struct {
 	principal *Principal
 	rejection *Error

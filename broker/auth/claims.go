@@ -6,7 +6,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// tokenClaims is the token's body.
+// tokenClaims is the JWT payload of a token signed with a tenant's key.
 type tokenClaims struct {
 	jwt.RegisteredClaims
 

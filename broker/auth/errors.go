@@ -48,7 +48,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("auth: token refused: %s: %v", e.Reason, e.Err)
 }
 
-// Unwrap returns the detail.
+// Unwrap returns Err, which may be nil.
 func (e *Error) Unwrap() error { return e.Err }
 
 // ErrUnknownTenant is returned by a KeySource that has no keys for a tenant.

@@ -19,7 +19,7 @@ type FileKeysConfig struct {
 	Paths map[string]string
 	// FS is the file system. Defaults to vfs.OS.
 	FS vfs.FS
-	// Every is the minimum time between two checks of a file. Defaults to 1 s.
+	// Every is the minimum interval at which a file is checked for changes. Defaults to 1 s.
 	Every time.Duration
 	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
@@ -54,7 +54,7 @@ func ParseKeyFlag(s string) (tenant, path string, err error) {
 	return tenant, path, nil
 }
 
-// maxKeyFileBytes limits the size of a JWKS file. MaxKeys keys need far less.
+// maxKeyFileBytes is the size above which a JWKS file is treated as unusable. A set of MaxKeys keys is far smaller.
 const maxKeyFileBytes = 1 << 20
 
 // FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. If a file becomes unreadable
@@ -126,8 +126,8 @@ func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 	})
 }
 
-// KeySet returns the tenant's current keys. It checks the file first, at most once per Every. Callers that arrive
-// during a check receive the previous keys.
+// KeySet returns the tenant's current keys, or ErrUnknownTenant. It first checks the file for changes, at most once per
+// FileKeysConfig.Every. Callers that arrive during a check receive the previous keys.
 func (f *FileKeys) KeySet(tenant string) (*KeySet, error) {
 	file := f.files[tenant]
 	if file == nil {

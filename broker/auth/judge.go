@@ -18,7 +18,7 @@ type Judge interface {
 	JudgeCluster(ctx context.Context, change bool) (Decision, error)
 }
 
-// Stream is the name of a stream.
+// Stream is the full name of the stream (or, for a cache action, the cache) that a permission check applies to.
 type Stream struct{ Tenant, Namespace, Name string }
 
 // Decision is the result of an authorization check.
@@ -31,14 +31,14 @@ type Decision struct {
 // UndecidedError reports that a token or permission could not be checked because the external authorizer was
 // unavailable. The request can be retried.
 type UndecidedError struct {
-	// What is the subject of the check: "token" or "permission".
+	// What names the thing that could not be checked: "token" or "permission".
 	What string
 	// RetryAfter is the suggested delay before a retry.
 	RetryAfter time.Duration
 	Err        error
 }
 
-// Error returns the subject of the check and the cause of the failure.
+// Error describes which check failed and why.
 func (e *UndecidedError) Error() string {
 	return "auth: the " + e.What + " could not be checked (retryable): " + e.Err.Error()
 }
@@ -46,7 +46,7 @@ func (e *UndecidedError) Error() string {
 // Unwrap returns the cause.
 func (e *UndecidedError) Unwrap() error { return e.Err }
 
-// ErrTooManyStreams means that a request needs too many per-stream authorization checks.
+// ErrTooManyStreams is returned by Judge.JudgeStreams if it would have to check too many streams individually.
 var ErrTooManyStreams = errors.New("too many streams to check permissions individually: request fewer, or grant the permission on their whole namespaces")
 
 // AsUndecided returns the UndecidedError in err's chain, or nil if there is none.
@@ -55,8 +55,8 @@ func AsUndecided(err error) *UndecidedError {
 	return e
 }
 
-// NewJudged returns a principal that judge authorizes. tenant is the tenant of the session, and is empty for an HTTP
-// bearer token. home is the tenant that the principal belongs to.
+// NewJudged returns a principal whose permissions the given Judge decides. The tenant parameter is the session's
+// tenant, and is empty for an HTTP bearer token. The home parameter is the tenant that the principal belongs to.
 func NewJudged(subject, tenant, home string, judge Judge) *Principal {
 	return &Principal{Subject: subject, Tenant: tenant, homeTenant: home, judge: judge}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// MaxKeys limits the size of a key set, because a token with an invalid signature is verified against every key.
+// MaxKeys is the largest key set that NewKeySet accepts, because an invalid signature is checked against every key.
 const MaxKeys = 64
 
 // Key is a public key that verifies a tenant's tokens.
@@ -19,13 +19,13 @@ type Key struct {
 	Public ed25519.PublicKey
 }
 
-// KeySet is an immutable list of keys. Pointer identity serves as its version, so a KeySource returns the same pointer
-// until the keys change.
+// KeySet is an immutable list of keys. Cached verifications are tied to the *KeySet pointer, so a KeySource must return
+// the same pointer until the keys change.
 type KeySet struct {
 	keys []Key
 }
 
-// NewKeySet validates the keys and returns them as a set.
+// NewKeySet returns a set of 1 to MaxKeys keys. It fails if a key does not have the size of an Ed25519 public key.
 func NewKeySet(keys ...Key) (*KeySet, error) {
 	if len(keys) == 0 {
 		return nil, errors.New("key set is empty")

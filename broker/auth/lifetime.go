@@ -12,7 +12,7 @@ type Lifetime struct {
 	KeyTrusted func() bool
 }
 
-// WithLifetime returns a copy of the principal whose access ends with l.
+// WithLifetime returns a copy of the principal with the given lifetime. Ended reports when that lifetime is over.
 func (p *Principal) WithLifetime(l Lifetime) *Principal {
 	limited := *p
 	limited.lifetime = &l

@@ -51,7 +51,7 @@ func (c Claims) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Mint signs a token with the claims.
+// Mint returns a JWT with the given claims, signed with key. It fails if the claims are invalid.
 func Mint(key SigningKey, c Claims) (string, error) {
 	if err := c.Validate(); err != nil {
 		return "", fmt.Errorf("auth: mint token: %w", err)

@@ -25,7 +25,7 @@ const (
 	TenantManage    Action = "tenant.manage"
 )
 
-// impliedBy maps an action to another action that also grants it on the same stream.
+// impliedBy maps an action to the broader action that implies it on the same stream.
 var impliedBy = map[Action]Action{
 	GroupConsume: StreamSubscribe,
 	GroupManage:  StreamManage,
@@ -46,8 +46,8 @@ func StreamResource(tenant, namespace, stream string) string {
 	return "stream:" + tenant + "/" + namespace + "/" + stream
 }
 
-// CheckPermission validates a permission string for a new token. Verification ignores invalid permissions instead of
-// failing.
+// CheckPermission validates an action:resource string for a new token. In a presented token, an invalid permission is
+// ignored and does not fail the verification.
 func CheckPermission(s string) error {
 	action, resource, ok := strings.Cut(s, ":")
 	switch {
@@ -99,7 +99,7 @@ func (g grants) matches(action Action, resource string) bool {
 type pattern struct {
 	first, last string
 	middle      []string
-	exact       bool // whether the pattern has no wildcard, so that a resource must equal first
+	exact       bool // whether the pattern has no wildcard, in which case the first field holds all of it
 }
 
 func compilePattern(s string) pattern {

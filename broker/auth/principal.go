@@ -18,7 +18,7 @@ type Principal struct {
 	homeTenant string // the tenant that the principal belongs to; set only with judge
 }
 
-// NewPrincipal returns a principal without a token, for example in tests. Invalid permissions are ignored.
+// NewPrincipal returns a principal that never expires and has fixed permissions. Invalid permissions are ignored.
 func NewPrincipal(subject, tenant string, permissions []string) *Principal {
 	return &Principal{Subject: subject, Tenant: tenant, grants: compileGrants(permissions)}
 }
@@ -28,7 +28,7 @@ func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }
 
-// GrantsOnly reports whether the principal's token grants no action other than action. It does not consult a Judge.
+// GrantsOnly reports whether the token grants nothing besides the given action. It does not consult a Judge.
 func (p *Principal) GrantsOnly(action Action) bool {
 	for granted := range p.grants {
 		if granted != action {
