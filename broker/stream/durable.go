@@ -14,7 +14,7 @@ type durableShard struct {
 	sequencer
 	localLog
 	stateLog StateLog // nil if the log cannot store state
-	// appendMu is held until the producer state matches the log. It blocks segment rolls, which store that state.
+	// appendMu makes an append and its update of the producer state atomic, because a segment roll stores that state.
 	appendMu  iolock.Mutex
 	committed []*writeGroup // slice that handleLogCommit reuses to avoid allocations
 }
@@ -58,7 +58,7 @@ func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
 	}
 }
 
-// appendToLog writes records and updates the producer state to match.
+// appendToLog writes g's records and state changes to the log, and updates the producer state if that succeeds.
 func (d *durableShard) appendToLog(g *writeGroup, from uint64) (err error) {
 	d.appendMu.Lock()
 	defer d.appendMu.Unlock()
@@ -92,7 +92,7 @@ func (d *durableShard) handleAppendError(err error) *Error {
 	return failure
 }
 
-// handleLogCommit is the log's callback. It commits the write groups below next. err is set if the log is poisoned.
+// handleLogCommit implements Hooks.Committed. It commits the write groups that end at or before the offset next.
 func (d *durableShard) handleLogCommit(next uint64, err error) {
 	if err != nil {
 		d.poison(err)
@@ -117,7 +117,7 @@ func (d *durableShard) handleLogCommit(next uint64, err error) {
 	d.commit(done...)
 	clear(done)
 	d.committed = done
-	if start { // an append can wait for the log's goroutine, which is running this callback, so drain needs its own
+	if start { // use a new goroutine, because an append can wait for the log's goroutine, which is running this callback
 		d.shard.tasks.Go(d.drain)
 	}
 }

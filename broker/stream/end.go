@@ -23,7 +23,7 @@ const (
 	EndShutdown
 	// EndRemoved means that an administrator ended the subscription.
 	EndRemoved
-	// EndSlow means that a write made no progress for the slow-consumer timeout.
+	// EndSlow means that a write to the subscriber made no progress for the slow-consumer timeout.
 	EndSlow
 	// EndFailed means that the broker had an internal error.
 	EndFailed
@@ -33,7 +33,7 @@ const (
 	EndDeposed
 	// EndForbidden means that the subscriber lost its permission. The subscription ends immediately.
 	EndForbidden
-	// EndShardsAdded means that the stream gained shards that the client would not read.
+	// EndShardsAdded means that shards were added to the stream, and the client would otherwise miss their records.
 	EndShardsAdded
 )
 
@@ -59,7 +59,7 @@ type Moved struct {
 // the committed records. Only the first call has an effect.
 func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
-// StopError returns the error passed to StopWithError, or nil if the subscription was not stopped with this reason.
+// StopError returns the error passed to StopWithError if the subscription was stopped with reason, and otherwise nil.
 func (s *Subscription) StopError(reason EndReason) *wire.ErrorMsg {
 	if EndReason(s.stopReason.Load()) != reason {
 		return nil
@@ -93,7 +93,8 @@ func (s *Subscription) Removed() EndReason {
 	return 0
 }
 
-// checkEnd reports whether the subscription has ended. It also handles expired records and a Block policy timeout.
+// checkEnd ends the subscription if it was stopped or its next record has expired, and reports whether it has ended. It
+// also marks a subscription that exceeded Config.BlockTimeout as over its lag limit.
 func (s *Subscription) checkEnd() (Status, bool) {
 	if s.end.Reason != 0 {
 		return Ended, true
@@ -129,5 +130,5 @@ func (s *Subscription) finish(r EndReason, err error) Status {
 	return Ended
 }
 
-// End describes the end of the subscription after Next has returned Ended.
+// End returns why and where the subscription ended. It is valid only after Next has returned Ended.
 func (s *Subscription) End() End { return s.end }

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// storageRetryAfter is the retry delay of a request that failed because of the log.
+// storageRetryAfter is how long a client is told to wait before it retries after a storage error or a deleted stream.
 const storageRetryAfter = time.Second
 
 // ErrClosed is the cause of errors from a closed shard.
@@ -50,7 +50,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// MetadataError rejects a publish because of its keys or headers.
+// MetadataError returns the non-retryable error for a publish that is rejected because of its keys or headers.
 func MetadataError(code wire.Code, cause string) *Error {
 	return &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: cause + "; nothing was written"}
 }
@@ -102,7 +102,7 @@ const (
 // RefusedError rejects an idempotent publish. Nothing was appended.
 type RefusedError struct {
 	Reason   Refusal
-	Expected uint64 // next expected sequence number; set only for SequenceGap
+	Expected uint64 // the sequence number that the producer must send next; set only for SequenceGap
 	Offset   uint64 // offset of the original batch; set only for SequenceReused
 }
 

@@ -10,7 +10,7 @@ import (
 // EventShape is the Shape of the client protocol's event frames.
 type EventShape struct {
 	Offsets bool
-	// Times and Publishers select the protocol's optional fields.
+	// Times and Publishers add each record's append time and publisher to the frames.
 	Times, Publishers bool
 	// Metadata selects the record metadata extension, which overrides Times and Publishers. It implies Offsets.
 	Metadata bool

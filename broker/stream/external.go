@@ -11,7 +11,7 @@ import (
 type externalWriter struct {
 	appender
 	proposer                  Proposer
-	sourceAppliesBackpressure bool // the source applies backpressure to publishers (Mirrored.Paced)
+	sourceAppliesBackpressure bool // Mirrored.Paced: the source enforces the Block policy, so publishes are not queued
 
 	firstReadable atomic.Uint64
 	serving       atomic.Bool // whether new records are staged in the tail ring for subscribers
@@ -103,7 +103,7 @@ func (e *externalWriter) trackInFlight(p *Publish) *Publish {
 	return p
 }
 
-// pendingEnd estimates the end from the in-flight totals, because only Apply and Feed may read the staging position.
+// pendingEnd is an estimate from e.inFlight, because only Apply and Feed may read the exact staging position.
 func (e *externalWriter) pendingEnd() position {
 	return e.shard.tail.position().plus(int(max(e.inFlight.entries.Load(), 0)), int(max(e.inFlight.bytes.Load(), 0)))
 }

@@ -14,7 +14,7 @@ var pagePool sync.Pool
 
 const (
 	maxPooledPageBytes  = 512 << 10
-	maxIdleScratchBytes = 64 << 10 // largest scratch buffer that an idle subscription keeps; exceeds a normal write
+	maxIdleScratchBytes = 64 << 10 // an idle subscription frees a larger scratch buffer; ordinary writes need less
 )
 
 // readPage reads the next page of history. If the subscription ends instead, it returns the status and true.
@@ -108,7 +108,7 @@ func (s *Subscription) releaseLargeBuffers() {
 	}
 }
 
-// HoldsLarge reports whether the subscription still uses a large buffer whose size it requested through Need.
+// HoldsLarge reports whether the subscription still has an oversized buffer, allocated after Next returned Large.
 func (s *Subscription) HoldsLarge() bool {
 	return cap(s.page) > maxPooledPageBytes || cap(s.scratch) > maxPooledPageBytes
 }
@@ -125,26 +125,24 @@ func (s *Subscription) releasePage() {
 	s.page, s.unsent = nil, nil
 }
 
-// initReadContext makes reads of a remote history cancellable.
 func (s *Subscription) initReadContext() {
 	if s.shard.store.isRemote() {
 		s.readCtx, s.cancelRead = context.WithCancel(context.Background())
 	}
 }
 
-// cancelHistoryRead interrupts reads of a remote history, except for a deleted stream, whose records are delivered.
+// cancelHistoryRead interrupts reads of a remote history. EndDeleted does not, so the remaining records are delivered.
 func (s *Subscription) cancelHistoryRead(reason EndReason) {
 	if s.cancelRead != nil && reason != EndDeleted {
 		s.cancelRead()
 	}
 }
 
-// Abandon cancels history reads because their records can no longer be delivered.
+// Abandon interrupts the subscription's reads of a remote history. Call it when the client can no longer be written to.
 func (s *Subscription) Abandon() { s.cancelHistoryRead(EndCancelled) }
 
 func (s *Subscription) readCancelled() bool { return s.readCtx != nil && s.readCtx.Err() != nil }
 
-// historyReader returns the subscription's reader, positioned at the cursor.
 func (s *Subscription) historyReader(history History) Reader {
 	if s.logReader == nil {
 		s.logReader = history.Reader(s.next.Load())

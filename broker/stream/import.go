@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// ErrImportOffset reports imported records that do not continue the shard.
+// ErrImportOffset reports that imported records do not line up with the shard's next offset.
 var ErrImportOffset = errors.New("stream: the imported records do not continue the log")
 
 // Import is a write with predetermined offsets and times, such as a restore. It is idempotent.
@@ -19,11 +19,11 @@ type Import struct {
 	Records []seglog.Record
 	// SkipTo is an offset from seglog.ResumeOffset. If the records end below it, a gap record skips to that offset.
 	SkipTo uint64
-	// TimeMicros is the time of the gap record.
+	// TimeMicros is the timestamp of the gap record, in Unix microseconds.
 	TimeMicros int64
 }
 
-// recordsFrom returns the records to append to a shard that ends at next.
+// recordsFrom returns the records, including any gap records, to append to a shard whose next offset is next.
 func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 	records, err := seglog.RecordsFrom(slices.Clone(in.Records), next)
 	if err != nil {
@@ -41,8 +41,8 @@ func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 	return records, nil
 }
 
-// ApplyImport is like Apply for an import. The caller must retry it after an error. The result is the same on every
-// replica, and Result.Offset is the new end of the shard.
+// ApplyImport is like Apply for an import. If the error is not nil, the caller must retry. The Result is the same on
+// every replica: its Offset is the new end of the shard, and its Err is set if the import was rejected.
 func (s *Shard) ApplyImport(in Import) (Result, error) {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -110,7 +110,6 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 	}
 }
 
-// advancePastImport advances the appender past records that are now in the log.
 func (a *appender) advancePastImport(records []seglog.Record) {
 	for _, r := range records {
 		a.producers.replay(r)

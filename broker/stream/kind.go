@@ -14,7 +14,7 @@ type writer interface {
 	submit(p *Publish)
 	// drain processes the queue until it is empty or must wait for a commit. The caller has set queue.running.
 	drain()
-	// pendingEnd returns the ring's end position including writes in flight. The caller must have set queue.running.
+	// pendingEnd returns the ring's end position, including uncommitted writes. The caller has set queue.running.
 	pendingEnd() position
 	// confirmLeader returns nil if the local state includes every write that completed before the call.
 	confirmLeader(ctx context.Context) error

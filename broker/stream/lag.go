@@ -4,9 +4,9 @@ package stream
 type OnFull uint8
 
 const (
-	// DropNew drops the subscription's records beyond the limit.
+	// DropNew drops the records beyond the limit. If the client supports lag notices, the subscription then ends.
 	DropNew OnFull = iota
-	// Block makes publishers wait for the subscription, for a limited time.
+	// Block makes publishers wait for the subscription. See Config.PublishWait and Config.BlockTimeout for the limits.
 	Block
 	// CatchUp lets the subscription continue from the log at its own pace.
 	CatchUp
@@ -71,7 +71,7 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	return filled, len(s.subs.byID)
 }
 
-// armLagLimit starts enforcing the lag limit, with the cursor at the given position.
+// armLagLimit starts enforcing the lag limit from the given cursor position, unless the limit is already enforced.
 func (s *Subscription) armLagLimit(at position) {
 	if s.lagLimited.Load() {
 		return
@@ -105,14 +105,15 @@ func (s *Subscription) checkLag() {
 	}
 }
 
-// withinLimit reports whether this much data may be delivered. Once over its limit, a subscription stops at
-// deliverUntil.
+// withinLimit reports whether this many more batches and bytes may be delivered. The result is false only if the
+// subscription has exceeded its lag limit and the data extends beyond deliverUntil.
 func (s *Subscription) withinLimit(entries, bytes int) bool {
 	to := s.position().plus(entries, bytes)
 	return !s.overLimit || (to.entries <= s.deliverUntil.entries && to.bytes <= s.deliverUntil.bytes)
 }
 
-// dropBacklog drops the records up to the committed mark, after the lag limit or a memory shard's ring overflowed.
+// dropBacklog drops the undelivered records below the committed mark, and ends the subscription if its client supports
+// lag notices. It is called when the lag limit is exceeded or a memory shard has evicted the next record.
 func (s *Subscription) dropBacklog() {
 	next := s.next.Load()
 	mark := s.readLimit()

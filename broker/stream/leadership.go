@@ -1,6 +1,6 @@
 package stream
 
-// Lead makes a replica accept subscriptions. The caller must first have applied all previously committed entries.
+// Lead makes a replica or mirror accept subscriptions. A replica must first have applied all committed entries.
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
@@ -20,8 +20,9 @@ func (s *Shard) Pause() {
 	_, s.subs.leading = s.writer.(*sequencer) // memory and durable shards always lead, so they cannot be paused
 }
 
-// Unlead rejects new subscriptions and ends the existing ones. With EndMoved, a live subscription first receives the
-// records committed so far. A subscription that is reading history, or any with EndDeposed, ends at its cursor.
+// Unlead rejects new subscriptions and ends the existing ones with reason. With EndMoved, subscribers are redirected to
+// the given broker, and a live subscription first receives the records committed so far. A subscription that is reading
+// history ends at its cursor, as does every subscription with EndDeposed.
 func (s *Shard) Unlead(reason EndReason, to *Moved) {
 	s.Spread(reason, []*Moved{to})
 }

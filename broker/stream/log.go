@@ -11,7 +11,7 @@ import (
 type Log interface {
 	// Append writes one write group. The log reports commits later, in order, through Hooks.Committed.
 	Append(records []seglog.Record) error
-	// Reader returns a reader that starts at from. The reader is not safe for concurrent use and needs no closing.
+	// Reader returns a reader positioned at the given offset. It is not safe for concurrent use and needs no closing.
 	Reader(from uint64) Reader
 	Next() uint64
 	Oldest() uint64

@@ -73,7 +73,7 @@ func (m *memoryShard) adaptConfig(cfg *Config) (retainFrom func() position, err 
 	case DropNew:
 	}
 	if cfg.MaxBytes > 0 {
-		retainFrom = func() position { return position{} } // retain every batch
+		retainFrom = func() position { return position{} } // never evict, because a shard with MaxBytes rejects publishes instead
 	}
 	return retainFrom, nil
 }

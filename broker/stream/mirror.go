@@ -17,7 +17,8 @@ type Mirrored struct {
 	History History
 	// Next is the source's current committed mark.
 	Next uint64
-	// Paced means that the caller of Feed calls AwaitRoom. The source then blocks publishers, so the mirror does not.
+	// Paced means that the caller of Feed enforces the Block policy by calling AwaitRoom. Backpressure then reaches
+	// publishers through the source, so the mirror forwards their publishes without waiting for subscribers.
 	Paced bool
 }
 
@@ -30,7 +31,7 @@ type History interface {
 	Close() error
 }
 
-// Sparse is a History that can end with skipped offsets.
+// Sparse is a History whose last offsets may have no records.
 type Sparse interface {
 	History
 	// RecordsEnd returns the offset after the newest record. It must reflect every record that was fed to the mirror.
@@ -51,7 +52,7 @@ type Held interface {
 	Reader
 	// Bind is called before the first Read. When ctx ends, the result is no longer needed and Read must return.
 	Bind(ctx context.Context)
-	// Release frees the resources until the next Read. Only the reading goroutine calls it, unless ctx has ended.
+	// Release frees the resources until the next Read. Other goroutines may call it only after Bind's ctx has ended.
 	Release()
 }
 
@@ -64,7 +65,7 @@ func (s *Shard) Holds(offset uint64) bool {
 	return ok && offset >= s.expiredBefore.Load()
 }
 
-// ErrFedAlready rejects records below a mirror's committed mark, which subscribers may have passed.
+// ErrFedAlready is returned by Feed and Jump for an offset below the mirror's committed mark.
 var ErrFedAlready = errors.New("stream: a mirror received duplicate records")
 
 var errNotMirror = errors.New("stream: the shard is not a mirror")
@@ -107,9 +108,9 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	return s, nil
 }
 
-// Feed adds consecutive batches that the source has committed. The first batch starts at offset base, and at is the
-// append time in Unix microseconds. Offsets between the committed mark and base are treated as skipped, so the caller
-// must call Jump first if they contain deliverable records. Calls must not overlap.
+// Feed adds consecutive batches that the source has committed. The first batch starts at offset base. The at parameter
+// is the append time in Unix microseconds. Offsets between the committed mark and base are treated as skipped, so the
+// caller must call Jump first if they contain deliverable records. Calls must not overlap.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	m, ok := s.store.(*mirrorShard)
 	if !ok {
@@ -160,8 +161,7 @@ func (s *Shard) Jump(next uint64) error {
 // RingBytes returns the memory used by the tail ring and by the cached encodings of its batches (see Shape).
 func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
-// TrimRing shrinks a mirror's ring to about limit bytes. The ring may grow again, and evicted records remain in
-// History.
+// TrimRing shrinks a mirror's ring once, to about limit bytes. Evicted records remain readable from the History.
 func (s *Shard) TrimRing(limit int64) {
 	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeCacheDivisor {
 		s.shapes.clear()

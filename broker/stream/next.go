@@ -63,11 +63,11 @@ func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 // Need returns the pageBytes that Next requires after it has returned Large.
 func (s *Subscription) Need() int { return s.needBytes }
 
-// Direct returns the next piece if it is in the ring and has at most maxBytes. It never reads the log. It lets another
-// goroutine serve an idle subscription without waking the feeder.
+// Direct lets another goroutine serve an idle subscription without waking the feeder. It returns the next piece, or
+// false unless that piece is in the ring and has at most maxBytes. It never reads the log.
 func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 	if s.stopReason.Load() != 0 || s.blockTimedOut.Load() || s.overLimit || s.next.Load() >= s.readLimit() {
-		return Piece{}, false // a mirror's cursor can even be beyond the read limit
+		return Piece{}, false // on a mirror, the cursor may be beyond the read limit (see SubscribeOptions.Live)
 	}
 	if s.cursor.chunk == nil && !s.enterRing() {
 		return Piece{}, false
@@ -112,7 +112,7 @@ func startsAtOrAfter(b []byte, mark uint64) bool {
 	return err == nil && f.Base >= mark // a malformed frame is left for nextPiece to report
 }
 
-// enterRing switches to reading from the ring, and reports whether the ring contains the cursor's offset.
+// enterRing switches to reading from the ring if the ring contains the cursor's offset, and reports whether it did.
 func (s *Subscription) enterRing() bool {
 	cur, pos, preceding, ok := s.shard.tail.seek(s.next.Load())
 	if !ok || s.next.Load() < s.shard.expiredBefore.Load() {
@@ -132,7 +132,7 @@ func (s *Subscription) skipTo(to uint64) {
 	}
 }
 
-// beginWrite records the state and the time at which a piece was returned for writing.
+// beginWrite sets the subscription's state and starts timing a write, so that a stalled one is reported as Blocked.
 func (s *Subscription) beginWrite(st State) {
 	s.state.Store(uint32(st))
 	s.writeStarted.Store(int64(s.shard.cfg.Now().Sub(s.createdAt)) + 1)
@@ -183,12 +183,12 @@ func (s *Subscription) Changed() bool {
 	return s.readLimit() != s.idleMark || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
 }
 
-// batchHeadroom is a safety factor. A delayed batch may use 1/batchHeadroom of the lag limit and of the tail ring.
+// batchHeadroom keeps delayed delivery from causing lag: pending data may fill 1/batchHeadroom of the queue and ring.
 const batchHeadroom = 4
 
-// HasPartialBatch reports whether delivery may be delayed to collect a larger batch. The pending records must fill
-// neither a batch nor maxBytes, and a delay must not block a publisher or bring the subscription near its lag limit.
-// Only the feeder may call it.
+// HasPartialBatch reports whether the feeder may delay delivery to collect a larger batch. It returns false if the
+// pending records already fill a batch or maxBytes, or if a delay could block a publisher or bring the subscription
+// near its lag limit. Only the feeder may call it.
 func (s *Subscription) HasPartialBatch(maxBytes int) bool {
 	cfg, queue := &s.shard.cfg, s.queue.Load()
 	next, mark := s.next.Load(), s.readLimit()

@@ -15,7 +15,8 @@ type Piece struct {
 	entries int
 }
 
-// nextPiece returns the frames of b that are below mark. b starts at the cursor. False means that Next must retry.
+// nextPiece returns the leading frames of b that are below mark, up to maxBytes. b must start at the cursor. If the
+// result is false, the subscription's state has changed and Next must check it again.
 func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
 	first, err := wire.PeekOffsetFrame(b)
 	if err != nil {

@@ -19,11 +19,11 @@ type Place interface {
 
 // Elsewhere is the location of a shard that this broker does not serve.
 type Elsewhere struct {
-	// NodeID and its client address Addr are both set if the serving broker is known. Otherwise Reason is set.
+	// NodeID and Addr are the ID and client address of the serving broker. If that is unknown, Reason says why.
 	NodeID, Addr string
 	Generation   uint64
 	Reason       string
-	// Lost reports that no broker will serve the shard again.
+	// Lost is set if the shard's only copy is permanently lost, so no broker will serve it again.
 	Lost bool
 }
 
@@ -61,8 +61,8 @@ func (s *Shard) Generation() uint64 { return 0 }
 
 // Preparer is a Place that must contact the shard's source before a subscription starts.
 type Preparer interface {
-	// Prepare readies the local shard for a subscription and resolves start. It blocks at most until ctx ends. An error
-	// is a *CursorError or an *Error.
+	// Prepare readies the local shard for a subscription and resolves start to an offset. It may block until ctx ends.
+	// The error is a *CursorError or an *Error.
 	Prepare(ctx context.Context, start wire.Start) (Prepared, error)
 }
 

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// dedupWindow is the number of recent batches per producer whose retries are recognized.
+	// dedupWindow is how many batches per producer are remembered. Retrying an older one fails with SequenceExpired.
 	dedupWindow = 64
-	// maxProducers limits the producers that a shard tracks. The least recently active one is evicted first.
+	// maxProducers limits the producers that a shard tracks. A new producer beyond the limit evicts the least recently
+	// active one, whose next batch then fails with UnknownProducer.
 	maxProducers = 4096
 
 	producersVersion = 1
@@ -41,7 +42,8 @@ type producer struct {
 	lastOffset uint64 // offset of the latest batch, which orders producers for eviction
 }
 
-// producers deduplicates idempotent batches. It needs no lock, because only log recovery and then the appender use it.
+// producers deduplicates idempotent batches. It has no lock: only the appender changes it after log recovery, and
+// durableShard.appendMu excludes the snapshots that segment rolls take.
 type producers struct {
 	byID    map[uint64]*producer
 	pending []pendingBatch // batches of the current write group, which are not in the log yet
@@ -139,7 +141,6 @@ func (ps *producers) record(id, sequence uint64, b batchInfo) {
 	state.lastOffset = b.offset
 }
 
-// replay adds the log record r to the producer state if r is an idempotent batch.
 func (ps *producers) replay(r seglog.Record) {
 	if !r.HasProducer {
 		return

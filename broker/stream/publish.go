@@ -14,9 +14,9 @@ type Publish struct {
 	// Key is the routing key, if Keyed is set. It must stay valid until Done is called.
 	Keyed bool
 	Key   []byte
-	// PinnedShards is the shard count by which the publisher maps keys, or 0 if the broker chooses.
+	// PinnedShards is the shard count that the publisher fixed for routing keys, or 0 to use the current count.
 	PinnedShards uint32
-	// Shard is set if the publisher chose the shard by number.
+	// Shard is the shard number that the publisher chose explicitly, or nil if the broker routes the batch.
 	Shard *uint32
 	// If HasProducer is set, the batch is deduplicated by Producer and Sequence.
 	HasProducer        bool

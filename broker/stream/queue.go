@@ -3,7 +3,7 @@ package stream
 import "sync"
 
 const (
-	// maxGroupPublishes and maxGroupBytes limit a write group.
+	// maxGroupPublishes and maxGroupBytes limit a write group. Further publishes wait for the next group.
 	maxGroupPublishes = 64
 	maxGroupBytes     = 1 << 20
 	// eagerWriteBytes is the queue size at which publishes are written without waiting for the running sync to finish.

@@ -13,7 +13,7 @@ import (
 // readPageBytes limits each read from the log in Read, unless a single batch is larger.
 const readPageBytes = 256 << 10
 
-// ReadOptions selects a page of records. A zero limit is no limit.
+// ReadOptions selects a page of records. If End, MaxRecords or MaxBytes is 0, that limit does not apply.
 type ReadOptions struct {
 	From, End  uint64 // End is exclusive
 	MaxRecords int
@@ -56,7 +56,7 @@ func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record,
 	return r.records, r.next, nil
 }
 
-// OffsetForTime returns the offset of the first committed record appended at or after micros.
+// OffsetForTime returns the offset of the first committed record appended at or after the given Unix microseconds.
 func (s *Shard) OffsetForTime(ctx context.Context, micros int64) (offset uint64, found bool, err error) {
 	mark := s.Mark()
 	for lo, hi := s.Oldest(), mark; lo < hi; {
@@ -134,7 +134,6 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	return nil
 }
 
-// addFrames adds the records of stored frames until the page is full.
 func (r *pageReader) addFrames(frames []byte, timeAt func(base uint64) int64) error {
 	if r.records == nil {
 		r.records = make([]Record, 0, min(r.end-r.next, uint64(r.maxRecords), 1024))

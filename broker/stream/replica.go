@@ -106,8 +106,7 @@ func (s *Shard) State() ReplicaState {
 	return st
 }
 
-// encodeProducers returns the encoded producer state. It caches the result, since most shards are idle between
-// snapshots.
+// encodeProducers returns the encoded producer state. It is cached, because most shards are idle between snapshots.
 func (r *replicaShard) encodeProducers() []byte {
 	ps := r.producers
 	if len(ps.byID) == 0 {
@@ -157,13 +156,13 @@ func (s *Shard) Seal() (end uint64) {
 	return e.next
 }
 
-// TrimBefore raises the first readable offset. Only the goroutine that calls Apply may call it.
+// TrimBefore raises the first readable offset to oldest, if higher. Only the goroutine that calls Apply may call it.
 func (s *Shard) TrimBefore(oldest uint64) {
 	e := s.asExternalWriter()
 	e.firstReadable.Store(max(e.firstReadable.Load(), min(oldest, e.next)))
 }
 
-// Repaired clears the corruption that was reported through Replicated.Damaged.
+// Repaired clears the corruption reported through Replicated.Damaged, so subscriptions may start at its offset again.
 func (s *Shard) Repaired() { s.lastCorruption.Store(nil) }
 
 func notLeaderError() *Error {

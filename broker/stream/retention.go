@@ -18,7 +18,7 @@ const (
 	maxRetentionWait = time.Minute
 )
 
-// retention schedules the retention checks of an unreplicated shard.
+// retention schedules the retention checks of a durable shard's log, or of the ring of a memory shard or mirror.
 type retention struct {
 	mu              iolock.Mutex // held during a check, so that Close waits for it
 	log             *seglog.Log
@@ -45,7 +45,7 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 	}
 }
 
-// checkSoon schedules a size check, so that the limit is enforced even if no more appends follow. It never blocks.
+// checkSoon schedules a size check if checkOnAppend is set, in case no more appends follow. It never blocks.
 func (r *retention) checkSoon() {
 	if r.checkOnAppend.Load() && r.checkOnAppend.Swap(false) {
 		r.timer.Reset(minRetentionWait) // safe without mu: the timer is created before checkOnAppend is set, and never replaced
@@ -53,8 +53,8 @@ func (r *retention) checkSoon() {
 }
 
 // Retain sets the retention limits of a durable shard and enforces them until Close. log must be the shard's log.
-// Oldest reflects the limits when Retain returns, and space is freed in the background. When consecutive checks fail,
-// failed is called only with the first error. Retain has no effect on other kinds of shard.
+// Oldest reflects the limits when Retain returns, and space is freed in the background. The failed callback receives
+// the first error of each series of failed checks. Retain has no effect on other kinds of shard.
 func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(error)) {
 	d, ok := s.store.(*durableShard)
 	if !ok {
@@ -168,11 +168,10 @@ func (s *Shard) expireBefore(offset uint64) {
 	}
 }
 
-// logPin holds the arguments of PinLog.
 type logPin struct {
 	offset     atomic.Uint64
 	extraBytes atomic.Int64
-	log        atomic.Pointer[seglog.Log] // the log to pin; nil unless the shard is unreplicated
+	log        atomic.Pointer[seglog.Log] // the log to pin; set by Retain, so nil unless the shard is durable
 }
 
 // PinLog lets the log exceed its size limit by up to extraBytes to retain the records from offset on.
@@ -193,7 +192,7 @@ func (s *Shard) LogPin() (offset uint64, extraBytes int64) {
 	return s.retention.pin.offset.Load(), s.retention.pin.extraBytes.Load()
 }
 
-// SlowestSubscription returns the lowest offset that a subscription still needs, or math.MaxUint64.
+// SlowestSubscription returns the lowest offset that a subscription still needs, or math.MaxUint64 if there is none.
 func (s *Shard) SlowestSubscription() uint64 {
 	lowest := uint64(math.MaxUint64)
 	s.subs.mu.Lock()
@@ -204,5 +203,5 @@ func (s *Shard) SlowestSubscription() uint64 {
 	return lowest
 }
 
-// AppendedBytes returns the size of the batches committed since the shard was opened.
+// AppendedBytes returns the total size of the batches committed to the tail ring since the shard was opened.
 func (s *Shard) AppendedBytes() uint64 { return s.tail.position().bytes }

@@ -30,8 +30,8 @@ type localStore interface {
 	store
 	// reserveOffsets ensures that the offsets below end are never assigned again after a restart.
 	reserveOffsets(end uint64) error
-	// write stores a staged write group, and commits or fails it, possibly later. from and before are the
-	// appender's state before the group was staged.
+	// write stores a staged write group, and commits or fails it, possibly later. The other parameters are the
+	// appender's next offset and staging cursor before g was staged, which are restored if the append fails.
 	write(g *writeGroup, from uint64, before stagingCursor)
 	// usedBytes returns the size that counts against Config.MaxBytes, including writes in flight.
 	usedBytes() int64
@@ -42,7 +42,6 @@ type localStore interface {
 	reclaimTrimmed()
 }
 
-// attach makes w the writer of its shard and sets the shard's next offset.
 func (w *sequencer) attach(store localStore, next uint64, to destination) {
 	s := w.shard
 	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
@@ -142,7 +141,7 @@ func (w *sequencer) appendGroup(g *writeGroup) {
 	w.store.write(g, from, before)
 }
 
-// appendTime returns the time for the next records: clock, unless an earlier record has a later time.
+// appendTime returns the timestamp for the next records: the given clock reading, or the newest record's time if later.
 func (w *sequencer) appendTime(clock int64) int64 {
 	if w.lastTime == 0 {
 		w.lastTime = w.store.logStats().NewestMicros
@@ -156,8 +155,8 @@ func (w *sequencer) unstage(from uint64, before stagingCursor) {
 	w.next, w.staging = from, before
 }
 
-// admitPublishes completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It
-// assigns offsets to the others, which remain in g, and returns the offset after them.
+// admitPublishes passes duplicates to ackDuplicate, and rejects publishes that are out of sequence or exceed MaxBytes.
+// It assigns offsets to the others, which remain in g, and returns the offset after them.
 func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	free := w.freeBytes(g.publishes, maxBytes)
@@ -191,7 +190,7 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	return next
 }
 
-// ackDuplicate acknowledges the retried batch p once the original batch, described by first, is committed.
+// ackDuplicate acknowledges the retried batch p with the original batch's offset, once the original is committed.
 func (w *sequencer) ackDuplicate(g *writeGroup, p *Publish, first batchInfo) {
 	p.offset = first.offset
 	if first.offset >= w.next { // the original is in this write group

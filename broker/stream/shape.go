@@ -71,7 +71,7 @@ func (o *SubscribeOptions) EffectiveShape() Shape {
 
 // shapedPiece implements nextPiece for frames that must be re-encoded with a Shape.
 func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
-	if s.exceedsBudget(f.Size) { // the encoding counts as this subscriber's memory, because a stalled write outlives the cache
+	if s.exceedsBudget(f.Size) { // count the encoding against this subscriber, because a stalled write retains it after eviction
 		return Piece{}, false
 	}
 	if s.encodings == nil {

@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// shapeCacheDivisor sets the total size limit of a shard's shape caches to the tail ring's limit divided by this
-	// value.
+	// shapeCacheDivisor limits all of a shard's shape caches together to 1/shapeCacheDivisor of the tail ring's limit.
 	shapeCacheDivisor = 4
 	// maxBlockEntries limits the number of encodings in a block, because empty encodings would never fill its buffer.
 	maxBlockEntries = 256
@@ -125,8 +124,9 @@ func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
 	return e, ok
 }
 
-// add encodes f and stores the result. limit is the total size limit of the shard's caches. Each cache may exceed its
-// share by one block of at most maxChunkBytes. The caller holds mu.
+// add encodes f, stores the result and evicts old blocks. limit is the total size limit of the shard's caches. Each
+// cache may exceed its share by one block of at most maxChunkBytes. A cache with a single subscription has no share, so
+// it keeps at most that block. The caller holds mu.
 func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	scratch := bufpool.Take(min(2*f.Records.Size()+minChunkBytes, wire.MaxPayload))
 	defer scratch.Give()
@@ -150,7 +150,6 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	return e, nil
 }
 
-// blockFor returns the newest block, with capacity for n more bytes.
 func (c *shapeCache) blockFor(n int) *block {
 	size := minChunkBytes
 	if len(c.blocks) > 0 {

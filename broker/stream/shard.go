@@ -26,7 +26,7 @@ type Shard struct {
 	fence commitFence
 
 	retention     retention
-	maxBytes      atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
+	maxBytes      atomic.Int64  // size at which publishes are rejected, or 0; see Config.MaxBytes and Retain
 	compress      atomic.Bool   // the current Config.Compress
 	expiredBefore atomic.Uint64 // offset below which records have expired and are not delivered, even from the ring
 
@@ -74,8 +74,8 @@ func newShard(cfg Config) *Shard {
 // Publish queues a batch without waiting for a subscriber or a commit. The caller must limit the queued bytes.
 func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 
-// StartGeneration appends a generation-start record, which takes one offset and is reported to subscribers only in
-// skipped_before. done is called like Publish.Done.
+// StartGeneration appends a generation-start record. It takes one offset, which subscribers see only as a skipped
+// offset. The done callback follows the rules of Publish.Done.
 func (s *Shard) StartGeneration(body []byte, done func(Result)) {
 	s.Publish(&Publish{isControl: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
 }
@@ -91,7 +91,7 @@ func (s *Shard) writeError() error {
 // Mark returns the committed mark, which is the offset after the last readable record.
 func (s *Shard) Mark() uint64 { return s.mark.Load() }
 
-// Written returns the offset after the last written record, committed or not. Lower offsets may yet be acknowledged.
+// Written returns the offset after the last written record. It exceeds Mark while writes are waiting to commit.
 func (s *Shard) Written() uint64 { return s.store.writtenEnd() }
 
 // Oldest returns the first readable offset.

@@ -32,15 +32,16 @@ const (
 
 func (a *appender) releaseChunk() { a.staging.chunk = nil }
 
-// stage encodes all publishes of g as frames with the append time now.
+// stage encodes the publishes of g as frames for the given destinations. now is the append time in Unix microseconds.
 func (a *appender) stage(g *writeGroup, now int64, to destination) {
 	for i := 0; i < len(g.publishes); {
 		i = a.stageFrame(g, i, now, to)
 	}
 }
 
-// stageFrame encodes one frame that starts with publish i, and returns the index of the next publish. It merges small
-// publishes up to the batch limits. An idempotent publish needs its own log record, so it is never merged.
+// stageFrame encodes one frame that starts with publish i, and returns the index of the first publish left over. It
+// merges small publishes up to Config.BatchEvents and Config.BatchBytes. An idempotent publish needs its own log
+// record, so it is never merged.
 func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (after int) {
 	first := g.publishes[i]
 	if first.isControl {
@@ -106,7 +107,8 @@ const maxJoinedBytes = wire.MaxPayload / 4
 
 // joinMetadata returns the merged metadata and the append time of publishes. The next call overwrites the metadata.
 func (g *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
-	// A mirror's batches carry timestamps. If the metadata is one common timestamp, omit it to avoid re-encoding later.
+	// A mirror's batches carry timestamps as metadata. If all have the same timestamp and no other metadata, use it as
+	// the append time and omit the metadata, so that delivery need not re-encode the frame.
 	first, uniform := publishes[0].Records.Meta.OnlyTime()
 	for i := 1; uniform && i < len(publishes); i++ {
 		micros, ok := publishes[i].Records.Meta.OnlyTime()

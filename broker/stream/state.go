@@ -10,10 +10,10 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// ReasonShardState is the Reason of a command in a cluster whose brokers do not all support shard state.
+// ReasonShardState is the Reason of a command that is rejected because not all brokers support shard state yet.
 const ReasonShardState = "shard_state"
 
-// ReasonNotDurable is the Reason of an operation that the stream's durability does not support.
+// ReasonNotDurable is the Reason of a request that is rejected because the stream's Durability does not support it.
 const ReasonNotDurable = "not_durable"
 
 var _ shardstate.Store = (*Shard)(nil)
@@ -67,7 +67,7 @@ func (s *Shard) LocalState() (shardstate.View, error) {
 	return shardstate.View{State: s.Tables(), Next: s.Mark(), Epoch: epoch}, nil
 }
 
-// ReadState implements shardstate.Store.
+// ReadState implements shardstate.Store. Unlike LocalState, it first confirms leadership, so the view is not stale.
 func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
 	if store := s.StateStore(); store != nil {
 		return store.ReadState(ctx)
@@ -89,7 +89,7 @@ func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
 	s.submit(new(submission), c, func(r Result) { done(r.Value, r.Err) })
 }
 
-// submit is like Submit, but stores the request in into, which the caller must not reuse.
+// submit is like Submit, but builds the request in the given submission, which the caller must not reuse.
 func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)) {
 	*into = submission{c, Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
 	p := &into.publish
@@ -110,8 +110,8 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 	}
 }
 
-// Execute submits a command and waits for its result. If ctx ends first, the error wraps ErrOutcomeUnknown, and the
-// shard can still read c.Data.
+// Execute submits a command and waits for its result. If ctx ends first, the error wraps ErrOutcomeUnknown. The command
+// may then still run, so the caller must not modify c.Data.
 func (s *Shard) Execute(ctx context.Context, c shardstate.Command) (result any, err error) {
 	s.ExecuteAll(ctx, []shardstate.Command{c}, func(_ int, r any, e error) { result, err = r, e })
 	return result, err
@@ -185,7 +185,6 @@ func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	s.mark.Store(mark)
 }
 
-// noHistoryError returns the error for an operation that a memory stream does not support.
 func noHistoryError() *Error {
 	return invalidRequest(ReasonNotDurable, "the operation requires a Durable, Quorum or Postgres stream")
 }

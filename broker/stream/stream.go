@@ -43,7 +43,7 @@ type Stream struct {
 	places           []Place
 }
 
-// NewStream returns a stream whose shards are places, indexed by shard number.
+// NewStream returns a stream with the given shard handles, which are indexed by shard number.
 func NewStream(n Name, incarnation string, d Durability, r wire.Routing, places []Place) *Stream {
 	return &Stream{Name: n, Incarnation: incarnation, GroupIncarnation: incarnation, Durability: d, Routing: r, places: places}
 }

@@ -23,14 +23,14 @@ type SubscribeOptions struct {
 	Compressed bool
 	// Deleted is set if the client supports the stream_deleted notice.
 	Deleted bool
-	// Live is the source's committed mark, which can be ahead of a mirror's mark. A subscription may start at up to
-	// Live.
+	// Live is the source's committed mark, which can be ahead of a mirror's. Start offsets up to Live are accepted.
 	Live uint64
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string
 }
 
-// Subscribe registers a subscription. It records the committed mark before any history is read, so no record is missed.
+// Subscribe registers a subscription that delivers every record from o.Start on. It fails if the shard is closed or is
+// not the leader, or if the start offset is outside the log or known to be corrupt.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	s.subs.mu.Lock()
@@ -73,7 +73,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
 		at := s.tail.position() // can be later than mark if a commit is in progress
 		if !s.hasHistory() && sub.queue.Load().OnFull == Block {
-			if _, exact, _, ok := s.tail.seek(start); ok { // the ring must retain every batch from start on, so use the exact position
+			if _, exact, _, ok := s.tail.seek(start); ok { // the position is how the ring knows what to retain, so it must be exact
 				at = exact
 			}
 		}
@@ -125,7 +125,6 @@ func (s *Shard) unregister(sub *Subscription) {
 	s.blockers.remove(sub)
 }
 
-// endSubscriptions rejects new subscriptions and stops the existing ones.
 func (s *Shard) endSubscriptions(reason EndReason) {
 	s.subs.mu.Lock()
 	s.subs.end = reason
@@ -137,7 +136,7 @@ func (s *Shard) endSubscriptions(reason EndReason) {
 	s.watchers.wake()
 }
 
-// End stops the subscription with the given id with EndRemoved, and reports whether it exists.
+// End stops the subscription that has this id, with reason EndRemoved. It reports whether the subscription existed.
 func (s *Shard) End(id uint64) bool {
 	s.subs.mu.Lock()
 	sub := s.subs.byID[id]

@@ -88,7 +88,7 @@ func (s *Subscription) ID() uint64 { return s.opts.ID }
 // StartOffset returns the offset at which the subscription started.
 func (s *Subscription) StartOffset() uint64 { return s.startOffset }
 
-// LiveOffset returns the committed mark at the time of Subscribe. Records below it are history.
+// LiveOffset returns the offset at which the shard's records ended at the time of Subscribe. Earlier ones are history.
 func (s *Subscription) LiveOffset() uint64 { return s.liveOffset }
 
 // Lagged reports whether the client accepts the subscription_lagged notice.
@@ -130,7 +130,7 @@ func (s *Subscription) setPosition(at position) {
 
 func (s *Subscription) position() position { return position{s.entries.Load(), s.bytes.Load()} }
 
-// Info describes the subscription.
+// Info returns a snapshot of the subscription's position, lag and delivery counters.
 func (s *Subscription) Info() SubscriptionInfo {
 	mark := s.shard.mark.Load()
 	next := s.next.Load()
@@ -155,11 +155,11 @@ type SubscriptionInfo struct {
 	Conn, Principal string
 	State           State
 	OnFull          OnFull
-	QueueEntries    int    // maximum allowed value of LagEntries
+	QueueEntries    int    // lag limit in batches; the OnFull policy applies when LagEntries reaches it
 	Next            uint64 // first offset not yet sent to the client
 	Live, Mark      uint64
-	// LagRecords counts offsets. LagEntries and LagBytes are compared with the queue limit, and are 0 until the
-	// subscription has reached the ring.
+	// LagRecords counts the undelivered offsets. LagEntries and LagBytes count the undelivered batches and their size,
+	// to which the lag limit applies. Both are 0 until the subscription has reached the tail ring.
 	LagRecords, LagEntries, LagBytes uint64
 	Delivered, Dropped               uint64 // numbers of records delivered and dropped
 	Since                            time.Time

@@ -13,10 +13,11 @@ import (
 )
 
 const (
+	// firstChunkBytes is the size of a ring's first chunk (see minChunkBytes). Later ones double, up to maxChunkBytes.
 	firstChunkBytes = 16 << 10
 	// minChunkBytes is the smallest first chunk of a large ring. It keeps a shard with few records small.
 	minChunkBytes = 512
-	// maxChunkBytes limits the size of a chunk. A stalled subscriber keeps one chunk in memory even after its eviction.
+	// maxChunkBytes limits a chunk, unless one frame is larger. A stalled subscriber keeps its evicted chunk in memory.
 	maxChunkBytes = 256 << 10
 )
 
@@ -32,7 +33,7 @@ type chunk struct {
 	precedingEnd uint64   // offset after the last record before this chunk; offsets from there to base are skipped
 	base         uint64   // offset of the first record
 	start        position // position of the first frame
-	buf          []byte   // encoded frames; the first visible bytes never change
+	buf          []byte   // encoded frames; bytes that are visible never change
 
 	visible atomic.Int64          // number of committed bytes, which subscribers may read
 	next    atomic.Pointer[chunk] // following chunk; set once visible is final, cleared on eviction
@@ -64,8 +65,8 @@ func (t *tail) position() position {
 	return position{t.committedEnd.entries.Load(), t.committedEnd.bytes.Load()}
 }
 
-// alloc returns n writable bytes for a frame that starts at base. It starts a new chunk unless the frame fits the
-// newest one and continues its offsets.
+// alloc returns n writable bytes for a frame that starts at offset base. It starts a new chunk unless the frame fits
+// the newest one and continues its offsets. arrived and appended are the frame's times in Unix microseconds.
 func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int64) (*chunk, []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +98,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 	return last, b
 }
 
-// unstage discards the uncommitted frames that follow byte offset to of chunk c, including any later chunks.
+// unstage discards uncommitted frames. It truncates chunk c to the given size and removes all later chunks.
 func (t *tail) unstage(c *chunk, to int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,7 +133,6 @@ func (t *tail) makeVisible(c *chunk, n int, entries int) {
 	t.committedEnd.bytes.Add(uint64(grown))
 }
 
-// linkChunk makes c the successor of the preceding chunk, and evicts old chunks.
 func (t *tail) linkChunk(c *chunk) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,8 +145,8 @@ func (t *tail) linkChunk(c *chunk) {
 	t.evict(t.limit, c, t.retainFrom)
 }
 
-// evict removes the oldest chunks until the ring is within limit. It stops early at the chunk upTo, at the position
-// that the function needed returns, or at a chunk whose successor is not visible yet. The caller holds mu.
+// evict removes the oldest chunks until the ring is within limit. It never evicts upTo or the newest visible chunk. If
+// the needed callback is set, the data from the position that it returns is also kept. The caller holds mu.
 func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	if t.allocatedBytes <= limit {
 		return
@@ -172,7 +172,6 @@ func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	}
 }
 
-// configure replaces limit and retainFrom, and evicts accordingly.
 func (t *tail) configure(limit int64, retainFrom func() position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -227,14 +226,12 @@ func (t *tail) bytes() int64 {
 	return t.allocatedBytes
 }
 
-// timeAt returns the append time of the frame at base in c.
 func (t *tail) timeAt(c *chunk, base uint64) int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return c.times.At(base)
 }
 
-// shapeLimit returns the memory limit of the shard's shape caches.
 func (t *tail) shapeLimit() int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

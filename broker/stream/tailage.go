@@ -16,8 +16,8 @@ func (c *chunk) noteArrival(offset uint64, micros int64) {
 	}
 }
 
-// firstArrivalAfter returns the first offset whose record may have arrived after cutoff. later is the maximum time
-// between cutoff and that record's arrival.
+// firstArrivalAfter returns the first offset whose record may have arrived after cutoff, or false if there is none.
+// Arrivals are recorded in whole seconds, so the duration is an upper limit on how long after cutoff that was.
 func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -31,7 +31,7 @@ func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Du
 	return 0, 0, false
 }
 
-// setTailMaxAge sets the age limit of a shard without a local log and enforces it until Close.
+// setTailMaxAge sets the age at which records leave the ring of a memory shard or mirror. It is enforced until Close.
 func (s *Shard) setTailMaxAge(maxAge time.Duration) {
 	if s.retention.tailMaxAge.Swap(int64(maxAge)) != int64(maxAge) {
 		s.checkTailAge()

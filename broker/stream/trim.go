@@ -9,10 +9,11 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// MaxTrimHeaderBytes limits Trim.Headers.
+// MaxTrimHeaderBytes is the size limit of Trim.Headers. A trim with larger headers is rejected.
 const MaxTrimHeaderBytes = 64 << 10
 
-// These are the values of Error.Reason in errors that Trim returns.
+// These are the values of Error.Reason when Trim fails because, respectively, Before is beyond the next offset, the
+// cluster does not support trims yet, or the write was not confirmed in time.
 const (
 	ReasonTrimPastTail = "trim_past_tail"
 	ReasonHeadTrim     = "head_trim"
@@ -22,7 +23,7 @@ const (
 // Trim is a request to remove the records below Before, provided that the shard's next offset is Expected.
 type Trim struct {
 	Before, Expected uint64
-	// Unconditional ignores Expected.
+	// Unconditional makes the trim apply whatever the shard's next offset is, so Expected is ignored.
 	Unconditional bool
 	// Headers are returned to subscribers that request a trimmed offset.
 	Headers []byte
@@ -37,7 +38,8 @@ type Trimmed struct {
 
 var errAlreadyTrimmed = errors.New("stream: the records are already removed")
 
-// Trim durably raises the shard's oldest offset.
+// Trim durably removes the records below t.Before. Unless t.Unconditional is set, it fails if the shard's next offset
+// is not t.Expected. It requires a Durable or Quorum shard that holds no atomic commits.
 func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 	expected := &t.Expected
 	if t.Unconditional {

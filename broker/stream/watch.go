@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Waker is notified when a shard's committed mark advances. Wake must not block and may be called from any goroutine.
-// Implementations must be comparable.
+// Waker is notified when a shard's committed mark advances, or when the shard is paused or closed. Wake must not block
+// and may be called from any goroutine. Implementations must be comparable.
 type Waker interface{ Wake() }
 
 // watchers is the copy-on-write list of a shard's Wakers. Reading it costs one atomic load.
@@ -40,7 +40,7 @@ func (s *Shard) Watch(w Waker) {
 	}
 }
 
-// Unwatch reverses one call of Watch.
+// Unwatch stops waking w. If Watch was called several times with w, it removes only one registration.
 func (s *Shard) Unwatch(w Waker) {
 	list := &s.watchers
 	list.mu.Lock()

@@ -12,7 +12,7 @@ import (
 
 // writeGroup is the unit of group commit: the publishes of one log append, encoded as frames.
 type writeGroup struct {
-	refs       atomic.Int32 // reference count; the sequencer and the goroutine that completes the group each hold one
+	refs       atomic.Int32 // reference count; durableShard.write holds a second reference during the append
 	publishes  []*Publish
 	duplicates []*Publish // retried batches, acknowledged when this group commits
 	frames     []stagedRange
@@ -33,7 +33,7 @@ type stagedRange struct {
 
 var writeGroupPool sync.Pool
 
-// maxPooledFrameBytes limits the frame buffer that a pooled write group retains.
+// maxPooledFrameBytes is the largest frame buffer that a write group keeps when it returns to the pool.
 const maxPooledFrameBytes = 1 << 20
 
 func newWriteGroup() *writeGroup {
@@ -72,7 +72,6 @@ func (g *writeGroup) release() {
 	writeGroupPool.Put(g)
 }
 
-// fail completes every publish of the write group with err, and releases the group.
 func (g *writeGroup) fail(err error) {
 	for _, p := range g.publishes {
 		p.Done(Result{Err: err})

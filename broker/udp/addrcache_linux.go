@@ -5,14 +5,14 @@ import (
 	"net/netip"
 )
 
-// maxCachedAddrs limits an addrCache to about 8 MiB.
+// maxCachedAddrs limits an addrCache to about 8 MiB. A full cache is emptied.
 const maxCachedAddrs = 1 << 16
 
 // addrCache reuses the addresses of recent senders. With many connections, allocating an address per datagram would
 // cause most of the broker's garbage.
 type addrCache map[netip.AddrPort]*net.UDPAddr
 
-// get returns from as a *net.UDPAddr. The result is shared and must not be modified.
+// get returns the sender's address as a *net.UDPAddr. The result is shared and must not be modified.
 func (c *addrCache) get(from netip.AddrPort) *net.UDPAddr {
 	addr := (*c)[from]
 	if addr == nil {

@@ -55,8 +55,8 @@ func newConn(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	return conn, report, nil
 }
 
-// ReadBatch waits for a datagram and reads up to len(ms) of them, one per message. A datagram larger than its buffers
-// is truncated, except as described at Options.LargeHandshakes. flags are used only without GRO.
+// ReadBatch waits for a datagram and reads up to len(ms) datagrams, one per message. A datagram larger than its
+// message's buffers is truncated, except as described at Options.LargeHandshakes. flags is ignored with GRO.
 func (c *Conn) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	switch {
 	case c.gro != nil:

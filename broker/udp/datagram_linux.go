@@ -16,8 +16,8 @@ import (
 // datagram stores the arguments and results of a sendmsg or recvmsg call, so that neither call allocates.
 //
 // The calls never block, so they bypass the Go scheduler. Package net instead notifies the scheduler of each call,
-// which wakes the monitor thread and can hand the processor to another thread during a long send. Package net also
-// serializes all connections on the socket's write lock.
+// which wakes the runtime's sysmon thread and can cause a thread switch during a long send. Package net also serializes
+// all connections on the socket's write lock.
 type datagram struct {
 	header unix.Msghdr
 	data   unix.Iovec
@@ -69,7 +69,6 @@ func trySend(socket syscall.RawConn, b, oob []byte, to netip.AddrPort) bool {
 	return socket.Control(d.sendmsg) == nil && d.errno == 0
 }
 
-// receive waits for a datagram until the socket's read deadline.
 func (d *datagram) receive(socket syscall.RawConn, b, oob []byte) (n, oobn int, from netip.AddrPort, err error) {
 	d.prepare(b, oob, unix.SizeofSockaddrInet6)
 	if err := socket.Read(d.recvmsg); err != nil {

@@ -11,14 +11,14 @@ const (
 	// MTU discovery raises the size after the handshake.
 	InitialPacketSize = 1200
 
-	// maxHandshakeBytes is the size limit of a handshake datagram. When the published clients dial a loopback address,
-	// they pad handshake datagrams to 4096 bytes (16336 on macOS). quic-go reads only 1452 bytes of a datagram, and a
-	// client learns that limit only during the handshake.
+	// maxHandshakeBytes is the largest handshake datagram that is read in full; a larger one is truncated. Some Felix
+	// clients pad handshake datagrams to 4096 bytes (16336 on macOS) when they dial a loopback address. quic-go reads
+	// only 1452 bytes of a datagram, and a client learns that limit only during the handshake.
 	maxHandshakeBytes = 16 << 10
 
-	// remoteHandshakeRate is the number of large datagrams accepted per second from other
-	// hosts, such as the proxy behind a container's published port. It limits the memory
-	// that unauthenticated peers can occupy in quic-go's queues.
+	// remoteHandshakeRate is how many large handshake datagrams per second are read in full from non-loopback
+	// addresses, such as the proxy behind a container's published port. Further ones are truncated. The rate limits the
+	// memory that unauthenticated peers can occupy in quic-go's queues.
 	remoteHandshakeRate = 256
 
 	// longHeader is set in the first byte of QUIC handshake packets (RFC 9000, 17.2).

@@ -44,7 +44,6 @@ type Report struct {
 	Wanted int
 }
 
-// undersized reports whether a buffer is known to be smaller than requested.
 func (r Report) undersized(o Options) bool {
 	return r.ReadBuffer > 0 && r.ReadBuffer < o.ReadBuffer || r.WriteBuffer > 0 && r.WriteBuffer < o.WriteBuffer
 }

@@ -12,8 +12,8 @@ const (
 	// A path is dead after no acknowledgement for pathTimeout or pathTimeoutRTTs round trips, whichever is longer.
 	pathTimeout     = 3 * time.Second
 	pathTimeoutRTTs = 8
-	// minUnackedBytes is how much must be sent before an acknowledgement is expected: two full packets. Packets with
-	// only ACKs are not acknowledged, but an endpoint requests an acknowledgement before it has sent this much.
+	// minUnackedBytes is how much must be sent before PathWatch expects an ACK: two full packets. A smaller amount may
+	// consist of ACK-only packets, which the peer does not acknowledge.
 	minUnackedBytes = 2 * 1280
 )
 

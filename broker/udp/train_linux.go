@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// maxTrain is the size of the read buffer. It fits the largest UDP payload, which is the most that one read
-	// returns.
+	// maxTrain is the size of the read buffer. One read returns at most the largest UDP payload, so it always fits.
 	maxTrain = 1 << 16
 	// oobSpace fits the control messages of one read: segment size, ECN and packet info.
 	oobSpace = 256

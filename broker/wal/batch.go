@@ -2,7 +2,7 @@ package wal
 
 import "fmt"
 
-// maxRetainedBuf is the capacity of the largest buffer that is reused for the next batch.
+// maxRetainedBuf is the largest buffer capacity that is reused for the next batch. A larger buffer is freed.
 const maxRetainedBuf = 8 << 20
 
 // batch accumulates the records that one commit writes.
@@ -48,7 +48,7 @@ func (b *batch) reset() {
 func (b *batch) empty() bool { return b.records == 0 }
 
 // beginAppend waits until the pending batch has capacity for size bytes and returns that batch. It adds a record that
-// binds o's id to its key, if the file has none yet. On success mu is held, and the caller must call endAppend.
+// maps o's id to its key, if the file has none yet. On success it returns with mu held, and endAppend must follow.
 func (l *Log) beginAppend(o owner, size int) (*batch, error) {
 	s := o.base()
 	if size > maxItemBytes {

@@ -59,11 +59,10 @@ func parseBatchHeader(b []byte, seed uint32) (h batchHeader, ok bool) {
 	return h, true
 }
 
-// maxBatchLen is an upper limit on the length of a batch. It allows for the largest Config.BatchBytes, one
-// oversized item and the key declarations.
+// maxBatchLen is the largest length that a valid batch header can state. It allows for the largest Config.BatchBytes,
+// one oversized item and the key declarations.
 const maxBatchLen = maxBatchBytes + 2*maxItemBytes
 
-// bodyOK reports whether the records match the checksum in the trailer.
 func (h *batchHeader) bodyOK(body, trailer []byte) bool {
 	return crc32.Update(h.crc, castagnoli, body) == binary.BigEndian.Uint32(trailer)
 }

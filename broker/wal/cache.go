@@ -29,7 +29,6 @@ func (c *cache) add(entries []Entry) {
 	c.shrink()
 }
 
-// shrink evicts the oldest entries until the cache is within its limit.
 func (c *cache) shrink() {
 	n := 0
 	for n < len(c.entries) && c.bytes > c.limit {
@@ -39,7 +38,7 @@ func (c *cache) shrink() {
 	c.drop(n)
 }
 
-// drop evicts the first n entries. Their slice elements are freed when the slice is next reallocated.
+// drop evicts the first n entries. It clears them, because the backing array lives until the slice is next reallocated.
 func (c *cache) drop(n int) {
 	clear(c.entries[:n])
 	c.entries = c.entries[n:]

@@ -31,7 +31,7 @@ func (l *Log) runCommitter() {
 }
 
 // takeBatch returns the pending batch, or nil if the batch need not be written yet. A batch without waiters is written
-// only when the log is closing (last) or when an append is blocked because the batch is full.
+// only if the last parameter shows that the log is closing, or if an append is blocked because the batch is full.
 func (l *Log) takeBatch(last bool) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,7 +50,6 @@ func (l *Log) takeBatch(last bool) *batch {
 	return b
 }
 
-// commit writes and syncs a batch and notifies its waiters.
 func (l *Log) commit(b *batch) {
 	pos, err := int64(0), l.poisonErr()
 	if err == nil {

@@ -21,9 +21,9 @@ const (
 	maxFileBytes  = 1 << 30
 	maxBatchBytes = 64 << 20
 
-	// maxKeyBytes limits the key of a journal or an entry store.
+	// maxKeyBytes limits the key of a journal or an entry store. Log.Journal and Log.Entries reject a longer key.
 	maxKeyBytes = 200
-	// maxItemBytes limits the encoded size of one journal append or entry.
+	// maxItemBytes limits the encoded size of one journal append or entry. A larger one is rejected.
 	maxItemBytes = 64 << 20
 )
 
@@ -33,7 +33,7 @@ type Config struct {
 	Dir string // the log's own directory; created if missing
 
 	FileBytes int64 // size at which the log rolls to a new file; defaults to 64 MiB
-	MaxBytes  int64 // total size above which Pressure is called, without rejecting appends; defaults to 512 MiB
+	MaxBytes  int64 // total size above which Pressure is called; appends are still accepted; defaults to 512 MiB
 
 	// BatchBytes limits the data queued for the next commit. An append that would exceed it blocks, and a
 	// larger item gets its own batch. It defaults to 4 MiB.
@@ -49,8 +49,8 @@ type Config struct {
 	// Pressure, if set, is called every second while the log exceeds MaxBytes. It receives the keys that pin the oldest
 	// file, whose owners should release data. It runs on its own goroutine and may block. Close waits for it.
 	Pressure func(keys []string)
-	// Reclaim, if set, is like Pressure, but is called below MaxBytes while most writes change shard state (see
-	// NoteState). It receives each key's highest index or offset in the oldest file.
+	// Reclaim, if set, is like Pressure, but lets the log shrink before it reaches MaxBytes. It is called while most
+	// writes change shard state (see NoteState), and receives each key's highest index or offset in the oldest file.
 	Reclaim func(pins map[string]uint64)
 	// Synced, if set, receives the duration and result of each file sync. It must not block or call the log.
 	Synced func(took time.Duration, err error)

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// dropRetryDelay is how long the cleaner waits after it failed to drop a file.
+// dropRetryDelay is how long the cleaner waits before it tries again to drop a file.
 const dropRetryDelay = time.Second
 
-// runCleaner drops unpinned files, oldest first. If the log is still too large, it wakes runPressure.
+// runCleaner drops unpinned files, oldest first. It wakes runPressure if the log is too large or a reclaim is due.
 func (l *Log) runCleaner() {
 	defer l.wg.Done()
 	timer := time.NewTimer(dropRetryDelay)

@@ -108,9 +108,9 @@ func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
 	return r.entry(), nil
 }
 
-// Append durably adds entries. The first entry must directly follow Last. If the store is empty, it may have any index
-// from 1. After an error the store contains none of the entries, although some may reappear after a crash. The cache
-// retains Data and Ext, so the caller must not modify them.
+// Append durably adds entries. Their indexes must be consecutive and directly follow Last, except that an empty store
+// accepts any first index above 0. After an error the store contains none of the entries, although some may reappear
+// after a crash. The cache retains Data and Ext, so the caller must not modify them.
 func (e *Entries) Append(entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -189,7 +189,6 @@ func (e *Entries) finishAppend() {
 	e.l.mu.Unlock()
 }
 
-// addCommitted makes committed entries visible to readers.
 func (e *Entries) addCommitted(entries []Entry, refs []entryRef) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -203,7 +202,8 @@ func (e *Entries) addCommitted(entries []Entry, refs []entryRef) {
 
 var errEntryGap = errors.New("entry index is not contiguous")
 
-// recoverEntryLocked adds an entry found by recovery, replacing any at or after index. The caller holds Log.mu.
+// recoverEntryLocked adds an entry that recovery found, replacing those with the same or a higher index. The caller
+// holds Log.mu.
 func (e *Entries) recoverEntryLocked(index uint64, ref entryRef) error {
 	if last := e.last.Load(); last != 0 {
 		if index > last+1 {

@@ -21,7 +21,7 @@ type file struct {
 
 	// pins maps each owner to its highest offset or index in this file. It is guarded by Log.mu.
 	pins    map[owner]uint64
-	renamed bool // whether the file was renamed for reuse, possibly not yet durably; owned by the cleaner
+	renamed bool // whether the cleaner has renamed the file to drop it, possibly not yet durably
 }
 
 func (f *file) close() {
@@ -34,7 +34,6 @@ func (f *file) close() {
 // pinLocked records that o has data in the file up to the offset or index upTo.
 func (f *file) pinLocked(o owner, upTo uint64) { f.pins[o] = max(f.pins[o], upTo) }
 
-// neededLocked reports whether any owner still needs data in the file.
 func (f *file) neededLocked() bool {
 	for o, upTo := range f.pins {
 		if o.pins(upTo) {
@@ -45,7 +44,7 @@ func (f *file) neededLocked() bool {
 	return false
 }
 
-// lowerPinsLocked updates the pins after o's entries from index on were truncated.
+// lowerPinsLocked lowers o's pins after a truncation has removed the entry with the given index and all later ones.
 func (l *Log) lowerPinsLocked(o owner, index uint64) {
 	for _, f := range l.files {
 		if upTo, ok := f.pins[o]; ok && upTo >= index {
@@ -63,7 +62,7 @@ const (
 
 var zeros [64 << 10]byte // source of zeros for preallocation; never modified
 
-// preallocate writes zeros after end if the write up to end has extended the file. An error does not fail the commit.
+// preallocate extends the file with zeros, up to limit, if the write that ended at position end has grown the file.
 func (f *file) preallocate(end, limit int64) error {
 	if end <= f.size {
 		return nil

@@ -12,7 +12,7 @@
 //
 // Each file has visible contents and durable contents, tracked in 512-byte sectors that are
 // written atomically. A write marks sectors dirty. File.Datasync makes the dirty sectors
-// and the file size durable. The crash mode determines what survives:
+// and the file size durable. The [Policy] determines what survives:
 //
 //   - Drop retains only durable contents and sizes.
 //   - Keep retains the visible contents, as when a process is killed.

@@ -6,7 +6,6 @@ import (
 	"slices"
 )
 
-// resize returns b with length n, extended with zeros if necessary.
 func resize(b []byte, n int) []byte {
 	if n <= len(b) {
 		return b[:n]
@@ -41,8 +40,8 @@ func (n *node) write(b []byte, off int64) {
 func (n *node) truncate(size int64) {
 	oldLen := int64(len(n.data))
 	n.data = resize(n.data, int(size))
-	// Mark the resized range dirty. Its old durable contents then survive until the next sync, which overwrites them
-	// even if the file has grown again.
+	// Mark the resized range dirty. A power loss can then restore the range's old contents, until the next sync
+	// overwrites them. That holds even if the file grows again in between.
 	n.markDirty(min(size, oldLen), max(size, oldLen))
 }
 

@@ -69,7 +69,7 @@ func (f *FS) Heal() {
 	f.faults, f.spaceLimit, f.readOnly = nil, -1, false
 }
 
-// SetSpace limits the total size of all files. A negative value removes the limit.
+// SetSpace limits the total size of all files. A write beyond it fails with ENOSPC. A negative value removes the limit.
 func (f *FS) SetSpace(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,7 +91,7 @@ func (f *FS) SetWriteback(p float64) {
 }
 
 // Hold blocks matching operations, before they take effect, until the release function is called. The entered channel
-// receives the path of each blocked call. name selects paths as in Fault.
+// receives the path of each blocked call. The name function selects paths like Fault.Name.
 func (f *FS) Hold(op Op, name func(string) bool) (entered <-chan string, release func()) {
 	h := &hold{op: op, name: name, entered: make(chan string, 64), released: make(chan struct{})}
 	f.mu.Lock()

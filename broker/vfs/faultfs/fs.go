@@ -291,7 +291,6 @@ func (f *FS) Used() int64 {
 	return f.usedBytes()
 }
 
-// usedBytes returns the total size of all files, excluding holes.
 func (f *FS) usedBytes() int64 {
 	seen := map[*node]bool{}
 	var walk func(n *node) int64

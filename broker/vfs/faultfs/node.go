@@ -16,7 +16,7 @@ type node struct {
 
 	holes map[int64]struct{} // sectors of data that were punched and do not count against SetSpace
 
-	syncFailures int // number of failed syncs
+	syncFailures int // number of failed syncs, by which other handles detect that they must report an error
 
 	// Fields of a directory.
 	names   map[string]*node // visible entries
