@@ -17,7 +17,7 @@ import (
 const Redacted = "REDACTED"
 
 // secretNamePattern matches the names of variables, annotations and flags that are likely to contain a secret.
-var secretNamePattern = regexp.MustCompile(`(?i)(token|password|passwd|secret|credential|dsn|api[-_]?key|private[-_]?key|authorization)`)
+var secretNamePattern = regexp.MustCompile(`(?i)(token|password|passwd|passphrase|secret|credential|dsn|api[-_]?key|access[-_]?key|private[-_]?key|authorization)`)
 
 // secretPatterns matches secrets in text: tokens, private keys and values assigned to secret-like names.
 var secretPatterns = []*regexp.Regexp{

@@ -111,7 +111,7 @@ func TestRedactText(t *testing.T) {
 }
 
 func TestRedactPodSpec(t *testing.T) {
-	env := []corev1.EnvVar{{Name: "DB_PASSWORD", Value: "s3cr3t"}, {Name: "TOKEN_FILE", Value: "/token"}, {Name: "URL", Value: "https://a:s3cr3t@b/"}}
+	env := []corev1.EnvVar{{Name: "DB_PASSWORD", Value: "s3cr3t"}, {Name: "GPG_PASSPHRASE", Value: "s3cr3t"}, {Name: "TOKEN_FILE", Value: "/token"}, {Name: "URL", Value: "https://a:s3cr3t@b/"}}
 	args := []string{"run", "--api-token", "s3cr3t", "--token-file", "/token", "-v"}
 	spec := corev1.PodSpec{
 		InitContainers: []corev1.Container{{Env: slices.Clone(env)}}, Containers: []corev1.Container{{Command: slices.Clone(args), Args: slices.Clone(args)}},
