@@ -15,12 +15,12 @@ func (c *command) wantStderr(t *testing.T, want string) {
 	}
 }
 
-func TestSubTimeoutFailsIfNeverOpened(t *testing.T) {
+func TestSubTimeoutFailsOnlyIfRejected(t *testing.T) {
 	h := newTestBroker(t, func(c *broker.Config) { c.TenantLimits.Default.Subscriptions = 2 })
 	h.run(t, 0, "", "stream", "create", "wide", "--shards", "3")
 	h.run(t, 0, "", "sub", "wide", "--group", "g", "--timeout", "1s")
-	h.run(t, 1, "", "sub", "wide", "--group", "g", "--timeout", "1ns").wantStderr(t, "did not open within")
-	sub := h.run(t, 1, "", "sub", "wide", "--timeout", "1s")
+	h.run(t, 0, "", "sub", "wide", "--group", "g", "--timeout", "1ns").wantStderr(t, "did not open within")
+	sub := h.run(t, 1, "", "sub", "wide", "--timeout", "3s")
 	sub.wantStderr(t, "did not open within")
 	sub.wantStderr(t, "tenant_subscriptions")
 }

@@ -46,7 +46,10 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.notice("retrying: %s", oneLine(err))
 	}}
 	var ready atomic.Int64 // number of shards that have been polled successfully
-	cfg.OnReady = func(uint32) { ready.Add(1) }
+	cfg.OnReady = func(uint32) {
+		ready.Add(1)
+		r.setLastRetried(nil)
+	}
 	var stopped error
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
 		r.reportRemoved(ctx, c, &d)
@@ -66,8 +69,10 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	if err != nil {
 		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
 	}
-	if errors.Is(context.Cause(ctx), errIdle) && ready.Load() < int64(shards) {
-		return r.notOpenedError()
+	if ready.Load() < int64(shards) {
+		if err := r.notOpenedError(ctx); err != nil {
+			return err
+		}
 	}
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }

@@ -88,11 +88,8 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	}()
 	for _, shard := range shards {
 		s, err := r.subscribe(ctx, c, shard)
-		if err != nil && errors.Is(context.Cause(ctx), errIdle) {
-			return r.notOpenedError()
-		}
 		if err != nil {
-			return r.classifyEnd(ctx, err)
+			return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
 		}
 		subs = append(subs, s)
 		r.setLastRetried(nil)
@@ -114,12 +111,19 @@ func (r *subRun) setLastRetried(err error) {
 	r.lastRetried = err
 }
 
-// notOpenedError returns the error for a --timeout that expired before every shard could be read.
-func (r *subRun) notOpenedError() error {
+// notOpenedError returns the last rejection if --timeout expired before every shard was open. If the broker was only
+// slow, it prints a notice and returns nil, because scripts use short timeouts on healthy streams.
+func (r *subRun) notOpenedError(ctx context.Context) error {
+	if !errors.Is(context.Cause(ctx), errIdle) {
+		return nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cause := cmp.Or(r.lastRetried, errors.New("the broker has not responded"))
-	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), cause)
+	if r.lastRetried == nil {
+		r.notice("the subscription did not open within %s", term.Duration(r.opts.timeout))
+		return nil
+	}
+	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), r.lastRetried)
 }
 
 // followNewShards starts a goroutine in group for each shard that is added to the stream.
