@@ -184,8 +184,8 @@ func validEntry(l *raft.Log) bool {
 }
 
 // validConfiguration reports whether an encoded configuration has servers and decodes without a panic.
-func validConfiguration(b []byte) (ok bool) {
-	defer func() { ok = recover() == nil }()
+func validConfiguration(b []byte) bool {
+	defer func() { _ = recover() }() // after a panic, the result is false
 	return len(raft.DecodeConfiguration(b).Servers) > 0
 }
 

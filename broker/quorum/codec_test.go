@@ -112,3 +112,9 @@ func FuzzDecode(f *testing.F) {
 		_, _, _, _ = parseTarget(string(b))
 	})
 }
+
+func TestConfigurationWithoutServersIsInvalid(t *testing.T) {
+	if validConfiguration(raft.EncodeConfiguration(raft.Configuration{})) {
+		t.Error("an empty configuration is accepted")
+	}
+}
