@@ -30,8 +30,8 @@ type lastReport struct {
 	report     report
 	receivedAt time.Time // when the report arrived; zero if there is no report
 	failure    string    // error of the last status exchange; empty if a report arrived since
-	// previousAt is when the last report of an earlier instance with this node id arrived.
-	previousAt time.Time
+	// prevInstanceSeenAt is when the last report of an earlier instance with this node id arrived.
+	prevInstanceSeenAt time.Time
 }
 
 // peerPoller is the goroutine that polls one broker.
@@ -169,9 +169,9 @@ func (n *peerMonitor) recordReport(r *report) {
 	n.mu.Lock()
 	before := n.reports[r.Node]
 	if before.receivedAt.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
-		last := lastReport{report: *r, receivedAt: time.Now(), previousAt: before.previousAt}
+		last := lastReport{report: *r, receivedAt: time.Now(), prevInstanceSeenAt: before.prevInstanceSeenAt}
 		if r.Instance != before.report.Instance {
-			last.previousAt = before.receivedAt
+			last.prevInstanceSeenAt = before.receivedAt
 		}
 		n.reports[r.Node] = last
 		n.updateAnyDiskFull()
@@ -229,7 +229,7 @@ func (n *peerMonitor) reportedRecentlyOrIsNew(s quorum.Server, d time.Duration) 
 	w := n.reports[s.Node]
 	last := w.receivedAt
 	if w.report.Instance != s.Instance {
-		last = w.previousAt
+		last = w.prevInstanceSeenAt
 	}
 	if a := n.pollers[s.Node]; a == nil || a.startedAt.After(last) {
 		if a == nil {

@@ -16,7 +16,7 @@ func (w *proposer) beginDelay(e *inflightEntry, expiry *time.Timer) {
 		return
 	}
 	now := time.Now()
-	c := commitdelay.Commit{Round: now.Sub(e.proposedAt), Publishes: len(e.items), Records: delayWeights(e.items), Queued: delayWeights(w.waiting)}
+	c := commitdelay.Commit{Duration: now.Sub(e.proposedAt), Publishes: len(e.items), Records: delayWeights(e.items), Queued: delayWeights(w.waiting)}
 	if limit := w.delay.Begin(now, c); limit > 0 {
 		expiry.Reset(limit)
 	}

@@ -104,7 +104,7 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 		stop, err := c.readNext(limit, maxBytes, &buf, &page)
 		if err != nil {
 			c.next, c.seg = start, nil // undo any advance past control records
-			return Page{First: start, Next: start, Frames: buf[:0]}, c.countError(err)
+			return Page{First: start, Next: start, Frames: buf[:0]}, c.countIfCorrupt(err)
 		}
 		if stop {
 			break
@@ -114,7 +114,7 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 	return page, nil
 }
 
-func (c *Cursor) countError(err error) error {
+func (c *Cursor) countIfCorrupt(err error) error {
 	if _, ok := errors.AsType[*CorruptionError](err); ok {
 		c.l.corruptReads.Add(1)
 	}

@@ -14,7 +14,7 @@ const minDelayRecords = 16
 // called after the last write groups in flight have committed. The caller holds queue.mu.
 func (w *sequencer) beginDelay(committed []*writeGroup) {
 	q, now := &w.shard.queue, time.Now()
-	c := commitdelay.Commit{Round: now.Sub(committed[0].appendedAt), Queued: countRecords(q.waiting)}
+	c := commitdelay.Commit{Duration: now.Sub(committed[0].appendedAt), Queued: countRecords(q.waiting)}
 	for _, group := range committed {
 		c.Publishes += len(group.publishes)
 		c.Records += countRecords(group.publishes)

@@ -5,10 +5,10 @@ import "time"
 const (
 	// Max is the longest time that a commit waits for further publishes.
 	Max = 8 * time.Millisecond
-	// maxRounds limits a delay to this multiple of the previous commit's duration.
-	maxRounds = 3
-	// minRound is the commit duration below which no delay is started, because waiting would gain too little.
-	minRound = 100 * time.Microsecond
+	// maxDelayFactor limits a delay to this multiple of the previous commit's duration.
+	maxDelayFactor = 3
+	// minCommitDuration is the commit duration below which no delay is started, because waiting would gain too little.
+	minCommitDuration = 100 * time.Microsecond
 	// maxBackoffLevel caps backoffLevel, which each failed delay raises. At the cap, 510 commits pass between delays, so
 	// failed delays do not affect the 99th percentile of latency.
 	maxBackoffLevel = 9
@@ -19,8 +19,8 @@ const (
 
 // Commit describes a finished commit.
 type Commit struct {
-	// Round is the commit's duration, from its start until it was durable.
-	Round time.Duration
+	// Duration is the commit's duration, from its start until it was durable.
+	Duration time.Duration
 	// Publishes and Records count the publishes and records in the commit.
 	Publishes, Records int
 	// Queued is the number of records that wait for the next commit.
@@ -44,14 +44,14 @@ func (d *Delay) Begin(now time.Time, c Commit) time.Duration {
 	}
 	d.awaitedRecords = 0
 	switch {
-	case c.Round < minRound || c.Publishes == 1 && c.Queued == 0:
+	case c.Duration < minCommitDuration || c.Publishes == 1 && c.Queued == 0:
 		return 0
 	case d.commitsToSkip > 0:
 		d.commitsToSkip--
 		return 0
 	}
-	limit := min(maxRounds*c.Round, Max)
-	d.awaitedRecords, d.earlyDeadline, d.deadline = c.Records, now.Add(c.Round*2/3), now.Add(limit)
+	limit := min(maxDelayFactor*c.Duration, Max)
+	d.awaitedRecords, d.earlyDeadline, d.deadline = c.Records, now.Add(c.Duration*2/3), now.Add(limit)
 	return limit
 }
 

@@ -12,13 +12,13 @@ const round = time.Millisecond
 func TestEndsWhenPublishersReturn(t *testing.T) {
 	var d Delay
 	now := time.Unix(1, 0)
-	if got := d.Begin(now, Commit{Round: time.Second, Publishes: 1, Records: 64}); got != 0 || d.Active() {
+	if got := d.Begin(now, Commit{Duration: time.Second, Publishes: 1, Records: 64}); got != 0 || d.Active() {
 		t.Errorf("a lone publisher is delayed by %v", got)
 	}
-	if got := d.Begin(now, Commit{Round: time.Microsecond, Publishes: 32, Records: 32, Queued: 32}); got != 0 || d.Active() {
+	if got := d.Begin(now, Commit{Duration: time.Microsecond, Publishes: 32, Records: 32, Queued: 32}); got != 0 || d.Active() {
 		t.Errorf("a commit without a sync is delayed by %v", got)
 	}
-	if got := d.Begin(now, Commit{Round: time.Second, Publishes: 32, Records: 32, Queued: 32}); got != Max {
+	if got := d.Begin(now, Commit{Duration: time.Second, Publishes: 32, Records: 32, Queued: 32}); got != Max {
 		t.Errorf("the limit is %v, want %v", got, Max)
 	}
 	if d.Update(now, 31); !d.Active() {
@@ -57,7 +57,7 @@ func (s *simulation) run(commits int) (size float64, latency time.Duration) {
 		s.arrivals, records = s.arrivals[n:], records+n
 		next, deadline := arrived(), s.now
 		if !s.disabled {
-			deadline += s.delay.Begin(at(), Commit{Round: round, Publishes: n, Records: n, Queued: next})
+			deadline += s.delay.Begin(at(), Commit{Duration: round, Publishes: n, Records: n, Queued: next})
 		}
 		for i := 0; i < n && s.turnaround > 0; i++ {
 			s.arrivals = append(s.arrivals, s.now+s.turnaround+time.Duration(i)*time.Microsecond)

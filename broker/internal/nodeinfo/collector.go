@@ -21,12 +21,12 @@ type Collector struct {
 	probe   func() admin.BrokerFacts
 	started time.Time
 
-	clients    atomic.Pointer[clientSources] // source of connection and load statistics; nil until SetServer is called
+	clients    atomic.Pointer[statsSources] // source of connection and load statistics; nil until SetServer is called
 	lastSample atomic.Pointer[sample]
 	stop, done chan struct{} // channels that stop the sampling goroutine and report its exit; nil before Start
 }
 
-type clientSources struct {
+type statsSources struct {
 	server *server.Server
 	egress *egress.Engine
 }
@@ -45,7 +45,7 @@ func New(streams *registry.Registry, m *metrics.Metrics, probe func() admin.Brok
 
 // SetServer adds client connections and load to the reports.
 func (c *Collector) SetServer(s *server.Server, e *egress.Engine) {
-	c.clients.Store(&clientSources{s, e})
+	c.clients.Store(&statsSources{s, e})
 }
 
 // Start calls Sample in the background, immediately and then every sampleInterval, until Stop is called.

@@ -33,7 +33,7 @@ type pubRun struct {
 	ackedLater           int // acknowledged records that follow the first failure
 	hasOffsets           bool
 	minOffset, maxOffset uint64
-	lastResult           time.Time
+	lastResultAt         time.Time
 }
 
 type inflightRecord struct {
@@ -126,7 +126,7 @@ func (t *pubRun) collectAcks() {
 	for p := range t.pending {
 		// Wait needs no deadline, because the publisher has its own timeout for every record.
 		receipt, err := p.Wait(context.Background())
-		t.lastResult = time.Now()
+		t.lastResultAt = time.Now()
 		if err != nil {
 			if t.failed++; t.failed == 1 {
 				t.firstErr, t.firstErrLocation = err, p.location
@@ -163,7 +163,7 @@ func (t *pubRun) failure() error {
 }
 
 func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
-	took := max(t.lastResult.Sub(t.begin), 0)
+	took := max(t.lastResultAt.Sub(t.begin), 0)
 	var b strings.Builder
 	verb := "published"
 	if o.publisher.Unacked {
