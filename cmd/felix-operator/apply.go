@@ -28,7 +28,8 @@ type applyOptions struct {
 	files        []string
 	fieldManager string
 	timeout      time.Duration
-	// rejectionGrace is how long rejections are retried. A new CRD or permission takes time to reach all API servers.
+	// rejectionGrace is how long a rejected object is retried before the command fails. A new CRD or permission takes
+	// time to reach all API servers.
 	rejectionGrace time.Duration
 	retryInterval  time.Duration
 }
@@ -63,8 +64,8 @@ func parseApply(args []string) (applyOptions, error) {
 	return o, nil
 }
 
-// applyFiles applies the objects in the files in order, and stops at the first rejected object. A conflict with another
-// field manager is an error, except for a CRD, whose conflicting fields are overwritten.
+// applyFiles applies the objects in the files in order, and stops at the first object that cannot be applied. A
+// conflict with another field manager is an error, except for a CRD, whose conflicting fields are overwritten.
 func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out io.Writer) error {
 	objects, err := readObjects(o.files)
 	if err != nil {
@@ -121,8 +122,8 @@ func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *un
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.fieldManager))
 }
 
-// isRejection reports whether the API server evaluated the object and rejected it. One internal error counts as a
-// rejection, because that is how the API server reports an unknown field.
+// isRejection reports whether the API server evaluated the object and rejected it. The API server reports an unknown
+// field as an internal error, so that error counts as a rejection too.
 func isRejection(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")

@@ -31,8 +31,8 @@ func applyCRD(ctx context.Context, c client.Client, crd *unstructured.Unstructur
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(crd.DeepCopy()), client.FieldOwner(manager), client.ForceOwnership)
 }
 
-// checkUpgrade returns errNewerCRD or errDivergedCRD if installed has a field that next lacks. Releases only add
-// fields, so next is then not an upgrade.
+// checkUpgrade returns errNewerCRD or errDivergedCRD if the installed CRD has a field that the new CRD lacks. Releases
+// only add fields, so applying the new CRD would not be an upgrade.
 func checkUpgrade(installed, next *unstructured.Unstructured) error {
 	have, want := crdFields(installed), crdFields(next)
 	removed := slices.IndexFunc(have, func(field string) bool { return !slices.Contains(want, field) })

@@ -32,7 +32,7 @@ func namespaceOfPod(path string) (string, error) {
 }
 
 // runManager runs the controllers until ctx is cancelled. It returns an error if they cannot start or the Lease is
-// lost. The process must then exit, because another operator replica may be reconciling.
+// lost. After losing the Lease the process must exit, because another operator replica may be reconciling.
 func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.Logger) error {
 	bridge := setLibraryLoggers(log)
 	scheme, err := controllers.Scheme()

@@ -23,7 +23,7 @@ func (r *readiness) Start(ctx context.Context) error {
 // NeedLeaderElection returns false, so that a standby replica also becomes ready.
 func (*readiness) NeedLeaderElection() bool { return false }
 
-// Check implements the /readyz check.
+// Check implements /readyz. It fails until the informer caches have synced, and again during shutdown.
 func (r *readiness) Check(*http.Request) error {
 	if !r.ready.Load() {
 		return errNotReady

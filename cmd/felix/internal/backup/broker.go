@@ -17,7 +17,8 @@ import (
 
 const (
 	requestTimeout = time.Minute
-	// retryTimeout limits the retries of one admin request. It outlasts an election or a broker restart.
+	// retryTimeout is how long an admin request is retried before it fails. It outlasts an election or a broker
+	// restart.
 	retryTimeout = 2 * time.Minute
 	// retryNoticeDelay is how long a request is retried before the user is notified.
 	retryNoticeDelay = 2 * time.Second
@@ -73,7 +74,7 @@ func noticef(ctx context.Context, format string, args ...any) {
 	}
 }
 
-// retry repeats an idempotent request while its failure is transient.
+// retry repeats an idempotent request for up to retryTimeout while its failure is transient.
 func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
 	policy := backoff.NewExponentialBackOff()
 	policy.InitialInterval, policy.MaxInterval = 50*time.Millisecond, 2*time.Second

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/objstore"
 )
 
-// chunkIndex is a listing of the chunk folder. It is compact, because a target can have millions of chunks.
+// chunkIndex lists the chunks in the object store. It is compact, because a store can have millions of chunks.
 type chunkIndex struct {
 	store  objstore.Store
 	chunks []storedChunk // sorted by sum
@@ -52,7 +52,7 @@ func (r *Repository) listChunks(ctx context.Context) (chunkIndex, error) {
 	return in, err
 }
 
-// find returns the index of an object in chunks, or -1 if it is absent, and whether it has the expected size.
+// find returns the index of an object in the chunks slice, or -1 if it is absent, and whether its size is correct.
 func (in chunkIndex) find(o object) (i int, intact bool) {
 	sum, _ := parseDigest(o.SHA256) // cannot fail: the digest was validated when the manifest was read
 	i, ok := slices.BinarySearchFunc(in.chunks, sum, func(c storedChunk, sum [sha256.Size]byte) int { return bytes.Compare(c.sum[:], sum[:]) })
@@ -89,7 +89,6 @@ func (in chunkIndex) checkObject(ctx context.Context, o object) error {
 	return r.Close()
 }
 
-// checkStream calls checkObject for each object of a stream and returns the first error.
 func (in chunkIndex) checkStream(ctx context.Context, s *streamBackup) error {
 	for c := range s.chunks() {
 		if err := in.checkObject(ctx, c.object); err != nil {

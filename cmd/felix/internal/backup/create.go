@@ -34,12 +34,12 @@ type backupRun struct {
 	*Repository
 
 	broker   Broker
-	stored   chunkIndex               // chunks that were in the store when the backup started; empty for a full backup
+	stored   chunkIndex               // chunks in the store when the backup started; empty for a full backup
 	previous map[string][]shardBackup // shards of the previous backup, by stream incarnation
 	uploaded atomic.Int64
 }
 
-// Create backs up every stream that the caller can see.
+// Create backs up every stream that the caller can see, except those in o.Exclude. It fails during a prune.
 func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Created, error) {
 	now := r.Now().UTC().Truncate(time.Millisecond)
 	m := &manifest{ID: now.Format(idTimeLayout) + "-" + strings.ToLower(rand.Text()[:6]), Created: now}
@@ -158,6 +158,7 @@ func (c *backupRun) copyStreams(ctx context.Context, m *manifest) error {
 	return err
 }
 
+// commit completes the backup by writing its manifest, after checking that the chunks exist and the lease is valid.
 func (c *backupRun) commit(ctx context.Context, m *manifest, l *lease) error {
 	c.stored, c.previous = chunkIndex{}, nil // free memory for encoding the manifest
 	data, err := m.encode()

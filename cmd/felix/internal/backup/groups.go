@@ -13,9 +13,9 @@ import (
 // groupFormat is the version of a stored consumer group. See docs/internals/formats/consumer-group.md.
 const groupFormat = 1
 
-// rewindGroups sets rewoundGroups for shard i of after. A point-in-time restore can bring back records that were
-// removed between the two backups, and a consumer group may have skipped those records. Such a group is restored from
-// the earlier backup, because its state does not distinguish skipped records from acknowledged ones.
+// rewindGroups sets rewoundGroups for shard i of the later backup. A point-in-time restore can bring back records that
+// were removed between the two backups, and a consumer group may have skipped those records. Such a group is restored
+// from the earlier backup, because its state does not distinguish skipped records from acknowledged ones.
 //
 // A group that the earlier backup lacks restarts at the oldest record only if undoesRemoval is set, which means that
 // the restore undoes a trim or a lower retention limit. Without that condition, ordinary retention would make every

@@ -9,8 +9,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// loadHistory reads the earlier backups of this deployment, newest first, until it finds one whose manifest has a notes
-// section. It sets c.previous, and returns the stream incarnations in those backups that have since been deleted.
+// loadHistory reads the earlier backups of this deployment, newest first, up to the first manifest with a notes
+// section. It returns the stream incarnations in those backups that have since been deleted. Unless the backup is full,
+// it also sets c.previous from the newest of them.
 //
 // A backup belongs to this deployment if it shares an incarnation with the streams argument or with a newer backup of
 // this deployment. Unusable backups are ignored, so that they cannot block a new backup.

@@ -21,8 +21,9 @@ const (
 	createLeaseSuffix    = ".felix-create"
 	pruneLeaseSuffix     = ".felix-prune"
 	leaseRenewalInterval = time.Minute
-	leaseExpiry          = 10 * time.Minute
-	leaseReleaseTimeout  = 10 * time.Second
+	// leaseExpiry is the age at which other processes ignore and delete a lease that was not renewed.
+	leaseExpiry         = 10 * time.Minute
+	leaseReleaseTimeout = 10 * time.Second
 )
 
 var errLeaseExpired = errors.New("the lease on the target expired, because the command was suspended or the store stalled; repeat the command")
@@ -43,7 +44,8 @@ type lease struct {
 	previous, current, attempted string
 }
 
-// checkValid returns an error unless the lease will outlast one more operation on the store.
+// checkValid returns an error once half of leaseExpiry has passed without a renewal. The other half is the safety
+// margin for the caller's next operation on the store.
 func (l *lease) checkValid() error {
 	if l.Now().Sub(time.Unix(l.renewedAt.Load(), 0)) < leaseExpiry/2 {
 		return nil
@@ -95,8 +97,8 @@ func (l *lease) deleteKeys(ctx context.Context, keys ...string) {
 	}
 }
 
-// withLease runs do while holding a lease of the given kind, and cancels do if the lease expires. It sets
-// lease.contended if a lease of conflictingKind is active.
+// withLease runs the callback while holding a lease of the given kind, and cancels its context if the lease expires.
+// The callback runs even if a lease of conflictingKind is active, so it must check lease.contended.
 func (r *Repository) withLease(ctx context.Context, kind, conflictingKind string, do func(context.Context, *lease) error) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

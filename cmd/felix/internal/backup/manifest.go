@@ -60,8 +60,9 @@ type streamNotes struct {
 type streamBackup struct {
 	Spec        admin.StreamSpec `json:"spec"`
 	Incarnation string           `json:"incarnation"`
-	Highest     uint64           `json:"highest_offset"`
-	Shards      []shardBackup    `json:"shards,omitempty"` // set only for Durable and Quorum streams
+	// Highest is the highest next offset of any shard when the backup started.
+	Highest uint64        `json:"highest_offset"`
+	Shards  []shardBackup `json:"shards,omitempty"` // set only for Durable and Quorum streams
 }
 
 type shardBackup struct {
@@ -111,7 +112,7 @@ func hasLog(spec *admin.StreamSpec) bool {
 	return spec.Durability == string(catalog.Durable) || spec.Durability == string(catalog.Quorum)
 }
 
-// encode returns the manifest file, after verifying that it can be read.
+// encode returns the contents of the manifest file, after verifying that they can be decoded.
 func (m *manifest) encode() ([]byte, error) {
 	notes, err := json.Marshal(m.notes)
 	if err != nil {
@@ -165,7 +166,7 @@ type Summary struct {
 	Streams int       `json:"streams"`
 	Records uint64    `json:"records"`
 	Bytes   int64     `json:"bytes"`
-	// Error is why the backup cannot be restored.
+	// Error is the reason that the backup cannot be restored, or empty if no problem was found.
 	Error string `json:"error,omitempty"`
 }
 

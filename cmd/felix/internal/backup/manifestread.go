@@ -94,7 +94,7 @@ func readHeader(r io.Reader) (h header, _ io.Reader, _ error) {
 			return h, nil, err
 		}
 	}
-	_, err := d.Token() // consume the closing brace
+	_, err := d.Token() // consume the closing brace of a manifest that has no body
 	return h, d.Buffered(), err
 }
 
@@ -149,7 +149,7 @@ type bodyDecoder struct {
 	visitor visitor
 }
 
-// decodeElements calls element for each element of an array or object. It treats null as empty.
+// decodeElements runs the callback once per element of a JSON array or object. It treats null as empty.
 func (d bodyDecoder) decodeElements(open json.Delim, element func() error) error {
 	switch t, err := d.Token(); {
 	case err != nil || t == nil:

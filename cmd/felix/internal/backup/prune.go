@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// PruneOptions selects the backups to retain. A backup that matches either rule is retained. Prune also always retains
-// the newest backup and the newest complete backup that has records. It retains the last copy of a stream too, unless a
-// later backup recorded that the stream was deleted.
+// PruneOptions selects the backups to retain: the Keep newest backups and all those younger than KeepWithin. Prune also
+// always retains the newest backup and the newest complete backup that has records. It retains the last copy of a
+// stream too, unless DeleteLastCopies is set or a later backup recorded that the stream was deleted.
 type PruneOptions struct {
 	Keep             int
 	KeepWithin       time.Duration
@@ -29,7 +29,8 @@ type Pruned struct {
 	Deferred bool `json:"deferred,omitempty"`
 }
 
-// Prune deletes old backups and the chunks that no remaining backup uses.
+// Prune deletes the backups that o does not retain, and the chunks that no remaining backup uses. While a backup is in
+// progress, Prune deletes no chunks. With o.DryRun, it returns the result without deleting anything.
 func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, err error) {
 	if _, err := r.selectIDs(ctx, ""); err != nil {
 		return result, err

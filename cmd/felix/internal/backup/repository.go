@@ -23,7 +23,7 @@ const (
 	chunkHeader    = "FELIXBAK\x00\x01"
 	idTimeLayout   = "20060102T150405.000Z"
 
-	// chunkBytes is the size at which a chunk is considered full.
+	// chunkBytes is the size at which a backup uploads the chunk that it is filling and starts a new one.
 	chunkBytes    = 4 << 20
 	maxChunkBytes = chunkBytes + logpage.MaxBytes
 	// maxWorkers is the number of shards processed concurrently, which also limits the chunks in memory.

@@ -31,7 +31,8 @@ type RestoredStream struct {
 	// Skipped is set if the stream was not restored because an unrelated stream has its name.
 	Skipped    bool   `json:"skipped,omitempty"`
 	Durability string `json:"durability,omitempty"`
-	// Records counts the records copied by this run, and Expired those among them that exceed the stream's age limit.
+	// Records counts the records copied by this run. Expired counts those among them that exceed the stream's age
+	// limit.
 	Records      int64  `json:"records"`
 	Expired      int64  `json:"expired,omitempty"`
 	ResumeOffset uint64 `json:"resume_offset,omitempty"`
@@ -66,8 +67,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			return Restored{}, err
 		}
 		for i := range s.Shards {
-			// Earlier releases could store a first offset inside an offset gap after a trim. Move it to the end of the
-			// gap.
+			// Earlier releases could store a first offset that lies inside an offset gap, after a trim. Move such an
+			// offset to the end of the gap.
 			shard := &s.Shards[i]
 			if shard.First, err = r.afterGap(ctx, shard.Chunks, shard.First); err != nil {
 				return Restored{}, shardError(s.Spec.Name, i, err)
@@ -126,8 +127,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	return result, nil
 }
 
-// afterGap returns the first offset after the offset gap that contains offset. It returns offset unchanged if the
-// chunks have no such gap.
+// afterGap returns the end of the offset gap that contains the given offset. If the offset is in no gap, afterGap
+// returns it unchanged.
 func (r *Repository) afterGap(ctx context.Context, chunks []chunk, offset uint64) (uint64, error) {
 	for _, c := range chunks {
 		if c.First < offset && offset < c.Next && seglog.MayHaveGap(c.First, c.Next) {
@@ -180,7 +181,7 @@ func (w *streamRestorer) run(ctx context.Context, shards []shardBackup) error {
 	return nil
 }
 
-// copyShard imports the records that the shard lacks and returns the shard's next offset.
+// copyShard imports the records that the shard lacks, up to w.until if set, and returns the shard's next offset.
 func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shard *shardBackup) (uint64, error) {
 	next, err := w.importRecords(ctx, ref, nil)
 	if err != nil {

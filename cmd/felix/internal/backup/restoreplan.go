@@ -24,10 +24,13 @@ type RestoreOptions struct {
 	// As is a new name for the stream. It requires exactly one element in Streams.
 	As admin.Name
 	// Until, if set, restores each shard only up to its first record with a later timestamp.
-	Until        time.Time
+	Until time.Time
+	// SkipExisting skips a stream whose name is taken instead of returning ErrExists.
 	SkipExisting bool
-	NoOwner      bool
-	NoRetention  bool
+	// NoOwner restores the streams without their references to owning FelixStreams.
+	NoOwner bool
+	// NoRetention removes the retention limits, so that old records do not expire after the restore.
+	NoRetention bool
 }
 
 // restoreSource is the data from which one stream is restored.

@@ -21,7 +21,7 @@ func (t shardTable) apply(c shardstate.Change) {
 	}
 }
 
-// commitAtOrAfter returns the offset of the newest commit, and whether it is at or after offset.
+// commitAtOrAfter returns the offset of the newest atomic commit, and whether it is at or after the given offset.
 func (t shardTable) commitAtOrAfter(offset uint64) (uint64, bool) {
 	c, ok := t[shardstate.KeyCommit]
 	return c.Version, ok && c.Version >= offset
@@ -51,7 +51,8 @@ func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (sh
 	return table, err
 }
 
-// rewind undoes the commits and trims at or after offset next. Commits are undone newest first.
+// rewind undoes the atomic commits, newest first, and the trims whose records are not restored. The next parameter is
+// the offset at which the restored records end.
 func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shardBackup, next uint64) error {
 	for _, c := range slices.Backward(shard.Chunks) {
 		if _, ok := state.table.commitAtOrAfter(max(next, c.First)); !ok {

@@ -15,7 +15,8 @@ const (
 	// smallChunkBytes is the size below which a final chunk is rewritten together with the records that follow it.
 	// Otherwise frequent backups would accumulate tiny chunks.
 	smallChunkBytes = 256 << 10
-	// maxRestarts limits how often the copy of a shard restarts, for example because retention overtook it.
+	// maxRestarts is how many times the copy of a shard may restart before the backup fails. A copy restarts if
+	// retention overtakes it or a leader change invalidates its state snapshot.
 	maxRestarts = 8
 )
 
@@ -99,7 +100,8 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 		return false, err
 	}
 	first := p.oldest
-	// The shard has older records than the previous backup, which must have read a log without its oldest segments.
+	// Reuse nothing if the shard starts before the previous backup does. That backup must have read a log that lacked
+	// its oldest segments.
 	if first < old.Chunks[0].First {
 		return false, nil
 	}

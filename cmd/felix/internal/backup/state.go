@@ -101,7 +101,7 @@ func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visi
 	return nil
 }
 
-// restoreState imports the state of a shard whose restored records end at next.
+// restoreState imports a shard's state. The next parameter is the offset at which the restored records end.
 func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
 	// There is no state to import, or an earlier run of the restore has already finished the shard.
 	if len(shard.State) == 0 || next > shard.Next {

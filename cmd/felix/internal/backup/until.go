@@ -57,8 +57,8 @@ func (r *Repository) selectUntil(ctx context.Context, o *RestoreOptions) (select
 	return sel, nil
 }
 
-// fillTimelines adds the streams of the nearest backup before or after o.Until to lines. ids is ordered nearest first.
-// It reads more distant backups only while a stream that was requested by name is missing.
+// fillTimelines adds the streams of the nearest backup on one side of o.Until to lines. ids lists that side's backups,
+// nearest first. More distant backups are read only while a stream that was requested by name is missing.
 func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*timeline, ids []string, after bool, o *RestoreOptions, sel *selection) error {
 	lacking := func(name admin.Name) bool {
 		l := lines[name]
@@ -143,7 +143,7 @@ func (r *Repository) warnSingleBackup(ctx context.Context, s *restoreSource, unt
 	return err
 }
 
-// warnTrimmed adds a warning to s if shard i lacks records because it was trimmed after until.
+// warnTrimmed adds a warning to s if shard i lacks records because it was trimmed after the restore time.
 func (r *Repository) warnTrimmed(ctx context.Context, s *restoreSource, i int, until time.Time) error {
 	shard := &s.Shards[i]
 	table, err := r.readShardTable(ctx, shard)
@@ -162,7 +162,7 @@ func (s *restoreSource) warnRestoredAsOfBackup(reason string) *restoreSource {
 	return s
 }
 
-// merge combines the backups of one incarnation from before and after until.
+// merge combines two backups of one incarnation, taken before and after the restore time. It modifies the later one.
 func (r *Repository) merge(ctx context.Context, before, after *restoreSource, until time.Time) (*restoreSource, error) {
 	after.baseBackup = before.backup
 	if added := after.Shards[min(len(before.Shards), len(after.Shards)):]; len(added) > 0 {
@@ -206,7 +206,8 @@ func higherLimit[T ~int64](a, b T) T {
 	return max(a, b)
 }
 
-// mergeShard modifies shard i of after, using the same shard of before, so that it has the records it had at until.
+// mergeShard modifies shard i of the later backup so that it has the records that it had at the restore time. Records
+// that were removed since then come from the earlier backup. If that is impossible, mergeShard adds a warning.
 func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time, limitLowered bool) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
@@ -227,7 +228,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 		return err
 	}
 	switch {
-	// The trim happened before until, so the trimmed records are not restored.
+	// The trim happened before the restore time, so the trimmed records are not restored.
 	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First:
 	case continues:
 		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
@@ -279,7 +280,8 @@ func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (s
 	return id, err
 }
 
-// endAt returns the offset after the shard's last record at or before until, and that record's time, or zero if none.
+// endAt returns the offset that follows the shard's last record at or before the given time, and that record's
+// timestamp. If there is no such record, it returns the first offset of the chunks and the zero time.
 func (r *Repository) endAt(ctx context.Context, shard *shardBackup, until time.Time) (next uint64, last time.Time, _ error) {
 	next = shard.chunksStart()
 	for low, high := 0, len(shard.Chunks); low < high; {
@@ -298,7 +300,7 @@ func (r *Repository) endAt(ctx context.Context, shard *shardBackup, until time.T
 	return next, last, nil
 }
 
-// hasRecordsBy reports whether any of the shards has a record with a timestamp at or before until.
+// hasRecordsBy reports whether any of the shards has a record with a timestamp at or before the given time.
 func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, until time.Time) (bool, error) {
 	for i := range shards {
 		if len(shards[i].Chunks) == 0 {
@@ -315,7 +317,7 @@ func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, unt
 	return false, nil
 }
 
-// recordsUntil returns the prefix of records with timestamps at or before until, or all records if until is zero.
+// recordsUntil returns the leading records with timestamps at or before the given time, or all if that time is zero.
 func recordsUntil(records []seglog.Record, until time.Time) []seglog.Record {
 	if i := slices.IndexFunc(records, func(r seglog.Record) bool { return !until.IsZero() && r.TimeMicros > until.UnixMicro() }); i >= 0 {
 		return records[:i]

@@ -23,9 +23,9 @@ const (
 	scenarioCacheWatch = "cache-watch"
 
 	cacheKeys = 1000
-	// cacheWindow is the number of puts by which the average watcher may lag.
+	// cacheWindow is the number of puts by which the average watcher may lag before the publishers pause.
 	cacheWindow = 4096
-	// cacheDrainTimeout limits the wait for the watchers after the last put.
+	// cacheDrainTimeout is how long after the end of a phase the watchers may still be behind before the run fails.
 	cacheDrainTimeout = 30 * time.Second
 )
 

@@ -21,7 +21,7 @@ type inflightRecord struct {
 	seq     uint64
 }
 
-// closedLoop publishes with at most inflight unacknowledged records, and records each acknowledgement's latency.
+// closedLoop publishes with a limited number of records in flight, and measures the latency of each acknowledgement.
 func (p *publisher) closedLoop(ctx context.Context, inflight int, l phaseLimit) (ackCounts, error) {
 	var a ackCounts
 	ring := make([]inflightRecord, inflight)

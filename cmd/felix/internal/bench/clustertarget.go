@@ -27,7 +27,6 @@ type cluster struct {
 	leader string
 }
 
-// member is one broker of a cluster.
 type member struct {
 	*process
 	node string
@@ -35,7 +34,6 @@ type member struct {
 	begin, end memberSample
 }
 
-// memberSample is a broker's cumulative usage at one point in time.
 type memberSample struct {
 	usage usage
 	syncs float64 // number of fsyncs since the broker started
@@ -46,7 +44,7 @@ type memberSample struct {
 const balanceTimeout = 30 * time.Second
 
 // startCluster starts a cluster with the default configuration of `felix dev-cluster`, in a temporary
-// directory under dir. args returns the command line of one broker process.
+// directory under dir. The args callback returns the command line of one broker process.
 func startCluster(ctx context.Context, p *params, args func(config, node string) ([]string, error), env []string, dir string) (_ *cluster, err error) {
 	if dir, err = os.MkdirTemp(dir, "felix-bench-cluster-"); err != nil {
 		return nil, fmt.Errorf("bench: cluster: %w", err)
@@ -100,7 +98,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 	return c, nil
 }
 
-// balanceLeaders spreads the leaders evenly and waits for the result, because a leader change would distort
+// balanceLeaders spreads the Raft group leaders evenly and waits for the result, because a leader change would distort
 // the run. It requests all transfers at once, which is faster than the cluster's own balancing.
 func (c *cluster) balanceLeaders(ctx context.Context) error {
 	admin := c.files.HTTP(c.files.Brokers[0])
@@ -135,7 +133,6 @@ func (c *cluster) balanceLeaders(ctx context.Context) error {
 	return nil
 }
 
-// countRange returns the difference between the highest and the lowest count.
 func countRange(counts map[string]int) int {
 	least, most := -1, 0
 	for _, n := range counts {
@@ -181,7 +178,7 @@ func (c *cluster) entryAddrs(leader string) []string {
 	return addrs[at : at+1]
 }
 
-// usage returns the total usage of all brokers.
+// usage returns the total usage of all brokers. At sampleBegin and sampleEnd, it also stores each broker's sample.
 func (c *cluster) usage(ctx context.Context, m samplePoint) (*usage, error) {
 	var sum usage
 	for _, b := range c.members {

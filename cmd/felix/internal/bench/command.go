@@ -227,7 +227,6 @@ func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	return append(append([]string{exe}, path...), o.args()...), nil
 }
 
-// startCluster starts a cluster whose brokers run this executable.
 func (o *options) startCluster(ctx context.Context, cmd *cobra.Command, env []string) (target, error) {
 	return startCluster(ctx, &o.params, func(config, node string) ([]string, error) {
 		b := brokerOptions{member: config}

@@ -90,7 +90,6 @@ func lookup(o object, key string) (any, bool) {
 	return v, true
 }
 
-// medianOf returns the median value of key over the reports that have it.
 func medianOf(reports []object, key string) (float64, bool) {
 	var all []float64
 	for _, o := range reports {

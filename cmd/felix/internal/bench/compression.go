@@ -6,7 +6,8 @@ import (
 	"math/rand/v2"
 )
 
-// jsonSpan is the size of the JSON text that supplies record bodies. It far exceeds a batch, so bodies do not overlap.
+// jsonSpan is the size of the JSON text from which record bodies are cut. It far exceeds a batch, so a batch repeats no
+// text, which would inflate the compression ratio.
 const jsonSpan = 8 << 20
 
 // newPattern returns the run's payload pattern, which contains random bytes, or JSON text with --compress.
@@ -33,7 +34,6 @@ func orderEvents(seed uint64, size int) []byte {
 	return b
 }
 
-// compressionMeter is implemented by targets that can report their compression ratio.
 type compressionMeter interface {
 	compressionRatio(ctx context.Context, recordSize int) float64
 }

@@ -16,7 +16,7 @@ import (
 
 const (
 	failoverStream = "failover"
-	// killTimeout limits one leader kill, including the time that the cluster needs to recover from the previous kill.
+	// killTimeout limits one leader kill, including the recovery from the previous kill. The run fails if it expires.
 	killTimeout = time.Minute
 )
 
@@ -68,7 +68,7 @@ func (b *bench) failover(ctx context.Context) (_ *report, err error) {
 	return &report{Scenario: b.p.Scenario, Failover: f, Published: sent, Expected: sent, Delivered: pipe.received.Load()}, nil
 }
 
-// killLeader restores the full cluster, kills the stream's leader and returns the length of the outage.
+// killLeader restarts any stopped broker, kills the stream's leader and returns the length of the outage.
 func (b *bench) killLeader(ctx context.Context, c *devcluster.Cluster, pipe *pipeline) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()

@@ -11,8 +11,8 @@ type idleReport struct {
 	Subscriptions int   `json:"subscriptions"`
 	Before        int64 `json:"broker_rss_before_bytes"`
 	After         int64 `json:"broker_rss_after_bytes"`
-	// Each is the RSS growth per subscription. Trimmed is the growth after the broker has returned free memory to the
-	// operating system, which an idle broker eventually does automatically.
+	// The remaining fields are growth per subscription. Each is the RSS growth. Trimmed is the RSS growth after the
+	// broker has returned free memory to the operating system, which an idle broker eventually does automatically.
 	Each       float64 `json:"broker_rss_bytes_per_subscription"`
 	Trimmed    float64 `json:"broker_rss_bytes_per_subscription_trimmed"`
 	Heap       float64 `json:"broker_heap_bytes_per_subscription"`

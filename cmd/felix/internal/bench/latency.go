@@ -17,7 +17,7 @@ const (
 	plotSlots       = 72 // columns of a plot on an 80 character terminal
 )
 
-// recorder collects latencies. It is sharded, so that subscribers rarely contend for a lock.
+// recorder collects latencies. It has several sets of histograms, so that subscribers rarely contend for a lock.
 type recorder struct {
 	base         time.Time     // origin of the run's clock
 	measureFrom  atomic.Int64  // start of the measurement, or MaxInt64 before begin; earlier records are ignored
@@ -54,7 +54,7 @@ func (r *recorder) now() time.Duration { return time.Since(r.base) + 1 }
 
 func (r *recorder) begin() { r.measureFrom.Store(int64(r.now())) }
 
-// record adds the latency of a record that arrived at now.
+// record adds the latency of one received record, unless the record was scheduled before the measurement began.
 func (r *recorder) record(shard int, st stamp, now time.Duration) {
 	from := time.Duration(r.measureFrom.Load())
 	if st.scheduledAt < from {

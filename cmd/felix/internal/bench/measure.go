@@ -15,13 +15,13 @@ type measurement struct {
 	published int64
 	delivered int64 // records delivered to healthy subscribers
 	clientCPU float64
-	// idle is the broker's usage before the load, and begin and end its usage at the start and end of the
-	// measurement. They are nil if unknown.
+	// idle, begin and end are the broker's usage before the load, at the start of the measurement and at its end. Each
+	// is nil if unknown.
 	idle, begin, end *usage
 }
 
-// measure runs the warm-up and the measurement. work must publish for the given duration and at least the
-// given number of records, and return once they are delivered.
+// measure runs the warm-up and the measurement. The work callback must publish for the given duration and at least the
+// given number of records per publisher, and return once they are delivered.
 func (s *session) measure(ctx context.Context, work func(context.Context, time.Duration, uint64) error) (m measurement, err error) {
 	if err := sleep(ctx, settleDelay); err != nil {
 		return m, err
@@ -60,7 +60,8 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	return m, err
 }
 
-// saturate publishes as fast as the windows allow and waits for the deliveries.
+// saturate publishes as fast as the windows allow, for duration d and at least the given number of records per
+// publisher. It then waits for the deliveries.
 func (s *session) saturate(ctx context.Context, d time.Duration, records uint64) error {
 	l := phaseLimit{records: records}
 	if d > 0 {

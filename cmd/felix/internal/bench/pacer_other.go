@@ -12,7 +12,6 @@ type pacer struct{}
 
 func newPacer() (*pacer, error) { return &pacer{}, nil }
 
-// wait returns after d, or when ctx ends.
 func (p *pacer) wait(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil

@@ -10,7 +10,6 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Scenario names.
 const (
 	scenarioPublish = "publish"
 	scenarioFanout  = "fanout"
@@ -50,7 +49,7 @@ var restartDurability = map[string]string{
 // seconds is a duration that is encoded in JSON as a number of seconds.
 type seconds time.Duration
 
-// MarshalJSON implements json.Marshaler.
+// MarshalJSON encodes the duration as a number of seconds.
 func (s seconds) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "%g", time.Duration(s).Seconds()), nil
 }
@@ -119,8 +118,8 @@ func (p *params) minFanout() int {
 func (p *params) windowRecords() int { return max(minWindowRecords, p.Window/p.Size) }
 
 // queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy subscriber can
-// lag by a whole window, with one entry per record. The limit is raised only if the window exceeds three quarters of
-// the default, so that stalled subscribers are normally measured with the default.
+// lag by a whole window, with one entry per record. Without --queue, the limit is raised only if the window exceeds
+// three quarters of the default, so that stalled subscribers are normally measured with the default.
 func (p *params) queueEntries() int {
 	if p.Queue == 0 && p.windowRecords() > defaultQueueEntries*3/4 {
 		return p.windowRecords() * 4 / 3

@@ -22,7 +22,7 @@ const headerLen = 24
 // maxPublishers is the number of publisher IDs that the header can represent.
 const maxPublishers = math.MaxUint16 + 1
 
-// patternSpan is the number of distinct bodies.
+// patternSpan is the number of distinct record bodies in a run without --compress.
 const patternSpan = 1024
 
 // stamp is a record's scheduled send time and the delay of its actual send. It is zero if the record is not timed.
@@ -56,7 +56,6 @@ func newPattern(seed uint64, size int) *pattern {
 	return &pattern{run: uint16(rng.Uint32()), size: size, bytes: b, span: patternSpan, stride: 37}
 }
 
-// body returns the expected body of a record.
 func (p *pattern) body(seq uint64, publisher uint16) []byte {
 	at := (seq + uint64(publisher)*101) * p.stride % p.span
 	return p.bytes[at : at+uint64(p.size-headerLen)]

@@ -21,7 +21,7 @@ type pipeline struct {
 	sent, received atomic.Int64
 }
 
-// runDuring runs both processes until f has returned and every line has arrived.
+// runDuring runs `felix pub` and `felix sub` until f has returned and every line has arrived.
 func (l *pipeline) runDuring(ctx context.Context, f func(context.Context) error) error {
 	exe, err := os.Executable()
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// plotLatency plots latency over time.
 func plotLatency(w io.Writer, p50, p99 []float64, d time.Duration) {
 	if len(p50) < 2 {
 		fmt.Fprintln(w, "not enough latency samples to plot")

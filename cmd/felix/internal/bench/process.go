@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// closeTimeout limits the shutdown of a broker process.
+// closeTimeout is how long a broker process may take to shut down before it is killed.
 const closeTimeout = 15 * time.Second
 
 // process is a broker in a child process. It is not safe for concurrent use.
@@ -63,7 +63,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 	return p, nil
 }
 
-// readResponse decodes one line of the process's output.
+// readResponse decodes one line of the process's output, or returns the error that the line reports.
 func (p *process) readResponse(into any) error {
 	line, err := p.out.ReadBytes('\n')
 	if err != nil {

@@ -60,7 +60,6 @@ func (p *progress) run(name string, d time.Duration, start time.Time, last int64
 	}
 }
 
-// endPhase ends the phase and removes its line.
 func (p *progress) endPhase() {
 	if p == nil || p.stop == nil {
 		return

@@ -86,6 +86,7 @@ func (s *session) endOffsets(ctx context.Context) ([]uint64, error) {
 	return ends, nil
 }
 
+// readBack verifies that each stream contains the published records. It also counts those that a memory stream evicted.
 func (s *session) readBack(ctx context.Context, starts []uint64, ordered bool) (sum totals, expired int64, err error) {
 	c, err := s.dial(ctx)
 	if err != nil {

@@ -62,8 +62,8 @@ func (p *publisher) saturate(ctx context.Context, l phaseLimit) error {
 	return p.flush(ctx)
 }
 
-// publishAtRate publishes one record per period from start until the given time, without waiting for subscribers. The
-// latency of a late record is measured from its scheduled time.
+// publishAtRate publishes one record per period between two times on the run's clock, without waiting for subscribers.
+// The latency of a late record is measured from its scheduled time.
 func (p *publisher) publishAtRate(ctx context.Context, start time.Duration, period time.Duration, until time.Duration) error {
 	pacer, err := newPacer()
 	if err != nil {

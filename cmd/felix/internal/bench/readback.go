@@ -32,7 +32,7 @@ func newReadback(p *pattern, first uint16, counts []uint64, ordered bool) *readb
 	return b
 }
 
-// readbackTimeout limits each read while records are still expected.
+// readbackTimeout limits each read during verification. If it expires, the unread records count as unaccounted for.
 const readbackTimeout = 20 * time.Second
 
 // read reads the stream from start, the run's first offset, until it has all records or a read times out.
@@ -94,7 +94,7 @@ func (b *readback) computeTotals() totals {
 	return a
 }
 
-// bitset is a set of the numbers below n.
+// bitset is a set of integers in the range [0, n).
 type bitset struct {
 	n     uint64
 	words []uint64
@@ -102,7 +102,6 @@ type bitset struct {
 
 func newBitset(n uint64) bitset { return bitset{n, make([]uint64, (n+63)/64)} }
 
-// inRange reports whether the set can contain i.
 func (b *bitset) inRange(i uint64) bool { return i < b.n }
 
 // set adds i and reports whether it was absent.

@@ -24,10 +24,11 @@ type report struct {
 	PublishedPer float64 `json:"published_per_s"`
 
 	// Latency runs from a record's scheduled send time to its delivery, or its acknowledgement in a publish run.
-	P50    float64 `json:"p50_us"`
-	P99    float64 `json:"p99_us"`
-	P999   float64 `json:"p999_us"`
-	Max    float64 `json:"max_us"`
+	P50  float64 `json:"p50_us"`
+	P99  float64 `json:"p99_us"`
+	P999 float64 `json:"p999_us"`
+	Max  float64 `json:"max_us"`
+	// Timed is the number of latency samples.
 	Timed  int64   `json:"timed"`
 	Sent50 float64 `json:"p50_from_send_us"` // median latency, measured from the actual send time
 	Sent99 float64 `json:"p99_from_send_us"`
@@ -59,7 +60,6 @@ type report struct {
 	GSO           *bool  `json:"gso,omitempty"`
 	GRO           *bool  `json:"gro,omitempty"`
 
-	// Broker describes the broker process during the measurement.
 	Broker *brokerReport `json:"broker,omitempty"`
 
 	Slow    *slowReport `json:"slow,omitempty"`
@@ -88,7 +88,6 @@ type brokerReport struct {
 	GCs        uint32  `json:"gcs"`
 }
 
-// hostInfo describes the host that produced a report.
 type hostInfo struct {
 	OS    string `json:"os"`
 	Arch  string `json:"arch"`

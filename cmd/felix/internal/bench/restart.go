@@ -75,7 +75,7 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 	})
 }
 
-// runWithRestart runs prepare, restarts the broker, and measures work.
+// runWithRestart calls the prepare callback, restarts the broker, and measures the work callback.
 func (b *bench) runWithRestart(ctx context.Context, prepare, work func(*session) error) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)

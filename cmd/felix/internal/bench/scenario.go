@@ -9,13 +9,13 @@ import (
 
 type bench struct {
 	p params
-	// start provides the broker to measure. When runs are compared, start is called once for each run.
+	// start starts the broker or cluster to measure, or selects a running one. The slow scenario calls it once more for
+	// its baseline.
 	start    func(context.Context) (target, error)
 	progress *progress
 	drawPlot bool
 	dir      string // parent of temporary directories
-	// version is the program version to put in the report.
-	version string
+	version  string
 }
 
 // run runs the scenario. If a run fails after something was measured, it returns both the report and the error.
@@ -130,5 +130,5 @@ func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wa
 	return s.measure(ctx, work)
 }
 
-// fanoutSampleEvery specifies that one in this many records of a fan-out run carries a timestamp.
+// fanoutSampleEvery is the sampling interval of a fan-out run: one in this many records carries a timestamp.
 const fanoutSampleEvery = 64

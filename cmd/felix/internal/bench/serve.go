@@ -17,10 +17,12 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// shutdownTimeout limits the broker's shutdown. It is short because the subscribers have already disconnected.
+// shutdownTimeout limits the broker's graceful shutdown. It is short, because an incomplete shutdown is not an error
+// here.
 const shutdownTimeout = 5 * time.Second
 
-// maxStreams is the broker's stream limit: the largest --streams, plus the stream that development mode creates.
+// maxStreams is the broker's default stream limit: the largest --streams, plus the stream that development mode
+// creates.
 const maxStreams = maxPublishers + 1
 
 // brokerOptions contains the flags that scenario commands pass to the hidden `bench broker` command.
@@ -115,7 +117,7 @@ func shutDown(ctx context.Context, b *broker.Broker) error {
 	defer cancel()
 	err := b.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = nil // shutdown timed out waiting for a subscriber, which is harmless because the run is over
+		err = nil // an incomplete graceful shutdown does not invalidate the run
 	}
 	return err
 }

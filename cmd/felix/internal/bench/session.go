@@ -31,12 +31,11 @@ type session struct {
 
 	clients     []*client.Client
 	subscribers []*subscriber
-	// windows and publishers are in the same order as streams.
+	// windows has one element per stream, and publishers has p.Publishers per stream. Both are in stream order.
 	windows    []*window
 	publishers []*publisher
-	// running tracks the subscribers' goroutines.
-	running *errgroup.Group
-	stop    context.CancelFunc
+	running    *errgroup.Group
+	stop       context.CancelFunc
 }
 
 func newSession(ctx context.Context, p *params, t target, prog *progress) (*session, error) {
@@ -94,7 +93,8 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 }
 
 // subscribe opens `fanout` subscriptions on each stream, and marks the first `stalled` of them as stalled. For each
-// stream it creates a window, which limits how far publishers run ahead of the healthy subscriptions.
+// stream it creates a window, which limits how far publishers run ahead of the healthy subscriptions. With wakeups, the
+// window is --inflight records, and subscribers wake a blocked publisher after each batch.
 func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bool) error {
 	clients, err := s.dialMany(ctx, s.p.Conns)
 	if err != nil {
@@ -195,7 +195,6 @@ func (s *session) openPublishers(ctx context.Context, conns int) error {
 	return nil
 }
 
-// eachPublisher runs f concurrently for all publishers and waits for them.
 func (s *session) eachPublisher(ctx context.Context, f func(context.Context, *publisher) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range s.publishers {
@@ -214,7 +213,6 @@ func (s *session) drain(ctx context.Context) error {
 	return nil
 }
 
-// delivered returns the number of records that healthy subscribers have received.
 func (s *session) delivered() int64 {
 	var n int64
 	for _, r := range s.subscribers {

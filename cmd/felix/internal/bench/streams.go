@@ -65,7 +65,6 @@ func (s *session) measureStreams(ctx context.Context, before *usage, took time.D
 	return r, err
 }
 
-// publishToEach publishes one acknowledged record to each stream.
 func (s *session) publishToEach(ctx context.Context, streams []client.Stream) error {
 	c, err := s.dial(ctx)
 	if err != nil {

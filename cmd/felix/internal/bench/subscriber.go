@@ -22,7 +22,7 @@ type subscriber struct {
 	started bool
 }
 
-// run reads until the subscription ends. It returns nil if the subscription was closed.
+// run reads until the subscription ends. Closing it, lag and a lost connection are not errors.
 func (r *subscriber) run(ctx context.Context) error {
 	for {
 		events, err := r.sub.NextBatch(ctx)

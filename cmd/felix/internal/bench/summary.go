@@ -71,7 +71,6 @@ func (r *report) summarizeCPU(line func(name, format string, args ...any)) {
 	line("load", "%.2f cores", r.ClientCPU/r.ElapsedS)
 }
 
-// describe returns a one-line description of the run's parameters.
 func (p *params) describe() string {
 	s := fmt.Sprintf("%d B, %s", p.Size, p.Durability)
 	if p.Durability == durabilityDurable {

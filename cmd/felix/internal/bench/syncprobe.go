@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// probeSync overwrites zeroed blocks and syncs after each block, as the write-ahead log does.
+// The disk probe overwrites probeCount zeroed blocks and syncs after each one, as the write-ahead log does.
 const (
 	probeBlockSize = 4 << 10
 	probeCount     = 200

@@ -31,7 +31,8 @@ type tally struct {
 
 	// These counters classify the received records that are not included in delivered.
 	duplicates, reordered, corrupt, foreign int64
-	// gaps counts the records that the broker or client reported as missed. skipped counts offsets without an event.
+	// gaps counts the records that the broker or client reported as missed. skipped counts the offsets that contain no
+	// event, such as those of control records.
 	gaps, skipped int64
 	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
 	lagged     int64
@@ -113,11 +114,12 @@ func (t *tally) recordEnd(err error) error {
 
 // totals contains the delivery counts of one or more subscriptions.
 type totals struct {
-	Expected    int64 `json:"expected"`
-	Delivered   int64 `json:"delivered"`
-	Dropped     int64 `json:"dropped"` // records reported as dropped
-	Lagged      int64 `json:"lagged"`  // subscriptions that ended with a lag notice
-	Lost        int64 `json:"lost"`    // subscriptions that ended without a lag notice
+	Expected  int64 `json:"expected"`
+	Delivered int64 `json:"delivered"`
+	Dropped   int64 `json:"dropped"` // records reported as dropped
+	Lagged    int64 `json:"lagged"`  // subscriptions that ended with a lag notice
+	Lost      int64 `json:"lost"`    // subscriptions that ended without a lag notice
+	// Unaccounted counts the expected records that were neither delivered nor reported as dropped.
 	Unaccounted int64 `json:"unaccounted"`
 	Repeated    int64 `json:"repeated"`
 	Disordered  int64 `json:"disordered"`
@@ -152,9 +154,9 @@ func (t *tally) computeTotals(counts []uint64) totals {
 	return a
 }
 
-// recordsBefore returns the number of records, delivered or reported as a gap, that precede end, the subscription's
-// resume offset. If end is too low, resuming would only repeat records, so the actual count is used. If end is too
-// high, the result includes records that were never delivered, and the run fails.
+// recordsBefore returns the number of records that precede the given resume offset, whether delivered or reported as a
+// gap. If the offset is too low, resuming would only repeat records, so the actual count is used. If it is too high,
+// the result includes records that were never delivered, and the run fails.
 func (t *tally) recordsBefore(end uint64) int64 {
 	return max(int64(end-t.start)-t.skipped, t.delivered.Load()+t.gaps)
 }

@@ -29,11 +29,11 @@ const (
 	sampleEnd       samplePoint = "end"     // end the measurement
 )
 
-// target is a broker under load.
+// target is the broker or cluster under load.
 type target interface {
 	// client returns the configuration for connecting to the broker.
 	client() client.Config
-	// streams creates the streams of a run. Close deletes them.
+	// streams creates the streams of a run, which Close deletes, or returns the existing ones that --stream names.
 	streams(ctx context.Context, p *params) ([]client.Stream, error)
 	// udpOffload reports whether the broker's socket uses GSO and GRO. A result is nil if it is unknown.
 	udpOffload(ctx context.Context) (gso, gro *bool)
@@ -146,7 +146,7 @@ func (a *brokerAccess) closeIdle() {
 // externalTarget is a running broker that the benchmark did not start.
 type externalTarget struct {
 	brokerAccess
-	// name of an existing stream, or the common prefix of streams whose names end in -0, -1, ...
+	// stream is the name of an existing stream, or the common prefix of streams whose names end in -0, -1, ...
 	stream string
 	pid    int // process ID of the broker; 0 if unknown
 }

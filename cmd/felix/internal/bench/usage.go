@@ -77,7 +77,7 @@ func resetPeakRSS() {
 // ticksPerSecond is the unit of CPU times in /proc (USER_HZ), which the kernel's ABI fixes.
 const ticksPerSecond = 100
 
-// processUsage returns the usage of another process.
+// processUsage returns the CPU time, RSS and descriptor count of another process. It requires /proc.
 func processUsage(pid int) (usage, error) {
 	name := strconv.Itoa(pid)
 	b, err := os.ReadFile("/proc/" + name + "/stat")

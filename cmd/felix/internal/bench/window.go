@@ -25,7 +25,7 @@ const (
 type window struct {
 	size    int64 // maximum number of undelivered records
 	tallies []*tally
-	// stallTimeout limits the time without progress while deliveries are outstanding.
+	// stallTimeout is how long outstanding deliveries may make no progress before the run fails with errStalled.
 	stallTimeout time.Duration
 	sent         atomic.Int64
 	minDelivered atomic.Int64 // lower bound on the delivered count of every active subscriber
@@ -118,8 +118,8 @@ func (w *window) notifyDelivery() {
 	}
 }
 
-// allReceived reports whether every active subscriber has received need records. If so, low is their lowest count.
-// Otherwise low is the count of the first subscriber found to be behind.
+// allReceived reports whether every active subscriber has received the given number of records. If so, low is their
+// lowest count. Otherwise low is the count of the first subscriber found to be behind.
 func (w *window) allReceived(need int64) (low int64, ok bool) {
 	low, found := int64(0), false
 	n := len(w.tallies)

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// adminTimeout limits one admin API request.
+// adminTimeout is how long a command waits for an admin API request before the request fails.
 const adminTimeout = 15 * time.Second
 
 // adminClient is an admin API client together with the configured tenant.

@@ -33,8 +33,8 @@ keys of an AWS profile, a web identity, a container role or, unless AWS_EC2_META
 	return cmd
 }
 
-// withTarget sets up cmd, whose argument is a backup target. The command calls run with the repository, and then show
-// with the result and the output format.
+// withTarget sets up cmd, whose argument is a backup target. The command passes the repository to the run callback, and
+// then the result and the output format to the show callback.
 func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *backup.Repository) (T, error), show func(T, string) error) *cobra.Command {
 	var s3 objstore.S3Options
 	f := cmd.Flags()

@@ -13,9 +13,9 @@ import (
 	"felix.dev/felix/cmd/felix/internal/offline"
 )
 
-// findRunningBroker returns the data directory that contains dir if a running broker has locked it, and a description
-// of that process. The check briefly takes a shared lock, which would make a broker that starts at that
-// instant fail as if another were running.
+// findRunningBroker returns the data directory that contains dir if a running broker has locked it, and otherwise "".
+// It also returns " (process PID)" for use in messages, if the PID is known. The check briefly takes a shared lock,
+// which would make a broker that starts at that instant fail as if another were running.
 func findRunningBroker(dir string) (dataDir, process string) {
 	at, err := filepath.Abs(dir)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// cacheError marks an error from a cache request, so that remedy does not suggest stream commands for it.
+// cacheError marks an error from a cache request, so that the remedy function does not suggest stream commands for it.
 type cacheError struct{ error }
 
 func (e cacheError) Unwrap() error { return e.error }
@@ -79,7 +79,7 @@ func (a *app) printJSONLine(v any) error {
 	return encoder.Encode(v)
 }
 
-// formatFlags adds --output and --json, and returns a function that reads them.
+// formatFlags adds --output and --json, and returns a function that reports the selected format.
 func formatFlags(cmd *cobra.Command, formats ...string) func() string {
 	output := newEnumFlag(formats...)
 	output.register(cmd, "output", "o", "output format")

@@ -45,7 +45,7 @@ func newClusterWait(cmd *cobra.Command) *clusterWait {
 	return w
 }
 
-// changeCluster sends a cluster change with a timeout. All attempts use the same request ID.
+// changeCluster runs the callback with adminTimeout and a new request ID, which makes its retries idempotent.
 func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx context.Context, requestID string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -58,7 +58,8 @@ func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx c
 // progressFunc returns a one-line description of an operation's progress and whether it is complete.
 type progressFunc func(admin.ClusterStatus) (line string, done bool)
 
-// awaitClusterOperation polls until an operation is complete, and prints its progress to standard error whenever it changes.
+// awaitClusterOperation polls until an operation is complete or --timeout expires. It prints each change of progress to
+// standard error.
 func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
 	if w.timeout > 0 {
 		var cancel context.CancelFunc

@@ -153,7 +153,7 @@ leaders automatically, at a slower pace.`,
 	return cmd
 }
 
-// balanceProgress counts the groups that are not led by their preferred available broker.
+// balanceProgress counts the groups whose leader differs from the broker that preferredLeader returns.
 func balanceProgress(st admin.ClusterStatus) (string, bool) {
 	n := 0
 	for i := range st.Groups {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTimeout limits the admin request of a shell completion.
+// completionTimeout limits the admin request of a shell completion. If it expires, no names are offered.
 const completionTimeout = 2 * time.Second
 
 // completeStreams registers stream names as the shell completions of a command's first maxArgs arguments.

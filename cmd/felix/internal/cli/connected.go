@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// RunConnected runs pub, sub, or a cache or group command with an existing client. It does not use newRoot, so that the
-// linker can drop the other commands.
+// RunConnected runs pub, sub, or a cache or group command with an existing client. It returns the exit status and the
+// error, which it has already printed. It does not use newRoot, so that the linker can drop the other commands.
 func RunConnected(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
 	a := &app{env: env, existingClient: c}
 	root := &cobra.Command{Use: "felix", SilenceErrors: true, SilenceUsage: true}

@@ -94,7 +94,6 @@ The demo verifies each guarantee and exits with status 1 if a check fails.`,
 	return cmd
 }
 
-// demoProgress returns a function that prints a demo's progress messages to standard error.
 func (a *app) demoProgress() func(format string, args ...any) {
 	style := a.style()
 	return func(format string, args ...any) {

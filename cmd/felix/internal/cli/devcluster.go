@@ -87,7 +87,8 @@ With --prepare, the command only writes the files and prints the commands that s
 	return cmd
 }
 
-// runCluster runs the brokers until ctx ends or all have exited. With asDefault, it replaces the default context.
+// runCluster runs the brokers until ctx ends or all have exited. With asDefault, it overwrites the default context
+// file.
 func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault bool) (err error) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
 	fmt.Fprintln(a.env.Stderr, a.style().Dim(fmt.Sprintf("# starting %s", term.Plural(len(c.Brokers), "broker"))))

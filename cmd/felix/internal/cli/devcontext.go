@@ -14,7 +14,7 @@ const devTenant = "dev"
 // devKeyPath is the signing key that development brokers and clusters started in this directory trust.
 var devKeyPath = filepath.Join("data", "dev", "key.pem")
 
-// devKeyPathFor returns the signing key next to a development context, or devKeyPath for any other context.
+// devKeyPathFor returns the path of the signing key next to a development context file, or else devKeyPath.
 func devKeyPathFor(contextFile string) string {
 	key := filepath.Join(filepath.Dir(contextFile), filepath.Base(devKeyPath))
 	context, err := settings.ReadContextFile(contextFile)

@@ -26,11 +26,13 @@ import (
 
 // Exit statuses, as documented in docs/reference/scripting.md.
 const (
-	exitOK         = 0
-	exitFailure    = 1
-	exitUsage      = 2
+	exitOK      = 0
+	exitFailure = 1
+	exitUsage   = 2
+	// `felix inspect` found only problems that the broker repairs on startup.
 	exitRepairable = 3
-	exitRefused    = 4
+	// `felix inspect` found corrupt or missing data, or `felix cluster verify` found replicas that differ.
+	exitRefused = 4
 )
 
 // usageError reports an invalid command line.
@@ -46,7 +48,7 @@ type statusError struct{ status int }
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
-// reportError prints err as one line and returns the exit status.
+// reportError prints err as one line, unless it is nil or a statusError, and returns the exit status.
 func reportError(w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError

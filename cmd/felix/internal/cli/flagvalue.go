@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// sizeFlag is a flag value in bytes.
+// sizeFlag is a flag value in bytes. It accepts a unit, as in 10GiB.
 type sizeFlag struct{ bytes int64 }
 
 // String implements pflag.Value.

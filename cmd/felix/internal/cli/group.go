@@ -34,7 +34,7 @@ type selectedGroup struct {
 	args   []string // arguments after STREAM GROUP
 }
 
-// withGroup sets up cmd, whose arguments start with STREAM GROUP, to connect and call run on that group.
+// withGroup sets up cmd, whose arguments start with STREAM GROUP, to connect and pass that group to the callback.
 func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -61,7 +61,6 @@ func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGr
 	return cmd
 }
 
-// forEachShard calls f for each selected shard and stops at the first error.
 func (g selectedGroup) forEachShard(f func(shard uint32) error) error {
 	for _, shard := range g.shards {
 		if err := f(shard); err != nil {

@@ -16,7 +16,7 @@ type deadLetter struct {
 	Offset uint64 `json:"offset"`
 }
 
-// deadLetters returns the offsets in the arguments, or all dead letters if there are none.
+// deadLetters returns the offsets given as arguments or, without arguments, all of the group's dead letters.
 func (g selectedGroup) deadLetters(ctx context.Context) ([]deadLetter, error) {
 	letters := []deadLetter{}
 	for _, text := range g.args {

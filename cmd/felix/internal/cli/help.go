@@ -183,7 +183,8 @@ func wrapHanging(line string, width int) string {
 	return wrapAt(line, len(listItemPrefix.FindString(line)), width)
 }
 
-// wrapAt wraps the text after the first indent bytes of line, and aligns continuation lines with it.
+// wrapAt wraps a line at the given width. It keeps the first `indent` bytes as they are, and indents continuation lines
+// by the same amount.
 func wrapAt(line string, indent, width int) string {
 	var b strings.Builder
 	b.WriteString(line[:indent])

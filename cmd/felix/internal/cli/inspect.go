@@ -109,7 +109,7 @@ func (a *app) inspectTree(root string) (logs []inspectedLog, err error) {
 	return logs, nil
 }
 
-// isSegment reports whether name is that of a segment file: twenty digits and ".log".
+// isSegment reports whether name has the form of a segment file name: twenty digits and ".log".
 func isSegment(name string) bool {
 	digits, ok := strings.CutSuffix(name, ".log")
 	return ok && len(digits) == 20 && strings.Trim(digits, "0123456789") == ""

@@ -46,7 +46,7 @@ func outputFlag(cmd *cobra.Command) *enumFlag {
 	return &c
 }
 
-// printAs writes value as JSON or YAML, or writes the result of table for any other format.
+// printAs writes value as JSON or YAML. For any other format, it writes the table that the callback returns.
 func printAs(w io.Writer, format string, value any, table func() *term.Table) error {
 	switch format {
 	case "json":

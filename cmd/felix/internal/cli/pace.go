@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// pacer limits records to an even rate. To avoid a burst after a pause, it catches up by at most 100 ms or one record.
+// pacer limits records to an even rate. After a pause, it makes up at most 100 ms or one record, whichever is more, so
+// that it sends no large burst.
 type pacer struct {
 	interval time.Duration // 0 disables pacing
 	next     time.Time
@@ -18,7 +19,6 @@ func newPacer(perSecond float64) *pacer {
 	return &pacer{interval: time.Duration(float64(time.Second) / perSecond)}
 }
 
-// wait blocks until the next record is due.
 func (p *pacer) wait(ctx context.Context) error {
 	if p.interval == 0 {
 		return nil

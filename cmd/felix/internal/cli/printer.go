@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// printer writes one record.
+// printer writes records in one output format.
 type printer interface {
 	print(w *bufio.Writer, shard uint32, e client.Event) error
 }

@@ -98,7 +98,7 @@ func (o *pubOptions) validate() error {
 	return nil
 }
 
-// closeTimeout limits the wait for outstanding acknowledgements when a publisher closes.
+// closeTimeout is how long `felix pub` waits for outstanding acknowledgements after its input ends before it fails.
 const closeTimeout = 30 * time.Second
 
 func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) error {

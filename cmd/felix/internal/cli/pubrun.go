@@ -24,7 +24,7 @@ type pubRun struct {
 	// firstPublisher saves the producer ID request when the input has only one record.
 	firstPublisher *client.Publisher
 
-	// The collectAcks goroutine writes these fields. Read them only after wait.
+	// The collectAcks goroutine writes the remaining fields. Read them only after the wait method returns.
 	acked                int
 	bytes                uint64 // payload bytes of the acknowledged records
 	failed               int

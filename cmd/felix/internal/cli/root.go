@@ -12,7 +12,6 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// app is the state that the commands of one invocation share.
 type app struct {
 	env       Env
 	connFlags settings.Flags
@@ -80,7 +79,6 @@ the offset to resume from.`,
 	return root
 }
 
-// newParentCommand returns a command that only contains subcommands.
 func newParentCommand(use, short, long, example string) *cobra.Command {
 	return asParent(&cobra.Command{Use: use, Short: short, Long: long, Example: example})
 }

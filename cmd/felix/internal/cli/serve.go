@@ -110,7 +110,8 @@ func serveFlags(cmd *cobra.Command) *serveOptions {
 	return o
 }
 
-// brokerConfig reads the configuration file and applies the flags and environment variables to it.
+// brokerConfig reads the configuration file, if any, applies the flags and environment variables, and validates the
+// result.
 func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broker.Config, error) {
 	cfg := broker.Config{DataDir: o.data}
 	if o.config != "" {
@@ -217,7 +218,7 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	return nil
 }
 
-// printDevInfo prints how to use a broker in development mode.
+// printDevInfo prints the addresses and token of a broker in development mode, and commands to try.
 func (a *app) printDevInfo(b *broker.Broker, cfg broker.Config) {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
 	transports := " (QUIC)"

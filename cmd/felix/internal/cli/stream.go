@@ -168,7 +168,7 @@ increase. The name, durability and routing are immutable.`,
 	return cmd
 }
 
-// withStream fetches the stream that arg names and passes it to run. It prefixes errors with the command and stream.
+// withStream passes the stream that arg names to the callback. It prefixes errors with the command and stream names.
 func (a *app) withStream(cmd *cobra.Command, arg string, run func(context.Context, adminClient, admin.Stream) error) error {
 	return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 		name, err := q.parseStreamName(arg)

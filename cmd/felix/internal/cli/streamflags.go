@@ -119,7 +119,6 @@ func (s *streamFlags) compression() string {
 	return s.codec.value
 }
 
-// spec returns the specification for a create request.
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	return admin.StreamSpec{
 		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
@@ -131,8 +130,8 @@ func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	}
 }
 
-// updateRequest returns the change to send. The API replaces whole groups of settings, so a changed group takes its
-// omitted settings from before, the stream's current spec.
+// updateRequest returns the change to send. The API replaces whole groups of settings, such as retention, so a changed
+// group takes its omitted settings from the given spec, which is the stream's current one.
 func (s *streamFlags) updateRequest(before admin.StreamSpec) admin.StreamChange {
 	var c admin.StreamChange
 	if s.isSet(flagShards) {

@@ -67,7 +67,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	return shards.Write(w)
 }
 
-// groupOf returns the number of a shard's quorum group, or "" if it has none.
+// groupOf returns the number of a shard's Raft group, or "" if the shard is not replicated.
 func groupOf(s *admin.Shard) string {
 	if s.Group == 0 {
 		return ""
@@ -141,7 +141,6 @@ func sizeOrDefault(n int64) string {
 	return term.Bytes(uint64(n))
 }
 
-// formatAge formats the approximate time since an event.
 func formatAge(since time.Time) string {
 	if since.IsZero() {
 		return "-"

@@ -78,8 +78,8 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 }
 
 // reportRemoved prints a notice if offsets that the group skipped before delivery d are no longer retained.
-// Delivery.Skipped also counts control records and offset gaps, so reportRemoved must read the stream to find out.
-// The client cannot determine whether the removed offsets contained records, so the notice does not claim a loss.
+// Delivery.Skipped also counts control records and offset gaps, so a read must confirm the removal. The client cannot
+// determine whether the removed offsets contained records, so the notice does not claim a loss.
 func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
 	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
 		return

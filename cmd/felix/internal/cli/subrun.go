@@ -44,7 +44,7 @@ type subRun struct {
 	begin     time.Time
 	endReason string // the reason that reading ended, for error messages
 
-	sharded atomic.Bool // the stream is known to have several shards, so notices also name shard 0
+	sharded atomic.Bool // whether the stream is known to have several shards; if not, notices omit "on shard 0"
 
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
 	out              *bufio.Writer
@@ -54,9 +54,10 @@ type subRun struct {
 	received         uint64
 	bytes            uint64
 	gaps             uint64
-	next             map[uint32]uint64
-	idleTimer        *time.Timer // nil without a timeout
-	lastRetried      error       // the last transient error, or nil if there was none
+	// next is the offset after the last printed record, by shard.
+	next        map[uint32]uint64
+	idleTimer   *time.Timer // nil without a timeout
+	lastRetried error       // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
@@ -126,7 +127,8 @@ func (r *subRun) notOpenedError(ctx context.Context) error {
 	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), r.lastRetried)
 }
 
-// followNewShards starts a goroutine in group for each shard that is added to the stream.
+// followNewShards subscribes to each shard that is added to the stream, and reads it in a new goroutine of the
+// errgroup.
 func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
 	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
@@ -237,7 +239,6 @@ func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard ui
 	return nil
 }
 
-// eventsBefore returns the events before the offset end.
 func eventsBefore(events []client.Event, end uint64) []client.Event {
 	for i, e := range events {
 		if e.HasOffset && e.Offset >= end {

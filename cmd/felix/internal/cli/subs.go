@@ -100,7 +100,7 @@ To end b/42, pass --broker b --end 42.`,
 	return cmd
 }
 
-// endSubscription ends a subscription on node, or on the queried broker if node is empty.
+// endSubscription ends a subscription on the broker named node, or on the queried broker if node is empty.
 func (a *app) endSubscription(ctx context.Context, q adminClient, node string, id uint64) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// printSuggestions prints commands to try in the current directory.
+// printSuggestions prints commands to try. They include --context unless contextFile is the default context file.
 func (a *app) printSuggestions(w io.Writer, style term.Style, contextFile string) {
 	context := ""
 	if filepath.Clean(contextFile) != settings.DevContext {
@@ -46,7 +46,6 @@ func printConsoleLink(w io.Writer, contextFile string) {
 	fmt.Fprintf(w, "Web console:\n\n%s/ui/#token=%s\n\n", base, file.Token)
 }
 
-// program returns the name with which the program was invoked.
 func (a *app) program() string {
 	if a.env.Program == "" {
 		return "felix"

@@ -31,7 +31,7 @@ func (a *app) watchSubscribers(ctx context.Context, o *subsOptions, fetch fetchS
 		},
 	}
 	_, err = tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
-	if err != nil && ctx.Err() == nil { // an error after ctx has ended only means that the user pressed Ctrl-C
+	if err != nil && ctx.Err() == nil { // ignore an error caused by Ctrl-C
 		return err
 	}
 	return nil
@@ -63,7 +63,6 @@ func (a *app) repeatSubscribers(ctx context.Context, o *subsOptions, fetch fetch
 	}
 }
 
-// subscribersMsg is the result of one request for the subscription list.
 type subscribersMsg struct {
 	list admin.SubscriptionList
 	err  error

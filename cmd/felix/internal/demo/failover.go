@@ -33,9 +33,9 @@ type FailoverConfig struct {
 }
 
 const (
-	// minTimePerKill is the minimum time per kill, which covers normal operation, the outage and the restart.
+	// minTimePerKill is the lowest valid For/Kills. It leaves time for normal operation, the outage and the restart.
 	minTimePerKill = 8 * time.Second
-	// maxOutage is the time within which acknowledgements must resume. The design target is two seconds.
+	// maxOutage is how soon after a kill acknowledgements must resume for the check to pass. The design target is 2 s.
 	maxOutage = 10 * time.Second
 	// settleTimeout limits each wait for the cluster, such as for outstanding records after publishing stops.
 	settleTimeout = 60 * time.Second
@@ -166,7 +166,7 @@ func (f *failover) run(ctx context.Context) error {
 	return nil
 }
 
-// connect creates one client per broker, which bootstraps from that broker, and the publishers and subscribers.
+// connect creates one client per broker, and then the publishers and subscribers.
 func (f *failover) connect(ctx context.Context) error {
 	addrs := f.cluster.Addrs()
 	for i := range addrs {

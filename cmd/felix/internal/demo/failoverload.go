@@ -23,7 +23,8 @@ var errLoadFinished = errors.New("enough")
 
 // seqPublisher is an idempotent publisher of consecutive numbers, starting at 1.
 type seqPublisher struct {
-	name   string
+	name string
+	// source is the publisher's ID, with which each of its records starts.
 	source uint32
 	size   int
 	pub    *client.Publisher
@@ -32,7 +33,7 @@ type seqPublisher struct {
 	// mu guards the remaining fields.
 	published, acked uint64
 	failed           uint64
-	// firstAckAt is the time of the first acknowledgement of a record published after since.
+	// firstAckAt is when the first record published later than the since field was acknowledged.
 	since, firstAckAt time.Time
 	// lastAckAt is the time of the latest acknowledgement, and longestPause the longest interval between two of them.
 	lastAckAt    time.Time
@@ -85,7 +86,6 @@ func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// countAcks waits for the result of each publish and counts it.
 func (p *seqPublisher) countAcks(ctx context.Context, inflight <-chan inflightRecord) {
 	for s := range inflight {
 		_, err := s.pending.Wait(ctx)
@@ -107,7 +107,8 @@ func (p *seqPublisher) countAcks(ctx context.Context, inflight <-chan inflightRe
 	}
 }
 
-// ackedSince returns the delay from at to the first acknowledgement of a later publish, or 0 if there is none yet.
+// ackedSince returns the delay from the given time to the first acknowledgement of a record published after it, or 0 if
+// there is none yet. The first call with a new time starts the measurement.
 func (p *seqPublisher) ackedSince(at time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,7 +133,7 @@ func (p *seqPublisher) counts() (published, acked, failed uint64, longest time.D
 	return p.published, p.acked, p.failed, p.longestPause
 }
 
-// seqChecker subscribes to the stream and counts duplicated, reordered and missing records.
+// seqChecker subscribes to the stream and counts duplicated and missing records. A reordered record counts as both.
 type seqChecker struct {
 	name       string
 	publishers []*seqPublisher
@@ -192,7 +193,7 @@ func (c *seqChecker) observe(payload []byte) {
 	c.next[source] = n + 1
 }
 
-// caughtUp reports whether the last completed record of every publisher has arrived.
+// caughtUp reports whether, for every publisher, the last record whose publish has completed has arrived.
 func (c *seqChecker) caughtUp(publishers []*seqPublisher) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -40,7 +40,6 @@ type Kill struct {
 	NextAck  Millis `json:"next_ack_ms"` // time from the kill to the first acknowledgement of a later publish
 }
 
-// result collects the counts and evaluates the checks.
 func (f *failover) result() FailoverResult {
 	r := FailoverResult{Brokers: f.cfg.Brokers, Kills: f.kills}
 	for _, p := range f.publishers {

@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-// failoverLoad tracks the running publishers and subscribers.
 type failoverLoad struct {
 	stop        chan struct{}
 	cancel      context.CancelCauseFunc

@@ -43,7 +43,7 @@ func (f *failover) queryOwner(ctx context.Context) (client.ShardOwner, error) {
 	return client.ShardOwner{}, errors.Join(errs...)
 }
 
-// awaitNewLeader returns the name of the leader that replaced old, or "?" after a timeout.
+// awaitNewLeader returns the name of the leader that replaced the given broker, or "?" after a timeout.
 func (f *failover) awaitNewLeader(ctx context.Context, old string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -99,7 +99,6 @@ func (f *failover) awaitFullWindow(ctx context.Context) int {
 	return f.inFlight()
 }
 
-// inFlight returns the number of unacknowledged publishes.
 func (f *failover) inFlight() int {
 	n := 0
 	for _, p := range f.publishers {

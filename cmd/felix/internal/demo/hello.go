@@ -20,7 +20,7 @@ import (
 // helloStream is the stream that a development broker creates.
 const helloStream = "demo"
 
-// shownRecords limits the number of records printed, so that the suggested commands stay on screen.
+// shownRecords is how many records the demo prints. It then suggests commands and stops printing, so they stay visible.
 const shownRecords = 6
 
 // HelloConfig configures Hello. A zero field selects its default.
@@ -69,7 +69,8 @@ type hello struct {
 	published int
 	end       uint64 // offset after the last published record
 	received  [2]int
-	quiet     bool
+	// quiet is set once records are no longer printed.
+	quiet bool
 }
 
 // startBroker starts the broker. It falls back to free ports if the default ports are in use and no address was set.
@@ -254,7 +255,7 @@ func (h *hello) awaitDelivery(ctx context.Context, subs [2]*client.Subscription)
 	return err
 }
 
-// deliveryTimeout limits the wait for a subscriber to catch up.
+// deliveryTimeout limits each wait for the subscribers to catch up. The demo fails if the final wait times out.
 const deliveryTimeout = 10 * time.Second
 
 var errWaitTimeout = errors.New("timed out")
