@@ -10,9 +10,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Cache is a handle to a key-value cache and its counters. It is safe for concurrent use, and
-// concurrent requests share one stream. An error that matches ErrOutcomeUnknown means that the
-// write may have been applied.
+// Cache is a handle to a key-value cache and its counters. It is safe for concurrent use. An error that matches
+// ErrOutcomeUnknown means that the write may have been applied.
 type Cache struct {
 	client *Client
 	ref    wire.CacheRef
@@ -66,12 +65,13 @@ func (c *Cache) Put(ctx context.Context, key string, value []byte, ttl time.Dura
 	return deref(m.Version), nil
 }
 
-// PutIfAbsent is Put, but returns a *CacheConflictError if the key exists.
+// PutIfAbsent is like Put, but writes nothing and returns a *CacheConflictError if the key exists.
 func (c *Cache) PutIfAbsent(ctx context.Context, key string, value []byte, ttl time.Duration) (version uint64, err error) {
 	return c.writeIf(ctx, &wire.CachePutIf{CacheRef: c.ref, Key: key, Value: value, TTLMillis: ttlMillis(ttl)})
 }
 
-// PutIfVersion is Put, but returns a *CacheConflictError unless the key has the expected version.
+// PutIfVersion is like Put, but writes only if the key has the expected version. Otherwise it returns a
+// *CacheConflictError.
 func (c *Cache) PutIfVersion(ctx context.Context, key string, value []byte, ttl time.Duration, expected uint64) (version uint64, err error) {
 	return c.writeIf(ctx, &wire.CachePutIf{CacheRef: c.ref, Key: key, Value: value, TTLMillis: ttlMillis(ttl), Condition: wire.CacheCondition{Version: &expected}})
 }
@@ -85,7 +85,7 @@ func (c *Cache) Delete(ctx context.Context, key string) (removed []byte, found b
 	return m.Value, m.Value != nil, nil
 }
 
-// DeleteIfVersion removes a key. It returns a *CacheConflictError unless the key has the expected version.
+// DeleteIfVersion removes a key only if it has the expected version. Otherwise it returns a *CacheConflictError.
 func (c *Cache) DeleteIfVersion(ctx context.Context, key string, expected uint64) error {
 	_, err := c.writeIf(ctx, &wire.CacheDeleteIf{CacheRef: c.ref, Key: key, Version: expected})
 	return err
@@ -148,9 +148,9 @@ func expiresAt(unixMillis uint64) time.Time {
 	return time.UnixMilli(int64(unixMillis))
 }
 
-// Scan calls each for every entry whose key starts with prefix, and stops at the first error. It
-// reads one shard after another, each from a consistent snapshot and in key order. It returns a
-// *CursorError if a snapshot is lost, as after a change of leader.
+// Scan passes every entry whose key starts with prefix to the callback, and stops at the first error. It reads the
+// shards in turn, each from a consistent snapshot and in key order. It returns a *CursorError if a snapshot is lost,
+// for example after a change of leader.
 func (c *Cache) Scan(ctx context.Context, prefix string, each func(CacheEntry) error) error {
 	shards, err := c.shards(ctx)
 	for shard := uint32(0); shard < shards && err == nil; shard++ {
@@ -159,8 +159,8 @@ func (c *Cache) Scan(ctx context.Context, prefix string, each func(CacheEntry) e
 	return err
 }
 
-// scanShard calls each for the entries in a snapshot of one shard. It returns the offset of the first change that the
-// snapshot does not include.
+// scanShard passes the entries in a snapshot of one shard to the callback. It returns the offset of the first change
+// that the snapshot does not include.
 func (c *Cache) scanShard(ctx context.Context, shard uint32, f wire.CacheFilter, each func(CacheEntry) error) (uint64, error) {
 	for request := (wire.CacheScan{CacheRef: c.ref, Shard: shard, Filter: f}); ; {
 		page, err := cacheCall[*wire.CachePage](ctx, c, &request)

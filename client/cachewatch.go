@@ -18,11 +18,11 @@ import (
 type WatchConfig struct {
 	// Key selects one key, and Prefix the keys that start with it. At most one may be set.
 	Key, Prefix string
-	// Snapshot delivers the current values before the changes.
+	// Snapshot makes the watch deliver the current values before the changes.
 	Snapshot bool
 	// From maps a shard to the first version to deliver. Snapshot is ignored for the shards in From.
 	From map[uint32]uint64
-	// ResumeTimeout is how long an interrupted watch tries to resume. Defaults to 30s.
+	// ResumeTimeout is how long an interrupted watch tries to resume before Watch returns an error. Defaults to 30s.
 	ResumeTimeout time.Duration
 	// OnLagged is called when a broker ends a shard's watch because the watcher is too slow. The watch then resumes.
 	OnLagged func(shard uint32)
@@ -53,9 +53,9 @@ type CacheEvent struct {
 	Shard uint32
 }
 
-// Watch calls handle for each event, one at a time, until ctx ends or handle returns an error. The
-// changes of a shard arrive in version order. The watch resumes where it stopped after a lost
-// connection, a change of leader or lagging. It returns io.EOF if the cache is deleted.
+// Watch calls handle for each event, one at a time, until ctx ends or handle returns an error. The changes of a shard
+// arrive in version order. After a lost connection, a change of leader or falling behind, the watch resumes where it
+// stopped. Watch returns io.EOF if the cache is deleted.
 func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEvent) error) error {
 	filter := wire.CacheFilter{Prefix: cfg.Key + cfg.Prefix, Exact: cfg.Key != ""}
 	switch {
@@ -97,7 +97,7 @@ type cacheWatcher struct {
 	cache         *Cache
 	cfg           WatchConfig
 	filter        wire.CacheFilter
-	totalShards   uint32 // the cache's shard count
+	totalShards   uint32 // the cache's shard count when the watch started
 	watchedShards uint32
 	stop          context.CancelCauseFunc
 
@@ -180,7 +180,7 @@ func (w *cacheWatcher) followSnapshot(ctx context.Context, shard uint32) error {
 	return w.follow(ctx, shard, At(next))
 }
 
-// follow delivers a shard's changes until an error occurs.
+// follow subscribes to a shard's change log, reports CacheReady and delivers changes until an error occurs.
 func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) error {
 	cfg := SubscribeConfig{Start: start, Shard: shard, ResumeTimeout: w.cfg.ResumeTimeout, cacheFilter: w.filter}
 	if w.cfg.OnLagged != nil {

@@ -96,7 +96,7 @@ func (c *Client) Close() error {
 	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
-// track adds v to set (c.subs or c.publishers), so that Client.Close closes v. It returns false if c is closed.
+// track adds v to set (c.subs or c.publishers), so that Client.Close closes v. It returns false if c is already closed.
 func track[T comparable](c *Client, set *map[T]struct{}, v T) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

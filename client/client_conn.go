@@ -56,7 +56,8 @@ func (c *Client) serveConn(cn *conn) {
 	cn.acceptEvents()
 }
 
-// newConn connects to ip, the resolved form of addr, and authenticates.
+// newConn connects to ip, the resolved form of addr, and authenticates. The learned flag is set if addr came from the
+// cluster instead of Config.Addrs.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
@@ -124,7 +125,6 @@ func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStrea
 	}
 }
 
-// readHello reads the first frame of an event stream and returns the subscription ID in that frame.
 func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 	if err := e.Receiver.SetReadDeadline(deadline); err != nil {
 		return 0, err
@@ -140,8 +140,7 @@ func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 	return hello.SubscriptionID, e.Receiver.SetReadDeadline(time.Time{})
 }
 
-// topologyRefreshInterval is the interval between topology refreshes, before up to 50% jitter. Brokers can be added and removed
-// while a client is connected.
+// topologyRefreshInterval is how often each connection asks for the cluster's brokers. Up to 50% jitter is added.
 const topologyRefreshInterval = time.Minute
 
 // followTopology periodically adds the cluster's brokers to the pool's address list, until cn closes.
@@ -167,7 +166,7 @@ func (c *Client) followTopology(cn *conn) {
 	}
 }
 
-// tokenRenewInterval is the interval at which the client reads its token file and presents a new token to its brokers.
+// tokenRenewInterval is how often the client checks for a new token to present to its brokers.
 const tokenRenewInterval = time.Second
 
 // renewTokens replaces the token before it expires and authenticates each connection with the new one. The broker then

@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
+// Values of ProtocolError.Where.
 const (
 	whereControl = "control"
 	wherePublish = "publish"
@@ -29,7 +30,7 @@ type controlStream struct {
 // expiredDeadline interrupts blocked reads and writes when it is set as their deadline.
 var expiredDeadline = time.Unix(1, 0)
 
-// interruptWith arranges for reads and writes on the stream to fail when ctx ends. Calling stop undoes that.
+// interruptWith makes reads and writes on the stream fail when ctx ends, unless the returned function is called first.
 func (st *controlStream) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		// SetDeadline fails only if the stream is already closed.
@@ -43,7 +44,7 @@ func (st *controlStream) cancel() {
 	st.stream.CancelWrite(0)
 }
 
-// openAuthenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate capabilities.
+// openAuthenticated opens a stream and authenticates it. The AuthOK is nil if the broker does not negotiate features.
 func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
 		s, err := cn.Link.OpenStream(ctx)
@@ -68,8 +69,8 @@ func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *w
 	return st, ok, nil
 }
 
-// withToken calls use with an encoded auth message. If the broker rejects the token, withToken retries once with a new
-// token.
+// withToken passes an encoded auth message to the callback. If the broker rejects the token and there is a token source
+// or file, withToken retries once with a new token.
 func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) error {
 	c := cn.client
 	flags := offeredFlags
@@ -157,8 +158,8 @@ func (cn *conn) request(ctx context.Context, request wire.Message) (response wir
 	return response, cn.requestError(ctx, err)
 }
 
-// exchange writes out, closes the send side, reads the response and cancels the stream. If withAuth is set, out starts
-// with an auth frame.
+// exchange writes the frames in the out parameter, closes the send side, reads the response and cancels the stream. If
+// withAuth is set, the first frame is an auth message.
 func (st *controlStream) exchange(ctx context.Context, out []byte, withAuth bool) (wire.Message, error) {
 	defer st.cancel()
 	stop := st.interruptWith(ctx)

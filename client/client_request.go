@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/internal/multiplex"
 )
 
-// The delay between attempts of a shard request doubles between these limits.
+// The delay between attempts of a shard request starts at the minimum and doubles up to the maximum.
 const (
 	minRequestRetryDelay = 10 * time.Millisecond
 	maxRequestRetryDelay = 250 * time.Millisecond
@@ -94,7 +94,7 @@ func (r *shardRequest) failOver(err error) {
 	}
 }
 
-// maxRequestRoutes limits the number of streams and caches in requestRoutes.
+// maxRequestRoutes limits the number of streams and caches in requestRoutes. At the limit, all routes are discarded.
 const maxRequestRoutes = 4096
 
 // requestRoute is the destination of a shard's requests. The zero value is any broker.

@@ -13,7 +13,8 @@ import (
 	"felix.dev/felix/internal/multiplex"
 )
 
-// maxUnsentRequestBytes limits the bytes queued for a request stream. The last request admitted may exceed it.
+// maxUnsentRequestBytes limits the bytes queued for a request stream. Once the queue has reached this size, new
+// requests fail with CodeOverloaded.
 const maxUnsentRequestBytes = 32 << 20
 
 // requestStream carries all shard requests of one connection. Its goroutines end with the connection.
@@ -99,7 +100,7 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 
 func unacknowledgedError(request wire.Message, cause error) error {
 	if errors.Is(cause, ErrRetryable) {
-		cause = errors.New(cause.Error()) // Keep only the text, so that an unknown outcome does not match ErrRetryable.
+		cause = errors.New(cause.Error()) // keep only the text, so that an unknown outcome does not match ErrRetryable
 	}
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown,
@@ -172,8 +173,8 @@ func (rs *requestStream) complete(id uint64, r requestResult) {
 	}
 }
 
-// fail ends the stream and fails all waiting requests. unknown is true if the broker may have applied the requests that
-// were sent.
+// fail ends the stream and fails all waiting requests. If the unknown parameter is true, the requests that were already
+// sent are reported as having an unknown outcome.
 func (rs *requestStream) fail(err error, unknown bool) {
 	rs.conn.requests.CompareAndSwap(rs, nil)
 	rs.mu.Lock()

@@ -77,7 +77,7 @@ func (t *tlsSource) config(serverName string) *tls.Config {
 	return conf
 }
 
-// serverName returns the name against which the certificate at addr is verified.
+// serverName returns the name against which the certificate at addr is verified. See Config.ServerName for the rules.
 func serverName(configured, addr string, learned bool) string {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

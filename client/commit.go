@@ -37,8 +37,8 @@ type Commit struct {
 }
 
 // Commit atomically appends an event and applies its changes, and returns the event's offset. It returns an
-// *OffsetMismatchError if the condition fails. After an error that matches ErrOutcomeUnknown, only a commit with an
-// ExpectedOffset can be repeated without the risk of a duplicate.
+// *OffsetMismatchError if ExpectedOffset does not match. After an error that matches ErrOutcomeUnknown, only a commit
+// with an ExpectedOffset can be repeated without the risk of a duplicate.
 func (c *Client) Commit(ctx context.Context, s Stream, commit Commit) (uint64, error) {
 	m := &wire.Commit{StreamRef: c.streamRef(s), EntityKey: commit.EntityKey, Event: commit.Event, ExpectedOffset: commit.ExpectedOffset}
 	for _, change := range commit.Changes {
@@ -67,7 +67,7 @@ type StateValue struct {
 	AsOf *uint64
 }
 
-// State reads a key from the shard of an entity. The result includes every acknowledged or delivered commit.
+// State reads a key from the shard that entityKey selects. The result reflects every acknowledged or delivered commit.
 func (c *Client) State(ctx context.Context, s Stream, entityKey []byte, key string) (StateValue, error) {
 	v, err := call[*wire.StateValue](ctx, c, &wire.StateGet{StreamRef: c.streamRef(s), EntityKey: entityKey, Key: key})
 	if err != nil {
@@ -90,15 +90,15 @@ type Trim struct {
 	Shard uint32
 	// Before is the first offset to retain.
 	Before uint64
-	// ExpectedOffset, if set, must equal the shard's next offset.
+	// ExpectedOffset, if set, makes the trim fail unless this is the shard's next offset.
 	ExpectedOffset *uint64
 	// Headers is opaque data that is returned in CursorError.TrimHeaders. For example, it can name a snapshot of the
 	// removed records.
 	Headers []byte
 }
 
-// Trim permanently removes a shard's oldest records and returns its first readable offset. A trim that removes
-// records occupies one offset. It returns an *OffsetMismatchError if the condition fails.
+// Trim permanently removes a shard's records below t.Before and returns the shard's first readable offset. A trim that
+// removes records occupies one offset. It returns an *OffsetMismatchError if t.ExpectedOffset does not match.
 func (c *Client) Trim(ctx context.Context, s Stream, t Trim) (oldest uint64, err error) {
 	ok, err := call[*wire.TrimOK](ctx, c, &wire.TrimBefore{
 		StreamRef: c.streamRef(s), Shard: t.Shard, Before: t.Before, Headers: t.Headers,

@@ -47,7 +47,7 @@ type Config struct {
 
 	// Tenant is the tenant that the token was issued for.
 	Tenant string
-	// Token authenticates every stream. Ignored if TokenSource or TokenFile is set.
+	// Token authenticates the client to the brokers. Ignored if TokenSource or TokenFile is set.
 	Token string
 	// TokenSource returns the token. It is called when a token is first needed, after three quarters of a JWT's remaining
 	// lifetime, and when a broker rejects the current token. It must be safe for concurrent use and return when ctx ends.
@@ -60,8 +60,8 @@ type Config struct {
 	// CAFile. If neither is set, the system's roots are used.
 	CAFile  string
 	RootCAs *x509.CertPool
-	// ServerName is the name that a broker's certificate must match. If it is empty, the certificate must match the
-	// dialed DNS name, or "localhost" for an IP address. A broker discovered by DNS name must always match that name.
+	// ServerName is the name that a broker's certificate must match. Defaults to the dialed DNS name, or to "localhost"
+	// for an IP address. It is ignored for a broker whose DNS name the client discovered from the cluster.
 	ServerName string
 	// CertFile and KeyFile are the PEM client certificate chain and its private key, for brokers that request one. They are
 	// reloaded for each connection. A token is still required.
@@ -80,12 +80,14 @@ type Config struct {
 	// DialTimeout limits one connection attempt, including the handshake and authentication. Defaults to 3s.
 	DialTimeout time.Duration
 	// DialStagger is the delay before the next address is dialed in parallel. It also limits the wait for the target of
-	// a redirect when other brokers are known. A name with both IPv4 and IPv6 addresses uses a quarter of this delay
-	// between them. Defaults to 1s.
+	// a redirect when other brokers are known. If a name has both IPv4 and IPv6 addresses, the second family is dialed
+	// after a quarter of this delay. Defaults to 1s.
 	DialStagger time.Duration
-	// RequestTimeout limits the wait for the response to any request except a publish. Defaults to 10s.
+	// RequestTimeout is how long any request except a publish waits for its response before it fails. A long poll adds
+	// its own wait. Defaults to 10s.
 	RequestTimeout time.Duration
-	// PublishTimeout limits the time from Publish to the broker's acknowledgement. Defaults to 30s.
+	// PublishTimeout is how long a publish waits for its acknowledgement, including retries, before it fails. Defaults
+	// to 30s.
 	PublishTimeout time.Duration
 	// KeepAlive is the interval between keep-alives on an idle connection. It must not exceed half of IdleTimeout.
 	// Defaults to 1.3s.
@@ -191,8 +193,8 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
-// The flags and features that the client offers when it authenticates. They describe the frames and messages that the
-// client can read. Features that describe requests are omitted, because only brokers advertise those.
+// The flags and features that the client offers when it authenticates. Most describe what the client can read.
+// offeredFeaturesHi also lists requests, because a broker advertises only those FeaturesHi bits that were offered.
 const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |

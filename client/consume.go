@@ -20,8 +20,9 @@ type ConsumeConfig struct {
 	// MaxPrefetch is the number of records per shard that Consume may claim in addition to Concurrency. Within this
 	// limit, Consume claims about half a second of work. Defaults to 3000. A negative value disables prefetching.
 	MaxPrefetch int
-	// Visibility is the length of a claim, and thus the delay before the records of a crashed consumer are redelivered.
-	// Consume extends its claims, so a handler can run for longer. Defaults to 30s. It must be between 100ms and 12h.
+	// Visibility is the length of a claim, which reserves a record for this consumer. The records of a crashed consumer
+	// are redelivered after this delay. Consume extends its claims, so a handler can run for longer. Defaults to 30s.
+	// It must be between 100ms and 12h.
 	Visibility time.Duration
 	// RetryDelay is the delay before a record is redelivered after its handler failed. Defaults to 1s.
 	RetryDelay time.Duration
@@ -39,7 +40,7 @@ const (
 	// consumeWait is the duration of a long poll. It is short so that Consume can let its last poll finish, because the
 	// records of a cancelled poll could stay claimed.
 	consumeWait = time.Second
-	// lastPollTimeout limits the wait for the last poll if the broker is unresponsive.
+	// lastPollTimeout is how long a stopping Consume waits for its last polls before it cancels them.
 	lastPollTimeout = 5 * time.Second
 )
 
@@ -129,7 +130,7 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 	return errors.Join(errs...)
 }
 
-// followShards calls start once for each shard, until ctx ends.
+// followShards calls start once for each shard, including shards that are added later, until ctx ends.
 func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 	tick := time.NewTicker(shardPollInterval)
 	defer tick.Stop()
@@ -139,7 +140,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		case err == nil || ctx.Err() != nil:
 		case !retryable(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
 			k.fail(err)
-		case known == 0: // Report lookup errors only until the first success. After that, each shard's poll loop reports errors.
+		case known == 0: // after the first success, the shards' poll loops report errors instead
 			k.reportError(err)
 		}
 		for ; known < shards.Count; known++ {
@@ -161,13 +162,14 @@ func (k *consumer) reportError(err error) {
 const (
 	// maxPrefetchBytes limits the bytes of a shard's claimed but unhandled records. Polling pauses at this limit.
 	maxPrefetchBytes = 16 << 20
-	// prefetchPeriod is the length of each of the two periods over which the handlers' rate is measured.
+	// prefetchPeriod is the interval over which finished jobs are counted. The last two counts set the prefetch size.
 	prefetchPeriod = 250 * time.Millisecond
-	// catalogDelay is how long a broker may take to learn of a new stream or shard.
+	// catalogDelay is how long Consume retries errors about an unknown stream or shard, which a broker may not have
+	// learned of yet. After that, Consume fails.
 	catalogDelay = 3 * time.Second
 )
 
-// job is a claimed record.
+// job is a claimed record that is passed to a handler.
 type job struct {
 	Delivery
 	shard     *shardConsumer
@@ -215,7 +217,7 @@ type shardConsumer struct {
 	periodEnd       time.Time
 }
 
-// pollLoop claims records until ctx ends. Polls use the requests context, which ends later.
+// pollLoop claims records until ctx ends. Polls use the second context, so that the last poll can finish after that.
 func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	// The first poll does not wait, so that the consumer learns the incarnation of its stream immediately.
 	opts := PollOptions{Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata}
@@ -245,7 +247,7 @@ func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
 		if s.incarnation.Load() == nil {
 			s.incarnation.CompareAndSwap(nil, new(incarnation))
 		}
-		if *s.incarnation.Load() != incarnation { // The stream was recreated between the first polls of another shard and this shard.
+		if *s.incarnation.Load() != incarnation { // the stream was recreated after another shard's first poll
 			return &Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "stream was deleted: " + s.group.stream.String()}
 		}
 	}
@@ -315,8 +317,8 @@ func appendRange(ranges []wire.GroupRange, r wire.GroupRange) []wire.GroupRange 
 	return append(ranges, r)
 }
 
-// settleLoop sends the handlers' results to the broker and extends claims, until handled is closed. Results are batched
-// while a request is in flight.
+// settleLoop sends the handlers' results to the broker and extends claims, until the handled channel is closed. Results
+// are batched while a request is in flight.
 func (s *shardConsumer) settleLoop(ctx context.Context, handled <-chan struct{}) error {
 	tick := time.NewTicker(s.cfg.Visibility / 3)
 	defer tick.Stop()

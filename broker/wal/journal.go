@@ -17,7 +17,6 @@ type Journal struct {
 	modified  bool         // whether the journal has changed since Open, so that Replay must rescan the files
 }
 
-// journalRef is the location of a journal record.
 type journalRef struct {
 	file *file
 	next uint64
@@ -25,11 +24,12 @@ type journalRef struct {
 	size uint32
 }
 
+// pins reports whether the journal has unreleased records below the offset upTo.
 func (j *Journal) pins(upTo uint64) bool { return !j.forgotten && upTo > j.released }
 
-// Append copies data, the bytes of the offsets [from, next), and returns before it is durable. It blocks only while the
-// pending batch is full. The committer later calls the done callback once with from, next and the result, in this
-// journal's append order; done must not block.
+// Append copies data, which encodes the offsets [from, next), and returns before the copy is durable. It blocks only
+// while the pending batch is full. The committer later calls the done callback once, with the same offsets and the
+// result. Callbacks run in this journal's append order and must not block.
 //
 // If Append returns false, it has done nothing and the caller must sync its own file. That happens when no
 // other key has appended recently (see Config.Alone) or the log cannot accept the data.
@@ -66,7 +66,8 @@ func (l *Log) trackSharing(s *ownerBase) bool {
 	return at != 0 && now-at < int64(l.cfg.Alone)
 }
 
-// Release allows the log to drop the records below upTo, which must be durable elsewhere. It does not block.
+// Release allows the log to drop the records below the offset upTo, which must be durable elsewhere. It does not wait
+// for a commit.
 func (j *Journal) Release(upTo uint64) {
 	l := j.l
 	l.mu.Lock()

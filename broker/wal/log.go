@@ -33,14 +33,14 @@ type Log struct {
 	pending        *batch // the batch for the next commit
 	freeBatch      *batch // empty batch that replaces pending when a commit starts; nil during the commit
 	plannedEnd     int64  // end position of the active file once the commit in progress is written
-	declareEpoch   uint64 // incremented by a roll or failed batch; each owner then declares its id again
+	declareEpoch   uint64 // incremented by a roll or failed batch, so that each owner writes a new kindDeclare record
 	failure        error  // the error that poisoned the log; wraps ErrPoisoned and is never cleared
 	closing        bool
 
-	reclaiming bool         // whether the last complete file contains mostly state writes; guarded by mu
+	reclaiming bool         // whether the last complete file was mostly state writes, which enables Config.Reclaim; guarded by mu
 	stateBytes atomic.Int64 // bytes of state writes in the active file
 
-	// After Open, the committer owns this group. active is the last element of files, or nil if there is none.
+	// After Open, only the committer uses these fields. The active file is the last element of files, or nil.
 	active        *file
 	id            [16]byte
 	nextBatch     uint64  // number of the next batch
@@ -175,7 +175,6 @@ func (l *Log) bytesLocked() (total int64) {
 	return total
 }
 
-// pinningKeysLocked returns the sorted keys that still need data in f.
 func (l *Log) pinningKeysLocked(f *file) (keys []string) {
 	for o, upTo := range f.pins {
 		if o.pins(upTo) {
@@ -186,7 +185,7 @@ func (l *Log) pinningKeysLocked(f *file) (keys []string) {
 	return keys
 }
 
-// poison records the first failure that leaves the state on disk unknown.
+// poison makes all later appends fail with err, because the state on disk is unknown. The first error is retained.
 func (l *Log) poison(err error) {
 	l.mu.Lock()
 	first := l.failure == nil

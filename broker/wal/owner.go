@@ -13,7 +13,6 @@ type owner interface {
 	pins(upTo uint64) bool
 }
 
-// ownerBase is the state that Journal and Entries have in common.
 type ownerBase struct {
 	l        *Log
 	key      string

@@ -2,10 +2,10 @@ package wal
 
 import "time"
 
-// pressureInterval is the delay before Config.Pressure or Config.Reclaim is called again.
+// pressureInterval is the longest delay before Config.Pressure or Config.Reclaim is repeated while it is still needed.
 const pressureInterval = time.Second
 
-// runPressure asks the owners that pin the oldest file to release it while the log is too large.
+// runPressure calls Config.Pressure while the log exceeds Config.MaxBytes, and otherwise Config.Reclaim when it is due.
 func (l *Log) runPressure() {
 	defer l.wg.Done()
 	timer := time.NewTimer(pressureInterval)

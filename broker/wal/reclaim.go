@@ -3,19 +3,19 @@ package wal
 // A state write changes an owner's shard state, and one small checkpoint replaces any number of them. While state
 // writes dominate, the log uses small files and reclaims them long before it reaches MaxBytes.
 const (
-	// smallFiles is the ratio of FileBytes to the size of a small file. Once the log has this many files, new files
-	// grow to FileBytes, which limits the number of open file descriptors.
+	// smallFiles is the ratio of FileBytes to the size of a small file. It is also the file count at which the log
+	// stops creating small files, which limits the number of open file descriptors.
 	smallFiles = 16
-	// retainedFiles is the number of small files that are not reclaimed, so that lagging followers can read them.
+	// retainedFiles is the number of recent small files that are not reclaimed, so lagging followers can read them.
 	retainedFiles = 2
-	// checkpointsPerFile limits the checkpoints requested for each small file that the log has beyond retainedFiles.
+	// checkpointsPerFile is the most checkpoints that a reclaim may cost for each small file beyond retainedFiles.
 	checkpointsPerFile = 8
 	// writeOverhead is the approximate framing size in bytes of a write that is alone in its batch.
 	writeOverhead = 128
 )
 
-// NoteState records how many bytes of the owner's recent appends were state writes (written), and the estimated size of
-// its next checkpoint (checkpointBytes).
+// NoteState adds the written argument to the log's count of state write bytes, and stores the estimated size of the
+// owner's next checkpoint. Both determine when Config.Reclaim is called.
 func (s *ownerBase) NoteState(written int, checkpointBytes int64) {
 	s.checkpointBytes.Store(checkpointBytes)
 	if written > 0 {
@@ -23,7 +23,7 @@ func (s *ownerBase) NoteState(written int, checkpointBytes int64) {
 	}
 }
 
-// mostlyStateLocked reports whether state writes fill three quarters of the active file.
+// mostlyStateLocked reports whether state writes make up at least three quarters of the active file's data.
 func (l *Log) mostlyStateLocked() bool { return 4*l.stateBytes.Load() >= 3*l.plannedEnd }
 
 func (l *Log) rollDueLocked() bool {

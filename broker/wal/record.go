@@ -56,7 +56,7 @@ type record struct {
 	kind          kind
 	typ           uint8
 	id            uint32
-	first, second uint64 // journal: from and next; entry: index and term; release or truncate: first is the bound
+	first, second uint64 // journal: offset range; entry: index and term; release or truncate: first is the offset or index
 	time          int64
 	data          []byte // the payload, or the key of a declaration
 	ext           []byte
@@ -206,7 +206,7 @@ func appendEntry(dst []byte, id uint32, e *Entry) []byte {
 	return dst
 }
 
-// entry converts an entry record to an Entry that shares its bytes.
+// entry converts a kindEntry record to an Entry whose Data and Ext alias the record.
 func (r *record) entry() Entry {
 	e := Entry{Index: r.first, Term: r.second, Type: r.typ, Data: r.data, Ext: r.ext}
 	if r.time != 0 {

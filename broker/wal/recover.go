@@ -154,7 +154,7 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 	return h, nil
 }
 
-// readFile applies the records of f up to its first unreadable batch.
+// readFile applies the records of f up to its first unreadable batch, and returns the scanner at that position.
 func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 	sc := &scanner{window: readWindow{f: f.reader, size: f.size}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.nextBatch}
 	if f.firstBatch != l.nextBatch {
@@ -236,8 +236,8 @@ func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 	return errBadRecord
 }
 
-// classifyTail classifies the bytes after the last valid batch as a clean end, a torn tail or corruption. It
-// also schedules the rewrite of that batch.
+// classifyTail classifies the bytes after the last valid batch as a clean end, a torn tail or corruption. Unless it
+// finds corruption, it schedules the rewrite of the last valid batch (see repair).
 func (l *Log) classifyTail(sc *scanner, rec *Recovery) error {
 	later, err := sc.hasLaterBatch()
 	if err != nil {

@@ -18,6 +18,7 @@ type spareFile struct {
 	size int64
 }
 
+// maxSpares limits the dropped files that are retained for reuse. Further files are deleted.
 const maxSpares = 2
 
 // roll starts the next file. Only the committer and Open call it. The new file is renamed into place after its header
@@ -75,7 +76,7 @@ func (l *Log) syncDirIfNeeded() error {
 	return nil
 }
 
-// RemoveSpares frees the space of the files that the log retains for reuse.
+// RemoveSpares deletes the dropped files that the log retains for reuse, to free disk space.
 func (l *Log) RemoveSpares() error {
 	for s, ok := l.takeSpare(); ok; s, ok = l.takeSpare() {
 		if err := l.fs.Remove(s.path); err != nil { // after a failure, the next Open deletes the file

@@ -1,6 +1,6 @@
 package wal
 
-// TruncateFrom durably removes the entries at and after index.
+// TruncateFrom durably removes the entries whose index is at least the given index.
 func (e *Entries) TruncateFrom(index uint64) error {
 	e.writeMu.Lock()
 	defer e.writeMu.Unlock()
@@ -16,7 +16,7 @@ func (e *Entries) TruncateFrom(index uint64) error {
 	return nil
 }
 
-// TruncateTo durably removes the entries before index.
+// TruncateTo durably removes the entries whose index is below the given index.
 func (e *Entries) TruncateTo(index uint64) error {
 	e.writeMu.Lock()
 	defer e.writeMu.Unlock()
@@ -70,8 +70,7 @@ func (e *Entries) commitRemoval(k kind, bound uint64) error {
 	return (<-e.result).err
 }
 
-// removeFromLocked removes the entries at and after index from memory. The caller holds Log.mu, which guards
-// the file pins.
+// removeFromLocked is the in-memory part of TruncateFrom. The caller holds Log.mu, which guards the file pins.
 func (e *Entries) removeFromLocked(index uint64) {
 	e.l.lowerPinsLocked(e, index)
 	e.mu.Lock()

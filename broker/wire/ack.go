@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// Ack is the binary response to an acked publish.
+// Ack is the binary response to a publish that has FlagPublishAcked.
 type Ack struct {
 	OK        bool
 	RequestID uint64

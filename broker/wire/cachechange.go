@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Limits of cache entries and counters.
+// Size limits in bytes of a cache's keys and values. The broker rejects a larger write with CodeLimitExceeded.
 const (
 	MaxCacheKey   = 4 << 10
 	MaxCacheValue = 8 << 20
@@ -55,7 +55,7 @@ func ParseCacheChange(b []byte) (CacheChange, error) {
 	return CacheChange{Deleted: b[0] == changeDelete, Key: b[3:end:end], ExpiresAtMillis: binary.BigEndian.Uint64(b[end:]), Value: b[end+8:]}, nil
 }
 
-// CacheFilter selects keys. The zero value selects all.
+// CacheFilter selects the cache keys that start with Prefix. The zero value selects all keys.
 type CacheFilter struct {
 	Prefix string `json:"prefix,omitempty"`
 	// Exact selects only the key that equals Prefix.

@@ -2,10 +2,10 @@ package wire
 
 import "strconv"
 
-// Code is a numeric error code.
+// Code is a numeric error code. Binary acks carry the number, and JSON messages carry the name.
 type Code uint16
 
-// Error codes.
+// Error codes. docs/reference/errors.md describes each one.
 const (
 	CodeUnauthenticated  Code = 1
 	CodeForbidden        Code = 2
@@ -29,7 +29,6 @@ const (
 	CodeStreamHasCommits  Code = 19
 )
 
-// codeInfo is indexed by Code.
 var codeInfo = [...]struct {
 	name  string
 	retry Retry
@@ -74,7 +73,7 @@ func (c Code) DefaultRetry() Retry {
 	return RetryFatal
 }
 
-// ParseCode returns the code with a JSON name. It returns false for an unknown name, which a later release may send.
+// ParseCode is the inverse of Code.String. It returns false for an unknown name, which a later release may send.
 func ParseCode(name string) (Code, bool) {
 	for c, v := range codeInfo {
 		if v.name == name && name != "" {
@@ -114,7 +113,7 @@ func (r Retry) String() string {
 	return retryNames[RetryFatal]
 }
 
-// ParseRetry returns the class with a JSON name, or RetryFatal if the name is unknown.
+// ParseRetry is the inverse of Retry.String. It returns RetryFatal for an unknown name.
 func ParseRetry(name string) Retry {
 	for r, n := range retryNames {
 		if n == name && name != "" {

@@ -79,8 +79,8 @@ func append16[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(dst, s...)
 }
 
-// truncateUTF8 returns s as valid UTF-8 of at most n bytes. Truncating a human-readable string is better than sending a frame
-// that the peer rejects.
+// truncateUTF8 returns s as valid UTF-8 of at most n bytes. Truncating a human-readable string is better than sending a
+// frame that the peer rejects.
 func truncateUTF8(s string, n int) string {
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\uFFFD")

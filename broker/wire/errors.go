@@ -48,7 +48,7 @@ func (e *FlagsError) Error() string {
 	return fmt.Sprintf("invalid frame flags %#04x: %s", uint16(e.Flags), e.Reason)
 }
 
-// Is matches ErrMalformed.
+// Is reports whether target is ErrMalformed.
 func (e *FlagsError) Is(target error) bool { return target == ErrMalformed }
 
 // TooLargeError reports a frame whose payload exceeds the receiver's limit. The payload was not read.
@@ -61,7 +61,7 @@ func (e *TooLargeError) Error() string {
 	return fmt.Sprintf("frame payload of %d bytes is above the limit of %d", e.Length, e.Limit)
 }
 
-// RecordTooLargeError identifies a record that exceeds a size limit. The whole batch must be rejected permanently.
+// RecordTooLargeError identifies a record that exceeds a size limit. The broker rejects the record's whole batch.
 type RecordTooLargeError struct {
 	Index  int
 	Length int

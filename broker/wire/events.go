@@ -17,7 +17,7 @@ type Events struct {
 	Base       uint64
 
 	HasSkipped bool   // Skipped is present; requires HasOffsets
-	Skipped    uint64 // the number of skipped offsets immediately before Base
+	Skipped    uint64 // number of offsets immediately before Base that hold no record for subscribers
 
 	HasPublisher bool
 	Publisher    []byte // the publisher's name, at most 255 bytes of UTF-8
@@ -121,8 +121,8 @@ func AppendTimedRecord(dst []byte, micros uint64, payload []byte) []byte {
 	return AppendRecord(dst, payload)
 }
 
-// AppendEvents appends a complete frame. It ignores HasSkipped unless HasOffsets is set, because no peer accepts that
-// combination. Records.Meta requires HasOffsets, and cannot be combined with Legacy, HasPublisher or HasTimes.
+// AppendEvents appends a complete frame. It ignores HasSkipped unless HasOffsets is set, because peers reject such a
+// frame. Records.Meta requires HasOffsets, and cannot be combined with Legacy, HasPublisher or HasTimes.
 func AppendEvents(dst []byte, e *Events) []byte {
 	f := FlagEvents
 	n := 4 + e.Records.Size()

@@ -67,20 +67,20 @@ const (
 // Has reports whether all bits of want are set.
 func (f FeaturesHi) Has(want FeaturesHi) bool { return f&want == want }
 
-// The flags and features that a broker advertises. docs/reference/wire-protocol.md explains each bit. A server that
-// implements a publish window adds FeaturePublishPipeline and FeatureStreamPublishWindow.
+// Common sets of the flags and features that a broker advertises. Package native adds the bits of further requests.
+// docs/reference/wire-protocol.md explains each bit.
 const (
 	// StandaloneFlags omits FlagAckOwner, because a standalone broker does not forward publishes.
 	StandaloneFlags = FlagPublish | FlagEventsLegacy | FlagEvents | FlagPublishAcked | FlagAck |
 		FlagEventOffsets | FlagPublishKeyed | FlagAckCode | FlagAckDetail | FlagEventSkipped | FlagAckOffset
-	// StandaloneFeatures are the features of a standalone broker.
+	// StandaloneFeatures are the basic features, which do not involve other brokers.
 	StandaloneFeatures = FeatureStreamShards | FeatureErrorCodes | FeatureShardMoved |
 		FeatureUnsupported | FeatureSubscriptionLagged
 	// ClusterFlags are the flags of a cluster member, which forwards publishes.
 	ClusterFlags = StandaloneFlags | FlagAckOwner
-	// ClusterFeatures are the features of a cluster member.
+	// ClusterFeatures adds discovery and redirects. Every broker advertises them, including a standalone broker.
 	ClusterFeatures = StandaloneFeatures | FeatureTopology | FeatureRedirect | FeatureShardOwners
-	// IdempotentFlags and IdempotentFeatures are added by a broker that stores producer state.
+	// IdempotentFlags and IdempotentFeatures announce support for idempotent publishes.
 	IdempotentFlags    = FlagPublishIdempotent
 	IdempotentFeatures = FeatureIdempotentProducer | FeatureSequenceReused
 )

@@ -6,7 +6,7 @@ type Flags uint16
 // Flag bits. 0 means that the payload is one JSON message.
 const (
 	FlagPublish           Flags = 0x0001 // binary publish batch
-	FlagEventsLegacy      Flags = 0x0002 // event batch with a subscription ID
+	FlagEventsLegacy      Flags = 0x0002 // event batch that starts with a subscription ID
 	FlagEvents            Flags = 0x0004 // event batch without a subscription ID, so subscribers can share the frame
 	FlagPublishAcked      Flags = 0x0008 // with FlagPublish: the broker must respond
 	FlagAck               Flags = 0x0010 // response to an acked publish

@@ -14,7 +14,7 @@ const (
 	HeaderLen = 12
 	// MaxPayload is the largest payload of a frame, in both directions.
 	MaxPayload = 16 << 20
-	// PreauthMaxPayload is the largest payload on a stream that has not authenticated.
+	// PreauthMaxPayload is the largest payload that a broker accepts on a stream before the stream has authenticated.
 	PreauthMaxPayload = 65536
 	// MaxRecordsBytes is the largest size of a batch's encoded records. That many bytes fit in an event frame together
 	// with a base offset, a skipped count and a record count.
@@ -51,7 +51,7 @@ func ParseHeader(b []byte) (Header, error) {
 
 // AppendHeader appends a frame header for a payload of payloadLen bytes, which must be at most MaxPayload.
 func AppendHeader(dst []byte, f Flags, payloadLen int) []byte {
-	if uint64(payloadLen) > math.MaxUint32 { // The conversion to uint64 also makes this check reject a negative length.
+	if uint64(payloadLen) > math.MaxUint32 { // the conversion to uint64 makes this check reject a negative length too
 		panic("wire: invariant: payload length fits the header")
 	}
 	dst = binary.BigEndian.AppendUint32(dst, Magic)

@@ -23,7 +23,7 @@ var ErrMetadataLimit = errors.New("record metadata exceeds a limit")
 // Headers is the encoded, ordered list of a record's headers. Names may repeat.
 type Headers []byte
 
-// Append adds a header.
+// Append returns h with one more header. It does not enforce the limits; see Check.
 func (h Headers) Append(name string, value []byte) Headers {
 	return appendVar(appendVar(h, name), value)
 }

@@ -8,8 +8,8 @@ import (
 	"fmt"
 )
 
-// These scanners require input that json.Valid has accepted, so they only need to find value boundaries. They do not
-// allocate, whereas encoding/json could allocate several times the size of a malicious frame.
+// These scanners require input that json.Valid has accepted, so they only need to find value boundaries. Scanning does
+// not allocate, whereas encoding/json could allocate several times the size of a malicious frame.
 
 // scanObject calls field for each member of the JSON object in b. The key is passed with its quotes. scanObject returns
 // false if b is not an object.
@@ -108,7 +108,6 @@ func stringContent(v []byte) ([]byte, bool) {
 	return []byte(s), err == nil
 }
 
-// unquote is like stringContent, but returns a copy.
 func unquote(v []byte) (string, bool) {
 	t, ok := stringContent(v)
 	return string(t), ok

@@ -19,8 +19,8 @@ type Message interface {
 	MessageType() string
 }
 
-// Unknown is a message of a type that this package does not implement. The receiver should respond with UnsupportedFor,
-// and the stream remains usable.
+// Unknown is a message of a type that this package does not implement. The receiver should respond with the result of
+// UnsupportedFor. The stream remains usable.
 type Unknown struct {
 	Type      string  `json:"-"`
 	RequestID *uint64 `json:"request_id,omitempty"` // nil unless the message had a numeric request_id
@@ -46,7 +46,7 @@ type listShape struct {
 	element objectShape
 }
 
-// messageKinds maps each "type" value to its message. It is written only during package initialization.
+// messageKinds is keyed by the value of the "type" field. It is written only during package initialization.
 var messageKinds = map[string]messageKind{}
 
 var _ = register(
@@ -93,7 +93,7 @@ func register(constructors ...func() Message) struct{} { //nolint:unparam // the
 	return struct{}{}
 }
 
-// NewMessage returns an empty message of a type, or nil if the type is unknown.
+// NewMessage returns an empty message whose "type" field is messageType, or nil if the type is unknown.
 func NewMessage(messageType string) Message {
 	if kind, ok := messageKinds[messageType]; ok {
 		return kind.new()
@@ -101,7 +101,6 @@ func NewMessage(messageType string) Message {
 	return nil
 }
 
-// shapeOf derives the objectShape of a struct from its tags.
 func shapeOf(t reflect.Type) objectShape {
 	var s objectShape
 	for f := range t.Fields() {

@@ -14,8 +14,8 @@ type Auth struct {
 // MessageType returns "auth".
 func (*Auth) MessageType() string { return "auth" }
 
-// Offer returns the capabilities that the client declared. If the client sent no flags, Offer ignores ClientFeatures,
-// which then only determines whether an error may include a code.
+// Offer returns the capabilities that the client declared. If ClientFlags is nil, the result has BaseFlags and no
+// features, regardless of ClientFeatures.
 func (m *Auth) Offer() Offer {
 	if m.ClientFlags == nil {
 		return Offer{Flags: BaseFlags}
@@ -27,17 +27,17 @@ func (m *Auth) Offer() Offer {
 	return o
 }
 
-// OK is the response to an Auth without flags.
+// OK is the response to an Auth without ClientFlags, and to a CachePut without RequestID.
 type OK struct{}
 
 // MessageType returns "ok".
 func (*OK) MessageType() string { return "ok" }
 
-// AuthOK is the response to an Auth with flags.
+// AuthOK is the response to an Auth with ClientFlags. It advertises the broker's capabilities.
 type AuthOK struct {
 	ServerFlags      Flags      `json:"server_flags"`
 	ServerFeatures   Features   `json:"server_features,omitempty"`
-	ServerFeaturesHi FeaturesHi `json:"server_features_hi,omitempty"` // requires FeatureExtended on both sides
+	ServerFeaturesHi FeaturesHi `json:"server_features_hi,omitempty"` // only bits that the client offered; requires FeatureExtended
 	ListenerPorts    []uint16   `json:"listener_ports,omitempty"`
 	PublishWindow    *uint32    `json:"publish_window,omitempty"`
 }
@@ -86,7 +86,7 @@ func UnsupportedFor(m Message) *Unsupported {
 	return u
 }
 
-// Extension is a request that the protocol does not define.
+// Extension is a named request outside the protocol. A broker that does not implement Name responds with Unsupported.
 type Extension struct {
 	Name      string          `json:"name"`
 	RequestID *uint64         `json:"request_id,omitempty"`

@@ -77,7 +77,8 @@ func (*CacheDelete) MessageType() string { return "cache_delete" }
 // Target implements ShardRequest.
 func (m *CacheDelete) Target() Target { return m.target(m.Key) }
 
-// CacheValue is the value of a key, which is nil if the key is absent. ExpiresAtMillis requires FeatureHiCacheLog.
+// CacheValue is the response to CacheGet and CacheDelete. Value is nil if the key is absent. ExpiresAtMillis requires
+// FeatureHiCacheLog.
 type CacheValue struct {
 	CacheRef
 
@@ -91,7 +92,8 @@ type CacheValue struct {
 // MessageType returns "cache_value".
 func (*CacheValue) MessageType() string { return "cache_value" }
 
-// CachePutIf sets a key if a condition holds. The response is CacheConditionResult.
+// CachePutIf sets a key only if the key is absent or has the version that Condition specifies. The response is
+// CacheConditionResult.
 type CachePutIf struct {
 	CacheRef
 
@@ -163,7 +165,7 @@ func (*CounterGet) MessageType() string { return "counter_get" }
 // Target implements ShardRequest.
 func (m *CounterGet) Target() Target { return m.readTarget(m.Key) }
 
-// CounterValue is the value of a counter, which is nil if nothing was ever added.
+// CounterValue is the response to CounterAdd and CounterGet. Value is nil if nothing was ever added to the counter.
 type CounterValue struct {
 	Value     *int64 `json:"value,omitempty"`
 	RequestID uint64 `json:"request_id"`
@@ -209,7 +211,7 @@ func (r CacheRef) readTarget(key string) Target {
 	return t
 }
 
-// CacheCondition requires a key to have a version or, if Version is nil, to be absent.
+// CacheCondition requires a key's version to equal Version. If Version is nil, it requires the key to be absent.
 type CacheCondition struct {
 	Version *uint64 `json:"version,omitempty"`
 }

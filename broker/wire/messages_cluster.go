@@ -77,7 +77,7 @@ const (
 	OwnersOfCache  = "cache"
 )
 
-// ShardOwners requests the leader of each shard.
+// ShardOwners requests the leader of each shard of a stream or cache.
 type ShardOwners struct {
 	TenantID  string `json:"tenant_id"`
 	Namespace string `json:"namespace"`

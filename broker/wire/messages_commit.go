@@ -10,7 +10,7 @@ var _ = register(
 	func() Message { return new(TrimOK) },
 )
 
-// keyedTarget routes by an explicit shard if there is one, and otherwise by the key. A nil key selects shard 0.
+// keyedTarget routes by the shard argument if that is not nil, and otherwise by the key. A nil key selects shard 0.
 func (r StreamRef) keyedTarget(key []byte, shard *uint32) Target {
 	if shard != nil {
 		return r.target(*shard)
@@ -57,7 +57,7 @@ func (m *Commit) withDefaults() Message {
 	return &c
 }
 
-// CommitOK is the response to Commit.
+// CommitOK is the response to Commit. Offset is the offset of the event.
 type CommitOK struct {
 	RequestID uint64 `json:"request_id"`
 	Offset    uint64 `json:"offset"`
@@ -122,7 +122,8 @@ func (*PublishIf) MessageType() string { return "publish_if" }
 // Target implements ShardRequest.
 func (m *PublishIf) Target() Target { return m.keyedTarget(m.Key, m.Shard) }
 
-// TrimBefore raises a shard's first readable offset. It requires FeatureHiHeadTrim.
+// TrimBefore removes a shard's records below the offset Before, provided that the shard's next offset is
+// ExpectedOffset. It requires FeatureHiHeadTrim.
 type TrimBefore struct {
 	StreamRef
 
@@ -141,7 +142,7 @@ func (*TrimBefore) MessageType() string { return "trim_before" }
 // Target implements ShardRequest.
 func (m *TrimBefore) Target() Target { return m.target(m.Shard) }
 
-// TrimOK is the response to TrimBefore.
+// TrimOK is the response to TrimBefore. Oldest is the shard's first readable offset after the trim.
 type TrimOK struct {
 	RequestID uint64 `json:"request_id"`
 	// Offset is the offset that the trim occupies, or nil if there was nothing to trim.

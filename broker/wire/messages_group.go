@@ -5,7 +5,7 @@ import "time"
 // FeatureHiGroupBatch enables GroupSettle and the other consumer group extensions to the base protocol.
 const FeatureHiGroupBatch FeaturesHi = 0x0200_0000
 
-// MaxGroupBatch limits the records of one GroupSettle.
+// MaxGroupBatch limits the total number of records in one GroupSettle. The broker rejects a larger request.
 const MaxGroupBatch = 10_000
 
 var _ = register(
@@ -46,7 +46,7 @@ func (r *GroupRef) groupTarget(repeatable bool) Target {
 	return t
 }
 
-// GroupAction is the effect of a GroupRange.
+// GroupAction is the operation that a GroupRange applies to claimed records.
 type GroupAction string
 
 // The actions of a GroupRange.
@@ -81,7 +81,8 @@ type GroupRecord struct {
 	Headers Headers `json:"headers,omitempty"`
 }
 
-// GroupPoll claims records. The response is GroupRecords.
+// GroupPoll claims records: it reserves them for this consumer until they are settled or the visibility timeout ends.
+// The response is GroupRecords.
 type GroupPoll struct {
 	GroupRef
 	MaxRecords   uint32  `json:"max_records"`
@@ -149,7 +150,7 @@ func (*GroupExtend) MessageType() string { return "group_extend" }
 // Target implements ShardRequest.
 func (m *GroupExtend) Target() Target { return m.groupTarget(true) }
 
-// GroupSettle applies actions to many claims at once. It requires FeatureHiGroupBatch. The response is GroupSettled.
+// GroupSettle acks, nacks, extends or releases many claims. It requires FeatureHiGroupBatch. See GroupSettled.
 type GroupSettle struct {
 	GroupRef
 	Ranges    []GroupRange `json:"ranges,omitempty"`
@@ -213,7 +214,7 @@ func (*GroupDeadLetters) MessageType() string { return "group_dead_letters" }
 // Target implements ShardRequest.
 func (m *GroupDeadLetters) Target() Target { return m.groupTarget(true) }
 
-// GroupSeek sets a group's cursor. The response is GroupPosition.
+// GroupSeek sets a group's cursor. With IfNew, it leaves an existing group unchanged. The response is GroupPosition.
 type GroupSeek struct {
 	GroupRef
 	Start     Start  `json:"start"`
@@ -254,7 +255,7 @@ func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
 // GroupRecords is the response to GroupPoll. It lists the claimed records in offset order.
 type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
-	Packed    []byte        `json:"packed,omitempty"` // compact encoding of Records, sent instead if GroupPoll.Packed is set
+	Packed    []byte        `json:"packed,omitempty"` // sent instead of Records if GroupPoll has Packed but not Metadata
 	RequestID uint64        `json:"request_id"`
 	// Incarnation distinguishes the stream from earlier streams with the same name. It requires FeatureHiGroupBatch.
 	Incarnation string `json:"incarnation,omitempty"`
@@ -270,7 +271,7 @@ func (m *GroupRecords) withDefaults() Message {
 	return m
 }
 
-// GroupExtended reports the granted length of a claim.
+// GroupExtended is the response to GroupExtend. VisibleMS is the granted claim duration in milliseconds.
 type GroupExtended struct {
 	VisibleMS uint64 `json:"visible_ms"`
 	RequestID uint64 `json:"request_id"`
@@ -315,14 +316,15 @@ type GroupPosition struct {
 // MessageType returns "group_position".
 func (*GroupPosition) MessageType() string { return "group_position" }
 
-// GroupInfo reports a group's progress. Committed is nil if the group does not exist.
+// GroupInfo reports a group's progress. Committed is nil if the group does not exist. Owed counts the records that are
+// available for redelivery.
 type GroupInfo struct {
 	Committed   *uint64 `json:"committed,omitempty"`
 	Tail        uint64  `json:"tail"`
 	InFlight    uint64  `json:"in_flight"`
 	Owed        uint64  `json:"owed"`
 	DeadLetters uint64  `json:"dead_letters"`
-	// Lag is sent to clients that offered FeatureHiGroupBatch.
+	// Lag is the number of records that the group has not finished. It requires FeatureHiGroupBatch.
 	Lag       uint64 `json:"lag,omitempty"`
 	RequestID uint64 `json:"request_id"`
 }

@@ -73,7 +73,8 @@ type SubscriptionsList struct {
 // MessageType returns "subscriptions_list".
 func (*SubscriptionsList) MessageType() string { return "subscriptions_list" }
 
-// SubscriptionFilter selects the subscriptions that match all of its set fields.
+// SubscriptionFilter selects the subscriptions that match all of its set fields. Dropping matches those that have
+// dropped records.
 type SubscriptionFilter struct {
 	TenantID  *string `json:"tenant_id,omitempty"`
 	Namespace *string `json:"namespace,omitempty"`
@@ -99,7 +100,7 @@ type SubscriptionView struct {
 	Peer           string `json:"peer,omitempty"`
 	Principal      string `json:"principal,omitempty"`
 	Policy         string `json:"policy"`
-	// Depth is the number of queued batches and Capacity is their limit. Dropped is the number of dropped records.
+	// Depth is the subscriber's lag in batches, and Capacity is its lag limit. Dropped counts dropped records.
 	Depth    uint64  `json:"depth"`
 	Capacity uint64  `json:"capacity"`
 	Dropped  uint64  `json:"dropped"`

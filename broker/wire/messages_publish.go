@@ -62,8 +62,8 @@ type PublishError struct {
 // MessageType returns "publish_error".
 func (*PublishError) MessageType() string { return "publish_error" }
 
-// PinShards sets the shard count and routing by which the broker maps the keys of all later publishes on the same QUIC
-// stream. A count of 0 restores the default, the stream's current count. It requires FeatureHiResharding.
+// PinShards sets the shard count and routing that the broker uses to route keys. It applies to later publishes on the
+// same QUIC stream. A count of 0 selects the current shard count again. It requires FeatureHiResharding.
 type PinShards struct {
 	TenantID  string  `json:"tenant_id"`
 	Namespace string  `json:"namespace"`
@@ -82,7 +82,7 @@ type PublishWidth PinShards
 // MessageType returns "publish_width".
 func (*PublishWidth) MessageType() string { return "publish_width" }
 
-// ShardsChanged reports the current shards of the stream that the last PinShards named.
+// ShardsChanged tells a publisher that the shard count or routing differs from its last PinShards.
 type ShardsChanged struct {
 	Shards  uint32  `json:"shards"`
 	Routing Routing `json:"routing,omitempty"`
@@ -91,7 +91,8 @@ type ShardsChanged struct {
 // MessageType returns "shards_changed".
 func (*ShardsChanged) MessageType() string { return "shards_changed" }
 
-// ReasonShardsMismatch is the error reason for a publish whose PinShards settings do not fit the stream.
+// ReasonShardsMismatch is the error reason for a request that assumes more shards, or another routing, than the broker
+// knows for the stream.
 const ReasonShardsMismatch = "shards_mismatch"
 
 // ProducerInit requests a producer ID.
@@ -111,7 +112,7 @@ type ProducerInitOK struct {
 // MessageType returns "producer_init_ok".
 func (*ProducerInitOK) MessageType() string { return "producer_init_ok" }
 
-// PublishIdempotent is an idempotent publish as JSON.
+// PublishIdempotent publishes a batch as JSON. The broker detects duplicates by ProducerID and Sequence.
 type PublishIdempotent struct {
 	TenantID   string  `json:"tenant_id"`
 	Namespace  string  `json:"namespace"`
@@ -213,8 +214,7 @@ func (r *RefusedReason) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// decodeTaggedUnion decodes a tagged union, which is a string or an object with one key whose value is the data. For a string,
-// data is the JSON null.
+// decodeTaggedUnion decodes a variant that is encoded as {"name":data}, or as "name", for which data is null.
 func decodeTaggedUnion(b []byte) (name string, data []byte, err error) {
 	if s, ok := unquote(b); ok {
 		return s, []byte("null"), nil

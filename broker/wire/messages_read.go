@@ -1,6 +1,6 @@
 package wire
 
-// Limits of one StreamRecords page. MaxReadBytes counts payloads, keys and headers.
+// Limits of one StreamRecords page, which also cap larger requests. MaxReadBytes counts payloads, keys and headers.
 const (
 	MaxReadRecords = 10_000
 	MaxReadBytes   = 4 << 20
@@ -65,7 +65,7 @@ func (m *StreamRecords) withDefaults() Message {
 	return &c
 }
 
-// OffsetForTime requests the first committed record that was appended at or after a time.
+// OffsetForTime requests the offset of the first committed record that was appended at or after AtMicros (Unix time).
 type OffsetForTime struct {
 	StreamRef
 

@@ -8,9 +8,9 @@ type Subscribe struct {
 	SubscriptionID *uint64 `json:"subscription_id,omitempty"`
 	Start          *Start  `json:"start,omitempty"`          // start position; defaults to latest
 	Shard          *uint32 `json:"shard,omitempty"`          // shard index; defaults to 0
-	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // requires FeatureSubscribeQueue
-	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the receiver
-	// proxies the subscription instead of redirecting it. It requires FeatureHiProxy.
+	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // lag limit in batches; requires FeatureSubscribeQueue
+	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the broker that
+	// receives this request proxies the subscription instead of redirecting the client. It requires FeatureHiProxy.
 	ProxyFor string `json:"proxy_for,omitempty"`
 	// CacheFilter selects records of a cache's change log. It requires FeatureHiCacheLog.
 	CacheFilter CacheFilter `json:"cache_filter,omitzero"`
@@ -21,7 +21,7 @@ type Subscribe struct {
 // MessageType returns "subscribe".
 func (*Subscribe) MessageType() string { return "subscribe" }
 
-// Subscribed confirms a Subscribe. The offsets are set if the stream has a log and the client offered FlagEventOffsets.
+// Subscribed confirms a Subscribe. StartOffset and LiveOffset are set if the client offered FlagEventOffsets.
 type Subscribed struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	StartOffset    *uint64 `json:"start_offset,omitempty"` // first offset delivered
@@ -50,7 +50,7 @@ type SubscribeCursorError struct {
 // MessageType returns "subscribe_cursor_error".
 func (*SubscribeCursorError) MessageType() string { return "subscribe_cursor_error" }
 
-// EventStreamHello is the first frame of every event stream.
+// EventStreamHello is the first frame of an event stream, the transport stream that carries one subscription's events.
 type EventStreamHello struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 }
@@ -110,7 +110,7 @@ type ShardMoved struct {
 // MessageType returns "shard_moved".
 func (*ShardMoved) MessageType() string { return "shard_moved" }
 
-// StreamDeleted is the last frame of an event stream whose stream was deleted. It requires FeatureHiStreamDeleted.
+// StreamDeleted ends a subscription because the subscribed stream was deleted. It requires FeatureHiStreamDeleted.
 type StreamDeleted struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 }

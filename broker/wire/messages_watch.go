@@ -9,7 +9,8 @@ var _ = register(
 	func() Message { return new(CachePage) },
 )
 
-// CacheWatch subscribes to the changes of a key, or of a prefix in one shard.
+// CacheWatch subscribes to the changes of a key, or of a prefix in one shard. With Retained, the broker sends the
+// current values first.
 type CacheWatch struct {
 	CacheRef
 
@@ -23,8 +24,8 @@ type CacheWatch struct {
 // MessageType returns "cache_watch".
 func (*CacheWatch) MessageType() string { return "cache_watch" }
 
-// CacheWatchStarted confirms a CacheWatch. If Resnapshot is set, the broker sends current values instead of the
-// requested history.
+// CacheWatchStarted confirms a CacheWatch. Resnapshot is set if FromOffset is no longer retained. The broker then sends
+// the current values instead of the requested history.
 type CacheWatchStarted struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	ResumeOffset   uint64  `json:"resume_offset"`
@@ -46,7 +47,7 @@ type CacheEvent struct {
 // MessageType returns "cache_event".
 func (*CacheEvent) MessageType() string { return "cache_event" }
 
-// CacheWatchLagged ends a watch that fell too far behind.
+// CacheWatchLagged ends a watch that fell too far behind. The client can watch again from the offset ResumeFrom.
 type CacheWatchLagged struct {
 	ResumeFrom uint64 `json:"resume_from"`
 }
@@ -92,7 +93,7 @@ func (m *CacheScan) Target() Target {
 // returns SubscribeCursorError.
 type CacheCursor struct {
 	Offset uint64 `json:"offset"`
-	// AtMillis is the time at which expiry is evaluated.
+	// AtMillis is the snapshot's time in Unix milliseconds. All pages omit the entries that had expired by then.
 	AtMillis uint64 `json:"at_millis"`
 	Key      string `json:"key"`
 }

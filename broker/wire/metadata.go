@@ -114,7 +114,7 @@ func (m Metadata) Join(r Records) Metadata {
 	return append(m, r.Meta...)
 }
 
-// AppendPublic adds the runs of from without their private fields.
+// AppendPublic appends the runs of its argument to m, omitting Attributes.Private.
 func (m Metadata) AppendPublic(from Metadata) Metadata {
 	var a Attributes
 	for c := (cursor{b: from}); len(c.b) > 0 && c.invalidField == ""; {
@@ -191,7 +191,7 @@ func (m Metadata) check(count uint32) error {
 	return nil
 }
 
-// CheckMetadata returns an error if a client may not publish the metadata of r.
+// CheckMetadata returns an error if r.Meta is malformed, exceeds a limit or sets a field that only brokers may set.
 func (r Records) CheckMetadata() error {
 	if len(r.Meta) == 0 {
 		return nil
@@ -228,7 +228,7 @@ type AttributeReader struct {
 	current Attributes
 }
 
-// Reader returns a reader of m. micros is the default time, for records that have no time in m.
+// Reader returns a reader of m. The micros argument is the time of records that have no time in m.
 func (m Metadata) Reader(micros int64) AttributeReader {
 	return AttributeReader{c: cursor{b: m}, current: Attributes{TimeMicros: micros}}
 }
@@ -246,7 +246,7 @@ func (r *AttributeReader) Next() Attributes {
 func (m Metadata) slice(from, to uint32) Metadata {
 	var out Metadata
 	var a Attributes
-	var set byte // fields seen since the last run was appended to out
+	var set byte // fields seen since the last run was added to the result
 	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.invalidField == "" && at < to; {
 		n, fields := c.readRun(&a)
 		set |= fields

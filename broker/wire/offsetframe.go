@@ -37,7 +37,7 @@ func BeginMetadataFrame(dst []byte, base uint64, count uint32, meta Metadata, re
 	return AppendRecord(binary.BigEndian.AppendUint32(dst, count), meta)
 }
 
-// AppendOffsetFrame appends a whole offset frame.
+// AppendOffsetFrame appends a whole offset frame with the records and metadata of r, starting at the offset base.
 func AppendOffsetFrame(dst []byte, base uint64, r Records) []byte {
 	return append(BeginMetadataFrame(dst, base, r.Count, r.Meta, len(r.Bytes)), r.Bytes...)
 }
@@ -86,7 +86,7 @@ func PeekOffsetFrame(b []byte) (FrameInfo, error) {
 	return fi, nil
 }
 
-// PeekPlainFrame is PeekOffsetFrame for a plain frame.
+// PeekPlainFrame is like PeekOffsetFrame, but for a plain frame.
 func PeekPlainFrame(b []byte) (FrameInfo, error) {
 	if len(b) < PlainFrameOverhead {
 		return FrameInfo{}, decodeErr("plain frame", ErrShort)
@@ -133,8 +133,8 @@ func AppendAsPlain(dst, offsetFrame []byte) []byte {
 	return append(dst, offsetFrame[HeaderLen+8:]...)
 }
 
-// AppendFrom appends a frame with the records of offsetFrame at or after the offset from. It returns an error if there
-// are none, or if offsetFrame is not one whole, well-formed frame.
+// AppendFrom appends a copy of offsetFrame without the records below the given offset. It returns an error if no
+// records remain, or if offsetFrame is not one whole, well-formed frame.
 func AppendFrom(dst, offsetFrame []byte, from uint64) ([]byte, error) {
 	fi, err := PeekOffsetFrame(offsetFrame)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// AckMode is the acknowledgement mode of a publish. An acked publish receives exactly one response in either mode.
+// AckMode is the acknowledgement mode of a publish. Every mode except AckNone produces one response per request.
 type AckMode uint8
 
 // Ack modes. AckNone exists in JSON only.
@@ -108,7 +108,6 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 	return p, nil
 }
 
-// failedPublish returns the fields of p that a failed ack needs.
 func failedPublish(p Publish) Publish {
 	return Publish{Acked: p.Acked, RequestID: p.RequestID}
 }

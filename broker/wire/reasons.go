@@ -1,7 +1,7 @@
 package wire
 
-// Reasons for an unauthenticated error that ends an authenticated stream. The broker responds to every publish that it
-// accepted before it sends the error, so unacknowledged publishes were not stored.
+// Reasons for a CodeUnauthenticated error on a stream that had authenticated. The broker responds to every publish that
+// it accepted before it sends the error, so unacknowledged publishes were not stored.
 const (
 	ReasonTokenExpired = "token_expired"
 	ReasonKeyRemoved   = "key_removed"
@@ -14,5 +14,5 @@ const (
 	ReasonTenantPublishRate   = "tenant_publish_rate"
 )
 
-// ReasonNotDurable is the reason for rejecting a request that needs a log on a Memory stream.
+// ReasonNotDurable is the error reason for a request that the stream's durability, such as Memory, does not support.
 const ReasonNotDurable = "not_durable"

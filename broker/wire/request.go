@@ -12,7 +12,7 @@ type ShardRequest interface {
 	Target() Target
 }
 
-// Target identifies the shard and the object of a ShardRequest.
+// Target identifies the stream or cache that a ShardRequest addresses, and the shard within it.
 type Target struct {
 	Tenant, Namespace, Name string
 	// Cache reports whether Name is a cache instead of a stream.
@@ -25,7 +25,7 @@ type Target struct {
 	Prefix bool
 	// Group is the consumer group, if the request has one.
 	Group string
-	// Incarnation, if set, restricts the request to that incarnation of the stream.
+	// Incarnation, if set, makes the request fail if the stream has been recreated. See GroupRef.Incarnation.
 	Incarnation string
 	// Repeatable reports whether the request may be resent after an unknown outcome.
 	Repeatable bool
@@ -91,7 +91,8 @@ type CacheOK struct {
 // MessageType returns "cache_ok".
 func (*CacheOK) MessageType() string { return "cache_ok" }
 
-// Multiplex switches a stream to concurrent shard requests. It has no response and requires FeatureHiMultiplex.
+// Multiplex switches a transport stream to concurrent shard requests. It has no response and requires
+// FeatureHiMultiplex.
 type Multiplex struct{}
 
 // MessageType returns "multiplex".

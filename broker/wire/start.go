@@ -21,7 +21,7 @@ type Start struct {
 	Offset uint64 // the first offset, if Kind is StartOffset
 }
 
-// StartAt returns the start position at an offset.
+// StartAt returns the position that starts with the record at the given offset.
 func StartAt(offset uint64) Start { return Start{Kind: StartOffset, Offset: offset} }
 
 func (s Start) String() string {

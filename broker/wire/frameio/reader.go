@@ -87,7 +87,7 @@ func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
 	return b, true
 }
 
-// Payload reads the payload of the frame whose header Next just returned. The result reuses the memory of the into
+// Payload reads the payload of the frame whose header Next just returned. The result reuses the memory of the second
 // argument if that is large enough. Otherwise the buffer grows as bytes arrive.
 func (r *Reader) Payload(h wire.Header, into []byte) ([]byte, error) {
 	length := int(h.Length)
@@ -111,7 +111,6 @@ func (r *Reader) Skip(h wire.Header) error {
 	return nil
 }
 
-// payloadErr wraps a read error. Within a frame, io.EOF becomes io.ErrUnexpectedEOF.
 func payloadErr(err error) error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
