@@ -15,15 +15,15 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// shutdownTimeout is the time a broker has to transfer its leaderships and close its logs. A longer shutdown is
-// considered hung. The pod's termination grace period is graceMargin longer.
+// shutdownTimeout limits the time in which a broker transfers its leaderships and closes its logs. The pod's
+// termination grace period is graceMargin longer, so the broker can end its shutdown before the kubelet kills it.
 const (
 	shutdownTimeout = 45 * time.Second
 	graceMargin     = 15 * time.Second
 )
 
-// maxBatchBytes is the largest batch that fits in a frame. Brokers reject a larger setting. A test checks the value against
-// package wire.
+// maxBatchBytes is the size of the largest batch that fits in a frame. Brokers reject a larger batch_bytes, so the
+// spec's value is capped. A test checks that the constant equals wire.MaxRecordsBytes.
 const maxBatchBytes = 16<<20 - 20
 
 // These types are the part of the broker configuration that the operator writes. See docs/reference/configuration.md for
@@ -194,8 +194,8 @@ func mayBootstrap(b *v1alpha1.FelixBroker, f Facts) bool {
 }
 
 // joinAddresses returns the addresses that a broker contacts to join the cluster. They include all metadata voters,
-// which exist as long as the cluster does, and at least three brokers if there are that many. If the only voter loses
-// its volume, it therefore finds the existing cluster instead of bootstrapping a new one.
+// which exist as long as the cluster does, and at least three brokers if there are that many. A sole voter that has
+// lost its volume then finds the existing cluster instead of bootstrapping a new one.
 func joinAddresses(b *v1alpha1.FelixBroker) []string {
 	addrs := make([]string, max(1, b.Voters(), min(b.Replicas(), 3)))
 	for i := range addrs {

@@ -13,7 +13,7 @@ import (
 // dsnDir is the mount path of the Secret with the PostgreSQL connection strings. It has no subdirectories.
 const dsnDir = "/etc/felix/postgres"
 
-// maxDSNBytes is the size of the longest connection string that brokers read.
+// maxDSNBytes is the brokers' size limit for a connection string. DSN reports a longer string as invalid.
 const maxDSNBytes = 64 << 10
 
 // DSNSecretName returns the name of the Secret into which the connection strings of PostgreSQL FelixStreams are copied.
@@ -34,8 +34,8 @@ func DSNKey(s *v1alpha1.FelixStream) (string, error) {
 	return admin.FlatDSNFile(s.WireName().Tenant, DSNName(s))
 }
 
-// DSN returns a FelixStream's connection string from secret, or nil with a condition reason and message. A Secret without
-// the opt-in label is treated as missing.
+// DSN returns a FelixStream's connection string from secret. If the string is missing or too long, DSN returns nil with
+// a condition reason and message. A Secret without the label v1alpha1.LabelPostgres is treated as missing.
 func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, message string) {
 	ref := s.Spec.Postgres.SecretRef
 	if secret == nil || secret.Labels[v1alpha1.LabelPostgres] != "true" {

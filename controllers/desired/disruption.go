@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// DisruptionBudget returns a PodDisruptionBudget that allows one eviction if f reports that this is safe, and otherwise
-// none. It returns nil for a single broker, because a budget would block every drain of that broker's node. A single
-// broker still gets a budget if an eviction would destroy its volume.
+// DisruptionBudget returns a PodDisruptionBudget that allows one eviction if f.InSync is set, and otherwise none. It
+// returns nil for a single broker, because a budget would block every drain of that broker's node. A single broker
+// still gets a budget if an eviction would destroy its volume.
 func DisruptionBudget(b *v1alpha1.FelixBroker, f Facts) *policyv1.PodDisruptionBudget {
 	if f.Replicas < 2 && !f.Pinned {
 		return nil

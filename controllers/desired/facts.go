@@ -6,15 +6,15 @@ import (
 
 // Facts are the inputs, other than the spec, on which a FelixBroker's objects depend.
 type Facts struct {
-	// ClusterID identifies the bootstrapped cluster. A bootstrap broker is configured only while ClusterID is empty, so
-	// a broker that loses its volume can never start a second cluster.
+	// ClusterID identifies the bootstrapped cluster. With storage, a bootstrap broker is configured only while
+	// ClusterID is empty, so a broker that loses its volume can never start a second cluster.
 	ClusterID string
 	// Replicas is the pod count that the planner chose. It exceeds the spec's count while brokers are being drained.
 	Replicas int32
 	// InSync reports that all groups are fully replicated and no pod is being disrupted. The disruption budget allows an
 	// eviction only then.
 	InSync bool
-	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
+	// UnreadyEvictable lets unready pods be evicted. It is set if exactly one pod is unready and no quorum needs it.
 	UnreadyEvictable bool
 
 	// Pinned reports that no pod may be evicted because a PVC is terminating. Even a single broker then needs a

@@ -49,7 +49,8 @@ func proxyEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 	return out
 }
 
-// bypassProxy adds Services to NO_PROXY, because a proxy usually cannot reach the brokers or an object store in the cluster.
+// bypassProxy adds the Service domains to NO_PROXY if env has a proxy variable. A proxy usually cannot reach the
+// brokers or an in-cluster object store.
 func bypassProxy(env []corev1.EnvVar) []corev1.EnvVar {
 	if !slices.ContainsFunc(env, isProxyVariable) {
 		return env

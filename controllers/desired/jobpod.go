@@ -34,7 +34,7 @@ type jobSettings struct {
 	overrides *v1alpha1.JobPodTemplate
 }
 
-// jobPod returns a pod that runs steps in order.
+// jobPod returns a pod that runs steps in order. Every step but the last is an init container.
 func jobPod(b *v1alpha1.FelixBroker, s jobSettings, steps ...jobStep) *corev1.PodTemplateSpec {
 	pod, _ := overriddenJobPod(b, s) // jobProblems reports the ignored overrides
 	pod.Annotations = jobAnnotations(pod.Annotations, steps)

@@ -19,7 +19,6 @@ const (
 // The API server's default range of node ports.
 const firstNodePort, lastNodePort = 30000, 32767
 
-// listeners returns the spec's listeners, or the default listener if there are none.
 func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 	if len(b.Spec.Listeners) > 0 {
 		return b.Spec.Listeners
@@ -31,15 +30,15 @@ func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 // forward to that port.
 func primaryListener(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
 
-// QUICPort is the UDP port that the brokers listen on.
+// QUICPort returns the brokers' client port, which is the first listener's port. TCP clients use the same number.
 func QUICPort(b *v1alpha1.FelixBroker) int32 { return primaryListener(b).Port }
 
 func wantsTCP(l v1alpha1.Listener) bool {
 	return l.Transport == v1alpha1.TransportTCP || l.Transport == v1alpha1.TransportBoth
 }
 
-// servesTCP reports whether a listener exposes TCP. It does not if the client port has the same number as the admin,
-// peer or health port, because the listener would expose that internal port instead.
+// servesTCP reports whether a listener exposes TCP. A request for TCP is ignored if the client port has the same number
+// as the admin, peer or health port, because the listener would expose that internal port.
 func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
 	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
 }
@@ -69,8 +68,8 @@ func advertisesExternally(l v1alpha1.Listener) bool {
 	return isExternal(l) && l.AdvertisedHostTemplate != ""
 }
 
-// hasPodServices reports whether a listener needs a Service for each pod. Only LoadBalancer listeners do. With a
-// NodePort listener, each pod's DNS name can resolve to the pod's node, and the port is the same on all nodes.
+// hasPodServices reports whether a listener needs a Service for each pod. A NodePort listener never does, because each
+// advertised host can resolve to its pod's node, and the port is the same on all nodes.
 func hasPodServices(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerLoadBalancer && l.AdvertisedHostTemplate != ""
 }
@@ -126,7 +125,7 @@ const maxBrokers = 99
 // listenerLimitation describes a limitation that affects the clients of a listener, or returns "".
 func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
 	perBroker := advertisesExternally(l)
-	// A client is proxied if one broker forwards its requests, so that it needs no address for each broker. TCP
+	// A client is proxied if one broker forwards its requests, so the client needs no address for each broker. TCP-only
 	// listeners count as proxied, because every client that supports TCP can request proxying.
 	proxied := !b.IsRelay() && (b.Spec.AlwaysProxy || l.Transport == v1alpha1.TransportTCP)
 	remedy := ""

@@ -24,7 +24,8 @@ const (
 	// LabelPod names the pod of a per-pod Service. Services for all pods do not have it.
 	LabelPod = "felix.dev/pod"
 
-	// AnnotationConfigHash on a pod is the hash of the settings whose change requires a restart.
+	// AnnotationConfigHash is, on a broker pod, the hash of the settings whose change requires a restart. On a backup
+	// or restore Job, it is a hash that reveals whether the Job was built from an older spec.
 	AnnotationConfigHash = "felix.dev/config-hash"
 )
 
@@ -52,7 +53,6 @@ const (
 // DataClaim is the name of the volume claim template and of the broker's data volume.
 const DataClaim = "data"
 
-// Mount paths and file names in the pods.
 const (
 	dataDir      = "/var/lib/felix"
 	configDir    = "/etc/felix/config"
@@ -114,7 +114,7 @@ func PodServiceName(b *v1alpha1.FelixBroker, listener string, ordinal int32) str
 // ConfigMapName returns the name of the ConfigMap with the brokers' configuration.
 func ConfigMapName(b *v1alpha1.FelixBroker) string { return b.Name + "-config" }
 
-// CAName returns the name of both the Secret with the CA's keys and the ConfigMap with the clients' CA bundle.
+// CAName returns the name shared by the CA's Secret and the ConfigMap with the clients' CA bundle.
 func CAName(b *v1alpha1.FelixBroker) string { return b.Name + "-ca" }
 
 // PeerSecretName returns the name of the Secret with the certificate that authenticates brokers to each other.

@@ -7,13 +7,13 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Objects returns the objects of a FelixBroker in creation order, and the settings that they do not apply. Each object has
-// its kind and the FelixBroker's labels and owner reference. The exception is the cluster-scoped ClusterRoleBinding, which
-// cannot have a namespaced owner and is deleted by the finalizer. Secrets, whose contents package pki generates, and Jobs
+// Objects returns the objects of a FelixBroker in creation order, and a Problem for each setting that is not fully
+// applied. Each object has its kind, the FelixBroker's labels and an owner reference. The cluster-scoped
+// ClusterRoleBinding cannot have a namespaced owner, so the finalizer deletes it. Secrets, Jobs and the backup CronJob
 // are not included. Any other object with these labels and this owner is obsolete.
 //
 // A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
-// port. No spec causes an error, so an error indicates a bug.
+// port. Problems in the spec never cause an error, so an error indicates a bug.
 func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, error) {
 	problems := unsupportedSettings(b)
 	if b.IsRelay() && !upstreamKnown(b, f) {

@@ -14,13 +14,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// defaultFlushDelay is the default flush delay of both the CRD and the broker, so pods need no variable for this value.
+// defaultFlushDelay is the default of both the CRD and the broker, so this delay needs no environment variable.
 const defaultFlushDelay = 200 * time.Microsecond
 
 // imageUID is the user and group ID of the broker image.
 const imageUID int64 = 65532
 
-// Names of the broker container's environment variables and of the pod's volumes.
 const (
 	envPodName  = "POD_NAME"
 	envPodIndex = "POD_INDEX"
@@ -146,7 +145,6 @@ func brokerEnv(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	return env
 }
 
-// goMemoryLimit returns goMemoryPercent of limit, in bytes.
 func goMemoryLimit(limit resource.Quantity) string {
 	bytes := new(big.Int).Mul(big.NewInt(v1alpha1.Bytes(limit)), big.NewInt(goMemoryPercent))
 	return bytes.Div(bytes, big.NewInt(100)).String()
@@ -199,7 +197,7 @@ func secretVolume(name, secret string) corev1.Volume {
 	}}
 }
 
-// httpProbe returns an HTTP probe of the health port with the given period, in seconds, and failure threshold.
+// httpProbe returns a probe of the health port. period is in seconds, and failures is the failure threshold.
 func httpProbe(path string, period, failures int32) *corev1.Probe {
 	return &corev1.Probe{
 		ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
@@ -209,7 +207,6 @@ func httpProbe(path string, period, failures int32) *corev1.Probe {
 	}
 }
 
-// podAntiAffinity returns an affinity that prefers, but does not require, a separate node for each broker.
 func podAntiAffinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 	return &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{{

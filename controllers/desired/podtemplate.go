@@ -59,7 +59,7 @@ func mergeMetadata(field string, own, extra map[string]string, problems []Proble
 	return out, problems
 }
 
-// patchPodSpec applies a strategic merge patch to a pod spec and validates the result.
+// patchPodSpec applies a strategic merge patch. It fails if the result has unknown fields or no broker container.
 func patchPodSpec(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	original, err := json.Marshal(base)
 	if err != nil {
@@ -70,7 +70,6 @@ func patchPodSpec(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 		return corev1.PodSpec{}, fmt.Errorf("strategic merge failed: %w", err)
 	}
 	var spec corev1.PodSpec
-	// Decode strictly, because an unknown field would otherwise be ignored silently.
 	if err := yaml.UnmarshalStrict(result, &spec); err != nil {
 		return corev1.PodSpec{}, fmt.Errorf("the result is not a valid pod spec: %w", err)
 	}

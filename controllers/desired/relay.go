@@ -51,8 +51,8 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	return c
 }
 
-// relayOnFull returns a relay's default slow-subscriber policy. A relay rejects Block in its own configuration: only the
-// upstream stream's policy decides whether subscribers apply backpressure to publishers.
+// relayOnFull returns a relay's default slow-subscriber policy. It replaces Block, which relays reject, with DropNew.
+// Only the upstream stream's policy decides whether subscribers apply backpressure to publishers.
 func relayOnFull(b *v1alpha1.FelixBroker) string {
 	if p := b.Spec.Delivery.SubscriberQueue.OnFull; p != v1alpha1.QueueBlock {
 		return string(p)
@@ -60,8 +60,8 @@ func relayOnFull(b *v1alpha1.FelixBroker) string {
 	return string(v1alpha1.QueueDropNew)
 }
 
-// upstreamVolume returns the volume with a relay's upstream token and CA bundle. For an upstream FelixBroker, the token is
-// that of the relays' ServiceAccount, whose permissions the user grants.
+// upstreamVolume returns the volume with a relay's upstream token and CA bundle. If the upstream is a FelixBroker, the
+// token belongs to the relays' ServiceAccount. The user must grant that ServiceAccount access to the streams.
 func upstreamVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	u := b.Spec.Upstream
 	ca, token := UpstreamName(b), corev1.VolumeProjection{}
@@ -86,8 +86,8 @@ func upstreamVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	}}}
 }
 
-// UpstreamConfigMap returns the ConfigMap with spec.upstream.caBundle, which can change without a restart. It returns nil
-// if b is not a relay pool, or uses the CA ConfigMap of an upstream FelixBroker.
+// UpstreamConfigMap returns the ConfigMap with spec.upstream.caBundle, which can change without a restart. It returns
+// nil if b is not a relay pool, or if the upstream is a FelixBroker, whose own CA ConfigMap the relays mount.
 func UpstreamConfigMap(b *v1alpha1.FelixBroker) *corev1.ConfigMap {
 	if !b.IsRelay() || b.Spec.Upstream.BrokerRef != nil {
 		return nil

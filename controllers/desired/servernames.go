@@ -35,8 +35,8 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	return n.names, n.addrs
 }
 
-// WithClusterDomain returns names plus the fully qualified form of each Service and pod name. Relays need that form,
-// because they redirect clients to the targets of SRV records.
+// WithClusterDomain returns names plus a copy of each ".svc" name with domain appended. Relays need these fully
+// qualified names in their certificate, because they redirect clients to the targets of SRV records.
 func WithClusterDomain(names []string, domain string) []string {
 	var n nameSet
 	n.addDNS(names...)

@@ -118,8 +118,8 @@ func setServiceType(s *corev1.Service, l v1alpha1.Listener) {
 	}
 }
 
-// sharedAnnotations returns the annotations for a Service that selects all pods. Those with placeholders apply only to
-// per-pod Services.
+// sharedAnnotations returns the annotations for a Service that selects all pods. It omits annotations with
+// placeholders, which apply only to per-pod Services.
 func sharedAnnotations(annotations map[string]string) map[string]string {
 	var kept map[string]string
 	for k, v := range annotations {

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// These settings are omitted when unset, because older brokers reject unknown keys.
+// These types configure OIDC issuers and tenant limits. Older brokers reject the keys, so unset ones are omitted.
 type (
 	configIssuer struct {
 		Tenant           string              `json:"tenant"`
@@ -33,7 +33,7 @@ type (
 	}
 )
 
-// oidcIssuers returns the issuers that are valid, and a problem for each issuer that would stop a broker from starting.
+// oidcIssuers returns the valid issuers, and a problem for each whose CA bundle would stop a broker from starting.
 func oidcIssuers(b *v1alpha1.FelixBroker) (issuers []configIssuer, problems []Problem) {
 	for i := range b.Spec.Auth.OIDC {
 		issuer := configIssuer(b.Spec.Auth.OIDC[i])

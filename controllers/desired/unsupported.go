@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// unsupportedSettings returns the settings that the API accepts but the brokers do not honour.
+// unsupportedSettings returns a problem for each OIDC, delivery or Job setting that the CRD accepts but is not applied.
 func unsupportedSettings(b *v1alpha1.FelixBroker) []Problem {
 	_, problems := oidcIssuers(b)
 	report := func(field, format string, args ...any) {

@@ -11,8 +11,9 @@ import (
 
 // appliedState records a digest of each object that this process last applied for each FelixBroker.
 type appliedState struct {
-	mu          sync.Mutex // guards the fields below; not held during I/O
-	digests     map[types.UID]map[string][sha256.Size]byte
+	mu      sync.Mutex // guards the fields below; not held during I/O
+	digests map[types.UID]map[string][sha256.Size]byte
+	// generations is the generation of each FelixBroker's StatefulSet after this process last applied it.
 	generations map[types.UID]int64
 }
 

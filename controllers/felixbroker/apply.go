@@ -24,8 +24,8 @@ import (
 
 const fieldManager = desired.FieldManager
 
-// ConflictError reports that a required object has another owner. A retry succeeds once the conflicting object is
-// deleted.
+// ConflictError reports that an object that the FelixBroker needs already exists and does not belong to it. A retry
+// succeeds once the conflicting object is deleted.
 type ConflictError struct {
 	Kind, Name string
 	Owner      string // describes the object's owner; empty if the owner is unknown
@@ -72,7 +72,7 @@ func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	return r.applyObject(ctx, b, wanted, true)
 }
 
-// applyObject implements apply. Unless create is set, a missing object is an error.
+// applyObject implements apply. If the create parameter is false, a missing object is an error.
 func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object, create bool) (bool, error) {
 	kind := wanted.GetObjectKind().GroupVersionKind()
 	live, err := r.cfg.Client.Scheme().New(kind)
@@ -120,8 +120,8 @@ func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, w
 	return generation != object.GetGeneration(), nil
 }
 
-// isApplied reports whether live has every field of wanted. It returns false until this process has applied wanted
-// once, because another operator version may have applied fields that this version must remove.
+// isApplied reports whether applying wanted would leave the live object unchanged. It returns false until this process
+// has applied wanted once, because another operator version may have applied fields that this version must remove.
 func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Object) bool {
 	live.GetObjectKind().SetGroupVersionKind(wanted.GetObjectKind().GroupVersionKind())
 	if !r.applied.matches(b.UID, wanted) {
@@ -194,7 +194,7 @@ func checkOwnership(b *v1alpha1.FelixBroker, kind string, object client.Object) 
 	return nil
 }
 
-// prune deletes objects that the FelixBroker owns but no longer needs.
+// prune deletes b's Services, disruption budgets, NetworkPolicies, PodMonitors and Certificates that are not in wanted.
 func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted []client.Object, set *appsv1.StatefulSet) error {
 	if len(wanted) == 0 || set == nil {
 		return nil // delete nothing, because the desired objects could not be built

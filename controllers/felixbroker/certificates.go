@@ -25,7 +25,7 @@ type certificates struct {
 	pkiOutput pki.Output
 	// bundle is the CA bundle for clients. It includes the CA of an externally issued server certificate.
 	bundle []byte
-	// missingReason explains why there is no server certificate. It is empty if there is one.
+	// missingReason explains why the external server certificate or the public certificate is unavailable, or is empty.
 	missingReason string
 	// serverPEM is the server certificate, if it was issued externally.
 	serverPEM []byte
@@ -77,8 +77,8 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 	return secret, nil
 }
 
-// reconcileCertificates issues and renews certificates. brokers lists the running brokers, and is nil if their status
-// is unavailable. If the returned certificates are nil, nothing was stored and the existing certificates remain in use.
+// reconcileCertificates issues and renews certificates. The brokers parameter is the result of runningBrokers. If the
+// returned certificates are nil, nothing was stored and the existing certificates remain in use.
 func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{

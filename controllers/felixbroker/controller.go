@@ -41,7 +41,7 @@ type Config struct {
 	Secrets client.Reader
 	// Dialer connects to brokers.
 	Dialer fleet.Dialer
-	// Forget, if set, is called after a FelixBroker has been deleted.
+	// Forget, if set, is called after a FelixBroker has been deleted, so that the Dialer can close its connections.
 	Forget func(types.NamespacedName)
 	// Recorder records Kubernetes events.
 	Recorder events.EventRecorder
@@ -96,7 +96,7 @@ type Reconciler struct {
 	zones            *stateCache[zoneTable]
 	accessChecks     *stateCache[accessCheck]
 	prunedGeneration *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
-	wasHealthy       *stateCache[bool]  // whether the FelixBroker has been healthy at least once
+	wasHealthy       *stateCache[bool]  // whether this process has seen the FelixBroker healthy
 	pollStates       *stateCache[*pollState]
 	deferredWarnings *stateCache[[]string] // the types of False conditions whose warning is postponed
 	applied          *appliedState
@@ -138,9 +138,10 @@ func New(cfg Config) (*Reconciler, error) {
 	return r, nil
 }
 
+// reconcileTimeout limits one reconcile. When it expires, the reconcile's context is cancelled.
 const reconcileTimeout = 2 * time.Minute
 
-// SetupWithManager registers the controller. secrets caches the Secrets labelled for use by FelixStreams.
+// SetupWithManager registers the controller. The secrets cache contains the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	changed := builder.WithPredicates(predicate.ResourceVersionChangedPredicate{})
 	return ctrl.NewControllerManagedBy(mgr).
@@ -158,7 +159,8 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
 		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.brokersForSecret))).
-		// Deleting a FelixStream may unblock the FelixBroker's deletion. A new one may need a connection string.
+		// Deleting a FelixStream may unblock the FelixBroker's deletion. A new FelixStream may need a connection
+		// string.
 		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(brokerForStream), builder.WithPredicates(predicate.Funcs{
 			CreateFunc:  func(e event.CreateEvent) bool { return isPostgresStream(e.Object) },
 			UpdateFunc:  func(event.UpdateEvent) bool { return false },

@@ -25,7 +25,7 @@ func (r *Reconciler) findCreateFailure(ctx context.Context, kind string, owner c
 	return status.Refusal(events.Items, kind, owner, since), nil
 }
 
-// podCreateFailure returns why the StatefulSet lacks pods, or "".
+// podCreateFailure returns why Kubernetes could not create the StatefulSet's missing pods, or "".
 func (r *Reconciler) podCreateFailure(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (string, error) {
 	p := r.pollStateOf(b)
 	if s.set == nil {

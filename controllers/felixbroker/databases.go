@@ -96,7 +96,7 @@ func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (m
 }
 
 // dsnInUse returns a function that reports whether the brokers may still need a connection string that no FelixStream
-// references. Unless dsnInUse has just listed the brokers' streams, the function reports true for every key.
+// references. The function reports true for every key if the brokers' streams could not be listed or no check is due.
 func (r *Reconciler) dsnInUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster, sources, current map[string][]byte) func(string) bool {
 	all := func(string) bool { return true }
 	unreferenced := false

@@ -14,8 +14,8 @@
 //   - The controller never writes a FelixBroker's spec, and preserves fields that other field managers add to its
 //     objects.
 //   - An object with another owner is never modified. The Ready condition reports it with reason NameConflict.
-//   - [ReplicasAnnotation] is the authoritative pod count. Neither scaling the StatefulSet directly nor missing pods
-//     change it, because either would bypass the drain.
+//   - [ReplicasAnnotation] is the authoritative pod count. The count changes neither when the StatefulSet is scaled
+//     directly nor when pods are missing, because either would remove brokers without draining them.
 //   - The finalizer never waits for a broker, so unreachable brokers cannot block namespace deletion.
 //
 // # Goroutines

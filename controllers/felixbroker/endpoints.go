@@ -52,7 +52,6 @@ func (r *Reconciler) observeEndpoints(ctx context.Context, b *v1alpha1.FelixBrok
 	return nil
 }
 
-// addressOf returns a node's external IP, its internal IP if it has none, or "".
 func addressOf(node *corev1.Node) string {
 	for _, kind := range []corev1.NodeAddressType{corev1.NodeExternalIP, corev1.NodeInternalIP} {
 		for _, a := range node.Status.Addresses {

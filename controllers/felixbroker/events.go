@@ -53,7 +53,8 @@ func actionEvent(action plan.Action) pendingEvent {
 	return pendingEvent{kind, strings.TrimPrefix(fmt.Sprintf("%T", action), "plan."), action.String()}
 }
 
-// recordConditionEvents records events for notable changes in a condition's status or reason.
+// recordConditionEvents records an event when a condition turns False for a reason that is not in benignReasons. For
+// Ready, Healthy and QuorumHealthy, it records every change of status or reason, except a change to Unknown.
 func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []metav1.Condition) {
 	before := map[string]metav1.Condition{}
 	for _, c := range previous {
@@ -72,7 +73,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 		deferred = slices.DeleteFunc(deferred, func(t string) bool { return t == c.Type })
 		switch c.Type {
 		case v1alpha1.ConditionReady, v1alpha1.ConditionHealthy, v1alpha1.ConditionQuorumHealthy:
-			// Record no event for the first value of a condition, or for the status Unknown.
+			// Record no event for the first value of a condition.
 			if old.Type == "" || c.Status == metav1.ConditionUnknown {
 				continue
 			}
@@ -97,7 +98,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 	r.recordEvents(b, all)
 }
 
-// recordOverdueWarnings records one warning for each False condition that has outlasted its grace period.
+// recordOverdueWarnings records each deferred warning whose condition is still False and no longer transient.
 func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 	var all []pendingEvent
 	r.deferredWarnings.set(b.UID, slices.DeleteFunc(slices.Clone(r.deferredWarnings.get(b.UID)), func(kind string) bool {
@@ -132,7 +133,7 @@ func (r *Reconciler) isTransient(b *v1alpha1.FelixBroker, c *metav1.Condition) b
 	return electionReasons[c.Reason] && !down && r.cfg.Clock.Since(c.LastTransitionTime.Time) < electionGrace
 }
 
-// recordBackupEvents warns when backups begin to fail and when a forced recovery changes its phase.
+// recordBackupEvents warns when backups begin to fail and whenever the status of a forced recovery changes.
 func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, previous *v1alpha1.FelixBrokerStatus) {
 	if s := b.Status.Backup; s != nil && s.Error != "" && (previous.Backup == nil || previous.Backup.Error == "") {
 		r.recordEvent(b, corev1.EventTypeWarning, "BackupFailed", s.Error)
@@ -142,7 +143,7 @@ func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, previous *v1alp
 	}
 }
 
-// startupGrace is how long a new FelixBroker may be unhealthy without warnings.
+// startupGrace is how long after a FelixBroker's creation the warnings for startupReasons are withheld.
 const startupGrace = 5 * time.Minute
 
 // isStartingUp reports whether a FelixBroker is new and has not been healthy yet.
@@ -179,7 +180,7 @@ func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []p
 	r.recordEvents(b, all)
 }
 
-// maxEventNoteBytes is the API server's limit on the length of an event message, in bytes.
+// maxEventNoteBytes is the API server's size limit for an event message. Longer messages are truncated.
 const maxEventNoteBytes = 1024
 
 func (r *Reconciler) recordEvent(b *v1alpha1.FelixBroker, kind, reason, note string) {

@@ -112,7 +112,6 @@ func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
 	return err
 }
 
-// assignReplicas sets a StatefulSet's replica count and records the count in ReplicasAnnotation.
 func assignReplicas(set *appsv1.StatefulSet, n int32) {
 	set.Spec.Replicas = &n
 	metav1.SetMetaDataAnnotation(&set.ObjectMeta, ReplicasAnnotation, fmt.Sprint(n))
@@ -133,7 +132,6 @@ func (e *executor) resizeClaim(ctx context.Context, a plan.ResizeClaim) error {
 	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, a.To.String()))
 }
 
-// markClaim sets or clears plan.AnnotationDrained on a PVC.
 func (e *executor) markClaim(ctx context.Context, a plan.MarkClaim) error {
 	value := "null"
 	if a.Drained {

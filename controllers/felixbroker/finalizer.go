@@ -35,9 +35,10 @@ func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// finalizeDeletion cleans up after a FelixBroker that is being deleted, and removes the finalizer. If streams reference
-// the FelixBroker or stopping the pods would destroy volumes, it returns that reason instead. It never waits for
-// brokers, so unreachable brokers cannot block namespace deletion.
+// finalizeDeletion cleans up after a FelixBroker that is being deleted, and removes the finalizer. If the FelixBroker
+// is protected, it returns the reason instead. FelixStreams and FelixCaches protect their FelixBroker unless its
+// deletionPolicy is Delete. So does a volume that must be retained and that stopping its pod would destroy. Nothing is
+// protected in a terminating namespace.
 func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil

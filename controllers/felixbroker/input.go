@@ -52,7 +52,6 @@ func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *
 	return o, err
 }
 
-// claimSize returns the storage request of a StatefulSet's volume claim template, or nil if it has none.
 func claimSize(set *appsv1.StatefulSet) *resource.Quantity {
 	for i := range set.Spec.VolumeClaimTemplates {
 		if t := &set.Spec.VolumeClaimTemplates[i]; t.Name == desired.DataClaim {

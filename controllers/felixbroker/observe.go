@@ -26,7 +26,7 @@ import (
 // change of spec.replicas to this count, because such a change bypasses the drain.
 const ReplicasAnnotation = "felix.dev/replicas"
 
-// snapshot is the observed state on which one decision is based.
+// snapshot is the state of a FelixBroker's StatefulSet, pods, PVCs and brokers on which one plan is based.
 type snapshot struct {
 	set    *appsv1.StatefulSet // nil if the StatefulSet does not exist
 	pods   []corev1.Pod        // pods of the StatefulSet and orphans of an earlier one, by ordinal
@@ -35,9 +35,10 @@ type snapshot struct {
 	// be polled.
 	cluster *admin.ClusterStatus
 	pollErr error
-	// partialPoll reports that some relays did not respond. Relays are polled individually.
+	// partialPoll reports that a ready relay did not respond. Relays are polled individually.
 	partialPoll bool
-	// foreignClusterID is the cluster ID that the brokers report, if it differs from status.clusterID.
+	// foreignClusterID is set if the brokers have storage and report a cluster that is neither status.clusterID nor
+	// recovered from it. It is the ID that they report.
 	foreignClusterID string
 }
 
@@ -120,8 +121,8 @@ func (r *Reconciler) pollBrokers(ctx context.Context, b *v1alpha1.FelixBroker, s
 		return
 	}
 	r.metrics.polls.WithLabelValues("answered").Inc()
-	// A changed cluster ID is an error only with storage. Brokers without volumes bootstrap a new cluster whenever all
-	// of them have stopped.
+	// A changed cluster ID is an error only with storage, and only if no forced recovery caused the change. Brokers
+	// without volumes bootstrap a new cluster whenever all of them have stopped.
 	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() && !clusterid.Supersedes(status.Cluster, id) {
 		s.foreignClusterID = status.Cluster
 		s.pollErr = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
@@ -133,7 +134,6 @@ func (r *Reconciler) pollBrokers(ctx context.Context, b *v1alpha1.FelixBroker, s
 // maxReplicas is the largest replica count that a spec allows, so the operator never assigns more.
 const maxReplicas = 99
 
-// replicas returns the replica count that the operator assigned to the StatefulSet.
 func (s *snapshot) replicas() int32 { return assignedReplicas(s.set) }
 
 func assignedReplicas(set *appsv1.StatefulSet) int32 {

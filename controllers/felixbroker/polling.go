@@ -47,7 +47,7 @@ func (r *Reconciler) markRead(b *v1alpha1.FelixBroker, key string) {
 	r.pollStateOf(b).readAt[key] = r.cfg.Clock.Now()
 }
 
-// isIdle reports whether the last reconcile of the current spec had nothing to do.
+// isIdle reports whether the last reconcile of the current spec had nothing to do or found the FelixBroker paused.
 func isIdle(b *v1alpha1.FelixBroker) bool {
 	c := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionProgressing)
 	return c != nil && c.ObservedGeneration == b.Generation && (c.Reason == v1alpha1.ReasonComplete || c.Reason == v1alpha1.ReasonPaused)

@@ -18,8 +18,8 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// maxSnapshotAge limits the age of the observation on which actions are based. Applying objects can take a long time if the
-// API server is slow.
+// maxSnapshotAge is the age at which an observation is too old to act on, so the plan's actions are skipped. That can
+// happen if the API server is slow, because objects are applied between the observation and the actions.
 const maxSnapshotAge = 15 * time.Second
 
 // errStaleSnapshot ends a reconcile whose observation is too old to act on. The next reconcile observes again.
@@ -79,7 +79,6 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return r.requeue(ctx, o)
 }
 
-// requeue returns the result of a reconcile, including the delay until the next one.
 func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, error) {
 	// Poll the brokers, because no watch event reports a lagging follower or a finished drain.
 	delay := r.cfg.PollInterval
@@ -210,7 +209,6 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	o.addError(e.executeAll(ctx, o.plan.Actions))
 }
 
-// decide runs the planner on a snapshot and stores its input and plan in o.
 func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome, s *snapshot) error {
 	o.recordPoll(s)
 	wanted := plan.DesiredOf(b)
@@ -229,7 +227,6 @@ func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *out
 	return nil
 }
 
-// planFacts returns the fields of desired.Facts that come from the plan.
 func planFacts(p *plan.Plan) desired.Facts {
 	return desired.Facts{Replicas: p.Replicas, InSync: p.InSync, UnreadyEvictable: p.UnreadyEvictable, Pinned: p.Pinned, Drained: p.Drained}
 }
@@ -281,8 +278,8 @@ func (r *Reconciler) checkNameAvailable(ctx context.Context, b *v1alpha1.FelixBr
 	return checkOwnership(b, "StatefulSet", &live)
 }
 
-// runningBrokers returns the running brokers, whose reported certificates decide when a CA rotation advances. It
-// returns nil if pods exist but not all of them could be polled.
+// runningBrokers returns the brokers whose reported certificates decide when a CA rotation advances. The result is
+// empty if there are no pods. It is nil if pods exist and the status is unavailable or lacks a ready relay.
 func runningBrokers(s *snapshot) []admin.ClusterBroker {
 	switch {
 	case s.partialPoll:

@@ -18,7 +18,7 @@ const (
 	// How long the result of a relay pool's access check is reused.
 	accessAllowedTTL = time.Minute
 	accessDeniedTTL  = 10 * time.Second
-	// maxAccessStreams limits the number of FelixStreams whose permissions one check tests individually.
+	// maxAccessStreams limits the cost of an access check. The check is skipped in a namespace with more FelixStreams.
 	maxAccessStreams = 100
 )
 

@@ -20,11 +20,11 @@ import (
 
 const relayPollConcurrency = 8
 
-// relayPollTimeout limits the time to poll all relays. Package fleet backs off from each unresponsive relay separately.
+// relayPollTimeout limits the time to poll all relays. A relay that has not responded by then counts as failed.
 const relayPollTimeout = 10 * time.Second
 
-// pollRelays polls each relay, because relays do not know about each other. It merges the responses into one cluster status
-// that lists each relay as a broker.
+// pollRelays polls each of the given pods, because a relay reports only its own status. It merges the responses into
+// one cluster status that lists each relay as a broker.
 func (r *Reconciler) pollRelays(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, pods []string, identity *fleet.Identity) {
 	responses := make([]*admin.ClusterBroker, len(pods))
 	problems := make([]error, len(pods))

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// scalerState carries the autoscaler's memory and last target count to the next reconcile. The target is also in the
+// scalerState carries the autoscaler's state and last target count to the next reconcile. The target is also in the
 // status, but the informer cache may not have the latest status yet.
 type scalerState struct {
 	memory autoscale.Memory

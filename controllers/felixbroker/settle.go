@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// settledStatus retries up to maxSettleRetries times, settlePause apart. The total wait stays below a poll interval.
+// settledStatus retries up to maxSettleRetries times, at most settlePause apart, then returns the last status it read.
 const (
 	maxSettleRetries = 8
 	settlePause      = 250 * time.Millisecond

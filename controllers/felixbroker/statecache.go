@@ -15,7 +15,7 @@ type stateCache[T any] struct {
 
 func newStateCache[T any]() *stateCache[T] { return &stateCache[T]{entries: map[types.UID]T{}} }
 
-// get returns the state of a FelixBroker, or the zero value. Shared maps and slices in the state must not be modified.
+// get returns the state of a FelixBroker, or the zero value. It does not copy the maps and slices in the state.
 func (m *stateCache[T]) get(broker types.UID) T {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -36,11 +36,11 @@ type outcome struct {
 	zones            map[string]string // zone of each Kubernetes node
 	jobs             *status.Jobs
 	podCreateFailure string
-	cluster          fleet.Cluster // admin API client; nil while paused or if there are no pods
+	cluster          fleet.Cluster // admin API client; nil while paused, or if there is no pod or client certificate
 	failures         []error
 }
 
-// addError records a non-nil error, which is reported in the status and retried.
+// addError records err unless it is nil. The reconcile continues, and the next reconcile retries the failed step.
 func (o *outcome) addError(err error) {
 	if err != nil {
 		o.failures = append(o.failures, err)

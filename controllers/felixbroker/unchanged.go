@@ -12,9 +12,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// applyIsNoOp reports whether applying wanted to live would be a no-op, so that the request can be skipped. The API
-// server tracks the fields of each manager, and a field that another manager changes is no longer owned by the operator. An
-// apply is therefore a no-op if the operator owns exactly the desired fields and they have the desired values.
+// applyIsNoOp reports whether applying wanted would leave the live object unchanged, so that the request can be
+// skipped. That is the case if the operator owns exactly the desired fields and they have the desired values. The API
+// server transfers the ownership of a field to the manager that last changed it.
 //
 // When in doubt it returns false. A redundant apply costs one request, but a skipped one leaves drift.
 func applyIsNoOp(wanted, live client.Object) (bool, error) {
@@ -91,8 +91,8 @@ func withoutNulls(m map[string]any) map[string]any {
 	return m
 }
 
-// sameMap reports whether owned, a FieldsV1 tree, lists exactly the fields in want, and those fields have the same
-// values in got.
+// sameMap reports whether the FieldsV1 tree in the owned parameter lists exactly the desired fields (want), and those
+// fields have the same values in the live object (got).
 func sameMap(want, got, owned map[string]any) bool {
 	for key, value := range want {
 		tree, isOwned := owned["f:"+key].(map[string]any)
@@ -113,8 +113,8 @@ func sameMap(want, got, owned map[string]any) bool {
 	return true
 }
 
-// sameValue reports whether got matches want. If owned lists no child fields, the value is a scalar or an atomic list
-// or map.
+// sameValue reports whether a live value matches the desired one. If its FieldsV1 tree lists no child fields, the value
+// is a scalar or an atomic list or map.
 func sameValue(want, got any, owned map[string]any) bool {
 	children := len(owned)
 	if _, ownsSelf := owned["."]; ownsSelf {

@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// finalizeAndReport finalizes the upgrade if that is due, and returns the status of the FelixBroker.
+// finalizeAndReport returns the FelixBroker's new status. If status.Finalization reports that it is due, it also
+// finalizes the brokers' format version, after which the upgrade cannot be rolled back.
 func (r *Reconciler) finalizeAndReport(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) v1alpha1.FelixBrokerStatus {
 	observed := o.observation(b, r.cfg.Clock.Now())
 	s := status.Broker(b, observed)

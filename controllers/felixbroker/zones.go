@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// zoneTableTTL is how long a zone table is reused while it covers all pods.
+	// zoneTableTTL is how long a zoneTable is reused. A pod on an unlisted node causes an earlier rebuild.
 	zoneTableTTL = 10 * time.Minute
 	// maxSpareNodes limits how many nodes without a broker a zoneTable lists. A broker that is scheduled to a listed
 	// node finds its zone at once. On any other node, the broker waits for the kubelet to update the ConfigMap volume.
@@ -27,9 +27,9 @@ type zoneTable struct {
 	zones   map[string]string
 }
 
-// nodeZones returns the zone of each node that runs or may run a broker. Brokers need this table because they may not
-// read Nodes, and Kubernetes before 1.35 does not copy the zone label to pods. On error, nodeZones also returns the
-// previous table.
+// nodeZones returns the zone of each node that runs or may run a broker. Brokers need this table because they have no
+// permission to read Nodes, and Kubernetes before 1.35 does not copy the zone label to pods. On error, nodeZones also
+// returns the previous table.
 func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
 	last := r.zones.get(b.UID)
 	next := zoneTable{label: desired.ZoneLabel(b), builtAt: r.cfg.Clock.Now(), zones: map[string]string{}}

@@ -74,7 +74,7 @@ func handleCallError(s *snapshot, d decision, v callError) decision {
 // retries idempotent.
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
 
-// addWarnings adds the brokers' warnings to n, which may be nil.
+// addWarnings appends the brokers' warnings to the event and turns it into a Warning event. n may be nil.
 func (n *pendingEvent) addWarnings(warnings []string) {
 	if n != nil && len(warnings) > 0 {
 		n.warning = true
@@ -82,7 +82,6 @@ func (n *pendingEvent) addWarnings(warnings []string) {
 	}
 }
 
-// recordEvent records n, unless n or the recorder is nil.
 func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	if n == nil || r.cfg.Recorder == nil {
 		return

@@ -10,8 +10,8 @@ import (
 // decideAdoption returns the decision for an existing stream that this FelixStream does not own.
 func decideAdoption(s *snapshot, d decision) decision {
 	self, owner, name := ownerOf(s.stream), s.actual.Spec.Owner, wireName(s.stream)
-	// If the recorded owner has this FelixStream's namespace and name, that owner was deleted and recreated, because
-	// two such objects cannot coexist.
+	// If the recorded owner has this FelixStream's namespace and name, this FelixStream is the recreated owner, because
+	// two objects with one name cannot coexist.
 	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
 	if !recreated && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",

@@ -83,7 +83,7 @@ func orDefault(d *time.Duration, value time.Duration) {
 	}
 }
 
-// Reconciler manages FelixStreams or, for SetupCaches, FelixCaches.
+// Reconciler reconciles FelixStreams. The Reconciler that SetupCaches creates reconciles FelixCaches instead.
 type Reconciler struct {
 	cfg      Config
 	kind     resourceKind

@@ -24,7 +24,7 @@ type dsnState struct {
 	invalidRef *status.StreamProblem
 	// sourceProblem explains why the source Secret provides no connection string.
 	sourceProblem *status.StreamProblem
-	// copied reports that the brokers have a copy, and upToDate that the copy equals the source.
+	// copied is true if the brokers' Secret has a copy. upToDate is true if the copy also equals the source.
 	copied, upToDate bool
 }
 

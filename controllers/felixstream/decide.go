@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// snapshot is the observed state on which one decision is based.
+// snapshot is the observed state of a FelixStream, its FelixBroker and its stream, on which one decision is based.
 type snapshot struct {
 	now    time.Time
 	stream *v1alpha1.FelixStream
@@ -20,8 +20,8 @@ type snapshot struct {
 	// contenders are the FelixStreams that use the same stream name. The FelixStream being reconciled is included
 	// unless it is being deleted.
 	contenders []v1alpha1.FelixStream
-	// brokerProblem explains why the brokers could not be queried. Only if it is nil does a nil actual mean that the
-	// stream does not exist. actual is the stream that the brokers report.
+	// brokerProblem explains why the brokers could not be queried. If it is nil, actual is the stream that the brokers
+	// report, or nil if the stream does not exist.
 	brokerProblem *status.StreamProblem
 	actual        *admin.Stream
 }
@@ -46,6 +46,7 @@ type decision struct {
 	event          *pendingEvent         // event to record after the call succeeds
 
 	blockingProblem *status.StreamProblem // why the stream cannot be managed, or nil
+	// settingsProblem explains why a usable stream does not have the settings in the spec.
 	settingsProblem *status.StreamProblem
 	retry           bool // whether to requeue after RetryInterval
 }

@@ -9,8 +9,9 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// A deletion that cannot reach the brokers may be blocking a namespace deletion, so it is retried quickly at first, and
-// later once a minute. After deletionTimeout, the finalizer is removed and the stream remains on the brokers.
+// A deletion that cannot reach the brokers may block a namespace deletion, so it is retried every RetryInterval during
+// fastRetryPeriod, and every slowRetryInterval afterwards. After deletionTimeout, the finalizer is removed and the
+// stream remains on the brokers.
 const (
 	fastRetryPeriod   = time.Minute
 	deletionTimeout   = 10 * time.Minute

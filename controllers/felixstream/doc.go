@@ -16,7 +16,7 @@
 //     deletionPolicy Retain left behind.
 //   - Its adoptionPolicy is Adopt.
 //
-// The last two cases require the same durability and database, and no more shards than the spec requests.
+// The last two cases require that the existing stream has the spec's durability and database, and no extra shards.
 //
 // Settings are applied if the spec has changed since the brokers last confirmed it (status.applied). Any other
 // difference is drift, which is handled according to driftPolicy.

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// How long a cached stream list or error is reused. A stale list is safe, because the brokers reject a change if the
-// stream no longer matches the one that was observed.
+// listTTL and errorTTL are how long a cached stream list and a cached error are reused. A stale list is safe, because
+// the brokers reject a change if the stream's incarnation or owner is no longer the observed one.
 const (
 	listTTL  = 3 * time.Second
 	errorTTL = 3 * time.Second
@@ -90,8 +90,8 @@ func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge 
 	return nil, true, o.err
 }
 
-// store caches the result of a list request. before is the value of numChanges when the request started. If a stream
-// has changed since then, the result may be stale and expires immediately.
+// store caches the result of a list request. The before parameter is the value of numChanges when the request started.
+// If a stream has changed since then, the result may be stale and expires immediately.
 func (o *cachedList) store(streams []admin.Stream, err error, before int, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -67,7 +67,6 @@ func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker) (fleet.C
 	})
 }
 
-// fetchStream reads the stream from the brokers, or from the cached list, into s.
 func (r *Reconciler) fetchStream(ctx context.Context, s *snapshot, cluster fleet.Cluster) {
 	actual, err := r.lists.get(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
 		return cluster.Streams(ctx, "", "")

@@ -97,7 +97,7 @@ func (r *Reconciler) reconcileDeletion(ctx context.Context, s *snapshot) (ctrl.R
 	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
-// ignoreNotFound drops a wrapped NotFound error, because a deleted object has no finalizer left to remove.
+// ignoreNotFound is like client.IgnoreNotFound, for an error that setFinalizer has wrapped.
 func ignoreNotFound(err error) error {
 	if cause := errors.Unwrap(err); apierrors.IsNotFound(cause) {
 		return nil
@@ -114,7 +114,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 	case d.retry:
 		return r.cfg.RetryInterval
 	case precheck(s) != nil:
-		return 0 // do not poll, because only a spec change resolves the problem, and that triggers a reconcile
+		return 0 // do not poll, because a fix creates or changes an object, which triggers a reconcile
 	default:
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(s.stream.UID))

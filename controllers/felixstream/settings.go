@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// The minimum and maximum size that brokers accept for a stream's tail ring, the in-memory buffer of recent records.
+// Brokers accept these sizes for a tail ring, the in-memory buffer of recent records. Other sizes are clamped.
 const minTailBytes, maxTailBytes = 64 << 10, 16 << 30
 
 func wireName(s *v1alpha1.FelixStream) admin.Name {
@@ -78,8 +78,8 @@ func needsStorage(s *v1alpha1.FelixStream) bool {
 	return d == v1alpha1.DurabilityDurable || d == v1alpha1.DurabilityQuorum
 }
 
-// diffSpec returns the change that turns have into want, and a description of each difference. It never reduces the shard
-// count, and ignores settings that a FelixStream does not manage, such as routing and fsync.
+// diffSpec returns the change from the current spec (have) to the desired spec (want), and describes each difference.
+// It never reduces the shard count, and ignores settings that a FelixStream does not manage, such as routing and fsync.
 func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []string) {
 	note := func(setting string, want, have any) {
 		diffs = append(diffs, fmt.Sprintf("%s %v instead of %v", setting, have, want))

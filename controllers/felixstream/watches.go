@@ -28,9 +28,11 @@ const (
 	indexSecret = "felixstream.secret"
 )
 
+// maxRetryDelay caps the exponential backoff after a reconcile returns an error.
 const maxRetryDelay = 30 * time.Second
 
-// SetupWithManager registers the controller and its indexes. secrets caches the Secrets labelled for use by FelixStreams.
+// SetupWithManager registers the controller and its indexes. The secrets cache contains the Secrets labelled for use by
+// FelixStreams. If it is nil, Secrets are not watched.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	for field, indexer := range fieldIndexers() {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, indexer); err != nil {
@@ -103,7 +105,6 @@ func (r *Reconciler) contendersOf(ctx context.Context, o client.Object) []reconc
 	return reconcileRequests(all, s.Name)
 }
 
-// streamsOf maps a FelixBroker to its FelixStreams.
 func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile.Request {
 	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
 }

@@ -23,11 +23,12 @@ const (
 	// minBackoff is the first delay before unresponsive pods are retried. It doubles up to maxBackoff.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
-	// maxBackoffEntries limits the number of backoff states per FelixBroker. Each relay of a pool has a separate state.
+	// maxBackoffEntries caps a FelixBroker's backoff states, one per call kind and pod list. At the cap, all are
+	// cleared.
 	maxBackoffEntries = 512
 )
 
-// errNoFreeSlot means that a change was not sent because all slots were in use.
+// errNoFreeSlot means that a mutating request was not sent because Config.Slow other clusters have one in flight.
 var errNoFreeSlot = errors.New("too many clusters have admin API changes in progress")
 
 // backoffState tracks the failures of one ordered list of pods. A different list, or a different order after a pod
@@ -63,7 +64,7 @@ func (c *clusterClient) checkBackoff(k callKind, now time.Time) error {
 	return nil
 }
 
-// acquireSlot acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
+// acquireSlot reports whether it acquired a slot, and never blocks. A FelixBroker's calls of one kind share a slot.
 func (c *clusterClient) acquireSlot(k callKind) bool {
 	l := c.pool
 	l.mu.Lock()
@@ -88,7 +89,6 @@ func (c *clusterClient) releaseSlot(k callKind) {
 	}
 }
 
-// recordResult updates the backoff state after a call.
 func (c *clusterClient) recordResult(k callKind, began, now time.Time, err error) {
 	l := c.pool
 	l.mu.Lock()

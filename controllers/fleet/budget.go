@@ -23,13 +23,14 @@ const (
 var entryCost = int64(max(reflect.TypeFor[admin.Stream]().Size(), reflect.TypeFor[admin.ClusterBroker]().Size()))
 
 const (
-	// maxResponseCost limits the total cost of one call's responses. 10,000 streams of three shards cost 20 MiB.
+	// A response that costs more than maxResponseCost fails with errResponseTooLarge. A list of 10,000 streams with
+	// three shards each costs 20 MiB.
 	maxResponseCost = 48 << 20
-	// unsharedResponseCost is the cost that a call may incur without using sharedResponseBudget. It is enough for the
-	// status of about ten brokers.
+	// unsharedResponseCost is the cost that a response may incur without using sharedResponseBudget. It is enough for
+	// the status of about ten brokers.
 	unsharedResponseCost = 256 << 10
 	// sharedResponseBudget limits the total cost of all responses that are being read at once. Only the cost above each
-	// call's unsharedResponseCost counts.
+	// response's unsharedResponseCost counts. A response that would exceed the budget fails with errBudgetExhausted.
 	sharedResponseBudget = 96 << 20
 )
 
@@ -38,7 +39,7 @@ var (
 	errBudgetExhausted  = errors.New("fleet: concurrent admin API responses have exhausted the memory budget")
 )
 
-// responseBudget tracks the memory cost of the responses to one call.
+// responseBudget tracks the memory cost of one attempt, which is a call to a single pod.
 type responseBudget struct {
 	freeBytes *atomic.Int64 // remaining shared budget
 	cost      int64
@@ -47,8 +48,7 @@ type responseBudget struct {
 
 type budgetKey struct{}
 
-// charge adds cost to the call's total. It fails if the total exceeds maxResponseCost or the shared budget is
-// exhausted.
+// charge adds cost to the total. It fails if the total exceeds maxResponseCost or the shared budget is exhausted.
 func (m *responseBudget) charge(cost int64) error {
 	if m.cost += cost; m.cost > maxResponseCost {
 		return errResponseTooLarge
@@ -95,7 +95,7 @@ type countingBody struct {
 	inString, escaped bool
 }
 
-// Read implements io.Reader.
+// Read charges the bytes that it reads to the budget, and fails if that exceeds a limit.
 func (b *countingBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if limitErr := b.budget.charge(b.costOf(p[:n])); limitErr != nil {

@@ -61,8 +61,8 @@ func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	return err
 }
 
-// tryEach tries the pods in turn until one responds. After an error that may affect only the responding broker, it
-// tries the remaining pods, and returns that error only if none of them gives another response.
+// tryEach tries the pods in turn until one responds or totalTimeout expires. It also continues after an error response
+// that may be specific to one broker. That error is returned only if no later pod gives a conclusive response.
 func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()

@@ -96,7 +96,8 @@ func (c *clusterClient) UpdateStream(ctx context.Context, name admin.Name, chang
 	return s, err
 }
 
-// DeleteStreamIf deletes a stream. A retried request may return not-found, which the caller should treat as success.
+// DeleteStreamIf deletes a stream if it matches the condition, and otherwise fails with CodeConflict. A retried request
+// may fail with CodeNotFound, which the caller should treat as success.
 func (c *clusterClient) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
 	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteStreamIf(ctx, name, only) })
 }

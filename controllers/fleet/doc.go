@@ -10,8 +10,8 @@
 //   - A broker's certificate must be signed by the Target's CA and be valid for the pod's DNS name.
 //   - Every call has a deadline that is independent of the pod count; see [Config]. The next call starts with the pod
 //     that responded, or with the first pod that was not tried.
-//   - Unresponsive clusters cannot occupy all workers. A read first waits for a third of Config.AttemptTimeout. Longer
-//     reads and changes are each limited to Config.Slow clusters at a time.
+//   - Unresponsive clusters cannot occupy all workers. A read first times out after a third of Config.AttemptTimeout.
+//     At most Config.Slow clusters may have longer reads in flight, and at most as many may have changes in flight.
 //   - If all pods of a Target are unresponsive, calls return the last error during an exponential backoff of 5 seconds
 //     to 5 minutes. A different or reordered pod list, as when a pod becomes ready, is tried immediately.
 //   - The memory used by responses, including their decoded form, is limited per request and in total.

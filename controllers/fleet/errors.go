@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// UnreachableError reports that no broker of a cluster responded. A retry may succeed.
+// UnreachableError reports that no broker of a cluster responded, or that no request was sent. A retry may succeed.
 type UnreachableError struct {
 	Broker   types.NamespacedName
 	Attempts []Attempt // failed attempts, in order

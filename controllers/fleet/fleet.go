@@ -16,15 +16,17 @@ import (
 
 // Config configures a Fleet. The zero value is valid.
 type Config struct {
-	// AttemptTimeout limits the time to connect to one pod, and the time of one read request to a pod. Defaults to 3s.
+	// AttemptTimeout limits the time to connect to one pod, and the time of one read request to a pod. After a timeout,
+	// the next pod is tried. Defaults to 3s.
 	AttemptTimeout time.Duration
 	// ChangeTimeout limits one mutating request to one pod. Brokers respond when the change has taken effect, or after 10s.
 	// Defaults to 12s.
 	ChangeTimeout time.Duration
-	// CallTimeout limits the total time of a slow read, including the attempts on all pods. Defaults to 6s.
+	// CallTimeout limits the retry of a slow read across all pods, up to twice AttemptTimeout. Defaults to 6s.
 	CallTimeout time.Duration
 	// Slow is the number of FelixBrokers that may have slow reads in flight, and also the number that may have changes
-	// in flight. It should be less than half of each controller's worker count; see SlowOf. Defaults to 3.
+	// in flight. Beyond the limit, such calls fail with an *UnreachableError. Slow should be less than half of each
+	// controller's worker count; see SlowOf. Defaults to 3.
 	Slow int
 	// DialContext opens connections. Tests set it to redirect pod names. Defaults to a net.Dialer.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
@@ -65,7 +67,7 @@ func (c Config) withDefaults() Config {
 // last.
 type Fleet struct {
 	cfg       Config
-	slots     [numCallKinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
+	slots     [numCallKinds]chan struct{} // semaphores; a FelixBroker takes one token for its slow reads and one for its changes
 	freeBytes atomic.Int64                // unused part of sharedResponseBudget
 
 	mu    sync.Mutex // guards pools; not held during I/O
@@ -81,8 +83,7 @@ type connPool struct {
 	preferred string     // pod to try first; ignored if it is not in the Target
 	// slotUsers counts this FelixBroker's calls in flight by kind. Calls of one kind share one token in Fleet.slots.
 	slotUsers [numCallKinds]int
-	// backoffs contains the backoff state of each call kind and pod list.
-	backoffs map[string]*backoffState
+	backoffs  map[string]*backoffState
 }
 
 // New returns a Fleet. The caller must call Close when it is done.

@@ -79,7 +79,6 @@ func (i Identity) tlsConfig() (*tls.Config, error) {
 	}, nil
 }
 
-// digest returns a hash of the CA bundle, the certificate and the key.
 func (i Identity) digest() [sha256.Size]byte {
 	h := sha256.New()
 	for _, part := range [][]byte{i.CA, i.Certificate, i.Key} {

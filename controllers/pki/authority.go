@@ -25,7 +25,7 @@ type authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// newAuthority generates a CA that outlasts many leaves with the given validity.
+// newAuthority generates a self-signed CA. The leaf parameter is the validity of the certificates that it will sign.
 func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	key, err := newKey()
 	if err != nil {
@@ -61,7 +61,7 @@ func (a *authority) hasSigned(cert *x509.Certificate) bool {
 	return a != nil && cert.CheckSignatureFrom(a.cert) == nil
 }
 
-// renewAt returns when rotation must start, so that the CA's expiry never shortens a leaf's validity.
+// renewAt returns when rotation must start: with a fifth of the CA's validity left, which exceeds a leaf's validity.
 func (a *authority) renewAt() time.Time {
 	return a.cert.NotAfter.Add(-a.cert.NotAfter.Sub(a.cert.NotBefore) / 5)
 }

@@ -87,8 +87,8 @@ func reissueReason(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x
 	return cert, ""
 }
 
-// renewAt returns when a leaf must be renewed. The time before expiry is capped at two thirds of the leaf's validity.
-// Otherwise a leaf whose validity was shortened by the CA's expiry would be reissued in every Step.
+// renewAt returns when a leaf must be renewed: the given duration before its expiry, capped at two thirds of its
+// validity. Without the cap, a leaf whose validity was shortened by the CA's expiry would be reissued in every Step.
 func renewAt(cert *x509.Certificate, before time.Duration) time.Time {
 	return cert.NotAfter.Add(-min(before, cert.NotAfter.Sub(cert.NotBefore)*2/3))
 }

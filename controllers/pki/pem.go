@@ -12,7 +12,6 @@ import (
 	"math/big"
 )
 
-// PEM block types.
 const (
 	pemCertificate = "CERTIFICATE"
 	pemKey         = "PRIVATE KEY"

@@ -33,7 +33,7 @@ func (g *group) removeMember(node string) {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.node == node })
 }
 
-// groupSize returns the number of replicas that a group gets from n brokers. Sizes above two are rounded down to odd.
+// groupSize returns the wanted number of replicas, capped at n brokers. A size above two is rounded down to odd.
 func groupSize(want, n int) int {
 	n = min(want, n)
 	if n > 2 && n%2 == 0 {

@@ -43,7 +43,7 @@ func (s *Sim) RemoveBroker(_ context.Context, node string, force bool, _ string)
 	})
 }
 
-// MoveReplica changes a group's target set. Later steps change its members.
+// MoveReplica replaces one broker in a group's desired replicas. Later steps change the group's members.
 func (s *Sim) MoveReplica(_ context.Context, id uint32, from, to, _ string) error {
 	return s.changeGroup("MoveReplica", id, func(g *group) error {
 		i := slices.Index(g.target, from)
@@ -56,7 +56,7 @@ func (s *Sim) MoveReplica(_ context.Context, id uint32, from, to, _ string) erro
 	})
 }
 
-// TransferLeader transfers a group's leadership to a caught-up voter.
+// TransferLeader transfers a group's leadership to a caught-up voter, or to the preferred leader if none is named.
 func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 	return s.changeGroup("TransferLeader", id, func(g *group) error {
 		if to == "" {
@@ -104,7 +104,6 @@ func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string
 	return nil
 }
 
-// changeBroker counts a mutating call and applies do to a broker.
 func (s *Sim) changeBroker(call, node string, do func(*broker) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +117,6 @@ func (s *Sim) changeBroker(call, node string, do func(*broker) error) error {
 	return do(b)
 }
 
-// changeGroup counts a mutating call and applies do to a group.
 func (s *Sim) changeGroup(call string, id uint32, do func(*group) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,8 +2,8 @@ package fleettest
 
 import "fmt"
 
-// Start starts a broker. It resumes its membership if it still has its data directory, and otherwise joins as a new
-// instance.
+// Start starts a broker. The broker resumes its membership if it still has its data directory, and otherwise joins as a
+// new instance. If there is no cluster, the broker bootstraps one unless SetFounding has disabled that.
 func (s *Sim) Start(node string) { s.StartIn(node, "") }
 
 // StartIn is like Start, and also sets the broker's zone.

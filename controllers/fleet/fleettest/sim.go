@@ -70,7 +70,7 @@ func (s *Sim) SetFounding(allowed bool) {
 	s.mayBootstrap = allowed
 }
 
-// SetSpeed sets the number of replica moves per ClusterStatus call. At 0, only Step advances the simulation.
+// SetSpeed limits the membership changes in each step. At 0, ClusterStatus no longer advances the simulation.
 func (s *Sim) SetSpeed(replicas int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

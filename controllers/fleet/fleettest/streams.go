@@ -13,14 +13,14 @@ import (
 type stream struct {
 	spec        admin.StreamSpec
 	incarnation string
-	owners      []string // owners of unreplicated shards
+	owners      []string // owning broker of each shard; empty for Quorum and PostgreSQL shards
 	records     []uint64 // record count of each shard
 	bytes       []int64
 }
 
 const durabilityPostgres = "Postgres"
 
-// Streams returns all streams, or those of a tenant and a namespace.
+// Streams lists the streams of a tenant and namespace, sorted by name. An empty argument matches all.
 func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stream, error) {
 	return s.listEntries(tenant, namespace, false)
 }
@@ -41,7 +41,7 @@ func (s *Sim) listEntries(tenant, namespace string, caches bool) ([]admin.Stream
 	return out, nil
 }
 
-// Stream returns one stream.
+// Stream returns the named stream, or an error with CodeNotFound.
 func (s *Sim) Stream(_ context.Context, name admin.Name) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
