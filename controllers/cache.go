@@ -31,8 +31,8 @@ func Scheme() (*runtime.Scheme, error) {
 const appName = "felix"
 
 // ManagerCache returns the options of the manager's informer cache. An empty namespaces list means all namespaces. For
-// built-in kinds, the cache stores only objects with the operator's labels. Other objects are read from the API server
-// on demand.
+// the built-in kinds that it lists, the cache stores only objects with the operator's labels. Controllers must read
+// unlabelled objects of those kinds directly from the API server.
 func ManagerCache(namespaces []string) cache.Options {
 	managed := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelManagedBy: desired.FieldManager})}
 	// Pods and PVCs carry the StatefulSet's selector labels, which do not include the managed-by label.
@@ -61,7 +61,7 @@ type postgresSecretCache struct{ cache.Cache }
 // GetCache lets the manager start this cache together with the manager's cache, before any controller runs.
 func (g postgresSecretCache) GetCache() cache.Cache { return g.Cache }
 
-// postgresSecretCacheOptions selects the labelled Secrets in namespaces, or in all namespaces if there are none.
+// postgresSecretCacheOptions selects the labelled Secrets in the given namespaces. An empty list means all namespaces.
 func postgresSecretCacheOptions(namespaces []string) cache.Options {
 	options := cache.Options{ByObject: map[client.Object]cache.ByObject{
 		&corev1.Secret{}: {Label: labels.SelectorFromSet(labels.Set{v1alpha1.LabelPostgres: "true"})},

@@ -1,5 +1,5 @@
-// Package controllers wires the operator together. [Setup] registers the FelixBroker and FelixStream controllers with a
-// manager, and [ManagerCache] configures the informer cache that they need.
+// Package controllers wires the operator together. [Setup] registers the FelixBroker, FelixStream and FelixCache
+// controllers with a manager, and [ManagerCache] configures the informer cache that they need.
 //
 // The reconcilers are in the subpackages felixbroker and felixstream. They use desired to build Kubernetes objects,
 // plan to sequence cluster operations, autoscale to choose the broker count, pki to issue certificates, status to

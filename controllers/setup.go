@@ -32,8 +32,8 @@ type Config struct {
 	RotationHold time.Duration
 	// Workers is the number of concurrent reconciles per controller. Defaults to 8.
 	Workers int
-	// Namespace is the operator's own namespace, from which the brokers' admin API accepts connections. It is empty if the
-	// operator runs outside the Kubernetes cluster.
+	// Namespace is the operator's own namespace, from which the brokers' NetworkPolicy admits admin API traffic. Leave
+	// it empty if the operator runs outside the Kubernetes cluster; the policy then admits any source.
 	Namespace string
 	// Namespaces must match the argument of ManagerCache. Empty means all namespaces.
 	Namespaces []string

@@ -18,8 +18,8 @@ type Input struct {
 	// Ready lists the ready pods, and Samples the load that their brokers report.
 	Ready   []string
 	Samples []Sample
-	// Busy explains why a scale-down must wait, or is empty. The text appears in a condition, so values that vary over
-	// time would cause repeated status writes.
+	// Busy explains why a scale-down must wait, or is empty. The text appears in a condition, so it must not contain
+	// values that vary over time, which would cause repeated status writes.
 	Busy string
 	// Memory comes from the previous Decision, and is zero if there was none.
 	Memory Memory
@@ -111,7 +111,8 @@ func (c *decider) missingMetricsReason() string {
 	return ""
 }
 
-// decideWithoutMetrics keeps the current count, or scales towards the maximum if MissingMax is set. It never scales down.
+// decideWithoutMetrics keeps the current count, and never scales down. If MissingMax is set and metrics have been
+// missing for a full scale-up window, it scales towards the maximum.
 func (c *decider) decideWithoutMetrics(cause string) Decision {
 	c.memory.up, c.memory.down = nil, nil
 	if c.memory.missingSince.IsZero() {

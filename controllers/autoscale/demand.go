@@ -11,6 +11,7 @@ import (
 // load near the target would cause the broker count to flap.
 const headroom = 0.9
 
+// demand is the broker count that the current load samples require, with the state of those samples.
 type demand struct {
 	// upCount is the broker count that the load requires, and downCount the count that also leaves headroom. Neither is
 	// limited to the configured range.

@@ -9,7 +9,8 @@ import (
 // stabilization windows and timers.
 type Memory struct {
 	brokers map[string]reading // sampling state by pod name
-	// up and down are the stabilization windows. up records the lowest demand in each interval, and down the highest.
+	// up and down are the stabilization windows. m.up records the lowest demand in each interval, and m.down the
+	// highest.
 	up, down window
 	// createdAt is when the Memory was created. lastChange is when the broker count last changed.
 	createdAt, lastChange time.Time
@@ -27,18 +28,17 @@ type windowEntry struct {
 // modified in place.
 type window []windowEntry
 
-// maxEntries limits the size of a window. Demand within one interval is merged into a single entry.
+// maxEntries limits a window to about this many entries. A longer window merges more samples into each entry.
 const maxEntries = 240
 
-// add returns the window with need appended and entries older than length dropped. If the last entry is stale or the
-// clock went backwards, the window starts again.
+// add returns the window with the given broker count appended, and without the entries older than the window's length.
+// If the last entry is stale or the clock went backwards, the window starts again.
 func (w window) add(now time.Time, need int32, length time.Duration, combine func(...int32) int32) window {
 	last := len(w) - 1
 	if last >= 0 && (now.Sub(w[last].to) > staleAfter || now.Before(w[last].to)) {
 		w, last = nil, -1
 	}
-	// Keep the entry that starts at or before the beginning of the window, so that aggregate sees the whole length
-	// covered.
+	// Keep the last entry that starts at or before the window's start, so that aggregate finds a complete history.
 	begin := 0
 	for begin < last && now.Sub(w[begin+1].from) >= length {
 		begin++
@@ -56,8 +56,8 @@ func (w window) add(now time.Time, need int32, length time.Duration, combine fun
 	return append(out, windowEntry{from: now, to: now, need: need})
 }
 
-// aggregate combines the demand recorded during the last length of time. It returns false if the recorded history is
-// shorter than that.
+// aggregate combines the broker counts recorded within the window's length. It returns false if the recorded history
+// does not cover that length.
 func (w window) aggregate(now time.Time, length time.Duration, combine func(...int32) int32) (int32, bool) {
 	if len(w) == 0 || now.Sub(w[0].from) < length {
 		return 0, false

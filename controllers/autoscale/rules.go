@@ -29,7 +29,7 @@ type Rules struct {
 	Min, Max int32
 	Metrics  []Metric
 	Up, Down Direction
-	// MissingMax reports whether to scale to Max while metrics are unavailable.
+	// MissingMax makes the autoscaler scale towards Max while metrics are unavailable, instead of keeping the count.
 	MissingMax bool
 	// CPURequest is the broker container's CPU request in cores. If it is 0, CPU utilization cannot be computed.
 	CPURequest float64
@@ -43,8 +43,9 @@ type Metric struct {
 
 // Direction limits the rate of scaling up or down.
 type Direction struct {
+	// MaxStep is the largest number of brokers that one change adds or removes.
 	MaxStep int32
-	// Window is how long the demand must persist. Cooldown is the minimum time since the previous change.
+	// Window is how long demand must persist before scaling. Cooldown is the minimum time since the last change.
 	Window, Cooldown time.Duration
 }
 

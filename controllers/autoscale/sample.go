@@ -12,7 +12,8 @@ type Sample struct {
 	IngressBytes, EgressBytes uint64
 	CPUSeconds                float64
 	Connections               int
-	// QueueFill and StorageUsed are the used fractions of the subscriber queues and of the disk.
+	// QueueFill is the mean subscriber lag as a fraction of the lag limit. StorageUsed is the used fraction of the
+	// disk.
 	QueueFill, StorageUsed float64
 }
 

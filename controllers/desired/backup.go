@@ -18,7 +18,7 @@ import (
 // configured.
 const BackupContainer = "create"
 
-// AnnotationRestored on a broker's PVC records a completed restore. Its value is RestoreRecord.
+// AnnotationRestored on a broker's PVC records a completed restore. Its value is the result of RestoreRecord.
 const AnnotationRestored = "felix.dev/restored"
 
 // defaultJobTimeout is the default of spec.backup.timeout and spec.restore.timeout.

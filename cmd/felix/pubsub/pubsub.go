@@ -15,8 +15,8 @@ import (
 // Env contains the command's standard streams and environment. Sources.Getenv is required.
 type Env = cli.Env
 
-// Run runs a command line that starts with pub, sub, cache or group, and may close c. It returns the exit status and the
-// error, which it has already printed.
+// Run runs a command line that starts with pub, sub, cache or group, using the client c, which it may close. It returns
+// the exit status and the error, which it has already printed.
 func Run(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
 	return cli.RunConnected(ctx, env, c, args)
 }

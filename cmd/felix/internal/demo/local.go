@@ -18,7 +18,7 @@ const tenant = "dev"
 // namespace is the namespace of all demo streams.
 const namespace = "default"
 
-// stopTimeout limits the shutdown of a broker.
+// stopTimeout limits how long a demo waits for its broker to shut down gracefully.
 const stopTimeout = 15 * time.Second
 
 // localBroker is a broker that runs in this process.

@@ -24,7 +24,7 @@ import (
 // PostgresPoll is the default interval at which the demo's broker polls the database.
 const PostgresPoll = 2 * time.Second
 
-// postgresTimeout limits each step of the demo.
+// postgresTimeout limits each wait for a record or for the broker's LISTEN connection. The demo fails when it expires.
 const postgresTimeout = time.Minute
 
 // PostgresConfig configures Postgres.
@@ -100,7 +100,7 @@ func (d *postgresDemo) printDim(format string, args ...any) {
 	d.printLine("%s", d.Style.Dim(fmt.Sprintf(format, args...)))
 }
 
-// startServer starts a PostgreSQL server and writes its DSN to a file.
+// startServer starts a temporary PostgreSQL server under dir, writes its DSN to a file and sets d.DSNFile.
 func (d *postgresDemo) startServer(ctx context.Context, dir string) (*pgserver.Server, error) {
 	home := filepath.Join(dir, "postgres")
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(home, 0o700)); err != nil { //nolint:gosec // the database may run as another user
@@ -186,7 +186,8 @@ func (d *postgresDemo) awaitListener(ctx context.Context) error {
 	}
 }
 
-// placeOrder inserts an order and appends its event in one transaction.
+// placeOrder inserts an order and appends its event in one transaction. It returns the time just before it ran
+// endStatement, which is COMMIT or ROLLBACK.
 func (d *postgresDemo) placeOrder(ctx context.Context, id int, item, endStatement string, settings ...string) (committed time.Time, err error) {
 	tx, err := d.db.Begin(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // minRecordSize is the size of a record's sequence number, and so the smallest record size.
 const minRecordSize = 8
 
-// publisher publishes numbered records one batch at a time, and retries those with a retryable error.
+// publisher publishes numbered records one batch at a time. It resends records that fail with a retryable error.
 type publisher struct {
 	records, size int
 	logf          func(format string, args ...any)

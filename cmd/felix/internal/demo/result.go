@@ -12,7 +12,7 @@ import (
 // Millis is a duration that is encoded in JSON as a number of milliseconds.
 type Millis time.Duration
 
-// MarshalJSON implements json.Marshaler.
+// MarshalJSON encodes the duration as milliseconds with three decimal places.
 func (m Millis) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(m)/float64(time.Millisecond), 'f', 3, 64), nil
 }
@@ -80,7 +80,7 @@ func (r *Result) Broken() []string {
 	return broken
 }
 
-// check evaluates the guarantees of the policy.
+// check evaluates the guarantees of the overflow policy and appends the outcomes to r.Claims.
 func (r *Result) check() {
 	claim := func(held bool, format string, args ...any) {
 		r.Claims = append(r.Claims, Claim{Text: fmt.Sprintf(format, args...), Held: held})

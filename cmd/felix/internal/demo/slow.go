@@ -22,15 +22,15 @@ import (
 const (
 	stalledWindow = 64 << 10 // receive window of the stalled subscriber
 	healthyWindow = 16 << 20 // receive window of healthy subscribers; large, so that a host pause does not disconnect them
-	queueBatches  = 32       // number of batches by which a subscriber may lag
+	queueBatches  = 32       // lag limit of a subscriber in batches; queueBytes is the limit in bytes
 	queueBytes    = 2 << 20
 	tailBytes     = 512 << 10 // size of the broker's tail ring; less than queueBytes, so that catching up must read from disk
 	batchBytes    = 64 << 10
 	// bufferSlack allows for the data in socket, broker and client buffers.
 	bufferSlack = 1 << 20
 
-	// blockTimeout is how long a subscriber may block the publisher. publishWait is how long one publish waits
-	// before it is rejected. Both are shorter than the broker's defaults.
+	// blockTimeout is how long a subscriber may block the publisher before it is disconnected. publishWait is how long
+	// a blocked publish waits before it is rejected. Both are shorter than the broker's defaults.
 	blockTimeout = 3 * time.Second
 	publishWait  = 400 * time.Millisecond
 
@@ -49,7 +49,7 @@ type SlowConfig struct {
 	Policies []string
 	// Records is the number of records per policy, and Size their size in bytes. Both default to 4096.
 	Records, Size int
-	// Within limits the run of one policy. It defaults to 3 minutes.
+	// Within is the timeout for the run of one policy, after which the demo fails. It defaults to 3 minutes.
 	Within time.Duration
 	// Say, if set, receives progress messages.
 	Say func(format string, args ...any)
@@ -235,7 +235,7 @@ func slowestSubscriber(ctx context.Context, l *localBroker, name admin.Name) (Se
 	return worst, nil
 }
 
-// WriteResults prints the results side by side.
+// WriteResults prints a table with one column per policy. There must be at least one result.
 func WriteResults(w io.Writer, results []Result, paint Paint) error {
 	_, err := io.WriteString(w, resultTable(results, paint))
 	return err

@@ -33,7 +33,7 @@ type subscriber struct {
 }
 
 func (r *subscriber) subscribe(ctx context.Context, from client.Start) error {
-	// NoReconnect exposes the disconnection that the client would otherwise recover from automatically.
+	// Without NoReconnect, the client would resubscribe automatically and hide the disconnection.
 	sub, err := r.client.Subscribe(ctx, r.stream, client.SubscribeConfig{Start: from, NoReconnect: true})
 	if err != nil {
 		return err

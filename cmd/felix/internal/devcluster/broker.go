@@ -60,7 +60,7 @@ func (b *Broker) HTTPURL() string {
 // LogFile returns the path of the file that receives the broker's output.
 func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "broker.log") }
 
-// Start starts the process without waiting for it to become ready.
+// Start starts the process without waiting for it to become ready. It returns ErrRunning if it is already running.
 func (b *Broker) Start() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,10 +101,10 @@ func (b *Broker) currentProcess() *process {
 	return b.proc
 }
 
-// closedChan is the result of Exited for a broker that was never started.
 var closedChan = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// Exited returns a channel that is closed when the current process has exited, or immediately if there is none.
+// Exited returns a channel that is closed when the most recent process has exited. The channel is already closed if the
+// broker was never started.
 func (b *Broker) Exited() <-chan struct{} {
 	if r := b.currentProcess(); r != nil {
 		return r.exited
@@ -178,8 +178,8 @@ func (b *Broker) Kill() {
 	}
 }
 
-// Terminate sends SIGTERM and waits for the process to exit, killing it if ctx ends first. It returns an error
-// unless the exit was clean.
+// Terminate sends SIGTERM and waits for the process to exit, killing it if ctx ends first. It returns an error unless
+// the exit was clean. It does nothing if the broker is not running.
 func (b *Broker) Terminate(ctx context.Context) error {
 	r := b.currentProcess()
 	if r == nil || r.hasExited() {

@@ -23,7 +23,7 @@ const (
 	defaultBrokers = 3
 	maxBrokers     = 9
 	defaultPort    = 5000
-	// readyTimeout and stopTimeout limit the waits for a cluster to start and to stop.
+	// readyTimeout is how long Start and Settled wait before they fail. After stopTimeout, Stop kills the brokers.
 	readyTimeout = 60 * time.Second
 	stopTimeout  = 20 * time.Second
 )
@@ -120,7 +120,7 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 
 func brokerName(index int) string { return fmt.Sprintf("n%d", index+1) }
 
-// DataDirs returns the absolute paths that the data directories of a cluster in dir can have.
+// DataDirs returns the absolute data directory of every possible broker of a cluster in dir. They need not exist.
 func DataDirs(dir string) (dirs []string) {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
@@ -131,7 +131,7 @@ func DataDirs(dir string) (dirs []string) {
 	return dirs
 }
 
-// Start starts all brokers and waits until they are ready. On failure it kills those that it started.
+// Start starts all brokers and waits until they are ready. On failure it kills all brokers.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, b := range c.Brokers {
 		if err := b.Start(); err != nil {
@@ -152,8 +152,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// Settled waits until every group has all its replicas and they are up to date. A new cluster starts with one
-// broker and adds the others one at a time, so until then a single broker may have the only copy of some data.
+// Settled waits until every Raft group has a leader and a full set of up-to-date replicas. A new cluster starts with
+// one broker and adds the others one at a time, so until then a single broker may have the only copy of some data.
 func (c *Cluster) Settled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -208,7 +208,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return group.Wait()
 }
 
-// Kill kills all brokers.
+// Kill sends SIGKILL to all running brokers and waits for them to exit.
 func (c *Cluster) Kill() {
 	for _, b := range c.Brokers {
 		b.Kill()

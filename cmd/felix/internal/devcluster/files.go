@@ -65,7 +65,7 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 	return c.writeContext()
 }
 
-// ensureCertificate issues a certificate in dir, and creates its CA, unless they already exist.
+// ensureCertificate issues a certificate in dir unless one exists. It first creates the CA if that is missing too.
 func ensureCertificate(ca, dir, name string, now time.Time) (pki.Paths, error) {
 	files := pki.In(dir)
 	if _, err := os.Stat(files.Cert); err == nil || !errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +96,7 @@ func loadOrCreateKey(path string) (auth.SigningKey, error) {
 	return key, auth.SaveKey(vfs.OS, path, key)
 }
 
-// writeKeys creates the cluster's signing key and a token. It returns the file with the keys that brokers trust.
+// writeKeys loads or creates the signing keys and sets c.Token. It returns the JWKS file that the brokers trust.
 func (c *Cluster) writeKeys(sharedKey string, now time.Time) (jwks string, err error) {
 	key, err := loadOrCreateKey(filepath.Join(c.Dir, "key.pem"))
 	if err != nil {

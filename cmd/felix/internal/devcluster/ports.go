@@ -76,7 +76,7 @@ func splitHTTPAddr(addr string) (string, int, error) {
 	return cmp.Or(name, loopbackHost), port, nil
 }
 
-// checkPortsFree returns an error if any of the brokers' addresses is in use.
+// checkPortsFree returns an error if any broker's client, admin or peer address is in use.
 func checkPortsFree(ctx context.Context, brokers []*Broker) error {
 	for _, b := range brokers {
 		c, err := listenConfig.ListenPacket(ctx, "udp", b.Addr)

@@ -25,8 +25,8 @@ func worthReleasing(live, resident float64, percent int) bool {
 	return percent < defaultPercent && resident > live*float64(defaultPercent+percent)/defaultPercent+minHeap
 }
 
-// worthChanging reports whether GOGC should change from current to wanted. Each change briefly stops the world, so only
-// a return to the default or a difference of more than 20% qualifies.
+// worthChanging reports whether the wanted GOGC value should replace the current one. Each change briefly stops the
+// world, so only a return to the default or a difference of more than 20% qualifies.
 func worthChanging(current, wanted int) bool {
 	return wanted != current && (wanted == defaultPercent || 5*max(current-wanted, wanted-current) > current)
 }

@@ -13,8 +13,8 @@ import (
 // sampleInterval is the longest time between adjustments. GOGC is also adjusted after each collection.
 const sampleInterval = time.Second
 
-// Start adjusts the collector until the stop function is called. It does nothing if the GOGC environment variable is
-// set.
+// Start adjusts GOGC in the background. The returned function stops the adjustments and restores the default. Start
+// does nothing if the GOGC environment variable is set.
 func Start() (stop func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}

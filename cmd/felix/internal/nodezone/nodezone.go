@@ -28,7 +28,7 @@ const (
 )
 
 // Lookup returns the zone of the pod's node, or "" if dir has no table or the node has no zone. If the table lacks the
-// node, Lookup waits for the operator to add it.
+// node, Lookup waits up to maxWait for the operator to add it, and then returns an error.
 func Lookup(ctx context.Context, dir, tokenFile string, log *slog.Logger) (string, error) {
 	table := filepath.Join(dir, tableName)
 	if _, err := os.Stat(table); errors.Is(err, os.ErrNotExist) {

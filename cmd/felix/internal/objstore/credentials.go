@@ -91,7 +91,7 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 		exists = exists || file.HasSection(candidate.Profile)
 		has := file.Section(candidate.Profile).HasKey
 		for _, setting := range []string{"role_arn", "sso_session", "sso_account_id", "login_session"} {
-			// An SSO profile is usable if a credential helper has stored keys for it. A profile with role_arn never is.
+			// An SSO profile is usable only if a credential helper has stored keys for it. role_arn is never supported.
 			if has(setting) && (provider == nil || setting == "role_arn") {
 				return nil, fmt.Errorf("AWS profile %q uses %s, which felix does not support; "+
 					`export its credentials with: eval "$(aws configure export-credentials --format env)"`, name, setting)

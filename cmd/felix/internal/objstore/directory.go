@@ -14,6 +14,7 @@ import (
 // PartialSuffix is the suffix of the temporary files that Put writes. An interrupted Put leaves such a file behind.
 const PartialSuffix = ".felix-partial"
 
+// directory is a Store in the local directory with this path.
 type directory string
 
 func (d directory) path(key string) string { return filepath.Join(string(d), filepath.FromSlash(key)) }
@@ -66,7 +67,7 @@ func (d directory) List(ctx context.Context, folder string, visit func(Info)) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // opened read-only
+	defer func() { _ = dir.Close() }() // the directory was only read, so a close error loses nothing
 	for ctx.Err() == nil {
 		names, err := dir.Readdirnames(1024)
 		if errors.Is(err, io.EOF) {

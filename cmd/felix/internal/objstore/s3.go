@@ -22,7 +22,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// operationTimeout limits one operation, including its retries.
+// operationTimeout is the deadline of one S3 upload, download, listing or deletion, including its retries.
 const operationTimeout = 5 * time.Minute
 
 // S3Options overrides the standard AWS environment variables.

@@ -8,7 +8,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// downloadAttempts is the maximum number of consecutive connections that may fail without delivering data.
+// downloadAttempts is the number of consecutive connections that fail without data before Read returns an error.
 const downloadAttempts = 3
 
 // download reads an object. The library does not retry a lost connection, so download reopens the object at the offset

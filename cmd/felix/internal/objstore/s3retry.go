@@ -16,10 +16,10 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// retryTimeout is the longest outage that an operation survives. The library's own retries last only a few seconds.
+// retryTimeout is how long a request is retried before it fails. The library's own retries last only a few seconds.
 const retryTimeout = 2 * time.Minute
 
-// firstContactTimeout replaces retryTimeout until the server has responded once.
+// firstContactTimeout replaces retryTimeout until the server has responded once, so that a wrong endpoint fails fast.
 const firstContactTimeout = 2 * time.Second
 
 // retry repeats an idempotent request while its failure is transient. If the server reports that the bucket is in
@@ -40,7 +40,6 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			b.hasResponded.Store(true)
 		}
-		// Give up early if the server has never responded, because the endpoint is probably wrong.
 		if err != nil && (!b.hasResponded.Load() && time.Since(start) > firstContactTimeout || !isTransient(err) || ctx.Err() != nil) {
 			return struct{}{}, backoff.Permanent(err)
 		}

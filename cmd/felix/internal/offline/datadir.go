@@ -26,7 +26,7 @@ import (
 type DataDir struct {
 	// Shards are the logs that exist or should exist, ordered by stream and shard.
 	Shards []Shard
-	// Faults are the missing or corrupt files that all shards depend on.
+	// Faults lists the missing or corrupt files that do not belong to a single shard, such as the catalog.
 	Faults []Fault
 
 	root string
@@ -112,7 +112,7 @@ func (d *DataDir) WAL() *wal.Log { return d.wal }
 // Close releases the write-ahead log.
 func (d *DataDir) Close() {
 	if d.wal != nil {
-		_ = d.wal.Close() // opened read-only
+		_ = d.wal.Close() // nothing was written, so a close error loses nothing
 	}
 }
 
@@ -122,7 +122,8 @@ func (d *DataDir) addFault(name string, err error) {
 	}
 }
 
-// readCatalog returns the catalog of a standalone broker, or nil. A cluster's catalog is in its Raft log.
+// readCatalog returns the catalog of a standalone broker. It returns nil for a cluster member, whose catalog is in the
+// Raft log, and for quarantined data. It records missing or corrupt metadata files as faults.
 func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 	if exists(d.root, "diverged.json") {
 		return nil
@@ -206,7 +207,7 @@ func (d *DataDir) addShard(path string, state *catalog.State, logs map[string]in
 }
 
 // Scan calls the visit callback for every readable record of a shard, including those that are only in the write-ahead
-// log or the state log. It omits trimmed records. It then reports any records that are corrupt or missing.
+// log or the state log. It omits trimmed records. It returns an error if records are corrupt or missing.
 func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
 	state, _ := d.State(s) // scanState below reports any error, after the records are visited
 	trimmed := state.Trimmed()
@@ -247,7 +248,8 @@ func (d *DataDir) scanState(s *Shard, redo func([]seglog.Record) error) (*shards
 	return statelog.Dir{FS: vfs.OS, Shard: s.Dir}.Scan(journal, redo)
 }
 
-// journal returns the shard's journal with the given name suffix, or nil if the write-ahead log is unreadable.
+// journal returns the part of the write-ahead log that belongs to a shard, or nil if there is no readable write-ahead
+// log. An empty suffix selects the shard's records, and the state log's suffix selects its state.
 func (d *DataDir) journal(s *Shard, suffix string) (j seglog.Journal, err error) {
 	if d.wal != nil {
 		j, err = d.wal.Journal(fmt.Sprintf("shard/%s/%d%s", s.Incarnation, s.Index, suffix))

@@ -37,8 +37,8 @@ func adminURLs(value string) ([]string, error) {
 	return urls, nil
 }
 
-// attemptTimeout limits the wait for one broker's response to a GET request if other brokers remain to be
-// tried. A broker needs up to two seconds to collect the status of its peers.
+// attemptTimeout is how long a GET request waits for one broker before the next broker is tried. It does not apply to
+// the last broker. It exceeds the two seconds that a broker may need to collect the status of its peers.
 const attemptTimeout = 4 * time.Second
 
 // errNoResponse reports that a broker did not respond within attemptTimeout, as when its process is stopped or hangs.
@@ -68,7 +68,7 @@ func newFailoverTransport(t *http.Transport, urls []string) (*failoverTransport,
 	return a, nil
 }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip tries each broker at most once, starting with the one that responded last.
 func (a *failoverTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	first := int(a.preferred.Load())
 	var errs []error

@@ -81,7 +81,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 			return nil, err
 		}
 		transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conf, err := s.adminTLS() // reloads certificates that have been rotated
+			conf, err := s.adminTLS() // reread the files for each connection, because certificates are rotated
 			if err != nil {
 				return nil, err
 			}
@@ -101,7 +101,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 }
 
 // adminUsesCertificate reports whether the client certificate authenticates to the admin API. If a token is set, the
-// certificate is not presented, because the admin listener may not trust the CA of the client port's certificates.
+// certificate is not presented, because the admin listener may trust a different CA than the client listener.
 func (s *Settings) adminUsesCertificate() bool { return s.Token.Value == "" && s.CertFile.Value != "" }
 
 // adminTLS reads the trusted CAs and the client certificate.

@@ -23,7 +23,7 @@ const (
 	EnvContext   = "FELIX_CONTEXT"
 )
 
-// DevContext is the path, relative to its working directory, at which a development broker writes its context file.
+// DevContext is the path of a development broker's context file, relative to the broker's working directory.
 var DevContext = filepath.Join("data", "dev", "context.yaml")
 
 // Flags contains the connection flags of every command that contacts a broker.
@@ -41,10 +41,10 @@ type Flags struct {
 	Context    string
 }
 
-// Annotation marks the connection flags, so that help can list them separately from a command's own flags.
+// Annotation is the pflag annotation key of the connection flags. Help lists those apart from a command's own flags.
 const Annotation = "felix_connection"
 
-// Register adds the flags to a command's set.
+// Register adds the connection flags to a flag set and marks them with Annotation.
 func (f *Flags) Register(set *pflag.FlagSet) {
 	set.StringSliceVar(&f.Addr, "addr", nil, "broker addresses (HOST:PORT), comma-separated and tried in order (env "+EnvAddr+")")
 	set.StringVar(&f.Admin, "admin", "", "admin API addresses (HOST:PORT or URL), comma-separated and tried in order (env "+EnvAdmin+")")

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// ErrTwoTokens reports conflicting flags.
+// ErrTwoTokens reports that both --token and --token-file were given.
 var ErrTwoTokens = errors.New("--token and --token-file are mutually exclusive")
 
 // ErrInvalid reports a setting with an unsupported value.

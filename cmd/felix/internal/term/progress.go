@@ -67,7 +67,7 @@ func newProgress(out *delayedWriter, label string, total int64) *Progress {
 		progressbar.OptionSetWidth(20), progressbar.OptionUseANSICodes(true), progressbar.OptionSetElapsedTime(false))}
 }
 
-// Add records that n more records are complete.
+// Add advances the progress by n records.
 func (p *Progress) Add(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

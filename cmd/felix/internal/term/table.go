@@ -63,7 +63,7 @@ func (t *Table) Row(cells ...any) {
 // Len returns the number of rows.
 func (t *Table) Len() int { return len(t.rows) }
 
-// Fit truncates rows to width columns. Zero disables truncation.
+// Fit truncates rows to the given width in characters. Zero disables truncation.
 func (t *Table) Fit(width int) *Table {
 	t.width = width
 	return t

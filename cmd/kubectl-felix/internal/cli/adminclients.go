@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
+// adminTimeout limits an admin API call to one broker. A call that times out may be retried on another broker.
 const adminTimeout = 12 * time.Second
 
 // hedgeDelay is how long a status request may be in flight before the next broker is also queried.
@@ -126,7 +127,7 @@ type podResult[T any] struct {
 	err   error
 }
 
-// callAll calls several brokers with limited concurrency, and returns the results in the order of pods.
+// callAll calls the brokers in the given pods with limited concurrency, and returns the results in the same order.
 func callAll[T any](ctx context.Context, q *adminClients, pods []string, call func(context.Context, *admin.Client) (T, error)) []podResult[T] {
 	all := make([]podResult[T], len(pods))
 	var group errgroup.Group

@@ -19,12 +19,13 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// Timeouts for the operations on a temporary client pod.
+// If the client pod is not created, does not start, or does not exit after its output ends within these timeouts, the
+// command fails.
 const (
 	podCreateTimeout = 30 * time.Second
 	podStartTimeout  = 2 * time.Minute
 	podExitTimeout   = time.Minute
-	// stdinFailureTimeout limits the wait for a pod to exit after sending its standard input failed. Such a pod may
+	// stdinFailureTimeout limits the wait for a pod to exit after its standard input could not be sent. Such a pod may
 	// otherwise wait for input forever.
 	stdinFailureTimeout = 5 * time.Second
 )
@@ -216,5 +217,4 @@ func (p *clientPod) progress(ctx context.Context) (decide.Progress, error) {
 	return decide.ClientProgress(now)
 }
 
-// randomSuffix returns a suffix that makes a pod or Job name unique.
 func randomSuffix() string { return rand.String(6) }

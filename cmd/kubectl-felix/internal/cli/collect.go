@@ -120,8 +120,8 @@ func (c *collector) addConfiguration(ctx context.Context) error {
 	return all
 }
 
-// addEvents adds the Kubernetes events of the FelixBroker, of objects named after the FelixBroker, and of FelixStreams
-// and FelixCaches.
+// addEvents adds the Kubernetes events of the FelixBroker, of objects named after it, and of all FelixStreams and
+// FelixCaches in the namespace.
 func (c *collector) addEvents(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (c *collector) addLogs(ctx context.Context, p *corev1.Pod, tail int64) erro
 	return all
 }
 
-// collectFromBrokers adds each broker's streams and subscriptions.
+// collectFromBrokers adds each broker's streams and its 500 slowest subscriptions to the bundle.
 func (a *app) collectFromBrokers(ctx context.Context, c *collector, pods []corev1.Pod) error {
 	q, err := a.connectAdmin(ctx, c.api, c.broker, pods)
 	if err != nil {

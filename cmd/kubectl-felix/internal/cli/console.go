@@ -67,8 +67,8 @@ The printed link contains a random key that works only on this host while the co
 	return cmd
 }
 
-// connectConsole returns a proxy whose first target is a broker that has responded. Calling a broker now reports a
-// missing permission in the terminal instead of the browser.
+// connectConsole returns a proxy whose first target is a broker that has responded. It calls a broker at once, so that
+// a missing permission is reported in the terminal instead of the browser.
 func connectConsole(ctx context.Context, q *adminClients) (*consoleProxy, error) {
 	proxy := &consoleProxy{key: rand.Text()}
 	for _, pod := range q.pods {

@@ -27,7 +27,7 @@ var consoleRequests = []string{
 type consoleProxy struct {
 	key     string
 	brokers []*admin.Client
-	current atomic.Int64 // index in brokers of the broker that receives requests
+	current atomic.Int64 // index of the element of p.brokers that receives requests
 }
 
 func (p *consoleProxy) handler() http.Handler {
@@ -57,7 +57,7 @@ func (p *consoleProxy) authenticate(w http.ResponseWriter, r *http.Request) {
 	p.forward(w, r)
 }
 
-// forward sends a request to the current broker. A failure selects the next broker for the console's retry.
+// forward sends a request to the current broker. After a failure, later requests go to the next broker.
 func (p *consoleProxy) forward(w http.ResponseWriter, r *http.Request) {
 	current := p.current.Load()
 	broker := p.brokers[current]

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
+// pauseTimeout is how long drain --pause waits for the operator to observe the pause before it fails without draining.
 const pauseTimeout = time.Minute
 
 func (a *app) drainCommand() *cobra.Command {
@@ -59,7 +60,7 @@ type clusterView struct {
 	cluster *admin.ClusterStatus
 }
 
-// withCluster connects to a FelixBroker's brokers, reads the cluster status and calls do.
+// withCluster connects to a FelixBroker's brokers, reads the cluster status and passes both to the callback.
 func (a *app) withCluster(ctx context.Context, name string, do func(context.Context, *clusterView) error) error {
 	api, err := a.connect()
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// Exit statuses of the plugin.
 const (
 	exitOK      = 0
 	exitFailure = 1

@@ -31,8 +31,8 @@ const forwardTimeout = 15 * time.Second
 
 var errLifetimeExceeded = errors.New("the command exceeded its maximum duration; increase --for")
 
-// runForwarded runs the client in this process, through a port-forward. If done is false, nothing was read or
-// published, and the caller must run the client in a pod instead.
+// runForwarded runs the client in this process, through a port-forward. It returns false if --via selects a pod, or is
+// auto and the connection fails. Nothing was then read or published, and the caller must run a client pod.
 func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b *v1alpha1.FelixBroker, c decide.Client, in io.Reader) (done bool, _ error) {
 	if f.via == viaPod {
 		return false, nil

@@ -50,14 +50,12 @@ type liveModel struct {
 	err  error
 }
 
-// Init schedules the first refresh.
 func (v *liveModel) Init() tea.Cmd { return v.scheduleRefresh() }
 
 func (v *liveModel) scheduleRefresh() tea.Cmd {
 	return tea.Tick(v.interval, func(time.Time) tea.Msg { return refreshMsg{} })
 }
 
-// Update handles a refresh, a key press or a window resize.
 func (v *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case refreshMsg:

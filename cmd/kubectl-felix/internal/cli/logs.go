@@ -75,7 +75,7 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 	return cmd
 }
 
-// printLogs prints the logs of pods in sequence, or concurrently when following. It continues after a pod's log fails.
+// printLogs prints the pods' logs in sequence, or concurrently when following. An error in one does not stop the rest.
 func (a *app) printLogs(ctx context.Context, api *kube.API, names []string, o corev1.PodLogOptions) error {
 	var group errgroup.Group
 	if !o.Follow {

@@ -14,11 +14,10 @@ const errorPrefix = "felix: "
 type logSplitter struct {
 	w            io.Writer
 	midLine      bool   // part of the current line has been forwarded
-	lineComplete bool   // whether pending ends with a newline
+	lineComplete bool   // whether the withheld text ends with a newline
 	pending      []byte // withheld text that may be the final error message
 }
 
-// Write forwards p, except for a possible final error line.
 func (l *logSplitter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {

@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// confirmLoss lists the data that will be lost, and returns an error unless the user gives the confirmation phrase.
+// confirmLoss lists the data that will be lost, and returns an error unless the user enters the confirmation phrase. It
+// prompts for the phrase only if the last argument, the value of --confirm, is empty.
 func (a *app) confirmLoss(ctx context.Context, l decide.Loss, given string) error {
 	fmt.Fprintln(a.env.Stderr, "This cannot be undone. The following will be permanently lost:")
 	for _, loss := range l.Losses {
@@ -64,7 +65,7 @@ func (a *app) discardVolume(ctx context.Context, api *kube.API, s *decide.Snapsh
 	if err := a.confirmLoss(ctx, g.Loss, o.confirm); err != nil {
 		return err
 	}
-	// Delete the PVC first. Kubernetes keeps it until the pod has terminated.
+	// Delete the PVC before the pod, so that the replacement pod cannot mount the old volume.
 	if g.ClaimUID != "" {
 		if err := api.DeleteClaim(ctx, g.Claim, g.ClaimUID); err != nil {
 			return err

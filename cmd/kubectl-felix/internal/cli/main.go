@@ -19,7 +19,8 @@ type Env struct {
 	// Suffix returns a suffix that makes a pod or Job name unique.
 	Suffix  func() string
 	Version string
-	// ObserveTimeout is how long to wait for the operator to observe a change before printing a warning.
+	// ObserveTimeout is how long to wait for the operator to observe a spec change. When it expires, the backup command
+	// fails and other commands print a warning.
 	ObserveTimeout time.Duration
 }
 
@@ -55,7 +56,6 @@ type pipeWriter struct {
 	stop context.CancelCauseFunc
 }
 
-// Write implements io.Writer.
 func (p *pipeWriter) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
 	if errors.Is(err, syscall.EPIPE) {

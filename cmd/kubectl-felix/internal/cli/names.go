@@ -48,8 +48,8 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 	return names, err
 }
 
-// nameCompleter returns a shell completion function that offers the names that find lists. If first is set, only the
-// first argument is completed.
+// nameCompleter returns a shell completion function that offers the lister's names. If the first parameter is true,
+// only the command's first argument is completed.
 func (a *app) nameCompleter(find nameLister, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {

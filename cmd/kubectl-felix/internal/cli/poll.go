@@ -16,8 +16,8 @@ type waitOptions struct {
 	timeoutMessage string
 }
 
-// poll calls check until it reports done, and prints each new progress message to standard error. It retries after
-// transient API server errors.
+// poll calls the check function until it reports completion or an error, or w.timeout expires. It prints each new
+// progress message to standard error, and retries after transient API server errors.
 func (a *app) poll(ctx context.Context, w *waitOptions, operation string, check func(context.Context) (progress string, done bool, err error)) error {
 	if w.timeout > 0 {
 		var cancel context.CancelFunc

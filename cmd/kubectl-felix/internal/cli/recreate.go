@@ -22,7 +22,7 @@ import (
 func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
 	var err error
-	// Continue without the FelixCaches, because an older installation lacks their CRD or the permission to list them.
+	// Continue if the FelixCaches cannot be listed, because an older installation lacks their CRD or the permission.
 	if s.Caches, err = api.Caches(ctx, b.Name); err != nil {
 		s.CachesUnknown = true
 		fmt.Fprintf(a.env.Stderr, "cannot list the FelixCaches: %s\n", oneLine(err))
@@ -62,7 +62,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 	return nil
 }
 
-// replaceBroker deletes a FelixBroker and its PVCs and creates replacement. Each step retries transient API server errors.
+// replaceBroker deletes a FelixBroker and its PVCs, then creates the new FelixBroker. It retries transient errors.
 func (a *app) replaceBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, replacement *v1alpha1.FelixBroker, w waitOptions) error {
 	err := a.poll(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return deleteBroker(ctx, api, b) })
 	if err != nil {
@@ -97,8 +97,7 @@ func saveManifest(file string, b *v1alpha1.FelixBroker) error {
 	return nil
 }
 
-// deleteBroker requests the deletion of a FelixBroker, and reports whether the FelixBroker and its pods no longer
-// exist.
+// deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods are gone.
 func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
 	now, err := api.Broker(ctx, b.Name)
 	_, missing := errors.AsType[*kube.MissingError](err)

@@ -14,7 +14,6 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// app is the state that all subcommands share.
 type app struct {
 	env   Env
 	flags *genericclioptions.ConfigFlags

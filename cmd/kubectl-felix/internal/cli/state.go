@@ -141,7 +141,7 @@ func (a *app) applyChange(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 	return changed, nil
 }
 
-// awaitObserved waits until status.observedGeneration reaches the generation of the FelixBroker changed.
+// awaitObserved waits until status.observedGeneration reaches the generation of the given FelixBroker.
 func (a *app) awaitObserved(ctx context.Context, api *kube.API, changed *v1alpha1.FelixBroker, w *waitOptions, operation string) error {
 	return a.poll(ctx, w, operation, func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, changed.Name)

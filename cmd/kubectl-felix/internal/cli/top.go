@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// sampleTimeout limits reading one broker's metrics. maxConcurrentQueries limits parallel broker queries.
 const (
+	// sampleTimeout limits reading one broker's metrics. A broker that exceeds it is reported as a Gap.
 	sampleTimeout        = 10 * time.Second
 	maxConcurrentQueries = 8
 )
@@ -188,7 +188,6 @@ func (m *sampler) measureLoad(ctx context.Context) (show.Load, error) {
 	return l, ctx.Err()
 }
 
-// slowSubscriptions returns a broker's subscriptions with the highest lag.
 func (m *sampler) slowSubscriptions(ctx context.Context, c *admin.Client) ([]admin.Subscription, error) {
 	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.slowLimit})
 	return list.Subscriptions, err

@@ -14,7 +14,7 @@ import (
 
 // checkHibernation returns an error if stopping the pods of b could destroy a volume. Otherwise it returns the
 // terminating PVCs, whose volumes all have the reclaim policy Retain. The plugin checks this itself, because an older
-// operator may not.
+// operator may not. It relies on the operator's report only if the user may not list PVCs.
 func checkHibernation(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (terminating []string, _ error) {
 	if !b.HasStorage() {
 		return nil, nil

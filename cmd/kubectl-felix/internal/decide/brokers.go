@@ -24,7 +24,7 @@ func OnlyBroker(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBr
 	return nil, refuse("specify one by name", "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
 }
 
-// Member returns the cluster member with the given pod name or node ID.
+// Member returns the cluster member with the given pod name or node ID, or a *Refusal if there is none.
 func Member(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, name string) (*admin.ClusterBroker, error) {
 	node := name
 	for _, s := range b.Status.Brokers {
@@ -42,7 +42,7 @@ func Member(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, name string) (*admi
 	return nil, refuse("", "%s is not a broker of %s/%s; its brokers are %s", name, b.Namespace, b.Name, strings.Join(names, ", "))
 }
 
-// PodOf returns the pod name of the broker with a node ID, or the ID itself if the status does not list it.
+// PodOf returns the pod name for a broker's node ID, or the ID itself if status.brokers does not list it.
 func PodOf(b *v1alpha1.FelixBroker, node string) string {
 	for _, s := range b.Status.Brokers {
 		if s.NodeID == node {

@@ -42,7 +42,7 @@ func (c *Client) CommandLine() []string {
 	return slices.Concat(command, []string{c.Stream.Namespace + "/" + c.Stream.Stream}, c.Args)
 }
 
-// podArgs returns CommandLine, escaped so that the kubelet does not expand $(NAME) in a key.
+// podArgs returns CommandLine, escaped so that the kubelet does not expand $(NAME) in an argument such as a cache key.
 func (c *Client) podArgs() []string {
 	args := c.CommandLine()
 	for i := range args {
@@ -150,7 +150,7 @@ var forbiddenPattern = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 // fatalWaitReasons lists the container waiting reasons that do not resolve automatically.
 var fatalWaitReasons = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
 
-// exitedOnItsOwn reports whether a container's process exited on its own, as opposed to being killed or failing to start.
+// exitedOnItsOwn reports whether a termination reason means that the process was not killed and did not fail to start.
 func exitedOnItsOwn(reason string) bool {
 	return reason == "" || reason == "Completed" || reason == "Error"
 }

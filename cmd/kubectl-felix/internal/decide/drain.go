@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Drain checks whether a broker may be drained manually. Unless the FelixBroker is paused, the operator reverts the
-// drain of any broker whose ordinal is below the desired replica count. If pause is set, Drain allows such a drain and
-// returns pauseFirst to tell the caller to pause the FelixBroker.
+// Drain returns a *Refusal if a broker must not be drained manually. Unless the FelixBroker is paused, the operator
+// reverts the drain of any broker whose ordinal is below the desired replica count. Such a drain is allowed only if the
+// pause parameter is true. Drain then returns pauseFirst, and the caller must pause the FelixBroker.
 func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFirst bool, err error) {
 	pod := PodOf(b, m.Node)
 	switch state := stateOf(b); {

@@ -5,8 +5,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Finalize returns a *Refusal if the upgrade must not be finalized now. The brokers check only the versions that are
-// running, so they cannot detect a pending rollout, which may be a rollback.
+// Finalize returns a *Refusal if the release does not support finalization or a rollout is pending. A pending rollout
+// may be a rollback, and the brokers cannot detect it, because they check only the versions that are running.
 func Finalize(b *v1alpha1.FelixBroker, c *admin.ClusterStatus) error {
 	switch s := &b.Status; {
 	case c.Format == nil:

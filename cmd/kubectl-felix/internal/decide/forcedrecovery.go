@@ -13,7 +13,8 @@ type ForcedRecovery struct {
 	Request v1alpha1.Recovery
 }
 
-// PlanForcedRecovery allows a forced recovery only after confirmed quorum loss, from a broker that has its volume.
+// PlanForcedRecovery plans a recovery from the survivor pod. It returns a *Refusal unless quorum loss is confirmed, the
+// survivor has its volume, and the FelixBroker is neither paused nor already recovering.
 func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 	b, d := s.Broker, Diagnose(s)
 	i := slices.IndexFunc(d.Brokers, func(p BrokerState) bool { return p.Pod == survivor })

@@ -26,7 +26,8 @@ type GiveUp struct {
 	TerminatingOn    string    // Kubernetes node of the pod if it is already terminating, otherwise empty
 }
 
-// PlanGiveUp allows discarding a broker's volume only while every group has a majority without that broker.
+// PlanGiveUp plans to discard the volume of a pod's broker. It returns a *Refusal unless that broker is down and every
+// Raft group in which it votes has a majority without it.
 func PlanGiveUp(s *Snapshot, pod string) (GiveUp, error) {
 	b := s.Broker
 	n := ordinal(b, pod)
@@ -73,7 +74,7 @@ func PlanGiveUp(s *Snapshot, pod string) (GiveUp, error) {
 	return g, nil
 }
 
-// groupDependingOn returns a group that has no majority without node.
+// groupDependingOn returns a Raft group in which the given broker votes and the other live voters are no majority.
 func groupDependingOn(c *admin.ClusterStatus, node string) (group uint32, needed bool) {
 	for i := range c.Groups {
 		voters, others, member := 0, 0, false

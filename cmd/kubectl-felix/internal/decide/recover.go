@@ -10,7 +10,7 @@ import (
 // Verdict is the overall result of a diagnosis.
 type Verdict string
 
-// Possible verdicts of a diagnosis.
+// Verdict values.
 const (
 	Healthy         Verdict = "Whole"        // there is nothing to recover
 	Degraded        Verdict = "Degraded"     // the cluster has quorum, but a broker, volume or shard has a problem
@@ -59,7 +59,7 @@ func Diagnose(s *Snapshot) Diagnosis {
 	return d
 }
 
-// anyPodReady reports whether any pod is ready, in which case a broker should have responded.
+// anyPodReady reports whether any broker pod is ready.
 func (s *Snapshot) anyPodReady() bool {
 	return slices.ContainsFunc(s.Pods, isPodReady)
 }
@@ -91,8 +91,7 @@ func (s *Snapshot) diagnoseWithQuorum(d *Diagnosis) {
 	}
 }
 
-// diagnoseLostStreams adds to d the streams whose data was on a replaced volume and cannot be copied from other
-// brokers.
+// diagnoseLostStreams adds an option for each stream that lost an unreplicated shard with a replaced volume.
 func (s *Snapshot) diagnoseLostStreams(d *Diagnosis) {
 	for _, name := range s.Cluster.LostStreams {
 		d.Verdict = Degraded

@@ -24,7 +24,8 @@ type Recreate struct {
 	Discard bool
 }
 
-// PlanRecreate allows recreating a FelixBroker only after confirmed quorum loss.
+// PlanRecreate plans to recreate a FelixBroker. It returns a *Refusal unless quorum loss is confirmed, and the
+// FelixBroker has volumes and is not being deleted.
 func PlanRecreate(s *Snapshot) (Recreate, error) {
 	b := s.Broker
 	switch d := Diagnose(s); {

@@ -12,11 +12,10 @@ import (
 )
 
 // AnnotationRestart records the time of the last restart request. Setting it in spec.podTemplate makes all pods
-// outdated, so the operator performs a normal rolling update. That update restarts one pod at a time while the other
-// brokers are in sync, and restarts leaders last, after transferring their leadership.
+// outdated, so the operator performs a normal rolling update.
 const AnnotationRestart = "felix.dev/restarted-at"
 
-// Restart returns the change that requests a rolling restart.
+// Restart returns the change that requests a rolling restart, or a *Refusal if b is paused or hibernated.
 func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 	switch stateOf(b) {
 	case v1alpha1.StatePaused:

@@ -21,7 +21,8 @@ type Snapshot struct {
 	// Queried reports that the user had the credentials to query the brokers. If it is false, a nil Cluster does not
 	// mean that the brokers are down.
 	Queried bool
-	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
+	// Owned lists unreplicated shards, as TENANT/NAMESPACE/STREAM#SHARD, by broker node ID. It is nil if they are
+	// unknown.
 	Owned map[string][]string
 	// Caches is filled in only for PlanRecreate. CachesUnknown is true if the FelixCaches could not be listed.
 	Caches        []v1alpha1.FelixCache

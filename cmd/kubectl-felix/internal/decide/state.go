@@ -23,7 +23,8 @@ func stateOf(b *v1alpha1.FelixBroker) v1alpha1.State {
 	return b.Spec.State
 }
 
-// State returns the change that sets spec.state to Paused or Hibernated.
+// State returns the change that sets spec.state to Paused or Hibernated. It returns a *Refusal if hibernation would
+// lose data because the brokers have no persistent volumes.
 func State(b *v1alpha1.FelixBroker, want v1alpha1.State) (Change, error) {
 	have := stateOf(b)
 	if have == want {
@@ -61,8 +62,8 @@ func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error)
 	return c.Message, c.Reason != v1alpha1.ReasonHibernating && c.Reason != v1alpha1.ReasonFailed, nil
 }
 
-// Leave returns the change that sets spec.state back to Reconcile if the current state is from. It returns an error if
-// the FelixBroker is hibernated and from is Paused, or the reverse. The resume command therefore does not wake
+// Leave returns the change that ends the given state, Paused or Hibernated, by setting spec.state to Reconcile. It
+// returns a *Refusal if the FelixBroker is in the other of those two states. The resume command therefore does not wake
 // hibernated brokers, and the wake command does not end a pause.
 func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	switch have := stateOf(b); have {

@@ -14,7 +14,8 @@ type Transfer struct {
 	From, To string
 }
 
-// TransferOne plans the leadership transfer of one group. If to is empty, it selects the preferred leader.
+// TransferOne plans the leadership transfer of one group to the named broker, or to the group's preferred leader if the
+// name is empty. It returns a *Refusal unless that broker is a voter that is up and in sync.
 func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, error) {
 	for i := range c.Groups {
 		g := &c.Groups[i]
@@ -32,8 +33,8 @@ func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, err
 	return Transfer{}, refuse("run 'kubectl felix status -o wide' to list the groups", "there is no group %d", group)
 }
 
-// TransferAll plans the transfer of all groups that node leads, each to the eligible member that leads the fewest groups.
-// It returns the groups without an eligible member separately.
+// TransferAll plans the transfer of all groups that a broker leads, each to the eligible member that leads the fewest
+// groups. It returns the groups without an eligible member separately.
 func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligible []uint32) {
 	leads := map[string]int{}
 	for i := range c.Brokers {

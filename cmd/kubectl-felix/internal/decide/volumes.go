@@ -15,7 +15,7 @@ import (
 // VolumeManual is the page that explains how to save the volume of a deleted PVC.
 const VolumeManual = "docs/operations/deleted-pvcs.md"
 
-// Terminating returns the deleted PVCs that still have their volumes.
+// Terminating returns the PVCs that are marked for deletion but still bound to their volumes.
 func Terminating(claims []corev1.PersistentVolumeClaim) []corev1.PersistentVolumeClaim {
 	return slices.DeleteFunc(slices.Clone(claims), func(c corev1.PersistentVolumeClaim) bool {
 		return c.DeletionTimestamp == nil || c.Status.Phase != corev1.ClaimBound
@@ -75,7 +75,7 @@ func (s *Snapshot) diagnoseMissingClaims(d *Diagnosis) {
 	}
 }
 
-// diagnoseUnreadableShards adds the brokers that run but cannot read some of their shards.
+// diagnoseUnreadableShards adds an option for each broker that is up but cannot read some of its shards.
 func (s *Snapshot) diagnoseUnreadableShards(d *Diagnosis) {
 	for i := range s.Cluster.Brokers {
 		m := &s.Cluster.Brokers[i]

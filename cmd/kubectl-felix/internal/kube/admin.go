@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
+// maxMetricsBytes limits a metrics response. Read truncates a longer one.
 const maxMetricsBytes = 32 << 20
 
 // Admin returns an admin API client for the broker in a pod. Release its connections with HTTP.CloseIdleConnections.

@@ -29,7 +29,7 @@ type API struct {
 	config      *rest.Config
 	restClients map[string]rest.Interface // REST clients by API group
 	paramCodec  runtime.ParameterCodec
-	// timeout limits each request, except log streams.
+	// timeout limits each REST request. It does not apply to log streams, attachments or port-forwards.
 	timeout time.Duration
 }
 

@@ -49,7 +49,7 @@ func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	return err
 }
 
-// CreatePod creates a pod.
+// CreatePod creates a pod and returns it as the API server stored it.
 func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
 	var created corev1.Pod
 	if err := a.create(ctx, target{resource: pods}, p.Name, p, &created); err != nil {
@@ -71,17 +71,18 @@ func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	return a.translateError("delete", t, err)
 }
 
-// DeleteBroker deletes a FelixBroker.
+// DeleteBroker deletes a FelixBroker if it exists. It fails if uid is set and the FelixBroker has another UID.
 func (a *API) DeleteBroker(ctx context.Context, name string, uid types.UID) error {
 	return a.remove(ctx, target{resource: brokers, name: name}, uid)
 }
 
-// DeleteClaim deletes a PVC. Kubernetes removes it once no pod uses it.
+// DeleteClaim deletes a PVC if it exists. It fails if uid is set and the PVC has another UID. Kubernetes removes the
+// PVC once no pod uses it.
 func (a *API) DeleteClaim(ctx context.Context, name string, uid types.UID) error {
 	return a.remove(ctx, target{resource: claims, name: name}, uid)
 }
 
-// DeletePod deletes a pod.
+// DeletePod deletes a pod if it exists. It fails if uid is set and the pod has another UID.
 func (a *API) DeletePod(ctx context.Context, name string, uid types.UID) error {
 	return a.remove(ctx, target{resource: pods, name: name}, uid)
 }

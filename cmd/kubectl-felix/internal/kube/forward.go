@@ -22,7 +22,7 @@ import (
 
 const dialTimeout = 15 * time.Second
 
-// Dial connects to a TCP port of a pod, through the API server.
+// Dial connects to a TCP port of a pod through the API server, and fails after dialTimeout.
 func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error) {
 	t := target{resource: pods, subresource: "portforward", name: pod}
 	dialer, err := a.dialer(a.withTarget(a.restClient(t).Post(), t).URL())
@@ -147,13 +147,11 @@ func (c *podConn) preferKubeletError(err error) error {
 	return err
 }
 
-// Read reads from the pod.
 func (c *podConn) Read(b []byte) (int, error) {
 	n, err := c.data.Read(b)
 	return n, c.preferKubeletError(err)
 }
 
-// Write writes to the pod.
 func (c *podConn) Write(b []byte) (int, error) {
 	n, err := c.data.Write(b)
 	return n, c.preferKubeletError(err)
@@ -173,13 +171,10 @@ func (c *podConn) RemoteAddr() net.Addr {
 	return podAddr(net.JoinHostPort(c.pod, strconv.Itoa(int(c.port))))
 }
 
-// SetDeadline does nothing.
 func (*podConn) SetDeadline(time.Time) error { return nil }
 
-// SetReadDeadline does nothing.
 func (*podConn) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline does nothing.
 func (*podConn) SetWriteDeadline(time.Time) error { return nil }
 
 type podAddr string

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// tokenLifetime is the shortest token lifetime that Kubernetes allows.
+// tokenLifetime is the lifetime of requested ServiceAccount tokens. It is the shortest that Kubernetes allows.
 const tokenLifetime = 10 * time.Minute
 
 // Identity is a set of credentials for the brokers. It is either a ServiceAccount, which RBAC restricts, or the operator's

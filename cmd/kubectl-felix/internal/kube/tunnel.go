@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
+// maxTunnelConns limits a Tunnel's concurrent connections. Further clients wait in the listen backlog.
 const maxTunnelConns = 64
 
 // Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, round-robin.
@@ -88,7 +89,7 @@ func (t *Tunnel) forward(ctx context.Context, local net.Conn) error {
 	}
 	defer context.AfterFunc(ctx, func() { _, _ = local.Close(), remote.Close() })()
 	t.goroutines.Go(func() {
-		_, _ = io.Copy(remote, local) // the copy from the pod to the client reports any error of the pod
+		_, _ = io.Copy(remote, local) // errors are reported by the copy in the other direction
 		_ = remote.Close()
 	})
 	_, err = io.Copy(local, remote)

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// printBackups prints the state of backups, the restore and the forced recovery, if they are configured.
+// printBackups prints the state of backups, the restore and the forced recovery, each only if the status reports it.
 func printBackups(w io.Writer, st *v1alpha1.FelixBrokerStatus) {
 	if s := st.Backup; s != nil {
 		last := "none"

@@ -108,7 +108,7 @@ func podReady(p *corev1.Pod) bool {
 	return false
 }
 
-// podState returns a pod's state as `kubectl get pods` shows it.
+// podState returns a pod's state, similar to the STATUS column of `kubectl get pods`.
 func podState(p *corev1.Pod) string {
 	if p.DeletionTimestamp != nil {
 		return "Terminating"

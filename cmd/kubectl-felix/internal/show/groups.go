@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// printGroupTable prints the groups that need attention, or all groups if wide is set.
+// printGroupTable prints the Raft groups that need attention, or all of them if wide is set, and any shard moves.
 func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 	if s.Cluster == nil || len(s.Cluster.Groups) == 0 {
 		return

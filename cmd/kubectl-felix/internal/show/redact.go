@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Redacted replaces each removed secret.
+// Redacted is the text that replaces each removed secret.
 const Redacted = "REDACTED"
 
 // secretNamePattern matches the names of variables, annotations and flags that are likely to contain a secret.

@@ -22,7 +22,7 @@ func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) 
 	printStreamTable(w, "STREAM", all, now, wide)
 }
 
-// Caches prints a table of FelixCaches, with the columns of Streams.
+// Caches prints a table of FelixCaches, with the same columns as the table of FelixStreams.
 func Caches(w io.Writer, all []v1alpha1.FelixCache, now time.Time, wide bool) {
 	streams := make([]v1alpha1.FelixStream, len(all))
 	for i := range all {

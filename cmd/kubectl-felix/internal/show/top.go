@@ -7,7 +7,7 @@ import (
 
 const maxTopStreams = 20
 
-// Top prints the output of the top command.
+// Top prints the load by broker, the busiest streams and the slow subscribers.
 func Top(w io.Writer, l Load) {
 	t := newTable("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {

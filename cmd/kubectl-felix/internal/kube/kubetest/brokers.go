@@ -73,7 +73,8 @@ func (b *Brokers) addr(pod, port string) string {
 	return ""
 }
 
-// ServeClients forwards the client port to addr, and issues token to every ServiceAccount.
+// ServeClients forwards the client port to addr, and makes the API server issue the given token to every
+// ServiceAccount.
 func (b *Brokers) ServeClients(addr, token string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -214,7 +215,7 @@ func (b *Brokers) SetGroups(groups admin.ConsumerGroupList) {
 	b.groups = groups
 }
 
-// completeDrain finishes a drain immediately if path requests one.
+// completeDrain finishes a drain immediately if the URL path requests one, unless KeepDraining was called.
 func (b *Brokers) completeDrain(path string) {
 	node, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/cluster/brokers/"), "/drain")
 	if !ok || b.cluster == nil || b.keepDraining {

@@ -6,5 +6,5 @@
 //
 // # Goroutines
 //
-// The package runs two HTTP servers and one goroutine per forwarded connection. Close stops them all.
+// A Server runs three HTTP servers (API, admin and metrics) and goroutines for each port-forward. Close stops them all.
 package kubetest

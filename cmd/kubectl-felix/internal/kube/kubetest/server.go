@@ -22,7 +22,7 @@ type Server struct {
 	JobStatus batchv1.JobStatus
 	// OnPod is called with each created pod and may modify it, to simulate the kubelet.
 	OnPod func(*corev1.Pod)
-	// Intercept is called before each request is served, and reports whether it has written the response.
+	// Intercept, if set, is called before each request is served. If it returns true, the server writes no response.
 	Intercept func(w http.ResponseWriter, r *http.Request, permission, name string) bool
 
 	http      *httptest.Server
@@ -88,7 +88,7 @@ func (s *Server) Changed() []string {
 	return slices.Clone(s.changeLog)
 }
 
-// SetLog sets a pod's log.
+// SetLog sets the text that requests for a pod's log return.
 func (s *Server) SetLog(pod, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
