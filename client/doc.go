@@ -51,9 +51,9 @@
 //
 // # Failure detection
 //
-// If the client knows another broker, it detects an unresponsive broker Config.SilenceTimeout after sending data, a
-// keep-alive or a probe. A subscriber probes when records stop arriving. A closed UDP port ends that wait early.
-// With one broker, Config.IdleTimeout applies.
+// If the client knows another broker, it closes a connection whose broker has not acknowledged data, a keep-alive or a
+// probe within Config.SilenceTimeout. The client sends a probe when a subscription's records stop arriving. It closes
+// the connection sooner if the broker's UDP port is closed. With one broker, Config.IdleTimeout applies.
 //
 // # Concurrency
 //
@@ -61,8 +61,8 @@
 // a Subscription; its other methods are safe for concurrent use. The callbacks in [SubscribeConfig] run in the reading
 // goroutine, with no lock held, and must not read from the subscription.
 //
-// A publisher runs two goroutines per leader, or two per shard if it is idempotent. A subscription runs none: Next reads
-// the network stream directly, so backpressure reaches the broker. [Client.Close] waits for all goroutines to exit.
+// A publisher runs two goroutines per leader, or two per shard with Idempotent or StopOnError. A subscription does not
+// read in the background, so backpressure reaches the broker. [Client.Close] waits for all goroutines to exit.
 //
 // # For brokers and relays only
 //

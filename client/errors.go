@@ -94,7 +94,7 @@ type CursorError struct {
 	Reason    string
 	Requested uint64
 	Available uint64
-	// TrimHeaders contains the Headers of the shard's newest Trim, if Reason is "too_old".
+	// TrimHeaders is the Trim.Headers value of the shard's most recent trim. It is set only if Reason is "too_old".
 	TrimHeaders string
 }
 
@@ -123,7 +123,7 @@ type LostError struct {
 	Position uint64
 	// Resumable reports whether Position is valid. It is false if the stream has no offsets.
 	Resumable bool
-	// Err is the cause of the interruption, joined with the error from the last attempt to resume.
+	// Err is the cause of the interruption. It also wraps the error from the last attempt to resume, if any.
 	Err error
 }
 
@@ -134,7 +134,7 @@ func (e *LostError) Error() string {
 	return fmt.Sprintf("felix: subscription lost; subscribe again at offset %d: %v", e.Position, e.Err)
 }
 
-// Unwrap returns the cause.
+// Unwrap returns Err, so that errors.Is and errors.As can match the cause of the interruption.
 func (e *LostError) Unwrap() error { return e.Err }
 
 // RefusedError reports that the broker rejected an idempotent batch. It matches ErrOutcomeUnknown, because an
@@ -158,7 +158,7 @@ func (e *RefusedError) Error() string {
 	return s
 }
 
-// Is matches ErrOutcomeUnknown.
+// Is reports whether target is ErrOutcomeUnknown, which every RefusedError matches.
 func (e *RefusedError) Is(target error) bool { return target == ErrOutcomeUnknown }
 
 const refusedGap = "sequence_gap"
@@ -201,5 +201,5 @@ func (e *ConnectError) Error() string {
 // Unwrap returns the error for each address.
 func (e *ConnectError) Unwrap() []error { return e.Errs }
 
-// Is matches ErrRetryable.
+// Is reports whether target is ErrRetryable, which every ConnectError matches.
 func (e *ConnectError) Is(target error) bool { return target == ErrRetryable }

@@ -152,8 +152,8 @@ func isDraining(err error) bool {
 	return ok && e.Code == wire.CodeDraining
 }
 
-// asCredentialsEnded returns err as an *Error if the broker ended a stream because its token expired or the signing key
-// was removed, and otherwise nil. The unacknowledged publishes on such a stream were not stored.
+// asCredentialsEnded returns err as an *Error if the broker ended a transport stream because the token expired or its
+// signing key was removed, and otherwise nil. The broker discarded that stream's unacknowledged publishes.
 func asCredentialsEnded(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
 	if ok && e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved) {
@@ -162,7 +162,7 @@ func asCredentialsEnded(err error) *Error {
 	return nil
 }
 
-// isDefinitive reports whether err comes from a broker or from the token source, rather than from a lost connection.
+// isDefinitive reports whether err is already classified, unlike a raw network error, and can be returned unchanged.
 func isDefinitive(err error) bool {
 	return isA[*Error](err) || isA[*UnsupportedError](err) || isA[*ProtocolError](err) || isA[*tokencache.SourceError](err)
 }

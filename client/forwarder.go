@@ -14,14 +14,14 @@ type Forward struct {
 	// Key selects the shard if Keyed is set.
 	Key   []byte
 	Keyed bool
-	// Shards is the shard count and routing by which the broker maps Key, even if the stream has grown since. If its
-	// Count is 0, or the broker is too old, the stream's current count applies.
+	// Shards is the shard count and routing that the broker uses to map Key, even if shards were added since. If Count
+	// is 0, or the broker does not support pin_shards, the broker uses the stream's current count.
 	Shards Shards
 	// Shard, if set, selects the shard instead of Key. Records must then have no headers.
 	Shard *uint32
 	// Records contains the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
-	// Idempotent sends the batch with the original publisher's Producer ID and Sequence number.
+	// Idempotent sends the batch with the original publisher's Producer and Sequence, so resends are deduplicated.
 	Idempotent         bool
 	Producer, Sequence uint64
 	// Done is called exactly once, from any goroutine, with the offset of the first record or an error. The error is
@@ -65,8 +65,9 @@ type Forwarder struct {
 }
 
 const (
+	// maxInflightForwards limits the batches that await a response. Further batches stay queued.
 	maxInflightForwards = 1024
-	// forwarderIdleTimeout is how long an idle transport stream stays open.
+	// forwarderIdleTimeout is how long after its last write an empty Forwarder closes its transport stream.
 	forwarderIdleTimeout = 30 * time.Second
 )
 
@@ -191,8 +192,8 @@ func (f *Forwarder) remove(b *Forward) {
 	}
 }
 
-// deferResend marks b for resending after a broker that no longer serves the shard rejected b. The Forwarder stops
-// sending on the current transport stream and resends b on a new transport stream to addr. The caller holds mu.
+// deferResend marks b for resending, because the current broker cannot serve the shard. The Forwarder stops sending on
+// the current transport stream and resends b to addr, or to any broker if addr is empty. The caller holds mu.
 func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
 	if !b.awaitsResend {
 		b.awaitsResend = true
@@ -202,7 +203,7 @@ func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
 	f.addr = addr
 }
 
-// handleResponse completes or requeues the batch that a responds to. from is the address of the responding broker.
+// handleResponse completes or requeues the batch that a response refers to. The from parameter is the broker's address.
 func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	f.mu.Lock()
 	if a.newShards != nil {

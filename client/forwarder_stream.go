@@ -159,7 +159,6 @@ func (f *Forwarder) oldestQueuedAt() (time.Time, bool) {
 	return f.queue[0].queuedAt, true // remove drops leading nil entries, so queue[0] is never nil
 }
 
-// readResponses handles the broker's responses, and returns the error that ended the transport stream.
 func (f *Forwarder) readResponses(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.Peek()
@@ -183,7 +182,8 @@ func (f *Forwarder) readResponses(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether any response arrived.
+// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether any response arrived on
+// the transport stream that ended.
 func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
 	if asCredentialsEnded(reason) != nil {

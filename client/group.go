@@ -25,7 +25,7 @@ type Delivery struct {
 	Shard   uint32
 	Offset  uint64
 	Payload []byte
-	// Attempts is 1 for the first delivery of the record.
+	// Attempts counts the deliveries of the record, including this one, so it starts at 1.
 	Attempts uint32
 	// Skipped counts the offsets before this one that were not delivered: control records, gaps left by a restore, and
 	// records that retention removed.
@@ -33,20 +33,21 @@ type Delivery struct {
 	// Metadata is nil unless it was requested.
 	Metadata *Metadata
 	// Incarnation distinguishes the record's stream from other streams that had the same name. Ack, Nack, Extend and
-	// DeadLetter fail with code not_found after the record's stream is deleted. Incarnation is empty if a broker or
-	// relay runs an earlier release.
+	// DeadLetter fail with code not_found after the record's stream is deleted. Incarnation is empty if the broker or
+	// relay is too old to report it.
 	Incarnation string
 }
 
 // PollOptions configures Group.Poll.
 type PollOptions struct {
-	// MaxRecords defaults to 1. A poll returns at most 3,000 records and about 4 MiB.
+	// MaxRecords limits the records returned. Defaults to 1. A poll returns at most 3,000 records and about 4 MiB.
 	MaxRecords int
-	// Wait is how long to wait for the first record, up to 30s.
+	// Wait is how long to wait for the first record, up to 30s. If none arrives, Poll returns an empty result.
 	Wait time.Duration
-	// Visibility is how long the returned records stay claimed, up to 12h. Defaults to 30s.
+	// Visibility is how long the returned records stay claimed before redelivery, up to 12h. Defaults to 30s.
 	Visibility time.Duration
-	// MaxAttempts is the number of deliveries after which this poll makes a record a dead letter. Defaults to 5.
+	// MaxAttempts is the delivery limit. A record at the limit becomes a dead letter when it is next due. Defaults to
+	// 5.
 	MaxAttempts uint32
 	// Consumer optionally names the consumer. With Reclaim, the first poll of a connection takes over the claims that
 	// were made under this name on older connections.
@@ -88,7 +89,7 @@ func ceilMillis(d time.Duration) uint64 {
 	return (uint64(max(d, 0)) + uint64(time.Millisecond) - 1) / uint64(time.Millisecond)
 }
 
-// Poll claims records of one shard. It creates the group at the oldest record if necessary.
+// Poll claims and returns records of one shard. If the group does not exist, Poll creates it at the oldest record.
 func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delivery, error) {
 	deliveries, _, err := g.poll(ctx, g.ref(shard), o)
 	return deliveries, err
@@ -139,7 +140,8 @@ func (g *Group) Nack(ctx context.Context, d Delivery, delay time.Duration) error
 	return g.send(ctx, &wire.GroupNack{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
 }
 
-// Extend sets a claim to expire at now plus length, up to 12h. It fails with code stale_claim if the claim has ended.
+// Extend makes a claim expire after the given length of time, counted from now and capped at 12h. It fails with code
+// stale_claim if the claim has ended.
 func (g *Group) Extend(ctx context.Context, d Delivery, length time.Duration) error {
 	_, err := call[*wire.GroupExtended](ctx, g.client,
 		&wire.GroupExtend{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
@@ -170,12 +172,12 @@ func (g *Group) Discard(ctx context.Context, shard uint32, offset uint64) error 
 	return g.send(ctx, &wire.GroupDiscard{GroupRef: g.ref(shard), Offset: offset})
 }
 
-// Create creates the group at start if the group does not exist, and returns the group's cursor.
+// Create creates the group at the given position if it does not exist, and returns the group's cursor.
 func (g *Group) Create(ctx context.Context, shard uint32, start Start) (offset uint64, created bool, err error) {
 	return g.seek(ctx, shard, start, true)
 }
 
-// Seek sets and returns the group's cursor. It drops all claims and keeps the dead letters.
+// Seek moves the group's cursor to the given position and returns its offset. It drops claims but keeps dead letters.
 func (g *Group) Seek(ctx context.Context, shard uint32, start Start) (uint64, error) {
 	offset, _, err := g.seek(ctx, shard, start, false)
 	return offset, err
@@ -202,7 +204,7 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	return info, nil
 }
 
-// Delete removes the group from a shard and reports whether it existed. A running consumer recreates it.
+// Delete removes the group from a shard and reports whether the group existed. A running consumer recreates the group.
 func (g *Group) Delete(ctx context.Context, shard uint32) (bool, error) {
 	response, err := call[*wire.GroupDeleted](ctx, g.client, &wire.GroupDelete{GroupRef: g.ref(shard)})
 	return err == nil && response.Existed, err

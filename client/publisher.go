@@ -25,11 +25,11 @@ type PublisherConfig struct {
 	// either limit. They default to 4 MiB and 65,536 records.
 	MaxInflightBytes int
 	MaxInflight      int
-	// Unacked disables acknowledgements. A publish completes when it is written to the QUIC stream, and only flow
+	// Unacked disables acknowledgements. A publish completes when it is written to the transport stream, and only flow
 	// control applies backpressure. The broker may silently drop records under load.
 	Unacked bool
-	// Idempotent enables retries and adds a sequence number to each batch, so that the broker can deduplicate them. It
-	// cannot be combined with Unacked. A ReasonStreamFull error is never retried.
+	// Idempotent enables retries and adds a sequence number to each batch, so that the broker can discard duplicates.
+	// It cannot be combined with Unacked. A ReasonStreamFull error is never retried.
 	Idempotent bool
 	// AtLeastOnce retries batches after a lost connection or a retryable error other than ReasonStreamFull. Records may
 	// be duplicated or reordered. It cannot be combined with Unacked and has no effect if Idempotent is set.
@@ -264,8 +264,8 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	return err
 }
 
-// Close flushes and stops the publisher, and returns the error from Flush. If ctx ends first, unacknowledged
-// publishes fail.
+// Close flushes and stops the publisher, and returns the error from Flush. If ctx ends first, the pending publishes
+// fail. Those that were already sent fail with ErrOutcomeUnknown.
 func (p *Publisher) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true
@@ -335,7 +335,7 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	return Receipt{Offset: b.offset + uint64(p.index), HasOffset: true}, nil
 }
 
-// maxSharedPublishers limits the publishers that Client.Publish keeps. Each one has a stream and two goroutines.
+// maxSharedPublishers limits the publishers that Client.Publish caches. Beyond it, the least recently used is closed.
 const maxSharedPublishers = 64
 
 // sharedPublishers caches a Publisher for each stream that Client.Publish has used recently.

@@ -55,9 +55,9 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 	return publishResponse{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
-// handleResponse completes or retries the batch that a responds to. Responses arrive in any order. If handleResponse
-// returns an error, the caller must abandon the transport stream. That error does not itself fail any batch. The caller
-// holds q.p.mu.
+// handleResponse completes or retries the batch that a response refers to. Responses arrive in any order. If
+// handleResponse returns an error, the caller must abandon the transport stream. That error does not itself fail any
+// batch. The caller holds q.p.mu.
 func (q *publishQueue) handleResponse(a publishResponse) error {
 	if a.newShards != nil {
 		q.p.handleShardsChanged(*a.newShards)
@@ -109,7 +109,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 	return nil
 }
 
-// failOverAfter schedules a switch to another broker if that could avoid the error failed. The caller holds q.p.mu.
+// failOverAfter schedules a switch of brokers if another broker could avoid the given error. The caller holds q.p.mu.
 func (q *publishQueue) failOverAfter(failed *Error) {
 	if shouldFailOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
 		q.leaveReason = failed
@@ -136,7 +136,6 @@ func (q *publishQueue) retryLater(b *batch, failed *Error) error {
 	return nil
 }
 
-// readResponses handles the broker's responses, and returns the error that ended the transport stream.
 func (q *publishQueue) readResponses(st *publishStream) error {
 	for {
 		if err := q.handleBuffered(st); err != nil {
@@ -156,7 +155,7 @@ func (q *publishQueue) readResponses(st *publishStream) error {
 	}
 }
 
-// handleBuffered handles all buffered responses while holding q.p.mu once.
+// handleBuffered handles all buffered responses with a single acquisition of q.p.mu.
 func (q *publishQueue) handleBuffered(st *publishStream) error {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -189,7 +188,7 @@ func (q *publishQueue) retainsRecords() bool {
 	return !q.p.cfg.Unacked && q.stream != nil && q.stream.allowsDirect
 }
 
-// isDrainRejection reports whether failed comes from a stopping broker that the publisher is about to leave.
+// isDrainRejection reports whether the error comes from a stopping broker that the publisher is about to leave.
 func (q *publishQueue) isDrainRejection(failed *Error) bool {
 	return q.retainsRecords() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaveReason)
 }
@@ -205,8 +204,8 @@ func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	return true
 }
 
-// failOvertaken runs when the transport stream has ended. A batch that markUnsent marked is failed if a later batch was
-// stored, because resending it would reorder the two batches.
+// failOvertaken runs when the transport stream has ended. It fails each batch that a stopping broker rejected if a
+// later batch was stored, because a resend would reorder the two batches.
 func (q *publishQueue) failOvertaken() {
 	for _, b := range q.unfinished(q.next) {
 		failed := b.drainErr

@@ -18,8 +18,8 @@ type batch struct {
 	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
-	// shards is the shard count and routing that were used to map the keys. It is zero if the publisher has not looked
-	// them up.
+	// shards is the shard count and routing that were used to map the keys. It is zero if the publisher does not know
+	// the stream's routing.
 	shards Shards
 
 	count uint32
@@ -46,8 +46,8 @@ type batch struct {
 	hasOffset bool
 	err       error
 
-	// pendings is the current chunk of Pending values, which avoids an allocation per record. first backs the first
-	// chunk.
+	// pendings is the current chunk of Pending values, which avoids an allocation per record. The array named first is
+	// the storage for the initial chunk.
 	pendings []Pending
 	first    [1]Pending
 }
@@ -84,7 +84,7 @@ func (p *Publisher) recycle(b *batch) {
 
 var errNoHeaders = &UnsupportedError{What: "record headers"}
 
-// encodeAttributes validates and encodes the key and headers of m.
+// encodeAttributes validates and encodes m's key and headers. It omits the key if that would make the record too large.
 func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) {
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
@@ -119,7 +119,6 @@ type batchMetadata struct {
 	lastRunCount uint32
 }
 
-// add records the attributes of the record at the given index in the batch.
 func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 	if len(m.encoded) == 0 {
 		if !a.Keyed && len(a.Headers) == 0 {

@@ -163,8 +163,8 @@ func (q *publishQueue) noResendsInFlight() bool {
 	return true
 }
 
-// finishDrain switches to a new producer ID if every batch sent under the old one has a response. It returns nil while
-// responses are outstanding. The caller holds q.p.mu.
+// finishDrain discards the producer ID once every batch sent under it has a response, and returns a *restartCause. It
+// returns nil while responses are outstanding. The caller holds q.p.mu.
 func (q *publishQueue) finishDrain() error {
 	q.failStoppedBatches()
 	for _, b := range q.unfinished(q.next) {
@@ -182,7 +182,7 @@ func (q *publishQueue) finishDrain() error {
 
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
 
-// abortDrain switches to a new producer ID if the transport stream is lost while q.draining is set. Batches before
+// abortDrain discards the producer ID after the transport stream was lost while q.draining was set. Batches before
 // missingSequence may have been stored, so they fail. Later batches cannot have been stored. The caller holds q.p.mu.
 func (q *publishQueue) abortDrain(cause error) {
 	for _, b := range q.unfinished(q.next) {
@@ -220,7 +220,7 @@ func (q *publishQueue) resetProducer() {
 // a missing number, so when one batch fails, the later batches in flight are rejected too. The publisher can therefore
 // pipeline batches. The functions below require q.p.mu.
 
-// stop records a queue's first failure if StopOnError is set. The queue's goroutine then calls failStoppedBatches.
+// stop records a queue's first failure if StopOnError is set. It wakes the queue's goroutine to fail the later batches.
 func (q *publishQueue) stop(cause error) {
 	if !q.p.cfg.StopOnError || q.stopErr != nil {
 		return

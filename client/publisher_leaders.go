@@ -15,7 +15,7 @@ import (
 
 // leaderCache caches the leaders of a publisher's stream. Publisher.mu guards it.
 type leaderCache struct {
-	// addrs contains the address of each shard's leader, or "" if the client could not connect to that leader.
+	// addrs contains the address of each shard's leader, or "" if the publisher cannot or need not connect to it.
 	addrs []string
 	// interval is the minimum time between lookups. It doubles, up to maxProbeInterval, while the leaders are
 	// unchanged.
@@ -106,9 +106,9 @@ func (q *publishQueue) moveTo(leader string) {
 	}
 }
 
-// An idempotent publisher has a publish queue per shard, because sequence numbers are per shard. Other publishers have
-// a queue per leader, so a shard moves to another queue when its leader changes. The functions below require
-// Publisher.mu.
+// A publisher that uses sequence numbers has a publish queue per shard, because the numbers are per shard. Other
+// publishers have a queue per leader, so a shard moves to another queue when its leader changes. The functions below
+// require Publisher.mu.
 
 // shardSpan is a run of one shard's consecutive batches in one publish queue. To preserve order, its batches are sent
 // only after the shard's earlier spans have completed. A batch waits only for older batches, so queues cannot deadlock.
@@ -118,7 +118,6 @@ type shardSpan struct {
 	unfinished int
 }
 
-// enqueue adds a message to the queue of its shard.
 func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 	shard := uint32(0)
 	if m.keyed() {
@@ -136,7 +135,7 @@ func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 	return pending
 }
 
-// spanFor returns the span that receives a shard's new batches.
+// spanFor returns the span that receives a shard's new batches. It starts a new span if the shard changes queues.
 func (p *Publisher) spanFor(shard uint32) *shardSpan {
 	last, leader := p.spans[shard], p.leaders.addrOf(shard)
 	if last != nil && (leader == "" || last.queue.leader == leader) {

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// maxWriteSize limits the bytes of one Write. It is large enough to amortize the cost of the call.
+	// maxWriteSize limits the bytes of the batches that are combined in one Write. A larger batch is written alone.
 	maxWriteSize = 256 << 10
-	// maxIdempotentInflight limits the unacknowledged batches of an idempotent queue. It must not exceed the broker's
-	// deduplication window, which is 64 batches per producer.
+	// maxIdempotentInflight limits the unacknowledged batches of an idempotent queue. Further batches stay queued. The
+	// limit must not exceed the broker's deduplication window, which is 64 batches per producer.
 	maxIdempotentInflight = 32
-	// maxFreeBuffers and maxFreeBufferSize limit the reusable buffers that a Publisher retains.
+	// maxFreeBuffers and maxFreeBufferSize limit the number and capacity of the buffers that are kept for reuse.
 	maxFreeBuffers    = 32
 	maxFreeBufferSize = 256 << 10
 )
@@ -91,8 +91,8 @@ func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
 	return &publishQueue{p: p, shard: shard, base: 1, wake: make(chan struct{}, 1)}
 }
 
-// add appends a record to its shard's open batch. The caller has acquired budget for the record. due reports whether
-// the batch is new or sealed, so that the writer must be woken.
+// add appends a record to its shard's open batch. The caller has acquired budget for the record. The second result
+// reports whether the batch is new or sealed, in which case the caller must wake the writer.
 func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool) {
 	size := recordSize(m, a)
 	slot, keyed := q.slot(m)

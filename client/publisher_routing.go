@@ -9,13 +9,12 @@ import (
 )
 
 const (
-	// routingRefreshInterval is how often a publisher looks up the shard count, for brokers that do not send shards_changed.
+	// routingRefreshInterval is how often a publisher refreshes the shard count, in case no shards_changed arrives.
 	routingRefreshInterval = 30 * time.Second
-	// initialRoutingAge is the maximum age of a cached shard count that a new publisher starts with.
+	// initialRoutingAge is how old a cached shard count may be before a new publisher fetches it again.
 	initialRoutingAge = time.Second
 )
 
-// routing maps a publisher's keys to shards.
 type routing struct {
 	Shards
 	// known is false if the broker does not support shard lookups. All records of a batch then have the same key, and
@@ -151,7 +150,7 @@ type pinner struct {
 	pinned    Shards
 }
 
-// appendPin appends a pin_shards message if the broker supports it and to differs from the shards last pinned.
+// appendPin appends a pin_shards message if the broker supports it and the given shards are not already pinned.
 func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards) []byte {
 	if to == p.pinned || !p.supported {
 		return out
@@ -162,7 +161,7 @@ func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards) []byt
 	})
 }
 
-// extends reports whether s equals earlier or can result from adding shards to earlier.
+// extends reports whether s has the same routing as the given Shards and at least as many shards.
 func (s Shards) extends(earlier Shards) bool {
 	return s.Routing == earlier.Routing && s.Count >= earlier.Count
 }
@@ -181,8 +180,8 @@ func (p *Publisher) handleShardsChanged(to Shards) {
 	}
 }
 
-// checkMismatch handles a shard mismatch error for b. If b matches the cached routing, checkMismatch refreshes the
-// routing. Otherwise the stream was recreated with other shards, and the error is marked as fatal. The caller holds mu.
+// checkMismatch handles a shard mismatch error for b. If the cached routing extends b.shards, it refreshes the routing.
+// Otherwise the stream was recreated with other shards, so it prevents a retry of b. The caller holds mu.
 func (p *Publisher) checkMismatch(b *batch, failed *Error) {
 	switch {
 	case failed == nil || failed.Reason != wire.ReasonShardsMismatch || p.routing == nil:

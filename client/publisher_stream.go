@@ -77,7 +77,8 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.cancel()
-			// The connection's initial transport stream used a token that is no longer valid, so open a new one.
+			// The connection's initial transport stream may have a token that is no longer valid. If so, open a new
+			// stream.
 			if asCredentialsEnded(err) != nil {
 				return q.connect(ctx)
 			}
@@ -149,7 +150,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	}
 }
 
-// finishTimeout limits the wait for a broker to close its side of a finished transport stream.
+// finishTimeout limits finishStream's wait for the broker to close its side. The receive side is then cancelled.
 const finishTimeout = 2 * time.Second
 
 // run is the publish queue's goroutine. Whenever batches are pending, it opens a transport stream and sends them.
@@ -235,7 +236,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.p.mu.Unlock()
-	// A publish timeout discarded the producer ID after connect returned. A new ID needs a new transport stream.
+	// A publish timeout may have discarded the producer ID since connect. A new ID needs a new transport stream.
 	if q.lacksProducer() {
 		st.fail(&restartCause{errNewProducer})
 	}
@@ -319,7 +320,7 @@ func (q *publishQueue) writeLoop(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd calls resolveInflight after a transport stream ends, and logs a warning if batches were unfinished.
+// handleStreamEnd fails or requeues the batches of a transport stream that has ended, and logs a warning about them.
 func (q *publishQueue) handleStreamEnd(st *publishStream) {
 	p := q.p
 	if unfinished := q.resolveInflight(st.addr, st.err); unfinished > 0 && p.lifetime.Err() == nil {
@@ -380,14 +381,14 @@ const (
 	minDirectWriteGap = 200 * time.Microsecond
 )
 
-// outgoingWrite is the content of one write. The functions below require the publisher's lock.
+// outgoingWrite is the content of one write to the transport stream.
 type outgoingWrite struct {
 	frames   []byte
 	from, to uint64 // the batches have IDs in [from, to)
 	single   bool   // the write contains exactly one record
 }
 
-// takeOutgoing appends the batches that are due to buf, and counts them as sent.
+// takeOutgoing appends the batches that are due to buf, and counts them as sent. The caller holds q.p.mu.
 func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoingWrite {
 	out := outgoingWrite{from: q.base + uint64(q.next)}
 	out.frames = q.encodeDue(buf, now)
@@ -398,7 +399,7 @@ func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoingWrite {
 	return out
 }
 
-// recordWrite records a successful write, which completes the batches of an Unacked publisher.
+// recordWrite records a successful write, which completes an Unacked publisher's batches. The caller holds q.p.mu.
 func (q *publishQueue) recordWrite(out outgoingWrite) {
 	if q.singleWriteAt = (time.Time{}); out.single {
 		q.singleWriteAt = time.Now()
@@ -416,7 +417,7 @@ func (q *publishQueue) recordWrite(out outgoingWrite) {
 
 // writeDirect tries to send a new batch on the caller's goroutine without blocking, and reports whether it succeeded.
 // It applies only when the publisher sends one record at a time, because waking writeLoop would then dominate the
-// latency.
+// latency. The caller holds q.p.mu.
 func (q *publishQueue) writeDirect(b *batch) bool {
 	if q.singleWriteAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.writerParked || !q.writeStart.IsZero() ||
 		len(q.deferredWrite.frames) > 0 || b.size > maxDirectWriteBytes || b.created.Sub(q.singleWriteAt) < minDirectWriteGap {

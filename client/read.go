@@ -41,8 +41,8 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 	return events, page.NextOffset, nil
 }
 
-// OffsetForTime returns the offset of the oldest retained record of a shard that was appended at or after t. found is
-// false if there is none.
+// OffsetForTime returns the offset of the oldest retained record of a shard that was appended at or after t. The found
+// result is false if there is none.
 func (c *Client) OffsetForTime(ctx context.Context, s Stream, shard uint32, t time.Time) (offset uint64, found bool, err error) {
 	if err := s.validate(); err != nil {
 		return 0, false, err

@@ -67,7 +67,7 @@ type Metadata struct {
 	Headers []Header
 }
 
-// NewMetadata decodes the attributes of a record, such as those of a Frame. The result shares no memory with a.
+// NewMetadata decodes the attributes of a record, such as those of a Frame. The result shares no memory with the input.
 func NewMetadata(a wire.Attributes) *Metadata {
 	m := &Metadata{Publisher: string(a.Publisher), Key: bytes.Clone(a.Key), Keyed: a.Keyed}
 	if a.TimeMicros != 0 {

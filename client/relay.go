@@ -22,6 +22,7 @@ type Frame struct {
 // Next returns the offset that follows the frame's last record.
 func (f *Frame) Next() uint64 { return f.Base + uint64(f.Records.Count) }
 
+// maxFrames limits the frames that one call to NextFrames returns.
 const maxFrames = 256
 
 var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets")
@@ -71,8 +72,8 @@ type Description struct {
 	Details *wire.StreamDetails
 }
 
-// Describe is for relays only. It is like [Client.Shards], but also returns the stream's settings. via lists the relays
-// that the request has passed through, including the caller.
+// Describe is for relays only. It is like [Client.Shards], but also returns the stream's settings. The via parameter
+// lists the relays that the request has passed through, including the caller.
 func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
 	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
 }

@@ -46,7 +46,7 @@ type Broker struct {
 	Addr   string
 }
 
-// ShardOwner identifies the leader of a shard.
+// ShardOwner identifies the leader of a shard. Generation is the Raft term, or the epoch of an unreplicated shard.
 type ShardOwner struct {
 	Shard      uint32
 	NodeID     string // the leader's node ID; empty if there is no leader or the broker is standalone

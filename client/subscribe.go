@@ -36,8 +36,8 @@ type SubscribeConfig struct {
 
 	// OnRetry is called with each transient error that Subscribe retries before the subscription opens.
 	OnRetry func(err error)
-	// OnLagged is called when the broker disconnects the subscriber for being too slow. The subscription then resumes
-	// at position, unless NoReconnect is set.
+	// OnLagged is called when the broker disconnects the subscriber for being too slow. resumeFrom is the first offset
+	// that the broker did not deliver. The subscription resumes at position, unless NoReconnect is set.
 	OnLagged func(resumeFrom, position uint64)
 	// OnLost is called with the cause of any other interruption, such as a lost connection or a leader change.
 	OnLost func(err error)
@@ -160,7 +160,7 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	}
 	cfg.Start = At(offset)
 	sub, err = c.Subscribe(ctx, s, cfg)
-	// Retention removed the record between the lookup and the subscribe, so start at the oldest retained record.
+	// If retention removed the record between the lookup and the subscribe, start at the oldest retained record.
 	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld {
 		cfg.Start = Earliest()
 		return c.Subscribe(ctx, s, cfg)
@@ -170,10 +170,10 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 
 const shardPollInterval = time.Second
 
-// FollowShards yields a subscription to each shard that is added to a stream, within about a second. known is the
-// number of shards that the caller already reads. config returns the configuration for a shard, in which Shard and
-// Start are overridden: each subscription starts at its shard's oldest retained record. The caller must close the
-// subscriptions.
+// FollowShards yields a subscription to each shard that is added to a stream, within about a second. The known
+// parameter is the number of shards that the caller already reads. The config function returns a shard's configuration,
+// but its Shard and Start are ignored: each subscription starts at its shard's oldest retained record. The caller must
+// close the subscriptions.
 //
 // Transient errors are retried. The sequence ends with an error when ctx ends or a request fails permanently. It does
 // not end when the stream is deleted, which the subscriptions report.

@@ -16,8 +16,8 @@ import (
 // Subscription reads one shard of a stream in order. Next, NextBatch and NextFrames return an error if called
 // concurrently. The other methods are safe for concurrent use.
 //
-// Read-ahead is limited to one buffer plus the stream's receive window. A stalled subscription does not block others on
-// the same connection.
+// Read-ahead is limited to one buffer plus the receive window, Config.StreamWindow. A stalled subscription does not
+// block others on the same connection.
 type Subscription struct {
 	client      *Client
 	target      subscribeTarget
@@ -142,7 +142,7 @@ func (s *Subscription) checkOpen(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// fill reads from the event stream. If the stream is lost, it records the interruption and returns nil.
+// fill reads from the event stream. If the event stream is lost, fill records the interruption and returns nil.
 func (s *Subscription) fill(ctx context.Context) error {
 	s.watchContext(ctx)
 	err := s.current.Frames.Fill()
@@ -199,7 +199,7 @@ func (s *Subscription) LiveOffset() uint64 { return s.liveOffset }
 // position and cannot resume.
 func (s *Subscription) HasOffsets() bool { return s.hasOffsets }
 
-// Close unsubscribes. A concurrent call to Next returns ErrClosed. Close may be called more than once.
+// Close unsubscribes and always returns nil. A concurrent Next returns ErrClosed. Close may be called more than once.
 func (s *Subscription) Close() error {
 	s.cancel()
 	s.release()

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/client/internal/eventstream"
 )
 
-// maxRedirects limits the redirects that one request follows.
+// maxRedirects limits the consecutive redirects that a request or publish queue follows before the attempt fails.
 const maxRedirects = 3
 
 // subscribeTarget identifies the shard that a subscription reads, and how to read it.
@@ -38,8 +38,7 @@ type attachment struct {
 	startOffset uint64
 	liveOffset  uint64
 
-	// closed signals the end of the attachment, which stops startLeaderProbe. It is nil unless the subscription is
-	// proxied.
+	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
 	closed chan struct{}
 	// leader is set to the leader's address once a proxied subscription can reach the leader directly.
 	leader atomic.Pointer[string]
@@ -83,7 +82,7 @@ func redirectError(problem string, moved *wire.NotLeader) error {
 	}
 }
 
-// attachAt subscribes at one broker. moved is set if another broker leads the shard.
+// attachAt subscribes at one broker. If another broker leads the shard, it returns the redirect and no attachment.
 func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, addr string) (_ *attachment, lastAddr string, moved *wire.NotLeader, _ error) {
 	cn, err := c.pool.Get(ctx, addr, true)
 	if err != nil {
@@ -96,7 +95,6 @@ func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, a
 	return a, cn.Addr, moved, err
 }
 
-// subscribe sends a subscribe request and waits for its event stream.
 func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (*attachment, *wire.NotLeader, error) {
 	if start.kind != startLatest && !cn.flags.Has(wire.FlagEventOffsets) {
 		return nil, nil, &UnsupportedError{What: "offsets, so a subscription can only start at the latest record"}
@@ -191,7 +189,8 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 	}
 }
 
-// The interval between attempts to reach a leader doubles from minProbeInterval to maxProbeInterval.
+// minProbeInterval and maxProbeInterval limit the doubling interval at which publishers and proxied subscriptions try
+// to reach a leader.
 const (
 	minProbeInterval = 500 * time.Millisecond
 	maxProbeInterval = 30 * time.Second
@@ -202,7 +201,7 @@ var errLeaderReachable = errors.New("switching from a proxying broker to the sha
 // followRedirect subscribes at the leader or, if that is unreachable, through the broker that sent the redirect. Its
 // results are those of attachAt.
 func (c *Client) followRedirect(ctx context.Context, t subscribeTarget, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
-	// The leader has the same address as the redirecting broker, so the client cannot dial the leader directly.
+	// If the leader has the same address as the redirecting broker, the client cannot dial the leader directly.
 	if to.Addr == from && !t.noProxy && c.pool.CanProxy() {
 		return c.attachProxied(ctx, t, start, from, to.NodeID)
 	}

@@ -22,7 +22,7 @@ type decoder struct {
 	// rest contains the remaining records of a partly decoded frame. It aliases either the frame buffer or d.expanded.
 	rest      []byte
 	remaining uint32
-	// next is the first event of rest, without its payload.
+	// next is the event for the first record of d.rest, without its payload.
 	next Event
 	// expanded is the decompressed payload of the last compressed frame.
 	expanded []byte
@@ -40,8 +40,8 @@ type streamEnd struct {
 	addr string
 }
 
-// decode appends events to dst until it has limit events, no complete frame is buffered, or the stream's last frame is
-// next. It consumes the last frame only if dst is empty. It calls gap for each range of missed offsets.
+// decode appends events to dst. It stops when dst reaches the limit, no complete frame is buffered, or the next frame
+// ends the event stream. It consumes that frame only if dst is empty. It calls gap for each range of missed offsets.
 func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *streamEnd, error) {
 	for {
 		dst = d.appendEvents(dst, limit)
@@ -80,7 +80,7 @@ func eventError(err error) error {
 	return &ProtocolError{Where: whereEvent, Err: err}
 }
 
-// appendEvents moves events from rest to dst. The records were validated when the frame was decoded.
+// appendEvents moves records from d.rest to dst, up to the limit. They were validated when the frame was decoded.
 func (d *decoder) appendEvents(dst []Event, limit int) []Event {
 	for d.remaining > 0 && len(dst) < limit {
 		n := 4 + int(binary.BigEndian.Uint32(d.rest))

@@ -26,7 +26,7 @@ type interruption struct {
 }
 
 // notFoundGrace is how long a resume retries not_found, because a broker that has just started may have an incomplete
-// catalog.
+// catalog. After that time, not_found ends the subscription.
 const notFoundGrace = 5 * time.Second
 
 // electionGrace is how long the backoff stays at its minimum while brokers report no reachable leader. Exponential
@@ -64,7 +64,7 @@ func (s *Subscription) detach(l *interruption) {
 	}
 }
 
-// resume opens a new event stream at the current position. Any error except that of ctx ends the subscription.
+// resume opens a new event stream at the current position. A failure ends the subscription, unless ctx has ended.
 func (s *Subscription) resume(ctx context.Context) error {
 	switch {
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
@@ -103,7 +103,6 @@ func (s *Subscription) resume(ctx context.Context) error {
 	}
 }
 
-// errResumeTimeout is the context cause when SubscribeConfig.ResumeTimeout expires.
 var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
 func (s *Subscription) tryResume(ctx context.Context) error {
@@ -118,8 +117,8 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	a, lastAddr, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, lastAddr, err = s.client.attach(ctx, s.target, Earliest(), lastAddr)
-		// A restore lost the records at the current position but kept older records. Skip forward, so that the older
-		// records are not delivered twice.
+		// If the oldest record precedes the position, a restore lost the records at the position but kept older ones.
+		// Skip forward, so that the older records are not delivered twice.
 		if err == nil && a.hasOffsets && a.startOffset < s.Position() {
 			a.close()
 			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)

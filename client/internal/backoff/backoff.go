@@ -7,7 +7,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// A delay is random in [0, 2 x base). The base doubles from Initial to maxBase.
+// Each delay is random between 0 and twice the base delay. The base delay starts at Initial and doubles up to maxBase.
 const (
 	Initial = 100 * time.Millisecond
 	maxBase = time.Second
@@ -27,7 +27,7 @@ func New() *Backoff {
 	return b
 }
 
-// Reset starts a new series.
+// Reset starts a new series: Attempts returns to 0 and the base delay to Initial.
 func (b *Backoff) Reset() {
 	b.Attempts = 0
 	b.ResetDelay()

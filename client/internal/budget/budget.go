@@ -15,7 +15,7 @@ type Waiter struct {
 	done bool
 }
 
-// fits reports whether a record is within the limits. An unused budget admits a record of any size.
+// fits reports whether a record is within the limits. If nothing is acquired, a record of any size fits.
 func (b *Budget) fits(bytes int) bool {
 	return b.records == 0 || b.records < b.MaxRecords && b.bytes+bytes <= b.MaxBytes
 }
@@ -30,7 +30,7 @@ func (b *Budget) TryAcquire(bytes int) bool {
 	return true
 }
 
-// Enqueue queues a request for capacity.
+// Enqueue queues a request for one record's capacity. The caller must receive from Waiter.Granted or call Cancel.
 func (b *Budget) Enqueue(bytes int) *Waiter {
 	w := &Waiter{bytes: bytes, Granted: make(chan struct{}, 1)}
 	b.waiting = append(b.waiting, w)

@@ -85,7 +85,7 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
 	return socket, err
 }
 
-// Dial connects to a resolved address. With checkPort, a QUIC handshake ends early if the port is closed.
+// Dial connects to a resolved address. If checkPort is set, a QUIC handshake fails as soon as the port is found closed.
 func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
 	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
 		if name == transportTCP {
@@ -125,7 +125,7 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
 	if d.transport == transportAuto {
 		conf = conf.Clone()
-		conf.ClientSessionCache = nil // the cache has one session per server name, which QUIC uses
+		conf.ClientSessionCache = nil // the cache has one session per server name, so reserve it for QUIC
 	}
 	c, err := d.dialMux(ctx, addr, conf)
 	if err != nil {
@@ -146,7 +146,7 @@ func (d *Dialer) dialMux(ctx context.Context, addr string, conf *tls.Config) (*t
 	return tcpmux.Client(ctx, secured, d.tcp)
 }
 
-// Close releases the sockets. The caller must have closed all connections.
+// Close waits for the TCP connections to end and closes the UDP socket. The caller must have closed all connections.
 func (d *Dialer) Close() error {
 	d.tcpConns.Wait()
 	if d.endpoint == nil {

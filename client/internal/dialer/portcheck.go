@@ -16,15 +16,15 @@ const (
 	// PortCheckAfter is how long a broker may leave QUIC packets unacknowledged before its port is checked. The checks
 	// repeat at doubling intervals, because hosts limit the rate of ICMP errors.
 	PortCheckAfter = 100 * time.Millisecond
-	// portCheckWait is how long a check waits for an ICMP error.
+	// portCheckWait is how long a check waits for an ICMP error before it assumes that the port is open.
 	portCheckWait = 100 * time.Millisecond
 )
 
 var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.ECONNREFUSED)
 
 // PortClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives
-// QUIC the equivalent of a TCP reset. The client's shared socket is not connected, so it does not receive ICMP errors
-// itself. They are not authenticated, so callers check only a broker that is already unresponsive.
+// QUIC the equivalent of a TCP reset. The check opens its own socket, because the client's shared socket is unconnected
+// and receives no ICMP errors. ICMP errors can be forged, so callers check only a broker that is already unresponsive.
 func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, portCheckWait)
 	defer cancel()

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Race dials addrs in order and returns the first success. It starts the next attempt after stagger or after a failure,
-// so that a dead address at the front costs little. An error for which final returns true ends the race immediately. If
-// all attempts fail, the error is an *AllFailedError. Race waits for its goroutines and passes late successes to
-// discard.
+// Race dials addrs in order and returns the first success. It starts the next attempt after the stagger delay or after
+// a failure, so that a dead address at the front costs little. If the final callback returns true for an error, Race
+// stops and returns that error. If all attempts fail, the error is an *AllFailedError. Race waits for its goroutines
+// and passes late successes to the discard callback.
 func Race[T any](ctx context.Context, addrs []string, stagger time.Duration,
 	dial func(context.Context, string) (T, error), final func(error) bool, discard func(T),
 ) (T, error) {
@@ -40,7 +40,6 @@ func Race[T any](ctx context.Context, addrs []string, stagger time.Duration,
 			results <- result{i, v, err}
 		}()
 	}
-	// drain cancels the remaining attempts and waits for them.
 	drain := func() {
 		cancel()
 		for ; running > 0; running-- {

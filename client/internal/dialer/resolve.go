@@ -16,7 +16,7 @@ type LookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, e
 
 // Resolve returns the IP addresses of host:port in dial order, and the delay between attempts.
 //
-// The address families alternate and the delay is a quarter of stagger if the host has both (RFC 8305), so an
+// If the host has both IPv4 and IPv6 addresses, the families alternate (RFC 8305) and the delay is stagger/4, so an
 // unreachable family costs little. IPv4 comes first because a development broker listens on 127.0.0.1 only.
 func Resolve(ctx context.Context, lookup LookupFunc, addr string, stagger time.Duration) ([]string, time.Duration, error) {
 	host, port, err := net.SplitHostPort(addr)
@@ -74,7 +74,7 @@ func udpAddr(addr string) (*net.UDPAddr, error) {
 	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())), nil
 }
 
-// ValidateAddr checks that a has the form host:port. It does not resolve the host.
+// ValidateAddr checks that an address has the form host:port. It does not resolve the host.
 func ValidateAddr(a string) error {
 	host, port, err := net.SplitHostPort(a)
 	if err != nil {

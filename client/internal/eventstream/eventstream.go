@@ -22,8 +22,8 @@ func (e *Stream) Cancel() { e.Receiver.CancelRead(0) }
 // concurrent use.
 type Matcher struct {
 	mu sync.Mutex
-	// pending is guarded by mu. An entry is removed when both sides have arrived, when the stream's wait ends, or
-	// abandonedTTL after the request's wait ends.
+	// pending is guarded by mu. An entry is removed when the stream and the request have both arrived, when Offer stops
+	// waiting, or abandonedTTL after Await stops waiting.
 	pending map[uint64]*rendezvous
 }
 
@@ -35,8 +35,8 @@ type rendezvous struct {
 	abandoned bool
 }
 
-// abandonedTTL is how long Offer rejects the stream of an abandoned request immediately. A later stream is rejected when
-// its own wait ends.
+// abandonedTTL is how long the Matcher remembers an abandoned request, so that Offer rejects its stream immediately.
+// After that time, Offer rejects the stream only when Offer's context ends.
 const abandonedTTL = time.Minute
 
 // NewMatcher returns an empty Matcher.
@@ -110,7 +110,7 @@ func (m *Matcher) Await(ctx context.Context, id uint64) (*Stream, error) {
 	return e, nil
 }
 
-// forget removes an abandoned entry, unless its stream has already removed it.
+// forget removes an abandoned entry, unless Offer has already removed it.
 func (m *Matcher) forget(id uint64, t *rendezvous) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -39,7 +39,8 @@ type Hooks struct {
 	// Events writes the frames that follow an event stream's hello. If it returns false, the broker delivers the stored
 	// records.
 	Events func(s *Sub) bool
-	// Order runs before an event stream is opened, and can block to delay it. If it returns false, no hello is sent.
+	// Order runs before an event stream is opened, and can block to delay the opening. If it returns false, the stream
+	// is opened but its hello frame is never completed.
 	Order func(s *Sub) (hello bool)
 }
 
@@ -110,7 +111,7 @@ type Broker struct {
 	running  sync.WaitGroup
 	nextSub  atomic.Uint64
 
-	// Counters for tests.
+	// These counters are totals since Start.
 	Conns   atomic.Int64 // accepted connections
 	Auths   atomic.Int64 // auth messages
 	Batches atomic.Int64 // publish frames
@@ -120,7 +121,7 @@ type Broker struct {
 	subs  map[*Sub]struct{}           // guarded by mu
 }
 
-// Start starts a broker.
+// Start returns a broker that is already listening. The caller must call Close or Kill.
 func Start(cfg Config) (*Broker, error) {
 	cfg.Shards = cmp.Or(cfg.Shards, 1)
 	cfg.Flags = cmp.Or(cfg.Flags, wire.StandaloneFlags|wire.IdempotentFlags)

@@ -80,7 +80,7 @@ func listenTCP(addr netip.AddrPort, conf *tls.Config) (*endpoint, error) {
 	return &endpoint{Listener: l, closeSockets: tracked.closeSockets, release: func() error { l.Wait(); return nil }}, nil
 }
 
-// trackingListener remembers the sockets that it has accepted.
+// trackingListener records the sockets that it accepts, so that Kill can close them.
 type trackingListener struct {
 	net.Listener
 	accepted sync.Map

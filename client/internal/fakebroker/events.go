@@ -94,10 +94,10 @@ func (s *Sub) Write(b []byte) bool {
 	return err == nil
 }
 
-// Deliver writes the shard's records, starting at offset from, until the client unsubscribes.
+// Deliver writes the shard's records, starting at the given offset, until the client unsubscribes.
 func (s *Sub) Deliver(from uint64) { s.DeliverTo(from, 0) }
 
-// DeliverTo writes the records at offsets [from, to). If to is 0, there is no upper limit.
+// DeliverTo writes the records at offsets [from, to). An upper limit of 0 means no limit.
 func (s *Sub) DeliverTo(from, to uint64) {
 	for to == 0 || from < to {
 		r, ok := s.b.cfg.Store.read(s.stream.Context(), s.Key, from)
@@ -114,7 +114,7 @@ func (s *Sub) DeliverTo(from, to uint64) {
 	}
 }
 
-// EventFrame encodes a batch.
+// EventFrame encodes records as an event frame that starts at the given base offset, with a count of skipped offsets.
 func EventFrame(base, skipped uint64, records ...[]byte) []byte {
 	return wire.AppendEvents(nil, &wire.Events{
 		HasOffsets: true, Base: base, HasSkipped: skipped > 0, Skipped: skipped, Records: wire.RecordsOf(records...),
@@ -129,7 +129,7 @@ func (s *Sub) Finish(m wire.Message) {
 	_ = s.stream.Close() // fails only if the client has disconnected
 }
 
-// Reset resets the event stream.
+// Reset aborts the event stream, so that the client's read fails instead of returning io.EOF.
 func (s *Sub) Reset() { s.stream.CancelWrite(1) }
 
 // Cancelled returns a channel that is closed when the client unsubscribes.

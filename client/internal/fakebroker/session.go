@@ -131,7 +131,7 @@ type Publish struct {
 	wire.Publish
 	Shard   uint32
 	Records [][]byte
-	// Forwarded makes Accept report that another broker stored the batch.
+	// Forwarded makes Accept report that another broker stored the batch. It has no effect on an idempotent batch.
 	Forwarded bool
 	ss        *session
 }
@@ -164,7 +164,7 @@ func (p *Publish) Store() (offset uint64, refused *wire.RefusedReason) {
 	return st.Append(p.ShardKey(), p.Records...), nil
 }
 
-// Accept stores the records and responds.
+// Accept stores the records and responds if the publish asked for a response. It rejects an invalid sequence number.
 func (p *Publish) Accept() {
 	offset, refused := p.Store()
 	switch {
@@ -192,7 +192,7 @@ func (p *Publish) Fail(code wire.Code, retry wire.Retry, reason string, retryAft
 	}))
 }
 
-// Send writes any message on the publish's stream.
+// Send writes an arbitrary message to the transport stream on which the publish arrived.
 func (p *Publish) Send(m wire.Message) { p.ss.send(m) }
 
 // CloseConn closes the publisher's connection.

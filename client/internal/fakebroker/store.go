@@ -87,7 +87,7 @@ func (st *Store) SkipOffset(k ShardKey) {
 	st.notifyLocked()
 }
 
-// Trim removes the records before oldest.
+// Trim removes the records below the given offset, as retention does.
 func (st *Store) Trim(k ShardKey, oldest uint64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -96,7 +96,7 @@ func (st *Store) Trim(k ShardKey, oldest uint64) {
 	sh.oldest = oldest
 }
 
-// Records returns a shard's retained records.
+// Records returns a shard's retained records. A skipped offset appears as an empty string.
 func (st *Store) Records(k ShardKey) []string {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -167,7 +167,7 @@ type run struct {
 	records [][]byte
 }
 
-// read waits for records at or after from. It returns false when ctx ends.
+// read waits for records at or after the given offset, and returns up to 64. It returns false when ctx ends.
 func (st *Store) read(ctx context.Context, k ShardKey, from uint64) (run, bool) {
 	for {
 		st.mu.Lock()

@@ -21,7 +21,7 @@ type Buffer struct {
 	// buf[start:end] was read and not yet consumed.
 	buf        []byte
 	start, end int
-	// err is the error of the last Read. Fill reports it after the complete frames before it are consumed.
+	// err is the error of the last Read. If that Read also returned data, the next Fill reports the error.
 	err error
 	// full is set if the last Read filled the buffer, which suggests that a larger buffer would save calls.
 	full bool
@@ -71,7 +71,6 @@ func (f *Buffer) Fill() error {
 	return nil
 }
 
-// readError returns f.err, or io.ErrUnexpectedEOF if the stream ended within a frame.
 func (f *Buffer) readError() error {
 	if errors.Is(f.err, io.EOF) && f.end > f.start {
 		return io.ErrUnexpectedEOF
@@ -82,7 +81,7 @@ func (f *Buffer) readError() error {
 // ClearError allows reading to continue after a deadline was exceeded.
 func (f *Buffer) ClearError() { f.err = nil }
 
-// prepareRead frees space after end. It moves an incomplete frame to the front, and grows or shrinks the buffer. The
+// prepareRead frees space after f.end. It moves an incomplete frame to the front, and grows or shrinks the buffer. The
 // buffer grows only as bytes arrive, never because of a declared length.
 func (f *Buffer) prepareRead() {
 	have := f.end - f.start

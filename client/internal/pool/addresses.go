@@ -17,7 +17,7 @@ type addrEntry struct {
 	learned bool
 }
 
-// maxLearned limits the addresses that are learned from the topology.
+// maxLearned limits the addresses that are learned from the topology. At the limit, a new address evicts another.
 const maxLearned = 64
 
 func newAddressBook(configured []string) *addressBook {
@@ -92,7 +92,7 @@ const (
 	outageGrace = 5 * time.Second
 	// failureTTL is how long a failed dial is remembered.
 	failureTTL = time.Minute
-	// maxDialRecords limits the addresses that are remembered.
+	// maxDialRecords limits the addresses whose dial results are remembered. At the limit, all are discarded.
 	maxDialRecords = 4 * maxLearned
 )
 
@@ -100,10 +100,10 @@ const (
 // concurrent use.
 type reachability struct {
 	byAddr map[string]dialRecord
-	// canProxy reports whether the most recently connected broker supports proxying. Without it, the only option is to
-	// keep dialing.
+	// canProxy reports whether the most recently connected broker supports proxying. If it does not, no broker counts
+	// as unreachable, because the client can only keep dialing.
 	canProxy bool
-	// learnedConnected and learnedFailed record whether a dial to any discovered address has succeeded or failed.
+	// learnedConnected and learnedFailed record whether a dial to any learned address has succeeded or failed.
 	learnedConnected, learnedFailed bool
 }
 
@@ -135,7 +135,8 @@ func (r *reachability) recordFailure(addr string, learned bool, err error, now t
 	r.store(addr, d)
 }
 
-// isUnreachable reports whether to use a proxy instead of waiting for addr.
+// isUnreachable reports whether to use a proxy instead of waiting for addr. A dial must have failed recently, and addr
+// must have never connected or have been failing for outageGrace.
 func (r *reachability) isUnreachable(addr string, now time.Time) bool {
 	d := r.byAddr[addr]
 	return r.canProxy && now.Sub(d.lastFailure) < failureTTL && (!d.everConnected || d.lastFailure.Sub(d.firstFailure) >= outageGrace)

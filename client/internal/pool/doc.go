@@ -4,8 +4,8 @@
 // dial. The address list starts with the configured brokers and grows through [Pool.Learn]. An address moves to the end
 // of the list when its broker fails. The pool also records which brokers are unreachable, so that callers can use a proxy.
 //
-// One goroutine per connection closes it if the network path is lost or, when another broker is known, if the broker
-// stops responding.
+// One goroutine monitors each connection. It closes the connection if the network path is lost, or if the broker stops
+// responding and another broker is known.
 //
 // The pool sends no protocol messages. Its user supplies authentication and error types through [Config].
 package pool

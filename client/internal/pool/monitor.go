@@ -91,7 +91,7 @@ const (
 	ackTail = 50 * time.Millisecond
 	// minSilenceRTTs is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
 	minSilenceRTTs = 8
-	// minUnackedPackets is the minimum number of unacknowledged packets.
+	// minUnackedPackets is how many packets must be unacknowledged before a broker counts as unresponsive.
 	minUnackedPackets = 3
 	// maxSilenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
 	// and the broker's packets may be waiting in the socket.
@@ -105,7 +105,7 @@ type silenceDetector struct {
 	received      uint64        // PacketsReceived at the last sample
 	lastReceived  time.Time     // when received last changed
 	sent          uint64        // PacketsSent up to ackTail after lastReceived
-	awaitingAck   bool          // a later packet was sent
+	awaitingAck   bool          // a packet that needs an acknowledgement was sent after ackTail
 	lastSample    time.Time     // the time of the last sample
 	waited        time.Duration // time spent with awaitingAck set
 	waitedAtCheck time.Duration // the value of waited at the last port check
@@ -160,7 +160,7 @@ func (w *pauseDetector) shouldProbe(received uint64) bool {
 	return w.length == 2*(w.usualLength+1)
 }
 
-// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go cannot send a PING.
+// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go has no API to send a PING.
 func sendProbe(link transport.QUIC) (sent bool) {
 	s, err := link.Conn.OpenStream()
 	if err != nil {

@@ -60,7 +60,7 @@ type Config[C Member] struct {
 
 	// Go starts the pool's goroutines. The owner waits for them after Close.
 	Go func(func())
-	// Open connects to ip, to which addr resolved, and authenticates. learned is false for a configured address.
+	// Open connects to ip, a resolved form of addr, and authenticates. The learned flag is false if addr is configured.
 	Open func(ctx context.Context, addr, ip string, learned bool) (C, error)
 	// Serve runs for each pooled connection, and returns when the connection has closed.
 	Serve func(C)
@@ -103,8 +103,8 @@ func New[C Member](lifetime context.Context, cfg Config[C]) *Pool[C] {
 	return p
 }
 
-// Get returns a connection to target, or to any broker if target is empty. If slot is set, it also reserves a
-// subscription slot, which the caller must return with Release.
+// Get returns a connection to target, or to any broker if target is empty. If the slot parameter is true, Get also
+// reserves one of the connection's subscription slots, which the caller must return with Release.
 //
 // If another broker is known, Get waits at most DialStagger for a specific target, so that a caller that was redirected
 // to a dead broker can try another. The dial continues for later callers.
@@ -184,7 +184,7 @@ func (p *Pool[C]) pick(target string, slot bool) (none C, ok bool) {
 	return none, false
 }
 
-// Retire stops returning cn, because its broker is shutting down, and demotes the broker's address.
+// Retire excludes cn from later Get calls, because its broker is shutting down, and demotes the broker's address.
 func (p *Pool[C]) Retire(cn *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,8 +210,8 @@ func (p *Pool[C]) MarkDraining(addr string) {
 	}
 }
 
-// FailOver demotes a broker that temporarily cannot serve, and its connections. It returns the address to try instead,
-// or "" if the caller should request any broker.
+// FailOver moves a broker that temporarily cannot serve, and its connections, to the end of the order of preference. It
+// returns the address to try instead, or "" if the caller should request any broker.
 func (p *Pool[C]) FailOver(addr string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -223,7 +223,7 @@ func (p *Pool[C]) FailOver(addr string) string {
 	if other == "" || !p.reachability.bootstrapOnly() || !p.addresses.isLearned(other) {
 		return other
 	}
-	// The address is probably unreachable too, so it is tried in the background.
+	// Only configured addresses have worked so far, so dial this learned address in the background instead.
 	p.addresses.demote(other)
 	if !p.closed && p.dials[other] == nil {
 		p.dial(other)
@@ -231,7 +231,8 @@ func (p *Pool[C]) FailOver(addr string) string {
 	return ""
 }
 
-// recordDial records the outcome of dialing addrs in order. cn is nil if all failed. The caller holds mu.
+// recordDial records a success for cn's address and a failure for each address before it in addrs. cn is nil if all
+// failed. The caller holds mu.
 func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
 	for _, addr := range addrs {
 		if cn != nil && cn.Addr == addr {
@@ -249,7 +250,7 @@ func (p *Pool[C]) CanProxy() bool {
 	return p.reachability.canProxy
 }
 
-// Unreachable reports whether the shards of the broker at addr should be proxied.
+// Unreachable reports whether dials to addr fail and a proxy is available, so that callers should use the proxy.
 func (p *Pool[C]) Unreachable(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -270,8 +271,8 @@ func (p *Pool[C]) OnlyBroker(addr string) bool {
 	return p.addresses.firstExcept(addr) == ""
 }
 
-// FailsFast reports whether a dial to addr should fail as soon as its UDP port is found closed. Otherwise the handshake
-// is retransmitted, because the broker may still be starting or may be the only one.
+// FailsFast reports whether a dial to addr should fail as soon as its UDP port is found closed. It returns false for
+// the only known broker, and for a configured broker that has never connected and may still be starting.
 func (p *Pool[C]) FailsFast(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

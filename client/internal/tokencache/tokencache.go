@@ -29,7 +29,7 @@ type Cache struct {
 	renewAt  time.Time // guarded by mu; when Refresh calls the source, or zero for never
 }
 
-// New returns a Cache that uses source if it is set, otherwise the file at path if it is set, otherwise static.
+// New returns a Cache that uses the first of these that is set: the source function, the file path, the static token.
 func New(source func(context.Context) (string, error), path, static string) *Cache {
 	t := &Cache{now: time.Now}
 	switch {
@@ -53,14 +53,14 @@ func (t *Cache) Reload() {
 	t.invalidateFile()
 }
 
-// invalidateFile demotes a token from a file to the fallback. The caller holds mu.
+// invalidateFile makes Get reread the token file, and keeps the current token as the fallback. The caller holds mu.
 func (t *Cache) invalidateFile() {
 	if t.fromFile && t.current != "" {
 		t.fallback, t.current = t.current, ""
 	}
 }
 
-// Get returns the current token, and calls the source if there is none.
+// Get returns the current token, and calls the source if there is none. It rereads a token file after fileTokenAge.
 func (t *Cache) Get(ctx context.Context) (string, error) {
 	t.mu.Lock()
 	if t.fromFile && !t.now().Before(t.rereadAt) {
@@ -154,7 +154,7 @@ func (t *Cache) set(token string) {
 }
 
 // nextRenewal returns when to call the token source, or zero for never. A source that keeps returning a cached token is
-// called more often as the expiry approaches, and less often after it.
+// called more often as the expiry approaches, and less often after the expiry.
 func nextRenewal(now, expires time.Time) time.Time {
 	if expires.IsZero() {
 		return time.Time{}
