@@ -75,7 +75,7 @@ type Output struct {
 	// Bundle contains the CAs that clients must trust.
 	Bundle []byte
 	Phase  Phase
-	// Waits explains why the current rotation phase cannot end yet, or is empty.
+	// Waits explains why the current rotation phase cannot end yet. It is empty if no rotation is waiting.
 	Waits string
 	// Next is the latest time at which Step must be called again.
 	Next         time.Time

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// reportTimeout is how long a rotation waits for running brokers that do not report their certificates, such as those
-// of an older release. The kubelet updates their files well within this time.
+// reportTimeout is how long a rotation phase waits for running brokers that do not report their certificates, such as
+// those of an older release. It then ignores them, because the kubelet has long since updated their files.
 const reportTimeout = time.Hour
 
 // Event reasons.
@@ -51,7 +51,7 @@ func (s *caState) bootstrap(in *Input) ([]Event, error) {
 		"the CA private key is missing or invalid; rotating to CA %s, and trusting the old CA until all brokers use the new CA", formatSerial(ca.cert))}}, nil
 }
 
-// startRotation starts a rotation if one is due or was requested.
+// startRotation starts a rotation if one was requested, or if the current CA is due for renewal or not valid yet.
 func (s *caState) startRotation(in *Input) ([]Event, error) {
 	var cause string
 	switch {

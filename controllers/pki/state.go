@@ -51,7 +51,7 @@ func readState(d Data) caState {
 		s.phase = PhaseStable
 	}
 	if s.phase == PhaseStable {
-		s.next = nil // no rotation is in progress
+		s.next = nil
 	}
 	return s
 }
@@ -64,7 +64,7 @@ func readAuthority(cert, key []byte) *authority {
 	return &authority{cert: c, key: k}
 }
 
-// encode returns the contents of the CA's Secret. It returns the argument before if the contents are unchanged.
+// encode returns the contents of the CA's Secret. If they are unchanged, it returns the map that was passed in.
 func (s *caState) encode(before Data) (Data, error) {
 	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.phaseStart.UTC().Format(time.RFC3339)), keyRequested: []byte(s.handledRequest)}
 	for _, a := range []struct {

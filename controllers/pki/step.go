@@ -10,7 +10,7 @@ import (
 // rotationPollInterval is the delay between steps during a rotation, because brokers' reports trigger no watch event.
 const rotationPollInterval = 5 * time.Second
 
-// Step computes the desired contents of the Secrets without modifying in. Contents that need no change are returned byte
+// Step computes the desired contents of the Secrets without modifying its input. Unchanged contents are returned byte
 // for byte, so a second step changes nothing. After an error the caller must write nothing, and may retry.
 func Step(in Input) (Output, error) {
 	if in.Hold <= 0 {
@@ -74,7 +74,7 @@ func (s *caState) advancePhase(in *Input, out *Output) error {
 	return nil
 }
 
-// finishRotation ends the rotation once all brokers use leaves signed by the new CA.
+// finishRotation ends the rotation once Input.Hold has elapsed and all running brokers use leaves from the new CA.
 func (s *caState) finishRotation(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	out.Waits = s.holdMessage(in)
 	if out.Waits == "" {
@@ -93,7 +93,7 @@ func (s *caState) holdMessage(in *Input) string {
 	return ""
 }
 
-// issueAll issues the leaves that are missing, due for renewal or signed by the wrong CA.
+// issueAll fills out.Leaves, reissuing a leaf if reissueReason or acceptsIssuer requires it. It returns all leaves.
 func (s *caState) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, error) {
 	out.Leaves = make(map[string]Data, len(in.Wanted))
 	certs := make(map[string]*x509.Certificate, len(in.Wanted))

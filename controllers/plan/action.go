@@ -21,14 +21,14 @@ type Plan struct {
 	// Look is the maximum delay before the next observation, because the awaited change may trigger no watch event. Zero
 	// means the normal poll interval.
 	Look time.Duration
-	// InSync reports that any one pod may be evicted.
+	// InSync reports that the cluster is healthy enough for the PodDisruptionBudget to allow one eviction, of any pod.
 	InSync bool
-	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
+	// UnreadyEvictable reports that exactly one pod is unready, and that it may be evicted because no quorum needs it.
 	UnreadyEvictable bool
 	// Pinned reports that no pod may be evicted because a PVC is terminating. Even a single broker then needs a
 	// PodDisruptionBudget.
 	Pinned bool
-	// Drained lists the pods that may be evicted although InSync is false, because a user has drained their brokers.
+	// Drained lists the pods of drained brokers, which may be evicted although InSync is false. Set only while paused.
 	Drained []string
 	// Memory must be passed back in the next Observed.
 	Memory Memory
@@ -38,8 +38,7 @@ type Plan struct {
 type Wait struct {
 	// Condition is the condition type and Reason the condition reason. Both are constants from api/v1alpha1.
 	Condition, Reason string
-	// Message is the human-readable explanation.
-	Message string
+	Message           string
 	// Stopped reports that progress requires user intervention or an external change.
 	Stopped bool
 }

@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
+// balanceInterval is the minimum time between two Balance actions.
 const balanceInterval = time.Minute
 
 // balanceLeaders requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also

@@ -28,7 +28,7 @@ func BrokerOf(c *admin.ClusterStatus, pod string) *admin.ClusterBroker {
 	return found
 }
 
-// podOf returns the name of b's pod in the StatefulSet named set, or "" if b runs elsewhere.
+// podOf returns the name of b's pod in the given StatefulSet, or "" if b runs elsewhere.
 func podOf(b *admin.ClusterBroker, set string) string {
 	for _, address := range []string{b.Peer, b.Client} {
 		host, _, err := net.SplitHostPort(address)

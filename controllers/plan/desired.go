@@ -26,7 +26,7 @@ type Desired struct {
 
 const defaultPerBrokerTimeout = 15 * time.Minute
 
-// DesiredOf returns the desired state of b.
+// DesiredOf returns the desired state of b. Replicas comes from the spec, regardless of the autoscaler.
 func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 	d := Desired{
 		Replicas: b.Replicas(), ReplicationFactor: b.ReplicationFactor(), Voters: b.Voters(),

@@ -16,8 +16,8 @@
 //   - scaleDown drains and removes one pod at a time.
 //   - balanceLeaders moves leadership to the preferred leaders.
 //
-// The first planner that disrupts a broker, or is waiting to, ends the sequence, so only one disruptive operation runs at a
-// time. Hibernation replaces the whole sequence. Volume expansion is always planned, after all other actions.
+// The first planner that disrupts a broker, or is waiting to, ends the sequence, so only one disruptive operation runs
+// at a time. Hibernation and forced recovery replace the sequence. Volume expansion is always planned last.
 //
 // # Invariants
 //

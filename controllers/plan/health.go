@@ -39,7 +39,7 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 			}
 			continue
 		}
-		// A broker that is outside the replica count and is down or out of sync is a problem only until it is drained.
+		// A broker outside the replica count needs no pod once it is drained. Until then, it must be up and in sync.
 		if ok && ordinal >= v.replicas() && !slices.Contains(except, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
 			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, pod), true
 		}
@@ -170,7 +170,7 @@ func (v *view) isFullyServing(p *Pod) bool {
 // timedOut reports whether a pod has been unhealthy for longer than PerBrokerTimeout.
 func (v *view) timedOut(p *Pod) bool { return v.Now.Sub(v.unhealthySince(p)) > v.want.PerBrokerTimeout }
 
-// unhealthySince returns when a pod was first seen unready or out of sync, or v.Now if no such time is recorded.
+// unhealthySince returns when a pod became unready or was first seen out of sync, or v.Now if that is not recorded.
 func (v *view) unhealthySince(p *Pod) time.Time {
 	if !p.Ready {
 		return p.Since

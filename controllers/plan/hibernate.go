@@ -37,7 +37,7 @@ func (v *view) hibernate() decision {
 	return r
 }
 
-// awaitTermination returns a decision that blocks later planners while a pod with an ordinal of at least from exists.
+// awaitTermination blocks later planners while any pod with the given ordinal or a higher one exists.
 func (v *view) awaitTermination(from int32) decision {
 	surplus := v.podsFrom(from)
 	if len(surplus) == 0 {
@@ -54,8 +54,8 @@ func (v *view) awaitTermination(from int32) decision {
 	return blockedOn(w)
 }
 
-// transferMetadataToPodZero returns the action that transfers metadata leadership to the broker in pod 0. It returns false if
-// that broker already leads or cannot lead, in which case hibernation proceeds without a transfer.
+// transferMetadataToPodZero returns the action that transfers metadata leadership to the broker in pod 0. It returns
+// false if that broker already leads or cannot lead, or after transferTimeout. Hibernation then skips the transfer.
 func (v *view) transferMetadataToPodZero() (Action, bool) {
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return nil, false

@@ -6,13 +6,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// lostVolumeGrace is how long the operator waits before it replaces a lost volume. The volume's node may register again
-// under the same name.
+// lostVolumeGrace is the minimum age of a pod before its lost volume is replaced. During this time, the volume's node
+// may register again under the same name.
 const lostVolumeGrace = time.Minute
 
 // replaceLostVolume deletes a PVC whose volume is permanently lost, and the pod that would wait for that volume
-// forever. It replaces one PVC at a time, and only if every group has a majority without the broker and the volume had
-// no shard's only copy.
+// forever. It replaces one PVC at a time, and only if checkDataSurvives finds that the other brokers have all the data.
 func (v *view) replaceLostVolume() decision {
 	for _, ordinal := range v.ordinals() {
 		c, p := v.claim(ordinal), v.pods[ordinal]

@@ -21,7 +21,7 @@ type Observed struct {
 	Pods []Pod
 	// Claims lists the PVCs created from the StatefulSet's template, including those of deleted pods.
 	Claims []Claim
-	// Missing lists the PVCs of stopped brokers that no longer exist.
+	// Missing lists the PVCs that stopped brokers used but that have since been deleted.
 	Missing []MissingClaim
 	// Cluster is the status that the brokers report, or nil if no broker is reachable.
 	Cluster *admin.ClusterStatus
@@ -33,7 +33,7 @@ type Observed struct {
 
 // StatefulSet is the observed state of the brokers' StatefulSet.
 type StatefulSet struct {
-	// Replicas is spec.replicas.
+	// Replicas is spec.replicas, not the number of pods that exist.
 	Replicas int32
 	// UpdateRevision is the revision of the newest pod template. It may be stale while Synced is false.
 	UpdateRevision string
@@ -43,7 +43,7 @@ type StatefulSet struct {
 	ClaimSize *resource.Quantity
 }
 
-// Pod is the observed state of one pod. See PodOf.
+// Pod is the observed state of one pod. PodOf derives it from a Kubernetes pod.
 type Pod struct {
 	Name string
 	// UID is the precondition for deleting the pod, so that a new pod with the same name is not deleted.
@@ -77,7 +77,7 @@ type Claim struct {
 	Expandable bool
 	// Problem explains why the last resize failed or why the PVC is pending. It is empty if no problem is known.
 	Problem string
-	// Lost explains why the volume is permanently lost, such as a deleted node. It is empty if the volume exists.
+	// Lost explains why the volume is permanently lost, for example that its node was deleted. It is otherwise empty.
 	Lost string
 	// Terminating reports that the PVC was deleted and will disappear when its pod stops.
 	Terminating bool

@@ -13,8 +13,8 @@ const (
 	requeueInProgress  = 2 * time.Second // an operation is in progress
 )
 
-// Next returns the plan that moves the cluster from o towards d. It runs the planners in an order in which no planner
-// has to wait for a later one. For a paused cluster, the plan has no actions, and Plan.Replicas is 0 if there is no
+// Next returns the plan that moves the cluster from o towards d. The planners are ordered so that none has to wait for
+// a later one. For a paused cluster, the plan has no actions and keeps the current replica count, which is 0 without a
 // StatefulSet.
 func Next(o Observed, d Desired) Plan {
 	v := newView(o, d)

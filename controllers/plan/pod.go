@@ -60,8 +60,8 @@ var stuckReasons = []string{
 
 const reasonCrashLoop = "CrashLoopBackOff"
 
-// A container counts as crash-looping, even while it is running, if it has restarted at least crashLoopRestarts times and
-// its last run was shorter than crashLoopMaxRunTime.
+// An unready container counts as crash-looping, even while it is running, if it has restarted at least
+// crashLoopRestarts times and its last run was shorter than crashLoopMaxRunTime.
 const (
 	crashLoopRestarts   = 3
 	crashLoopMaxRunTime = time.Minute

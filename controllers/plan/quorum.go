@@ -44,8 +44,8 @@ func (v *view) changeQuorum() decision {
 	}
 }
 
-// groupWithSurplusVoter returns a group that has a voter outside its target set. It ignores voters on draining brokers,
-// which the drain removes.
+// groupWithSurplusVoter returns a group that has a voter on a broker that is no longer assigned to the group. It
+// ignores voters on draining brokers, which the drain removes.
 func (v *view) groupWithSurplusVoter() (uint32, bool) {
 	for i := range v.Cluster.Groups {
 		g := &v.Cluster.Groups[i]

@@ -42,9 +42,9 @@ func (v *view) checkRecovery() (Wait, bool) {
 	return Wait{}, true
 }
 
-// forceRecovery restarts all brokers at once, so that they load the recovery setting, which has changed the pod
-// template's hash. A rolling restart is unnecessary because quorum is already lost, and the surviving broker refuses to
-// recover while another member runs without the setting.
+// forceRecovery restarts all brokers at once, so that they load the recovery setting. That setting changes the pod
+// template, so the pods to restart are the outdated ones. A rolling restart would not work, because the surviving
+// broker refuses to recover while another member runs without the setting.
 func (v *view) forceRecovery() decision {
 	if w, ok := v.checkRecovery(); !ok {
 		return blockedOn(w)

@@ -10,7 +10,7 @@ import (
 // NextRelays returns the plan for a relay pool. Relays are stateless and redirect their clients at shutdown, so the plan
 // decides only the replica count and the next pod to restart.
 func NextRelays(o Observed, d Desired) Plan {
-	// Relays are judged by pod readiness alone.
+	// Relays have no quorum or volumes, so their health depends only on the state of their pods.
 	o.Cluster, o.Claims = nil, nil
 	v := newView(o, d)
 	n := d.Replicas
@@ -38,8 +38,8 @@ func NextRelays(o Observed, d Desired) Plan {
 	return p
 }
 
-// scaleRelays scales the pool to n pods. It adds pods all at once but removes them one at a time, so that the remaining
-// relays receive the clients of only one relay at a time.
+// scaleRelays scales the pool to n pods. It adds pods all at once. Except for hibernation, it removes them one at a
+// time, so that the remaining relays receive the clients of only one relay at a time.
 func (v *view) scaleRelays(n int32) decision {
 	current := v.replicas()
 	var r decision

@@ -57,7 +57,7 @@ func (v *view) scaleDownFinished() bool {
 	return len(v.podsFrom(v.replicas())) == 0 && len(v.scaledDownMembers()) == 0
 }
 
-// podsFrom returns, in ascending order, the ordinals of existing pods that are at least from.
+// podsFrom returns, in ascending order, the ordinals of existing pods with the given ordinal or a higher one.
 func (v *view) podsFrom(from int32) []int32 {
 	var surplus []int32
 	for ordinal := range v.pods {

@@ -102,11 +102,11 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 	return Wait{}, false
 }
 
-// deadPods returns the pods in old that are stuck or have timed out, and whose brokers are down. Replacing them does not
-// reduce availability.
+// deadPods returns the outdated pods that are stuck or have timed out, and whose brokers are down. Replacing them does
+// not reduce availability.
 func (v *view) deadPods(old []*Pod) []*Pod {
-	// The status of any broker is sufficient here, even without quorum. A pod that is unready and unreachable serves
-	// nothing, and replacing it may restore quorum.
+	// A status report from any broker is enough to tell which brokers are down, even without quorum. Requiring quorum
+	// would block the replacements that may restore it.
 	statusKnown := v.Cluster != nil || !v.anyPodReady()
 	var dead []*Pod
 	for _, p := range old {
@@ -179,8 +179,8 @@ func (v *view) rollSingle(p *Pod, progress Wait) decision {
 }
 
 // isSuperseded reports whether a user probably changed the template because the outdated pod p failed, so that waiting
-// for p is pointless. It assumes so if a healthy pod that is older than p has the newest template, which indicates a
-// rollback. It also assumes so if no healthy pod is newer than p or shares p's template.
+// for p is pointless. There are two signs of this. After a rollback, a healthy pod that is older than p has the newest
+// template. After a fix, p was the first pod to fail: no healthy pod is newer than p or shares p's template.
 func (v *view) isSuperseded(p *Pod) bool {
 	untried := true
 	for i := range v.Pods {

@@ -54,13 +54,13 @@ func (v *view) isRepair(kind stopKind, ordinal int32) bool {
 	}
 }
 
-// checkVolumes keeps pods from stopping while a PVC is terminating. Kubernetes removes such a PVC as soon as its pod
-// has stopped.
+// checkVolumes keeps pods from stopping while a running pod's PVC is terminating. Kubernetes removes such a PVC as soon
+// as its pod has stopped.
 func (v *view) checkVolumes(kind stopKind, ordinal int32) (Wait, bool) {
 	repair := v.isRepair(kind, ordinal)
 	claims := slices.DeleteFunc(v.endangeredClaims(), func(c *Claim) bool {
-		// Another pod's PVC does not block a repair. A retained volume does not block stopAll, but blocks other stops,
-		// after which the StatefulSet would create an empty PVC in place of the deleted one.
+		// Another pod's PVC does not block a repair. A retained volume does not block stopAll. It does block other
+		// stops, because the StatefulSet would restart the pod with a new, empty PVC.
 		return repair && c.Ordinal != ordinal || kind == stopAll && c.Retained
 	})
 	if len(claims) > 0 {
@@ -80,8 +80,8 @@ func (v *view) checkShards(kind stopKind, ordinal int32) (Wait, bool) {
 }
 
 // checkCopies checks that groups keep their quorum, and that stopping the pod does not destroy the only copy of a
-// shard. A restart, eviction or hibernation is allowed, because the copy stays on the volume. The shard is unavailable
-// until the pod returns.
+// shard. Such a copy does not block a restart, eviction or hibernation, because it stays on the volume. The shard is
+// then unavailable until the pod returns.
 func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 	switch kind {
 	case stopRestart:
@@ -117,8 +117,8 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 	if w, ok := v.checkQuorumWithout(b, true); !ok {
 		return w, false
 	}
-	// The broker also reports CanStop as false for single-replica groups. Allow the restart in that case, because such
-	// groups are unavailable during any restart.
+	// CanStop is also false if the broker is a group's only replica. Allow the restart in that case, because such a
+	// group is unavailable during any restart.
 	if b.CanStop || len(groupsLosingMajority(v.Cluster, b.Node, false)) > 0 {
 		return Wait{}, true
 	}

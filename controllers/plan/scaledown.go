@@ -44,7 +44,7 @@ func (v *view) scaleDown() decision {
 		return blockedOn(w, progress, w.forCondition(v1alpha1.ConditionScaleSafe))
 	}
 	if p != nil && !p.Terminating.IsZero() {
-		// Wait for the replacement pod. The broker stays drained across the restart.
+		// Wait until the StatefulSet has recreated the terminating pod. The broker stays drained across the restart.
 		return blockedOn(v.podTerminatingWait(p), progress)
 	}
 	return v.removeLastPod(last, progress, "broker "+b.Node+" is drained")

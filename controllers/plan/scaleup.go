@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// createStatefulSet plans the creation of a missing StatefulSet. The replica count covers every existing pod, because
-// the StatefulSet controller would immediately delete surplus pods, drained or not.
+// createStatefulSet plans the creation of a missing StatefulSet. The replica count covers every pod that is not
+// terminating, because the StatefulSet controller would immediately delete surplus pods, drained or not.
 func (v *view) createStatefulSet() Plan {
 	n := v.want.Replicas
 	_, start := v.checkStart(maxReplicas)
@@ -36,7 +36,7 @@ func (v *view) createStatefulSet() Plan {
 }
 
 // scaleUp raises the replica count to the desired value in one step, regardless of other operations, because new pods
-// disrupt no broker. It also reverts an external scale-down of the StatefulSet.
+// disrupt no broker. Only checkStart can block it. It also reverts an external scale-down of the StatefulSet.
 func (v *view) scaleUp() decision {
 	n, current := v.want.Replicas, v.replicas()
 	cause := ""
@@ -63,9 +63,9 @@ func (v *view) scaleUp() decision {
 // maxReplicas is the largest replica count that a spec allows.
 const maxReplicas = 99
 
-// requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if the count from is
-// already sufficient. If a user scaled the StatefulSet down directly, this restarts the removed brokers so that they
-// can be drained.
+// requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if the given count is
+// already sufficient. If a user scaled the StatefulSet down directly, scaleUp uses the result to restart the removed
+// brokers, so that they can be drained.
 func (v *view) requiredReplicas(from int32) (n int32, needCause string) {
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return 0, ""
@@ -100,7 +100,7 @@ func (v *view) undrain() decision {
 	return r
 }
 
-// unmarkClaims returns the actions that clear AnnotationDrained from PVCs with ordinals below retained.
+// unmarkClaims returns the actions that clear AnnotationDrained from the PVCs within the given replica count.
 func (v *view) unmarkClaims(retained int32) []Action {
 	var actions []Action
 	for i := range v.Claims {

@@ -51,13 +51,13 @@ func (v *view) expandStorage() decision {
 		r.addWaits(w, w.forCondition(v1alpha1.ConditionProgressing))
 		return r
 	}
-	if len(v.terminatingClaims()) > 0 { // Terminating PVCs cannot grow, so the template update must wait.
+	if len(v.terminatingClaims()) > 0 { // terminating PVCs cannot grow, so the template update must wait
 		return r
 	}
 	return v.updateClaimTemplate(r)
 }
 
-// updateClaimTemplate recreates the StatefulSet if its volume claim template requests less than the desired size.
+// updateClaimTemplate adds an action to r that recreates the StatefulSet if its PVC template is below the desired size.
 func (v *view) updateClaimTemplate(r decision) decision {
 	current, size := v.StatefulSet.ClaimSize, v.want.StorageSize
 	if current == nil || current.Cmp(*size) == 0 {

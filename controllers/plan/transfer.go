@@ -42,8 +42,8 @@ func (v *view) transferLeaders(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 	return a, len(a.Transfers) > 0
 }
 
-// successor returns the caught-up voter that should take over g from the broker from. It prefers a broker without a
-// clock problem, then a broker that needs no restart, then the broker that leads the fewest groups.
+// successor returns the caught-up voter that should replace g's current leader. It prefers a broker without a clock
+// problem, then a broker that needs no restart, then the broker that leads the fewest groups.
 func (v *view) successor(g *admin.ClusterGroup, from string, leaderCounts map[string]int) (string, bool) {
 	var candidates []string
 	for i := range g.Members {

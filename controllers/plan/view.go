@@ -41,7 +41,6 @@ func newView(o Observed, d Desired) *view {
 	return v
 }
 
-// replicas returns the StatefulSet's current spec.replicas.
 func (v *view) replicas() int32 { return v.StatefulSet.Replicas }
 
 func (v *view) podName(ordinal int32) string { return fmt.Sprintf("%s-%d", v.Name, ordinal) }
@@ -54,6 +53,7 @@ func (v *view) claim(ordinal int32) *Claim {
 	return &v.Claims[i]
 }
 
+// ordinals returns the ordinals within the StatefulSet's replica count, whether or not their pods exist.
 func (v *view) ordinals() []int32 {
 	all := make([]int32, v.replicas())
 	for i := range all {

@@ -38,8 +38,8 @@ func terminatingWait(claims []*Claim) Wait {
 		"terminating PVCs: %s; stopping a pod destroys its volume, so do not delete these pods; run 'kubectl felix recover' to see how to save the volumes", abridgeNames(names))
 }
 
-// checkStart reports whether the first n pods may be created. The StatefulSet would give a broker with a missing PVC an
-// empty volume, and the cluster would then treat the shards on its retained volume as lost.
+// checkStart reports whether the first n pods may be created. They may not if a PVC with a retained volume is missing
+// or terminating. Its broker would get an empty volume, and the cluster would treat the retained shards as lost.
 func (v *view) checkStart(n int32) (Wait, bool) {
 	var vanishing []*Claim // PVCs that will disappear once their pods have stopped
 	for i := range v.Claims {
@@ -63,7 +63,6 @@ func (v *view) checkMissingClaims(n int32) (Wait, bool) {
 		"missing PVCs with retained volumes: %s; the brokers do not start until you recreate the PVCs or delete the volumes; run 'kubectl felix recover' for the steps", names), false
 }
 
-// missingClaimNames lists the missing PVCs that match, with their volumes.
 func (v *view) missingClaimNames(match func(MissingClaim) bool) string {
 	var names []string
 	for _, c := range v.Missing {

@@ -156,7 +156,7 @@ func restoreStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.OperationS
 	}
 }
 
-// withRestoreProgress keeps Progressing from reporting Complete before the restore has completed.
+// withRestoreProgress replaces the Progressing reason Complete with Restoring or Failed until a restore has succeeded.
 func withRestoreProgress(progress conditionState, b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch s := restoreStatus(b, o); {
 	case !b.Restoring() || s == nil || s.Phase == v1alpha1.OperationCompleted || progress.reason != v1alpha1.ReasonComplete:

@@ -74,8 +74,8 @@ func brokerConditions(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	return mergeConditions(b.Status.Conditions, v1alpha1.BrokerConditions(), states, b.Generation, o.Now)
 }
 
-// clusterID returns status.clusterID. Once set, the ID changes only after a forced recovery, or after all brokers of a
-// cluster without storage have stopped.
+// clusterID returns status.clusterID. Once set, the ID changes only after a forced recovery, or when a cluster without
+// storage bootstraps again because all its brokers stopped.
 func clusterID(b *v1alpha1.FelixBroker, o *Observation) string {
 	if o.Cluster == nil || o.Cluster.Cluster == "" || b.Status.ClusterID != "" && b.HasStorage() && !clusterid.Supersedes(o.Cluster.Cluster, b.Status.ClusterID) {
 		return b.Status.ClusterID

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// maxBrokers limits the brokers listed in the status. It exceeds every valid ordinal.
+// maxBrokers limits the length of status.brokers, which omits any further brokers. It exceeds every valid ordinal.
 const maxBrokers = 100
 
 // member pairs a pod with the broker that runs in it. Either may be missing.

@@ -13,7 +13,8 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// certificatesCondition is True if all certificates are valid, including those that brokers have loaded.
+// certificatesCondition is True if all certificates, including those that brokers have loaded, are valid and not
+// overdue for renewal. It is False during a CA rotation.
 func certificatesCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionCertificatesValid); ok {
 		return fromWait(w)

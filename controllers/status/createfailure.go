@@ -11,7 +11,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Refusal returns the message of the newest event about owner, or "" if there is none at or after since.
+// Refusal returns why Kubernetes refused to create a pod or Job for owner. It selects the newest of the given
+// FailedCreate events about owner, ignoring those before the since time. It returns "" if there is none.
 func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time.Time) (message string) {
 	newest := since.Truncate(time.Second) // event timestamps have a precision of one second
 	for i := range events {

@@ -87,7 +87,7 @@ func impairedShards(members []member) (problems []string) {
 	return problems
 }
 
-// replicaState describes the first replica that is stalled or installing a snapshot. It returns "" if there is none.
+// replicaState describes the first replica that reports a state such as a stall or a snapshot install, or returns "".
 func replicaState(c *admin.ClusterStatus) string {
 	for i := range c.Groups {
 		for _, m := range c.Groups[i].Members {

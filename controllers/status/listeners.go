@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
+// maxAddresses limits the addresses in a listener's status, which omits any further addresses.
 const maxAddresses = 100
 
 // listenerStatuses returns the addresses of each listener: its Service name, load balancer addresses or node addresses. A

@@ -36,9 +36,9 @@ type Observation struct {
 	Waits []plan.Wait
 	// Problems are the ignored settings that desired.Objects reports.
 	Problems []desired.Problem
-	// Conflict describes required objects that have another owner, or is empty.
+	// Conflict describes the objects that the FelixBroker needs but that have another owner, or is empty.
 	Conflict string
-	// Failure describes the other errors of this reconcile, or is empty.
+	// Failure describes the errors of this reconcile other than Conflict. It is empty if there are none.
 	Failure string
 
 	// RefusedPods is the error with which the StatefulSet fails to create a missing pod, or "".

@@ -26,8 +26,8 @@ func targetReplicas(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	return wantedBrokers(b, o)
 }
 
-// recommendedReplicas returns the autoscaler's latest recommendation, or nil if autoscaling is disabled. During hibernation
-// it returns the previous broker count, which is restored on waking.
+// recommendedReplicas returns the autoscaler's latest recommendation, or nil if autoscaling is disabled. During
+// hibernation it returns the previous broker count, which is restored on waking.
 func recommendedReplicas(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	switch {
 	case autoscale.RulesOf(b).Off():

@@ -26,7 +26,7 @@ type StreamObservation struct {
 	Unsupported *StreamProblem
 	// Stopped explains why the stream does not exist or could not be observed, or is nil.
 	Stopped *StreamProblem
-	// Actual is the stream that the brokers report.
+	// Actual is the stream that the brokers report, or nil if it does not exist or was not observed.
 	Actual *admin.Stream
 	// Settings explains why the brokers' settings differ from the spec, or is nil.
 	Settings *StreamProblem
@@ -137,7 +137,7 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 	return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoLeader, Message: singleLine(message)}
 }
 
-// allShardsCondition returns a condition that is True if ok reports true for every shard.
+// allShardsCondition is True if every shard passes the check. Otherwise its message counts the shards that fail.
 func allShardsCondition(s *admin.Stream, ok func(*admin.Shard) bool, reason, message string) metav1.Condition {
 	bad := 0
 	for i := range s.Shards {

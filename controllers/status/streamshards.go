@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// setShardStatus lists the first MaxShardStatuses shards of a stream in out, and summarizes all of them.
+// setShardStatus sets the shard fields of a status. It lists the first MaxShardStatuses shards and summarizes all.
 func setShardStatus(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	out.Shards, out.ReplicationFactor = nil, 0
 	summary := v1alpha1.ShardSummary{Total: int32(min(len(s.Shards), math.MaxInt32))}
@@ -49,7 +49,7 @@ func SameButNumbers(a, b *v1alpha1.FelixStreamStatus) bool {
 	return equalStatus(withoutNumbers(a), withoutNumbers(b))
 }
 
-// SameStream reports whether two statuses are equal.
+// SameStream reports whether two FelixStream statuses are semantically equal, so that no status write is needed.
 func SameStream(a, b *v1alpha1.FelixStreamStatus) bool { return equalStatus(a, b) }
 
 func withoutNumbers(s *v1alpha1.FelixStreamStatus) *v1alpha1.FelixStreamStatus {
@@ -61,7 +61,8 @@ func withoutNumbers(s *v1alpha1.FelixStreamStatus) *v1alpha1.FelixStreamStatus {
 	return out
 }
 
-// shardLeader returns the broker that accepts writes for a shard, or "" if there is none.
+// shardLeader returns the broker that accepts writes for a shard, or "" if there is none. Only Quorum shards have a
+// Raft group, so a Group of 0 means no group here, not the metadata group.
 func shardLeader(k *admin.Shard) string {
 	if k.Group == 0 {
 		return k.Owner

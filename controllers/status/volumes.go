@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// volumeStatuses returns status.volumes, with an entry for each broker. It keeps the entry of a stopped broker that
-// will start again, even if the PVC is missing, and drops the entries of brokers that a scale-down has removed.
+// volumeStatuses returns status.volumes, which records each broker's bound volume. It keeps the entry of a stopped
+// broker that will start again, even if the PVC is missing, and drops the entries of brokers that a scale-down removed.
 func volumeStatuses(b *v1alpha1.FelixBroker, o *Observation) (volumes []v1alpha1.VolumeStatus) {
 	if o.Target == nil { // nothing was observed, so keep the previous entries
 		return b.Status.Volumes

@@ -2,7 +2,7 @@
 // significantly. hack/ab.sh uses it to compare `felix bench` between two revisions.
 //
 // For each metric it prints Welch's t-test and a paired t-test on the log ratios of adjacent runs. The paired test
-// decides the verdict, because it cancels slow drift on a shared host.
+// cancels slow drift on a shared host, so it decides the verdict, unless a value is zero or negative.
 //
 //	abtest -n 20 -json msgs_per_s,p99_us -a ./old -b ./new -- bench fanout --fanout 10 --json
 //	abtest -n 20 -metric 'send_ns/B=([0-9.]+)' -a './old -dur 1s' -b './new -dur 1s'

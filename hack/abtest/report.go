@@ -5,7 +5,6 @@ import (
 	"io"
 )
 
-// printReport prints the statistics and the verdict for the two samples of one metric.
 func printReport(w io.Writer, name string, a, b sample, alpha float64) {
 	fmt.Fprintf(w, "%s\n", name)
 	fmt.Fprintf(w, "  A       median %.5g  mean %.5g  cv %.2f%%\n", a.median(), a.mean(), 100*a.cv())

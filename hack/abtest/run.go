@@ -27,7 +27,7 @@ func newSide(name, command string, shared []string) (side, error) {
 	return side{name: name, argv: argv}, nil
 }
 
-// measure runs the command once and returns its value for each metric. Its standard error is streamed to errOut.
+// measure runs the command once and returns one value per metric. The command's standard error is streamed to errOut.
 func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metric, errOut io.Writer) ([]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

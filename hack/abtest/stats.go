@@ -92,8 +92,9 @@ func pairedTest(a, b sample, alpha float64) (pairedResult, bool) {
 	}, true
 }
 
-// runsNeeded returns the number of runs per side that detect a 2% difference at 5% significance with 80% power. cv is
-// the coefficient of variation of one side if arms is 2, or of one pair if arms is 1.
+// runsNeeded returns the number of runs per side needed to detect a 2% difference at 5% significance with 80% power.
+// For Welch's test, arms is 2 and cv is one side's coefficient of variation. For the paired test, arms is 1 and cv is
+// pairedResult.spread.
 func runsNeeded(cv float64, arms int) int {
 	const effect, zAlpha, zPower = 0.02, 1.96, 0.84
 	root := (zAlpha + zPower) * cv / effect

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// File length limits, in lines. A source file longer than reviewLimit needs a justification in review.
+// File length limits, in lines. A file above sourceLimit, or a test file above testLimit, fails the check. A source
+// file above reviewLimit is only logged, and needs a justification in review.
 const (
 	reviewLimit  = 600
 	sourceLimit  = 1000
@@ -20,7 +21,7 @@ type goFile struct {
 	generated bool
 }
 
-// checkFileLengths returns the files that exceed their limit, and the source files that only exceed reviewLimit.
+// checkFileLengths returns the files that exceed their limit, and separately the other source files above reviewLimit.
 func checkFileLengths(files []goFile) (failed, listed []string) {
 	for _, f := range files {
 		limit := sourceLimit

@@ -10,8 +10,8 @@ import (
 
 const module = "felix.dev/felix"
 
-// layers assigns each package a layer. A package may import only Felix packages in strictly lower layers. A
-// subdirectory belongs to the layer of its listed parent.
+// layers assigns each package a layer. A package may import another Felix package only from a strictly lower layer. An
+// unlisted subdirectory counts as part of its listed parent (see layerKey).
 //
 // Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that the layer of each new
 // package is a deliberate choice.
@@ -120,7 +120,7 @@ var layers = map[string]int{
 // protocols are the client protocols. Each calls broker/internal/service, and none may import another.
 var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
 
-// leafPackages depend on no layer, so every layer may import them.
+// leafPackages lists the packages that import nothing from the layers, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
@@ -201,7 +201,7 @@ type pkg struct {
 	Imports    []string
 }
 
-// layerViolations returns the imports of packages that the layers forbid. standard lists the standard library.
+// layerViolations returns a message for each forbidden import. The standard map lists the standard library packages.
 func layerViolations(packages []pkg, standard map[string]bool) []string {
 	var violations []string
 	for _, p := range packages {
@@ -224,7 +224,7 @@ func layerViolations(packages []pkg, standard map[string]bool) []string {
 	return violations
 }
 
-// isLayered reports whether the layers apply to a package. Packages under test/ and hack/ may import anything.
+// isLayered reports whether a package's imports are checked. Those under test/, hack/ and internal/ are not.
 func isLayered(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
@@ -242,7 +242,7 @@ func layerKey(path string) (string, bool) {
 	return "", false
 }
 
-// importViolation returns why a package under the entry fromKey must not import another package, or "" if it may.
+// importViolation returns why a package must not have an import, or "" if it may. fromKey is the package's layerKey.
 func importViolation(fromKey, imported string, standard map[string]bool) string {
 	for _, t := range testOnlyPackages {
 		if imported == t || strings.HasPrefix(imported, t+"/") {

@@ -19,8 +19,8 @@ type linkTargets struct {
 	pages  map[string]page
 }
 
-// brokenLinks returns the relative Markdown links and manual paths whose file or heading does not exist. files maps
-// paths from the repository root to contents. External URLs are not fetched.
+// brokenLinks returns the relative Markdown links and manualPath matches whose file or heading does not exist. The
+// files map is keyed by path from the repository root. External URLs are not fetched.
 func brokenLinks(files map[string][]byte) []string {
 	targets := linkTargets{exists: map[string]bool{".": true}, pages: map[string]page{}}
 	for name, source := range files {
@@ -55,7 +55,7 @@ func brokenLinks(files map[string][]byte) []string {
 	return slices.Compact(broken)
 }
 
-// checkLink returns why a link in the file base is broken, or "" if it resolves.
+// checkLink returns why a link is broken, or "" if it resolves. The base parameter is the file that contains the link.
 func (t linkTargets) checkLink(base, link string) string {
 	u, err := url.Parse(link)
 	if err != nil {

@@ -18,8 +18,8 @@ func listedLocks(text []byte) []string {
 	return names
 }
 
-// declaredLocks returns the mutexes that a file declares, as package.Type.field. A mutex in an anonymous struct includes the
-// name of the enclosing field. An embedded mutex is named after its type.
+// declaredLocks returns the mutexes that a file declares, as package.Type.field. The name of a mutex in an anonymous
+// struct includes the enclosing field. An embedded mutex is named after its type.
 func declaredLocks(f *ast.File, path string) []string {
 	var names []string
 	for _, d := range f.Decls {

@@ -18,8 +18,8 @@ func parse(id string) (origin string, recoveries uint64) {
 	return origin, recoveries
 }
 
-// Successor returns the id for a cluster recovered from id. A random suffix distinguishes two recoveries of one
-// cluster.
+// Successor returns the new id of a cluster after a forced recovery. Its random suffix distinguishes two independent
+// recoveries from the same id.
 func Successor(id string) string {
 	var nonce [4]byte
 	_, _ = rand.Read(nonce[:]) // rand.Read never fails
@@ -27,7 +27,7 @@ func Successor(id string) string {
 	return fmt.Sprintf("%s-r%d-%x", origin, recoveries+1, nonce)
 }
 
-// Supersedes reports whether id has the same origin as old and more recoveries.
+// Supersedes reports whether id comes from the same bootstrap as the old id, and has been through more recoveries.
 func Supersedes(id, old string) bool {
 	origin, recoveries := parse(id)
 	oldOrigin, oldRecoveries := parse(old)

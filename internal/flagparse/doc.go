@@ -1,2 +1,2 @@
-// Package flagparse makes command-line flags accept the spellings of package parse.
+// Package flagparse makes command-line flags accept the syntax of package parse, such as 7d, 64KiB or ~/data.
 package flagparse

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// These flags have a plain integer or string type, but their values are sizes or output directories.
+// These flags have a plain integer or string type, but their values are parsed as sizes or directory paths.
 var (
 	sizeFlags      = []string{"size", "volume", "window"}
 	directoryFlags = []string{"data", "dir", "out"}
@@ -61,7 +61,7 @@ type parsedFlag struct {
 // Set implements pflag.Value.
 func (f parsedFlag) Set(text string) error { return parseFlag(f.name, f.Value, text) }
 
-// Apply changes how the numeric and directory flags of cmd and its subcommands are parsed.
+// Apply makes the numeric, duration and directory flags of cmd and its subcommands accept the syntax of package parse.
 func Apply(cmd *cobra.Command) {
 	ApplySet(cmd.Flags())
 	ApplySet(cmd.PersistentFlags())

@@ -18,7 +18,7 @@ const Flags = wire.FlagEvents | wire.FlagEventsLegacy
 const (
 	// prefixLen is the size of the original frame's flags and payload length, which precede the compressed data.
 	prefixLen = 6
-	// A frame is compressed only if it has at least minPayload bytes and shrinks by at least 1/minSavingDivisor.
+	// A frame is compressed only if its payload is at least minPayload bytes and it saves at least 1/minSavingDivisor.
 	minPayload       = 256
 	minSavingDivisor = 8
 	windowBytes      = 1 << 20
@@ -34,7 +34,7 @@ var (
 	})
 )
 
-// Prepare creates the shared encoder and decoder, which is otherwise done on first use.
+// Prepare creates the shared encoder and decoder. Without it, they are created on first use.
 func Prepare() error {
 	enc, err := encoder()
 	if err != nil {
@@ -45,7 +45,7 @@ func Prepare() error {
 	return err
 }
 
-// Append appends a sequence of whole frames to dst, and compresses those that benefit.
+// Append appends a sequence of whole frames to dst. It compresses each frame unless it is small or shrinks too little.
 func Append(dst, frames []byte) ([]byte, error) {
 	enc, err := encoder()
 	if err != nil {
@@ -79,8 +79,8 @@ func appendFrame(dst []byte, enc *zstd.Encoder, h wire.Header, frame []byte) []b
 	return dst
 }
 
-// Expand returns the flags and payload of the frame inside a compressed frame's payload. It reuses buf, and never
-// returns more than wire.MaxPayload bytes.
+// Expand decompresses the payload of a compressed frame, and returns the original flags and payload. It reuses buf, and
+// returns a *wire.TooLargeError if the original payload exceeds wire.MaxPayload.
 func Expand(buf, payload []byte) (wire.Flags, []byte, error) {
 	if len(payload) < prefixLen {
 		return 0, nil, errors.New("compressed frame is truncated")

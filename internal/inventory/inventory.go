@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Dir is the name of the inventory in a data directory.
+// Dir is the name of the inventory's subdirectory in a data directory. It has one file per log.
 const Dir = "inventory"
 
 const version = 1
@@ -27,7 +27,8 @@ type Entry struct {
 	Version    int    `json:"version"`
 	Path       string `json:"path"`
 	Replicated bool   `json:"replicated,omitempty"`
-	// Closed is set if the log was closed. First is valid only then, because retention removes segments of an open log.
+	// Closed is set if the log was closed with more than one segment. First is recorded only then, because retention
+	// removes segments of an open log.
 	Closed bool   `json:"closed,omitempty"`
 	First  uint64 `json:"first_segment,omitempty"`
 	Last   uint64 `json:"last_segment,omitempty"`
@@ -76,7 +77,7 @@ func parseEntry(data []byte) (e Entry) {
 	return e
 }
 
-// List returns the logs in a data directory's inventory. The error is fs.ErrNotExist if it has none.
+// List returns the logs in a data directory's inventory. The error is fs.ErrNotExist if there is no inventory.
 func List(fsys vfs.FS, dataDir string) ([]Log, error) {
 	files, err := fsys.ReadDir(filepath.Join(dataDir, Dir))
 	var logs []Log
@@ -95,8 +96,8 @@ func List(fsys vfs.FS, dataDir string) ([]Log, error) {
 	return logs, err
 }
 
-// Check returns a *LossError if a closed log has lost its oldest or newest segments. Missing segments in the middle are
-// detected when the log is opened.
+// Check returns a *LossError if the log has lost all its segments, its newest segments or, since it was closed, its
+// oldest segments. Missing segments in the middle are detected when the log is opened.
 func (l Log) Check() error {
 	e, err := readEntry(l.FS, l.entryPath())
 	if err != nil {
@@ -119,10 +120,10 @@ func (l Log) Check() error {
 	return loss
 }
 
-// Opened records that the log exists and is in use.
+// Opened records that the log exists and is in use. It records nothing if the log has no segments.
 func (l Log) Opened() error { return l.record(false) }
 
-// Closed records the segments that the log must have when it is next opened.
+// Closed records the range of segments that the log must still have when it is next opened.
 func (l Log) Closed() error { return l.record(true) }
 
 func (l Log) record(closed bool) error {

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// FromCatalog returns the logs that a standalone catalog implies. state may be nil.
+// FromCatalog returns the logs of all Durable shards in a standalone broker's catalog, or nil if state is nil.
 func FromCatalog(fsys vfs.FS, dataDir string, state *catalog.State) (logs []Log) {
 	if state == nil {
 		return nil

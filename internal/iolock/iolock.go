@@ -4,7 +4,7 @@ import "sync"
 
 var simulated bool
 
-// Simulate prepares all locks of the process for simulated time. Call it from an init function.
+// Simulate makes all locks of this package compatible with simulated time. Call it from an init function.
 func Simulate() { simulated = true }
 
 // Mutex is a sync.Mutex that may be held across I/O.

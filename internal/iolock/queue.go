@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// fifoLock is a reader-writer lock that serves callers in order. It allocates its state on first use, so that it costs one
-// word outside a simulation.
+// fifoLock is a reader-writer lock that serves callers in arrival order. It allocates its state on first use, so that
+// it costs only a pointer outside a simulation.
 type fifoLock struct{ state atomic.Pointer[fifoState] }
 
 type fifoState struct {

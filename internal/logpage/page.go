@@ -14,7 +14,7 @@ const (
 	producerLen  = 8 + 8
 	flagProducer = 1
 
-	// TargetBytes is the maximum size of a page, unless its only record is larger.
+	// TargetBytes is the size at which Fit ends a page. A page exceeds it only if its first record does.
 	TargetBytes = 1 << 20
 	// MaxBytes is the size of a page that contains one record of the maximum size.
 	MaxBytes = headerLen + producerLen + wire.HeaderLen + wire.MaxPayload

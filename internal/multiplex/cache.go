@@ -5,7 +5,7 @@ import "felix.dev/felix/broker/wire"
 // Cache gets and puts are small and frequent, so reflection would dominate their cost. This file encodes and decodes
 // them directly, with the same results as the CBOR library, which handles all other messages and layouts.
 
-// maxReusedNameBytes limits the total size of the names that a Decoder retains for reuse.
+// maxReusedNameBytes limits the total size of the names in Decoder.lastCache. Longer names are allocated each time.
 const maxReusedNameBytes = 1 << 10
 
 // appendCacheMessage encodes a cache get or put, or its response. For other messages it returns dst and false.

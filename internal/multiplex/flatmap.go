@@ -80,7 +80,7 @@ func (w *mapWriter) bytes(name string, v []byte) {
 	w.b = append(w.b, v...)
 }
 
-// mapReader reads a mapWriter's fields in the order written. A field that is absent or null has its zero value.
+// mapReader reads a mapWriter's fields in the order written. An absent or null field is read as its zero value.
 type mapReader struct {
 	b          []byte
 	fieldsLeft uint64
@@ -146,7 +146,7 @@ func (r *mapReader) optionalUint(name string) *uint64 {
 	return new(r.readHead(majorUint))
 }
 
-// text reads a text field. It does not allocate if the value equals likely, which must be valid UTF-8.
+// text reads a text field. To avoid an allocation, it returns the likely argument, which must be valid UTF-8, if equal.
 func (r *mapReader) text(name, likely string) string {
 	if !r.consumeName(name) {
 		return ""

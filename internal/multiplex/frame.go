@@ -19,8 +19,8 @@ const (
 	flagProxy  = 1
 	flagOrigin = 2
 
-	// maxRequestList limits the length of lists in a request, because one input byte can make the decoder allocate an
-	// element.
+	// These limit the length of a list in a decoded message, because one input byte can make the decoder allocate an
+	// element. A longer list is rejected with wire.ErrMalformed.
 	maxRequestList  = 16384
 	maxResponseList = 1 << 20
 )
@@ -47,13 +47,13 @@ type Frame struct {
 	ID uint64
 	// Proxy asks a broker that does not lead the shard to forward the request.
 	Proxy bool
-	// Origin is set on a forwarded request.
+	// Origin is set on a request that one broker forwards to another. It is nil otherwise.
 	Origin *wire.Origin
 	// Message is nil for the cancellation of a long poll.
 	Message wire.Message
 }
 
-// Append appends the whole frame. After an error, it returns dst unchanged.
+// Append appends the encoding of f, including its wire header, to dst. After an error, it returns dst unchanged.
 func Append(dst []byte, f *Frame) ([]byte, error) {
 	var flags byte
 	if f.Proxy {
@@ -96,10 +96,10 @@ func appendCBOR(dst []byte, v any) ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// IsFrame reports whether a payload is a Frame. The error that ends a stream is a JSON message instead.
+// IsFrame reports whether a payload is a Frame, as opposed to the JSON error message that ends a request stream.
 func IsFrame(payload []byte) bool { return len(payload) >= prefixLen && payload[0] == version }
 
-// Decoder decodes the frames of one stream. Its results do not alias the payload. The zero value is ready to use.
+// Decoder decodes the frames of one request stream, and is not safe for concurrent use. The zero value is ready to use.
 type Decoder struct {
 	lastCache wire.CacheRef // names from the last cache message, reused to avoid allocating equal strings
 }
@@ -108,7 +108,7 @@ type Decoder struct {
 // returned frame still has its ID if the ID could be read.
 func (d *Decoder) Request(payload []byte) (Frame, error) { return d.decode(payload, requestDecMode) }
 
-// Response decodes a broker's frame.
+// Response decodes a broker's frame. A message of an unknown type becomes a *wire.Unknown.
 func (d *Decoder) Response(payload []byte) (Frame, error) { return d.decode(payload, responseDecMode) }
 
 func (d *Decoder) decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {

@@ -38,7 +38,7 @@ func Duration(text string) (time.Duration, error) {
 	}
 }
 
-// goUnit expresses a unit as a multiple of one that time.ParseDuration knows.
+// goUnit expresses a unit name as a multiple of a unit that time.ParseDuration accepts.
 func goUnit(name string) (unit string, factor int64) {
 	switch strings.TrimSuffix(name, "s") {
 	case "w", "week":

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// mtimeResolution is the coarsest resolution of file modification times. A file modified within this interval can
-// change again without its modification time changing.
+// mtimeResolution is the coarsest resolution of file modification times. A file modified this recently can change again
+// without its modification time changing, so the next check reads it regardless of its metadata.
 const mtimeResolution = 2 * time.Second
 
 // Config describes the files of a Value. Its functions run one at a time, except Now, and must not call Get or Reload.
@@ -78,8 +78,8 @@ func Open[T any](cfg Config[T]) (*Value[T], error) {
 	return v, nil
 }
 
-// Get checks the files if a check is due and returns the last valid value. With an Interval, it does not wait for
-// another caller's check.
+// Get checks the files if a check is due and returns the last valid value. If Config.Interval is set, Get does not wait
+// for another caller's check.
 func (v *Value[T]) Get() T {
 	if v.cfg.Interval == 0 {
 		_ = v.Reload() // errors are reported through OnChange and Err

@@ -31,7 +31,7 @@ type Input struct {
 	Next       uint64 // the shard's next offset
 	TimeMicros int64
 	Full       bool // the log has reached its size limit and accepts no events
-	// StartsGeneration reports that appending also writes a generation-start record at Next-1.
+	// StartsGeneration reports that the store writes a generation-start record at Next-1 if the command appends.
 	StartsGeneration bool
 }
 
@@ -72,7 +72,7 @@ func (s *State) Begin() *Batch {
 	return b
 }
 
-// Run executes a command.
+// Run executes a command on the batch's state. If the command fails or exceeds a limit, its changes are rolled back.
 func (b *Batch) Run(c Command, in Input) Outcome {
 	if !c.Machine.Registered() {
 		return Outcome{Err: fmt.Errorf("shardstate: unknown machine %d", c.Machine)}
@@ -102,7 +102,7 @@ func (b *Batch) Run(c Command, in Input) Outcome {
 // Changes returns the changes of all commands so far, in order.
 func (b *Batch) Changes() []Change { return b.changes }
 
-// Load applies a stored change, and copies its value.
+// Load applies a stored change without adding it to Changes or advancing the revision. It copies the value.
 func (b *Batch) Load(c Change) {
 	if c.Deleted {
 		b.set(c.Table, c.Key, nil)

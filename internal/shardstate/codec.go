@@ -8,9 +8,9 @@ import (
 
 const (
 	flagDeleted = 0x80
-	// PageBytes is the size at which a page of entries ends.
+	// PageBytes is the target size of a page of entries. State.Page ends a page with the entry that reaches this size.
 	PageBytes = 1 << 20
-	// MaxPageBytes is the size of a page that ends with the largest entry.
+	// MaxPageBytes is the largest possible page. A snapshot with a larger block is rejected as corrupt.
 	MaxPageBytes = PageBytes + MaxKeyBytes + MaxValueBytes + 32
 )
 
@@ -54,12 +54,12 @@ func ParseChanges(b []byte) ([]Change, error) {
 	return changes, nil
 }
 
-// AppendField appends a field's length as a varint, and the field.
+// AppendField appends field to b, prefixed with its length as a varint.
 func AppendField(b, field []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
 }
 
-// CutField reverses AppendField.
+// CutField reverses AppendField, and also returns the remaining bytes. It returns false if b is malformed.
 func CutField(b []byte) (field, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxExports limits retained snapshots, each of which can keep a whole earlier state in memory.
+	// maxExports limits the snapshots being read, because each can keep a whole earlier state in memory. At the limit,
+	// the least recently read snapshot is dropped. A snapshot is also dropped after exportIdleTimeout without a read.
 	maxExports        = 2
 	exportIdleTimeout = 2 * time.Minute
 )
@@ -21,7 +22,7 @@ var ErrCursor = errors.New("the snapshot of the shard's state has expired; read 
 // Exports serves consistent snapshots of one store in pages. The zero value is ready for use.
 type Exports struct {
 	mu       sync.Mutex
-	retained []*export // snapshots that are still being read, oldest first
+	retained []*export // snapshots that are still being read, least recently read first
 }
 
 type export struct {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// MachineID identifies a machine in Raft entries. The values are part of the stored format.
+// MachineID identifies a [Machine] in Raft entries. The values are part of the stored format.
 type MachineID uint8
 
 // The IDs of the state machines.
@@ -18,14 +18,14 @@ const (
 	MachineCache     MachineID = 6
 )
 
-// Machine executes one command. Every replica runs it, also when it replays its log, so its
-// effect must depend only on tx and data and must be the same in every release. An error discards
-// the transaction. Only the submitter receives the result or error, which must not alias data.
+// Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so
+// its effect must depend only on tx and data and must be the same in every release. An error discards the transaction.
+// Only the submitter receives the result or error, which must not alias data.
 type Machine func(tx *Tx, data []byte) (result any, err error)
 
 var machines [256]Machine
 
-// Register installs a machine and returns id. Call it from a package-level variable declaration.
+// Register installs a Machine and returns id, or panics if id is taken. Call it in a package-level var declaration.
 func Register(id MachineID, m Machine) MachineID {
 	if id.Registered() {
 		panic(fmt.Sprintf("shardstate: machine %d is registered twice", id))
@@ -34,7 +34,7 @@ func Register(id MachineID, m Machine) MachineID {
 	return id
 }
 
-// Registered reports whether this program has the machine.
+// Registered reports whether Register has installed a Machine with this ID.
 func (id MachineID) Registered() bool { return machines[id] != nil }
 
 // Command is the input of one transaction.
@@ -58,9 +58,9 @@ type View struct {
 
 // Store executes the commands of one shard.
 type Store interface {
-	// Submit queues a command without blocking. Commands with equal Appends execute in submission
-	// order. done is called once, after the outcome is durable and visible to ReadState. It may
-	// run before Submit returns and must not block.
+	// Submit queues a command without blocking. Commands with the same value of Appends execute in submission order.
+	// The done callback is called once, after the outcome is durable and visible to ReadState. The callback may run
+	// before Submit returns and must not block.
 	Submit(c Command, done func(result any, err error))
 	// ReadState returns a view that includes every command that completed before the call, on any broker.
 	ReadState(ctx context.Context) (View, error)

@@ -51,7 +51,7 @@ func writeBlock(w io.Writer, b []byte) error {
 	return err
 }
 
-// DecodeSnapshot reads one snapshot and nothing beyond it.
+// DecodeSnapshot verifies and loads one snapshot. It does not read past the snapshot's end.
 func DecodeSnapshot(r io.Reader) (Snapshot, error) {
 	batch := new(State).Begin()
 	revision, position, err := ScanSnapshot(r, batch.Load)

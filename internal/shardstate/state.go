@@ -46,7 +46,8 @@ func (t Table) String() string {
 	return [Tables]string{"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters"}[t]
 }
 
-// Replicas must agree on these limits, so they are part of the stored format.
+// Size limits. A command that exceeds one fails with ErrLimit. Replicas must agree on the limits, so they are part of
+// the stored format.
 const (
 	MaxKeyBytes   = 32 << 10
 	MaxValueBytes = 13 << 20
@@ -91,7 +92,7 @@ func (s *State) table(t Table) table {
 	return s.tables[t]
 }
 
-// Get returns the entry of a key.
+// Get returns the entry of a key, and reports whether the key exists.
 func (s *State) Get(t Table, key string) (Entry, bool) {
 	if tree := s.table(t).tree; tree != nil {
 		if e, ok := tree.Get(key); ok {
@@ -107,7 +108,7 @@ func (s *State) Trimmed() uint64 {
 	return e.Version
 }
 
-// From yields the entries whose keys are at least first, in byte order.
+// From yields a table's entries in byte order of their keys, starting at the given key or the next one that exists.
 func (s *State) From(t Table, first string) iter.Seq2[string, Entry] {
 	return func(yield func(string, Entry) bool) {
 		if tree := s.table(t).tree; tree != nil {

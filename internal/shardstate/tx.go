@@ -21,7 +21,7 @@ type Tx struct {
 	isControl bool
 }
 
-// TimeMicros returns the leader's Unix time for the command. It can decrease between commands.
+// TimeMicros returns the leader's time for the command, in Unix microseconds. It can decrease between commands.
 func (tx *Tx) TimeMicros() int64 { return tx.in.TimeMicros }
 
 // Next returns the offset of the next appended record. It requires Command.Appends.
@@ -58,7 +58,7 @@ func (tx *Tx) Apply(c Change) {
 	}
 }
 
-// Undo returns encoded changes that revert the transaction so far, or nil if they exceed limit bytes.
+// Undo returns encoded changes that revert the transaction so far, or nil if their size in bytes exceeds the limit.
 func (tx *Tx) Undo(limit int) (undo []byte) {
 	for i, c := range slices.Backward(tx.batch.changes[len(tx.batch.changes)-len(tx.replaced):]) {
 		if c.Deleted = tx.replaced[i] == nil; !c.Deleted {
@@ -71,8 +71,8 @@ func (tx *Tx) Undo(limit int) (undo []byte) {
 	return undo
 }
 
-// SetRecords appends a batch with its metadata and returns its offset. The batch may alias the
-// command's data. It requires Command.Appends and cannot be combined with Append.
+// SetRecords sets the records that the command appends, with their metadata, and returns the first offset. The records
+// may alias the command's data. It requires Command.Appends and cannot be combined with Append.
 func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {
 	tx.records = r
 	return tx.in.Next
@@ -89,8 +89,8 @@ func (tx *Tx) Append(payload []byte) (offset uint64) {
 	return offset
 }
 
-// AppendControl appends a control record, which uses one offset but carries no event. It cannot be combined with
-// Append.
+// AppendControl appends a control record, which uses one offset but carries no event. It requires Command.Appends and
+// cannot be combined with Append or SetRecords.
 func (tx *Tx) AppendControl() {
 	tx.isControl = true
 	first := tx.in.Next
@@ -100,8 +100,8 @@ func (tx *Tx) AppendControl() {
 	tx.Put(TableShard, KeyControlRun, binary.BigEndian.AppendUint64(nil, tx.RewindControl(first)), tx.in.Next+1)
 }
 
-// RewindControl returns the first offset of the newest run of consecutive control records, if that run ends just before
-// next. Otherwise it returns next.
+// RewindControl returns the first offset of the consecutive control records that KeyControlRun describes, if they end
+// just before the given offset. Otherwise it returns the given offset.
 func (s *State) RewindControl(next uint64) uint64 {
 	if e, _ := s.Get(TableShard, KeyControlRun); e.Version == next && len(e.Value) == 8 {
 		return binary.BigEndian.Uint64(e.Value)

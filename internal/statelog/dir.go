@@ -50,7 +50,7 @@ func (d Dir) Save(s shardstate.Snapshot) error {
 	return d.FS.SyncDir(d.path())
 }
 
-// Load reads the snapshot.
+// Load reads and verifies the snapshot. Use [Lost] to tell whether an error means that it is missing or corrupt.
 func (d Dir) Load() (s shardstate.Snapshot, err error) {
 	err = d.read(func(r io.Reader) (err error) {
 		s, err = shardstate.DecodeSnapshot(r)

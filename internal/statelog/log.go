@@ -22,18 +22,18 @@ type Log struct {
 	failure            error // permanent error; once set, all later commits return it
 	needsSettle        atomic.Bool
 
-	flushed            chan struct{} // receives a value after each flush of log; capacity 1
+	flushed            chan struct{} // receives a value after each flush of the state log; capacity 1
 	snapshotInProgress atomic.Bool
 	tasks              sync.WaitGroup
 }
 
-// ErrInDoubt reports a failed commit that could not be cancelled. It takes effect if the broker restarts before Settle
-// succeeds.
+// ErrInDoubt reports a failed commit that could not be cancelled. The commit still takes effect if the broker restarts
+// before Settle succeeds.
 var ErrInDoubt = errors.New("statelog: a failed write could not be cancelled")
 
-// Commit durably stores the changes that produced state, and then appends records to the shard's
-// log. changes must not be empty. If there are records, no other append may be in flight.
-// An error other than ErrInDoubt or seglog.ErrPoisoned means that nothing was written.
+// Commit durably stores the changes that produced state, and then appends records to the shard's log. It first syncs
+// the shard's log up to mark, the committed mark. There must be at least one change. If there are records, no other
+// append may be in flight. An error other than ErrInDoubt or seglog.ErrPoisoned means that the commit had no effect.
 func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,6 +123,7 @@ func (l *Log) settle() error {
 	if l.failure != nil || !l.needsSettle.Load() {
 		return l.failure
 	}
+	// An entry without changes cancels the previous entry during replay.
 	if err := l.write(&entry{}); err != nil {
 		return fmt.Errorf("statelog: cancel a failed write: %w", err)
 	}
@@ -130,7 +131,7 @@ func (l *Log) settle() error {
 	return nil
 }
 
-// compact stores a snapshot and removes the log below next.
+// compact stores a snapshot of state, and removes the state log's records below the given offset.
 func (l *Log) compact(state *shardstate.State, next uint64) error {
 	if err := l.cfg.Records.Sync(); err != nil { // the state log may have the only durable copy of some records
 		return err

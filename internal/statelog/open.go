@@ -19,16 +19,16 @@ type Config struct {
 	Incarnation [16]byte
 	// Records is the shard's open log.
 	Records *seglog.Log
-	// Open opens the state log, and may add a journal. If fresh is set, it must discard the journal's contents.
+	// Open opens the state log, and may attach a journal. If fresh is set, it must discard the journal's contents.
 	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
-	// SegmentBytes is the segment size, and the minimum number of bytes between snapshots. Its default and maximum is 2
+	// SegmentBytes is the segment size, and the minimum bytes logged between snapshots. The default and maximum is 2
 	// MiB.
 	SegmentBytes int64
 	Log          *slog.Logger
 }
 
-// Open recovers a shard's state, and restores the records that its log lost in a crash. For a
-// shard without state it does no I/O: the first Commit creates the files.
+// Open recovers a shard's state, and restores the records that the shard's log lost in a crash. For a shard without
+// state it does no I/O: the first Commit creates the files.
 func Open(cfg Config) (*Log, *shardstate.State, error) {
 	cfg.SegmentBytes = min(cmp.Or(cfg.SegmentBytes, maxSegmentBytes), maxSegmentBytes)
 	l := &Log{cfg: cfg}
@@ -107,8 +107,8 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 	}, fresh)
 }
 
-// ensureCreated creates the state files and the feature marker before the first commit. A retry after a failed marker
-// write does not recreate the files, because the marker may exist despite the error.
+// ensureCreated creates the state files, and then the marker for seglog.FeatureState, before the first commit. A retry
+// after a failed marker write does not recreate the files, because the marker may exist despite the error.
 func (l *Log) ensureCreated() (err error) {
 	if l.log == nil {
 		if l.log, err = l.reset(nil); vfs.IsFull(err) {

@@ -75,8 +75,8 @@ func (r *replay) flush() error {
 }
 
 // Scan reads the state of a closed shard without changing any file. It returns nil if the shard has no state, and the
-// last snapshot for a Quorum shard. journal may be nil. redo is called with the shard records found in the state log,
-// which the shard's own log may lack after a crash.
+// last snapshot for a Quorum shard. The journal may be nil. The redo callback receives the shard records found in the
+// state log, which the shard's own log may lack after a crash.
 func (d Dir) Scan(journal seglog.Journal, redo func([]seglog.Record) error) (*shardstate.State, error) {
 	logged, err := seglog.Requires(d.FS, d.Shard, seglog.FeatureState)
 	if err != nil {

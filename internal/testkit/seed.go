@@ -26,8 +26,8 @@ func Rand(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(Seed(t), 0)) //nolint:gosec // repeatable by design
 }
 
-// SeedRapid gives the rapid property tests of a package the same seed. Call it from an init function; -rapid.seed
-// overrides it.
+// SeedRapid seeds a package's rapid property tests with the value that Seed returns. Call it from an init function. The
+// -rapid.seed flag overrides it.
 func SeedRapid() {
 	if err := flag.Set("rapid.seed", seedSetting()); err != nil {
 		panic("FELIX_SEED: " + err.Error())

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// frozenClockTimeout is the real time for which a simulated clock may stand still before the test fails.
+// frozenClockTimeout is the real time for which a simulated clock may stand still before watchClock panics.
 const frozenClockTimeout = 3 * time.Minute
 
 func init() { iolock.Simulate() }

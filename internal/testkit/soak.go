@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Cases returns the number of random cases to run: soak if FELIX_SOAK is set, as in `make soak`, and otherwise usual.
+// Cases returns the number of random cases to run: the soak argument if FELIX_SOAK is set, otherwise the usual one.
 func Cases[N ~int | ~uint64](usual, soak N) N {
 	if soaking() {
 		return soak

@@ -29,9 +29,9 @@ var (
 	}
 )
 
-// ForAdmitted applies steps random changes to the spec of the YAML object in text. Whenever the CRD admits the result,
-// it keeps the change and calls check. The changes are generated from the schema, so new fields are covered
-// automatically.
+// ForAdmitted applies the given number of random changes to the spec of a YAML object. Whenever the CRD admits the
+// result, it keeps the change and calls check. The changes are generated from the schema, so new fields are covered
+// automatically. The test fails if check fails or fewer than a tenth of the changes are admitted.
 func ForAdmitted[T any](t *testing.T, a *Admission, text string, steps int, check func(*T) error) {
 	t.Helper()
 	r, object, spec := testkit.Rand(t), a.Read(t, text), a.Structural.Properties["spec"]
@@ -104,7 +104,7 @@ func mutateObject(r *rand.Rand, s *schema.Structural, required []string, value a
 	if more := s.AdditionalProperties; more != nil && more.Structural != nil {
 		return map[string]any{fmt.Sprint(pick(r, texts)): mutate(r, more.Structural, nil)}
 	}
-	// Weight each field by its size, so that deeply nested fields are changed as often as others.
+	// Weight each field by its number of subfields, so that deeply nested fields are changed as often as others.
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 		names = append(names, slices.Repeat([]string{name}, fieldCount(s.Properties[name]))...)

@@ -22,7 +22,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Key is a signing key.
+// Key is a key that signs tokens. ID and Algorithm become their kid and alg headers.
 type Key struct {
 	ID, Algorithm string
 	Private       crypto.Signer

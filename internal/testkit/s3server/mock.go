@@ -57,18 +57,18 @@ func StartMock(t testing.TB) *Mock {
 
 // RequestTime returns the client's time when it signed a request.
 func RequestTime(r *http.Request) time.Time {
-	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")) // the zero time is returned for an unsigned request
+	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")) // an unsigned request has the zero time
 	return at
 }
 
-// Fail rejects the requests for which fault returns a Fault. Calls of fault are serialized.
+// Fail makes the mock reject each request for which the callback returns a Fault. Calls of the callback are serialized.
 func (m *Mock) Fail(fault func(*http.Request) *Fault) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fault = fault
 }
 
-// ForbidOverwrites rejects writes to keys that exist.
+// ForbidOverwrites makes the mock reject later writes to existing keys with AccessDenied.
 func (m *Mock) ForbidOverwrites() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

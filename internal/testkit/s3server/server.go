@@ -26,7 +26,7 @@ const (
 	Bucket    = "backups"
 )
 
-// Start runs the weed program on loopback until the test ends and returns the endpoint URL.
+// Start runs SeaweedFS on loopback until the test ends, creates Bucket and returns the URL. weed is the binary's path.
 func Start(t testing.TB, weed string) string {
 	t.Helper()
 	dir := t.TempDir()

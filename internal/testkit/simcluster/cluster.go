@@ -37,11 +37,11 @@ const (
 // Cluster is a set of nodes that share a network, a CA and a token key.
 type Cluster struct {
 	Net *simnet.Network
-	// Token has every permission in Tenant and on the cluster.
+	// Token grants all stream and cache permissions in Tenant, and node.view and tenant.manage on the cluster.
 	Token string
-	// CAFile is the CA of the brokers' client ports.
+	// CAFile is the path of the CA certificate that verifies the brokers' client ports.
 	CAFile string
-	// Log writes to the combined log.
+	// Log writes to the log that all nodes share.
 	Log *slog.Logger
 
 	t     testing.TB
@@ -142,7 +142,7 @@ func (c *Cluster) add(name string, mode func(*broker.Config), change []func(*bro
 	return n
 }
 
-// Node returns the node with a name, or nil.
+// Node returns the node with the given name, or nil if there is none.
 func (c *Cluster) Node(name string) *Node {
 	if i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
 		return c.nodes[i]
@@ -200,7 +200,7 @@ func (c *Cluster) AwaitInSync() {
 	testkit.Retry(c.t, "the brokers are in sync", 200*time.Millisecond, c.InSync)
 }
 
-// InSync returns nil if AwaitInSync would not wait.
+// InSync checks the condition of AwaitInSync once. It returns an error that describes the first problem, or nil.
 func (c *Cluster) InSync(ctx context.Context) error {
 	running := slices.DeleteFunc(c.Members(), func(n *Node) bool { return !n.Running() })
 	for _, n := range running {
