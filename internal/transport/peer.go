@@ -14,7 +14,8 @@ type PeerDialer struct {
 // peerPort is a placeholder port that turns a node id into a valid host:port.
 const peerPort = ":1"
 
-// PeerAddr returns the address that identifies a broker on peer connections. Advertised addresses need not be unique.
+// PeerAddr returns the pseudo-address by which other brokers dial the given node. It is derived from the node id,
+// because advertised addresses need not be unique.
 func PeerAddr(node string) string { return node + peerPort }
 
 // DialAddr connects to the broker that a PeerAddr identifies.

@@ -26,13 +26,13 @@ type Conn interface {
 	OpenUniStream(context.Context) (SendStream, error)
 	AcceptStream(context.Context) (Stream, error)
 	AcceptUniStream(context.Context) (ReceiveStream, error)
-	// HandleStreams calls handle for each stream that the peer opens, and returns immediately. Unlike the Accept
-	// methods, it needs no waiting goroutine over TCP. done is called on a separate goroutine after the connection has
-	// ended and the last call of handle has returned. HandleStreams may be called only once.
+	// HandleStreams returns immediately, and from then on calls handle for each stream that the peer opens. Unlike the
+	// Accept methods, it needs no waiting goroutine over TCP. The done callback runs on a separate goroutine after the
+	// connection has ended and the last call of handle has returned. Call HandleStreams only once.
 	HandleStreams(handle StreamHandler, done func())
 	// CloseWithError closes the connection. Data that has not been sent may be discarded.
 	CloseWithError(quic.ApplicationErrorCode, string) error
-	// Context ends with the connection, and its cause is the connection's error.
+	// Context returns a context that is cancelled when the connection ends. The cause is the connection's error.
 	Context() context.Context
 	RemoteAddr() net.Addr
 	State() State
@@ -54,12 +54,13 @@ type State struct {
 type SendStream interface {
 	// Close sends a FIN after the data already written.
 	io.WriteCloser
-	// TryWriteAll accepts all of a small write without blocking, or none of it.
+	// TryWriteAll writes all of the bytes without blocking, or writes none and returns an error. Use it for small
+	// writes.
 	TryWriteAll([]byte) error
 	// CancelWrite resets the stream.
 	CancelWrite(quic.StreamErrorCode)
 	SetWriteDeadline(time.Time) error
-	// Context ends when the sending side is closed or reset, by either peer.
+	// Context returns a context that is cancelled when either peer closes or resets the sending side.
 	Context() context.Context
 }
 

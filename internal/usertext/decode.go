@@ -19,8 +19,8 @@ const (
 	utf32   = "UTF-32"
 )
 
-// WideEncoding returns the name of the UTF-16 or UTF-32 encoding that b starts in, or "" for any other data. Without
-// a byte order mark, it recognizes UTF-16 by four printable ASCII characters.
+// WideEncoding returns "UTF-16LE", "UTF-16BE" or "UTF-32" if b is in that encoding, and "" otherwise. It recognizes a
+// byte order mark, or four printable ASCII characters at the start of UTF-16 text.
 func WideEncoding(b []byte) string {
 	starts := func(prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 	switch {
@@ -43,7 +43,8 @@ func startsWithASCII(b []byte, order binary.ByteOrder) bool {
 	return true
 }
 
-// Decode converts UTF-16 to UTF-8 and removes a byte order mark. It leaves other bytes unchanged.
+// Decode converts UTF-16 to UTF-8, removes a byte order mark and leaves other data unchanged. It returns an error for
+// UTF-32 and for truncated UTF-16.
 func Decode(b []byte) ([]byte, error) {
 	var order binary.ByteOrder
 	switch WideEncoding(b) {
@@ -67,7 +68,7 @@ func Decode(b []byte) ([]byte, error) {
 	return bytes.TrimPrefix(b, []byte(BOM)), nil
 }
 
-// ReadFile returns the contents of a file after [Decode].
+// ReadFile reads a file and converts its contents with [Decode].
 func ReadFile(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {

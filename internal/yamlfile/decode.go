@@ -15,11 +15,12 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// Normalizer returns the value to store in a string field. The field is a path such as "tls.client_auth".
+// Normalizer validates the text of a string field and returns the value to store. The field parameter is a path such as
+// "tls.client_auth".
 type Normalizer func(field, text string) (string, error)
 
-// Decode stores the settings in data in the struct that out points to. An integer field with "bytes" in its name
-// accepts size units.
+// Decode parses data as YAML into the struct that the out parameter points to. Every string value passes through
+// normalize. An integer field with "bytes" in its name accepts size units.
 func Decode(data []byte, out any, normalize Normalizer) error {
 	d, v := decoder{normalize}, reflect.ValueOf(out).Elem()
 	if err := d.decodeFile(data, v); err != nil {

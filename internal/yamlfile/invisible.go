@@ -13,10 +13,9 @@ import (
 const invisible = `\x{a0}\x{1680}\x{2000}-\x{200b}\x{202f}\x{205f}\x{2060}\x{3000}\x{feff}`
 
 var (
-	lineEnd = regexp.MustCompile(`\r\n|\r|\n`)
-	// indentation matches the blanks at the start of a line.
+	lineEnd     = regexp.MustCompile(`\r\n|\r|\n`)
 	indentation = regexp.MustCompile(`^[ \t` + invisible + `]+`)
-	// separator matches the blanks after a colon, comma or dash.
+	// separator matches a colon, comma or dash that is followed by optional spaces and then invisible characters.
 	separator       = regexp.MustCompile(`[:,-] *[` + invisible + `]+`)
 	tabOrInvisible  = regexp.MustCompile(`[\t` + invisible + `]`)
 	invisibleAtEdge = regexp.MustCompile(`^[` + invisible + `]|[` + invisible + `]$`)
@@ -48,8 +47,8 @@ func explainInvisible(data []byte, err error, decode func([]byte) error) error {
 	return cause
 }
 
-// checkEdges rejects unquoted text that starts or ends with an invisible character. YAML would keep it as part of a
-// name or path.
+// checkEdges rejects unquoted text that starts or ends with an invisible character. YAML would keep the character as
+// part of a name or path.
 func checkEdges(n *yaml.Node, text string) error {
 	if found := invisibleAtEdge.FindString(text); found != "" && n.Style == 0 {
 		return fmt.Errorf("line %d: %s starts or ends the text %q; remove it, or quote the text", n.Line, describeCharacter(found), text)

@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// tool is a benchmark program.
 type tool string
 
 const (
@@ -21,7 +20,7 @@ type command struct {
 	name       string
 	tool       tool
 	args       []string
-	singleProc bool // whether the load generator also runs with GOMAXPROCS=1
+	singleProc bool // whether to run the program, including its load generator, with GOMAXPROCS=1
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
 	// derive, if set, adds metrics that are computed from the reported ones.
@@ -32,11 +31,11 @@ type command struct {
 type group struct {
 	name     string
 	commands []command
-	// firstRoundOnly runs the group once instead of in every round, because its commands take many samples themselves.
+	// firstRoundOnly runs the group once instead of in every round. It suits commands that take many samples
+	// themselves.
 	firstRoundOnly bool
 }
 
-// metricRef selects one metric of a command's run.
 type metricRef struct {
 	command string
 	key     string
@@ -54,8 +53,8 @@ const (
 	reportOnly
 )
 
-// cell defines a row of the results table. limit is the threshold for the ratio of Felix's result (product) to the
-// reference result, or for Felix's result alone if there is no reference.
+// cell defines a row of the results table. The product field selects Felix's result. The limit field is the threshold
+// for the ratio of that result to the reference, or for the result itself if there is no reference.
 type cell struct {
 	group     string
 	name      string
@@ -79,7 +78,6 @@ const (
 	felixViaFollower = "felix, forwarded"
 )
 
-// plan lists the groups to run and the cells to report.
 type plan struct {
 	groups []group
 	cells  []cell
@@ -102,7 +100,6 @@ func (p *plan) addReportCell(group, name, unit string, product metricRef, refere
 	p.cells = append(p.cells, cell{group, name, unit, product, reference, reportOnly, 0})
 }
 
-// settings are the parameters of the plan.
 type settings struct {
 	duration        time.Duration // length of each run
 	warmup          time.Duration // length of the warm-up; 0 means a quarter of duration
@@ -173,7 +170,7 @@ func newPlan(s settings) *plan {
 	return p
 }
 
-// natsTarget is the minimum ratio to NATS+TLS for each record size.
+// natsTarget is the minimum ratio of Felix's deliveries per CPU second to those of NATS+TLS, by record size.
 var natsTarget = map[int]struct{ normal, oneProc float64 }{
 	256:   {normal: 2},
 	4096:  {normal: 0.55, oneProc: 0.7},

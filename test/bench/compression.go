@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// These cases measure compression. NATS does not compress deliveries, so its runs need no compressible payloads.
+// These cases measure compression. NATS does not compress deliveries, so it runs with its usual random payloads.
 var _ = addCases(func(s settings, p *plan) {
 	const name, label = comparePrefix + "compressed fan-out", "4096 B x 100, JSON, compressed"
 	load := []string{"fanout", "--size", "4096", "--fanout", "100", "--window", "2097152"}

@@ -45,7 +45,7 @@ func dropSuperseded(all []result) []result {
 	return kept
 }
 
-// roundsDone returns the number of completed rounds of each group.
+// roundsDone returns the number of rounds that each group has results for.
 func roundsDone(results []result) map[string]int {
 	done := map[string]int{}
 	for _, r := range results {

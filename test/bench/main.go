@@ -115,7 +115,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return err
 }
 
-// filter returns a plan with the groups that match filter, and their cells.
+// filter returns a plan with only the groups whose names match the expression, and their cells.
 func (p *plan) filter(filter *regexp.Regexp) *plan {
 	out := &plan{}
 	for _, g := range p.groups {
@@ -152,7 +152,6 @@ func versionOf(results []result) string {
 	return cmp.Or(strings.Join(versions, " and "), "unknown")
 }
 
-// describeHost returns the CPU, platform, Go version and kernel of this host.
 func describeHost(ctx context.Context) string {
 	s := fmt.Sprintf("%d CPUs, %s/%s, %s", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
 	if model := cpuModel(); model != "" {
@@ -164,7 +163,7 @@ func describeHost(ctx context.Context) string {
 	return s
 }
 
-// cpuModel returns "" if /proc/cpuinfo does not report a model.
+// cpuModel returns the model name from /proc/cpuinfo, or "" if there is none.
 func cpuModel() string {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {

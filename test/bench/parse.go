@@ -10,7 +10,7 @@ import (
 	"strconv"
 )
 
-// metrics are a run's results, under the keys of Felix's report regardless of the tool.
+// metrics are a run's results. Every tool's results use the keys of Felix's report.
 type metrics map[string]float64
 
 // pairPattern matches a name=value pair in the output of a reference program.
@@ -69,7 +69,7 @@ func parseReport(out []byte) (metrics, json.RawMessage, error) {
 	return m, raw, nil
 }
 
-// flatten adds the numbers in object to m, joining nested keys with dots.
+// flatten adds the numbers of a JSON object to m, joining nested keys with dots.
 func flatten(m metrics, prefix string, object map[string]any) {
 	for k, v := range object {
 		switch v := v.(type) {

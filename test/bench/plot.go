@@ -15,7 +15,7 @@ func (r *row) advantage() float64 {
 	return r.outcome
 }
 
-// plot returns an SVG bar chart of the rows that have a ratio with a known direction.
+// plot returns an SVG bar chart of Felix's advantage. It omits report-only rows and rows without a measured ratio.
 func plot(rows []row) []byte {
 	const left, span, top, pitch = 480, 360, 36, 22
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {

@@ -59,7 +59,6 @@ func (s settings) failoverCases(p *plan) {
 	}
 }
 
-// idleClusterCases measures the resource usage of three brokers that have streams but no traffic.
 func (s settings) idleClusterCases(p *plan) {
 	const streams = 1000
 	name := fmt.Sprintf("idle cluster, 8 groups, %d quorum streams", streams)

@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-// These cases restart or kill a broker.
 var _ = addCases(func(s settings, p *plan) {
 	const replay = comparePrefix + "replay"
 	load := []string{"replay", "--size", "1024", "--volume", strconv.Itoa(64 << 20)}

@@ -19,7 +19,7 @@ type result struct {
 	Fresh   bool            `json:"fresh,omitempty"` // whether this run supersedes the group's earlier runs
 	Group   string          `json:"group"`
 	Command string          `json:"command"`
-	Line    string          `json:"line"` // the command line
+	Line    string          `json:"line"` // the command line that was run
 	Started time.Time       `json:"started_at"`
 	Seconds float64         `json:"seconds"`
 	Load    string          `json:"loadavg,omitempty"` // the host's load average before the run
@@ -37,7 +37,6 @@ type runner struct {
 	earlierRounds map[string]int // rounds of each group that earlier invocations stored; new rounds continue the numbering
 }
 
-// runnableCommands returns the commands of g whose tools are available.
 func (r *runner) runnableCommands(g group) []command {
 	var cs []command
 	for _, c := range g.commands {
@@ -123,7 +122,6 @@ func lastLine(s string) string {
 	return lines[len(lines)-1]
 }
 
-// loadavg returns the host's load averages, or "" if they are unavailable.
 func loadavg() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {

@@ -37,16 +37,16 @@ func median(v []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// row is a cell with its results.
 type row struct {
 	cell
 	product, reference float64 // medians over the rounds
 	outcome            float64 // the value compared with the threshold: the ratio, or product if there is no reference
 	low, high          float64 // range of outcome over the individual rounds
 	rounds             int
-	verdict            string
-	missing            bool // the cell could not be measured on this host
-	failed             bool // a Felix run failed, or the result is outside its threshold
+	// verdict is "met", "missed", "told" (report only), or the reason why there is no result.
+	verdict string
+	missing bool // whether Felix's or the reference's result is absent
+	failed  bool // whether a Felix run failed or the result is outside its threshold
 }
 
 func evaluateCell(c cell, results []result) row {
@@ -93,7 +93,6 @@ func ratioRange(a, b []float64) (low, high float64) {
 	return low, high
 }
 
-// header describes the environment and settings of the runs.
 type header struct {
 	date, version, host string
 	rounds              int
@@ -144,7 +143,7 @@ func (r *row) ratioText() string {
 	return fmt.Sprintf("%s [%s … %s]", formatQuantity(r.outcome, ""), formatQuantity(r.low, ""), formatQuantity(r.high, ""))
 }
 
-// noteText explains why a row has no figures, or fewer runs than the table's header states.
+// noteText returns the reason why a row has no figures, or its number of runs if other rows have more.
 func (r *row) noteText(rounds int) string {
 	if r.measured() && r.rounds > 0 && r.rounds < rounds {
 		return fmt.Sprintf("runs: %d", r.rounds)

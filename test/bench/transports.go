@@ -12,10 +12,11 @@ import (
 const (
 	// comparePrefix starts the name of every group that `make bench-compare` runs.
 	comparePrefix = "compare: "
-	// connectionsConfig is the path of a broker configuration file, relative to the repository's root.
+	// connectionsConfig is a broker configuration file with raised connection limits, relative to the repository's
+	// root.
 	connectionsConfig = "test/bench/connections.yaml"
-	// A rate-limited fan-out must last long enough to send several records and let both servers settle after
-	// handshakes.
+	// These are the minimum duration and the warm-up of a rate-limited fan-out to several subscribers. They allow
+	// several records to be sent, and let both servers settle after the handshakes.
 	pacedDuration = 3 * time.Second
 	pacedWarmup   = 3 * time.Second
 )
@@ -39,7 +40,7 @@ var (
 	medianLatency = metricSpec{"median latency", "us", "p50_from_send_us", false, atMost}
 )
 
-// factors has one value per entry of transports.
+// factors has one value for TCP and one for QUIC, in the order of transports.
 type factors = [len(transports)]float64
 
 // target is the factor by which Felix should outperform the compared system. With a factor of 0, the ratio is reported
@@ -49,7 +50,7 @@ type target struct {
 	factors factors
 }
 
-// transportCases adds the cases of `make bench-compare`.
+// transportCases adds the NATS fan-out and stalled-subscriber cases of `make bench-compare`.
 func (s settings) transportCases(p *plan) {
 	memory := target{residentSet, [...]float64{1.3, 0.8}}
 	p.addNATSFanout(s, workload{256, 100, 0}, target{efficiency, [...]float64{6, 2.5}})
@@ -112,6 +113,7 @@ func (s settings) timingFlags() []string {
 	return []string{"--duration", s.duration.String(), "--warmup", cmp.Or(s.warmup, s.duration/4).String()}
 }
 
+// overEachTransport returns one `felix bench` command per transport, named after the transport.
 func (s settings) overEachTransport(args ...string) []command {
 	var commands []command
 	for _, t := range transports {

@@ -18,8 +18,8 @@
 // # Simulated and real brokers
 //
 // Most scenarios run on package simcluster, with default broker timings and exact time limits. Their CPU time is
-// proportional to the number of requests, so workloads pause between bursts. A fault first ends these pauses, so that it
-// meets requests in flight. Partitions separate brokers from each other, but not from clients.
+// proportional to the number of requests, so workloads pause between bursts. The pauses are cut short before a fault,
+// so that the fault hits requests in flight. Partitions separate brokers from each other, but not from clients.
 //
 // These scenarios need the operating system, and run `felix serve` on real sockets and files:
 //
@@ -29,8 +29,8 @@
 //	TestFollowerFarBehind                                          the peak memory of a process
 //	TestPostgresLifecycle                                          a PostgreSQL server
 //
-// The lifecycle tests run every administrative operation under load. TestNetworkSeeds and TestProcessSeeds draw the same
-// operations among their faults.
+// The lifecycle tests run every administrative operation under load. TestNetworkSeeds and TestProcessSeeds mix the same
+// operations into their random faults.
 //
 // # Invariants
 //
@@ -42,5 +42,5 @@
 //   - An idempotent publisher never fails: every fault ends before its timeout.
 //   - A log is repairable after a crash and clean after a shutdown.
 //
-// Package history checks them for clusters, and ledger_test.go for the standalone broker.
+// Package history checks these invariants for clusters. ledger_test.go checks them for the standalone broker.
 package chaos

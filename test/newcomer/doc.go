@@ -6,7 +6,7 @@
 //	<!-- test: PATH, until Ctrl-C -->    a server; the following blocks run in a second terminal
 //	<!-- test: PATH, file NAME -->       the contents of a file
 //
-// The path "laptop" runs in a clean clone (build tag newcomer, `make test-newcomer`). The path "cluster" runs in
-// test/e2e. Commands run unchanged, except that `make test` is left to its own CI step and the test cluster's image
-// replaces Image.
+// PATH names a sequence of blocks. The path "laptop" runs in a clean clone (build tag newcomer, `make test-newcomer`),
+// and the path "cluster" runs in test/e2e. Commands run unchanged, with two exceptions: `make test` is left to its own
+// CI step, and the test cluster's image replaces [Image].
 package newcomer

@@ -105,7 +105,7 @@ func (b Block) Commands() []string {
 	return commands
 }
 
-// OmitCommand returns a copy of blocks without the lines that run command. It fails if there is no such line.
+// OmitCommand returns a copy of blocks without the lines that run the command. It returns an error if there are none.
 func OmitCommand(blocks []Block, command string) ([]Block, error) {
 	var rest []Block
 	found := false
@@ -127,7 +127,7 @@ func OmitCommand(blocks []Block, command string) ([]Block, error) {
 	return rest, nil
 }
 
-// CheckOutput checks each block's output against its regular expressions.
+// CheckOutput verifies that the output of each block, printed[i], matches all regular expressions in want[i].
 func CheckOutput(blocks []Block, printed []string, want [][]string) error {
 	if len(printed) != len(want) {
 		return fmt.Errorf("the path has %d blocks, and this test knows of %d", len(printed), len(want))

@@ -22,7 +22,7 @@ type Shell struct {
 	Ready func(printed string) bool
 }
 
-// stopTimeout is how long a server may take to exit after Ctrl-C.
+// stopTimeout is how long a server may take to exit after Ctrl-C before it is killed.
 const stopTimeout = 30 * time.Second
 
 // Run executes the blocks in order and returns the output of each. A server runs until the next server's block or the
@@ -57,7 +57,6 @@ func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 	return finish(nil)
 }
 
-// outputSeparator separates the output of consecutive blocks.
 const outputSeparator = "\x1e"
 
 // runScript runs blocks in one bash process, so that they share variables, and returns the output of each.
@@ -88,8 +87,8 @@ func (s Shell) runScript(ctx context.Context, blocks []Block) ([]string, error) 
 	return printed, err
 }
 
-// bashCommand returns a command that runs script in its own process group, with empty input, and exits at the first
-// failure.
+// bashCommand returns a command that runs script in its own process group, with empty input. The script exits at its
+// first failed command.
 func (s Shell) bashCommand(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = s.Dir, s.Env
@@ -107,7 +106,6 @@ type terminal struct {
 	exited chan error
 }
 
-// startServer runs b in a new terminal and waits until s.Ready accepts its output.
 func (s Shell) startServer(ctx context.Context, b Block) (*terminal, error) {
 	t := &terminal{block: b, cmd: s.bashCommand(ctx, b.Text), out: &notifyingBuffer{changed: make(chan struct{}, 1)}, exited: make(chan error, 1)}
 	t.cmd.Stdout, t.cmd.Stderr = t.out, t.out
@@ -156,7 +154,7 @@ func (t *terminal) stop() error {
 	return nil
 }
 
-// notifyingBuffer is a concurrency-safe buffer that signals changed on every write.
+// notifyingBuffer is a concurrency-safe buffer that signals its changed channel on every write.
 type notifyingBuffer struct {
 	mu      sync.Mutex
 	text    bytes.Buffer

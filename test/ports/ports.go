@@ -13,7 +13,8 @@ func Free(t testing.TB) string {
 	return testkit.FreeAddr(t)
 }
 
-// Hold is Free for callers without a test. The address stays reserved until the process exits, so release has no effect.
+// Hold is like Free, for callers without a test. The address stays reserved until the process exits, so the returned
+// release function does nothing.
 func Hold() (addr string, release func() error, err error) {
 	reserved, err := freeport.Reserve()
 	if err != nil {

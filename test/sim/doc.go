@@ -19,6 +19,6 @@
 //
 //   - At most one volume is lost between two moments at which all brokers are in sync.
 //   - A volume is rolled back only while the other brokers are in sync, and not across a membership change.
-//   - At most one clock is wrong by more than seconds.
+//   - At most one clock is wrong by more than a few seconds.
 //   - Runs that lose or roll back volumes have no Durable stream.
 package sim

@@ -8,6 +8,6 @@
 //
 // A failed test prints the end of the brokers' combined log. With FELIX_TEST_LOG set, every test prints all of it.
 //
-// Methods that can fail the test must be called from the test's goroutine. The others are safe for concurrent use,
-// except that one goroutine at a time may start or end a node.
+// Methods that can fail the test must be called from the test's goroutine. The others are safe for concurrent use, but
+// a node must be started, stopped or killed by only one goroutine at a time.
 package simcluster

@@ -43,6 +43,7 @@ func (t *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// logUntil returns a logger that discards all records once the ended flag is set.
 func logUntil(log *slog.Logger, ended *atomic.Bool) *slog.Logger {
 	return slog.New(gatedHandler{log.Handler(), ended})
 }

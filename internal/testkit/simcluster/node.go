@@ -21,7 +21,7 @@ const restartDelay = 2 * time.Second
 // Node is a host with a disk, on which a broker or relay can run.
 type Node struct {
 	Name string
-	// Config applies from the next start. The node sets Network, Volume, Now and, if it is nil, Log.
+	// Config takes effect at the next start. The node sets Network, Volume, Tuning.HostClock and, if nil, Log.
 	Config broker.Config
 
 	c         *Cluster
@@ -137,7 +137,7 @@ func (p *process) run(ctx context.Context, cfg *broker.Config, started func()) {
 	p.broker.Store(nil)
 }
 
-// Stop shuts the broker down gracefully, if it runs.
+// Stop shuts the broker down gracefully if it is running. A shutdown error fails the test.
 func (n *Node) Stop() {
 	if err := n.TryStop(); err != nil {
 		n.c.t.Errorf("shut down %s: %v", n.Name, err)
@@ -195,7 +195,8 @@ func (n *Node) RestoreVolume(snapshot *faultfs.FS) {
 	n.disk = simdisk.Of(snapshot.Clone(n.c.seed))
 }
 
-// ReplaceVolume kills the broker and gives it an empty disk. The bootstrap broker then joins like any other member.
+// ReplaceVolume kills the broker and gives it an empty disk. If it is the bootstrap broker, it is reconfigured to join
+// the existing members.
 func (n *Node) ReplaceVolume() {
 	n.RestoreVolume(faultfs.New(n.c.seed))
 	if own := n.Config.Cluster; own != nil && own.Join == nil {
@@ -205,7 +206,7 @@ func (n *Node) ReplaceVolume() {
 	}
 }
 
-// Disk returns the current disk. Kill and the methods that change the volume replace it.
+// Disk returns the current disk. Kill, PowerOff, RestoreVolume and ReplaceVolume replace the disk.
 func (n *Node) Disk() *simdisk.Disk { return n.disk }
 
 // Running reports whether the node was started and has not been stopped or killed.

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// Capacity is the size of a disk that is not full.
+	// Capacity is the size in bytes that every disk reports. SetFree reduces the usable part.
 	Capacity = 4 << 30
 	// SyncLatency is the duration of a sync on a healthy disk.
 	SyncLatency = 200 * time.Microsecond
 )
 
-// Disk is a vfs.FS. Its methods are safe for concurrent use.
+// Disk is an in-memory vfs.FS whose syncs take simulated time. Its methods are safe for concurrent use.
 type Disk struct {
 	*faultfs.FS
 
@@ -35,7 +35,7 @@ func Of(contents *faultfs.FS) *Disk {
 	return d
 }
 
-// With returns a disk that has d's capacity and latency, and other contents.
+// With returns a new disk with the given contents, and with d's capacity and sync latency.
 func (d *Disk) With(contents *faultfs.FS) *Disk {
 	next := Of(contents)
 	next.latency.Store(d.latency.Load())

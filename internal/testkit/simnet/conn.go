@@ -14,7 +14,7 @@ import (
 // windowBytes is the number of unread bytes at which a TCP write blocks.
 const windowBytes = 512 << 10
 
-// segment is one write, or the end of the connection if data is nil.
+// segment is the data of one write. A segment with nil data marks the end of the connection.
 type segment struct {
 	data []byte
 	at   time.Time // arrival time
@@ -144,7 +144,7 @@ func (c *conn) fail(err error) {
 	}
 }
 
-// updateUserTimeout runs the user timeout while the path is broken, and stops it otherwise.
+// updateUserTimeout starts the user timeout timer if either direction is blocked, and stops the timer otherwise.
 func (c *conn) updateUserTimeout() {
 	broken := c.err == nil && c.userTimeout > 0 && (c.blocked() || c.peer.blocked())
 	switch {

@@ -9,6 +9,7 @@ import (
 // link is one direction between two hosts.
 type link struct{ from, to string }
 
+// rule holds the faults that are injected on one link.
 type rule struct {
 	isCut         bool
 	delay, jitter time.Duration
@@ -21,7 +22,7 @@ func (n *Network) Cut(a, b string) { n.updateRules(cutLink, link{a, b}, link{b, 
 
 func cutLink(r *rule) { r.isCut = true }
 
-// CutOneWay blocks one direction. A TCP handshake needs both.
+// CutOneWay blocks traffic from the first host to the second. New TCP connections stall in both directions.
 func (n *Network) CutOneWay(from, to string) { n.updateRules(cutLink, link{from, to}) }
 
 // Partition cuts the links between hosts of different groups.
@@ -40,17 +41,18 @@ func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
 	n.updateRules(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }
 
-// Flaky makes one in oneIn writes between a and b fail: a datagram is lost, and a TCP connection is reset. 0 means none.
+// Flaky fails each write between a and b with probability 1/oneIn. A failed write loses a datagram or resets a TCP
+// connection. Pass 0 to stop the failures.
 func (n *Network) Flaky(a, b string, oneIn int) {
 	n.updateRules(func(r *rule) { r.lossOneIn = oneIn }, link{a, b}, link{b, a})
 }
 
-// Heal removes the faults of the link between a and b. It does not end an isolation.
+// Heal removes the faults of the links between a and b. It does not undo Isolate or Strand.
 func (n *Network) Heal(a, b string) {
 	n.updateRules(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a})
 }
 
-// HealAll removes the faults of all links and ends all isolations.
+// HealAll removes the faults of all links and undoes Isolate for all hosts. It does not undo Strand.
 func (n *Network) HealAll() {
 	n.applyChange(func() {
 		clear(n.links)
@@ -61,7 +63,7 @@ func (n *Network) HealAll() {
 // Isolate cuts a host off from all others.
 func (n *Network) Isolate(name string) { n.applyChange(func() { n.isolated[name] = true }) }
 
-// Rejoin ends Isolate.
+// Rejoin reconnects a host that Isolate cut off.
 func (n *Network) Rejoin(name string) { n.applyChange(func() { delete(n.isolated, name) }) }
 
 // Reset resets the TCP connections between a and b.

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Host is one process on a named host.
+// Host is one process's access to the simulated network. It implements network.Host.
 type Host struct {
 	n          *Network
 	name       string
@@ -33,7 +33,7 @@ func (n *Network) Host(name string) *Host {
 	return n.hosts[name]
 }
 
-// FreeAddr reserves an address for a host, for TCP and UDP.
+// FreeAddr reserves a TCP and UDP port for the named host and returns the address.
 func (n *Network) FreeAddr(name string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -18,7 +18,7 @@ func (n *Network) Oversized() int {
 	return n.oversizedCount
 }
 
-// dropOversized reports whether a datagram is too large for a link, and counts it. The caller holds mu.
+// dropOversized reports whether a datagram is too large for a link, and if so counts the drop. The caller holds mu.
 func (n *Network) dropOversized(l link, size int) bool {
 	if limit := n.links[l].maxDatagram; limit == 0 || size <= limit {
 		return false

@@ -17,7 +17,7 @@ const firstPort = 20000
 
 var loopback = net.IPv4(127, 0, 0, 1)
 
-// Network connects hosts.
+// Network is a set of simulated hosts and the links between them.
 type Network struct {
 	mu             sync.Mutex
 	rand           *rand.Rand
@@ -43,7 +43,6 @@ func New(seed uint64) *Network {
 	}
 }
 
-// allocatePort returns an unused port. The caller holds mu.
 func (n *Network) allocatePort(owner string) int {
 	for n.lastPort++; n.owners[n.lastPort] != ""; {
 		n.lastPort++

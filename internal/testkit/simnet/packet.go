@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// socketBytes is the size of a UDP socket's receive buffer.
+// socketBytes is the size of a UDP socket's receive buffer. Datagrams that do not fit are dropped.
 const socketBytes = 8 << 20
 
-// datagram is a payload, or an ICMP error for a closed port if from is nil.
+// datagram is a UDP packet. If it has no sender address, it represents an ICMP port-unreachable error.
 type datagram struct {
 	data []byte
 	from net.Addr

@@ -32,7 +32,7 @@ func New(t testing.TB) *Network {
 	return n
 }
 
-// Config returns the configuration of a node's transport. A benchmark clears its Network field to use real sockets.
+// Config returns the configuration of a node's transport. To use real sockets, clear the result's Network field.
 func (n *Network) Config(node string) peer.Config {
 	n.t.Helper()
 	n.mu.Lock()

@@ -10,7 +10,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Disk is a vfs.FS whose files can grow only into its free space. Shrinking or removing a file frees space.
+// Disk is a vfs.FS that returns ENOSPC if a file would outgrow the free space. Shrinking or removing a file frees
+// space.
 type Disk struct {
 	vfs.FS
 
@@ -80,7 +81,8 @@ type file struct {
 	d *Disk
 }
 
-// resize runs an operation that changes the file's size to size(old).
+// resize runs op, which changes the file's size to size(old), and updates the free space. If the growth does not fit,
+// resize returns ENOSPC without running op.
 func (f file) resize(size func(old int64) int64, op func() error) error {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()

@@ -16,7 +16,7 @@ type Host interface {
 	DialContext(ctx context.Context, protocol, addr string) (net.Conn, error)
 }
 
-// Listen opens a TCP listener on h. options apply to the operating system's sockets.
+// Listen opens a TCP listener on h. If h is nil, it opens an operating system socket with the given options.
 func Listen(ctx context.Context, h Host, options *net.ListenConfig, addr string) (net.Listener, error) {
 	if h != nil {
 		return h.Listen(addr)
@@ -24,7 +24,7 @@ func Listen(ctx context.Context, h Host, options *net.ListenConfig, addr string)
 	return options.Listen(ctx, "tcp", addr)
 }
 
-// Dial connects from h. options apply to the operating system's sockets.
+// Dial connects to addr from h. If h is nil, it uses an operating system socket with the given options.
 func Dial(ctx context.Context, h Host, options *net.Dialer, protocol, addr string) (net.Conn, error) {
 	if h != nil {
 		return h.DialContext(ctx, protocol, addr)

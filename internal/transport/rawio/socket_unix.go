@@ -28,7 +28,7 @@ func (w *Writer) Init(conn net.Conn) {
 	}
 }
 
-// LimitUnsent limits the bytes that the kernel queues but has not sent yet, if the kernel supports it.
+// LimitUnsent limits the unsent bytes that the kernel queues (TCP_NOTSENT_LOWAT). It has no effect if unsupported.
 func (w *Writer) LimitUnsent(bytes int) {
 	if w.raw != nil {
 		_ = w.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })

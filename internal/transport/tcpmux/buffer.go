@@ -2,7 +2,7 @@ package tcpmux
 
 import "sync"
 
-// chunkBytes makes a chunk fill the allocator's 4 KiB size class.
+// chunkBytes is chosen so that a chunk, including its other fields, fits the allocator's 4 KiB size class.
 const chunkBytes = 4<<10 - 32
 
 type chunk struct {

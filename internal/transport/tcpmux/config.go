@@ -15,20 +15,24 @@ type Config struct {
 	// MaxConnWindow, if those are larger.
 	StreamWindow, MaxStreamWindow int64
 	ConnWindow, MaxConnWindow     int64
-	// AllowWindowIncrease, if set, approves each increase of the connection window. It must not call the connection.
+	// AllowWindowIncrease, if set, is called before the connection window grows, and returns false to prevent the
+	// increase. It runs with the connection's mutex held, so it must not call methods of c.
 	AllowWindowIncrease func(c transport.Conn, delta uint64) bool
 
-	// MaxStreams and MaxUniStreams limit the streams that the peer may have open.
+	// MaxStreams and MaxUniStreams limit the bidirectional and unidirectional streams that the peer may have open. At
+	// the limit, the peer's next open blocks.
 	MaxStreams, MaxUniStreams int64
 
-	// After KeepAlive without receiving anything, the connection sends a ping. After IdleTimeout it closes.
+	// The connection sends a ping when it has received nothing for KeepAlive, and closes when it has received nothing
+	// for IdleTimeout.
 	KeepAlive, IdleTimeout time.Duration
 	// Heartbeat is how often the peer must send a frame while it is receiving data. This proves liveness on a slow
 	// link, where a ping would be queued behind the data.
 	Heartbeat time.Duration
 
-	// HandshakeTimeout limits the handshakes of a Listener. Defaults to 5s.
+	// HandshakeTimeout is the time after which a Listener closes a socket whose handshake is incomplete. Defaults to
+	// 5s.
 	HandshakeTimeout time.Duration
-	// OnAcceptError, if set, receives the errors that a Listener retries, at most once a minute.
+	// OnAcceptError, if set, is called at most once a minute with an accept error. The Listener keeps accepting.
 	OnAcceptError func(error)
 }

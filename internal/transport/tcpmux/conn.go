@@ -32,8 +32,8 @@ type Conn struct {
 	// turn is a lock that a stream must hold to send data. The channel contains a token while the lock is free. Channel
 	// waiters are served in order, so streams share a congested connection round-robin.
 	turn signal
-	// sendMu is held from taking frames out of queue until they are written, which keeps them in order. Acquire it
-	// before mu.
+	// sendMu keeps frames in order. It is held from the moment frames leave the queue until they are written. Acquire
+	// it before mu.
 	sendMu sync.Mutex
 
 	mu         sync.Mutex // guards the fields below and the mutable fields of all streams
@@ -42,8 +42,8 @@ type Conn struct {
 	nextID     [idStep]uint32          // next stream ID, indexed by initiator and kind
 	handler    transport.StreamHandler // receives the peer's streams; nil until HandleStreams
 	kinds      [2]streamKind
-	queue      []byte // encoded frames to send before the next DATA frame
-	flushing   bool   // a goroutine has been started to send queue
+	queue      []byte // encoded frames that the next write sends first
+	flushing   bool   // whether a goroutine has been started to send the queued frames
 	sendCredit int64
 	window     window
 	idleTimer  *time.Timer
@@ -59,7 +59,7 @@ func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn 
 	return c
 }
 
-// start begins to serve the connection. It calls closed once the socket is closed.
+// start launches the read loop and the idle timer. The closed callback runs once the socket is closed.
 func (c *Conn) start(peer settings, closed func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,7 +108,7 @@ func (c *Conn) CloseWithError(code quic.ApplicationErrorCode, reason string) err
 	return nil
 }
 
-// Done is closed when the connection has released its socket and goroutines.
+// Done returns a channel that is closed when the connection has released its socket and goroutines.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // Context implements transport.Conn.
@@ -129,7 +129,7 @@ func (c *Conn) State() transport.State {
 	return state
 }
 
-// enqueue adds a control frame to the queue. The caller holds mu.
+// enqueue adds a frame header to the queue, unless the connection has ended. The caller holds mu.
 func (c *Conn) enqueue(typ frameType, id, value uint32) {
 	if c.err == nil {
 		c.queue = header{typ, id, value}.append(c.queue)
@@ -154,14 +154,13 @@ func (c *Conn) flush() {
 	c.transmit(queued, 0, nil)
 }
 
-// transmit encrypts the queued frames and a DATA frame, if data is not empty, and sends them in one system call. The
-// caller holds sendMu.
+// transmit encrypts the queued frames and sends them in one system call. If there is stream data, it follows as a DATA
+// frame in the same call. The caller holds sendMu.
 func (c *Conn) transmit(queued []byte, id uint32, data []byte) {
 	c.socket.corked.Store(true)
 	c.encrypt(queued)
 	if len(data) > 0 {
-		// Copy only enough data to fill the first TLS record after the header. The rest is encrypted directly from
-		// data.
+		// Copy only enough bytes to fill the first TLS record after the header. The rest is encrypted without a copy.
 		record := recordPool.get()
 		header{frameData, id, uint32(len(data))}.append(record[:0])
 		n := copy(record[headerLen:], data)

@@ -1,8 +1,8 @@
 // Package tcpmux implements transport.Conn over TLS 1.3 on TCP, with credit-based flow control. The format is described
 // in docs/reference/tcp-transport.md.
 //
-// A writer encrypts and sends on its own goroutine, in one non-blocking system call. General-purpose multiplexers pass
-// each write to a sender goroutine, which doubles the cost of a small delivery.
+// The goroutine that writes to a stream also encrypts and sends the data, in one non-blocking system call.
+// General-purpose multiplexers pass each write to a sender goroutine, which doubles the cost of a small delivery.
 //
 // # Invariants
 //

@@ -28,10 +28,12 @@ const (
 	headerLen   = 9
 	settingsLen = 40
 	// recordBytes is the plaintext size of a full TLS record.
-	recordBytes    = 16 << 10
+	recordBytes = 16 << 10
+	// maxDataBytes limits the payload of a DATA frame. Longer writes are split.
 	maxDataBytes   = 128 << 10
 	maxReasonBytes = 1 << 10
-	// maxCredit limits every setting and flow-control credit, so that arithmetic on them cannot overflow.
+	// maxCredit limits every setting and flow-control credit, so that arithmetic on them cannot overflow. A peer that
+	// exceeds it violates the protocol.
 	maxCredit = 1 << 42
 )
 

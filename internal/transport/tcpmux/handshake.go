@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Dial connects to addr. ctx limits only the dial and the handshake.
+// Dial connects to addr and performs the TLS handshake. ctx limits only the dial and the handshake.
 func Dial(ctx context.Context, from network.Host, addr string, tlsConf *tls.Config, cfg *Config) (*Conn, error) {
 	began := time.Now()
 	raw, err := network.Dial(ctx, from, &net.Dialer{KeepAlive: -1}, "tcp", addr)
@@ -35,7 +35,7 @@ func Client(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
 	return multiplex(ctx, secured, clientSide, cfg)
 }
 
-// Server is like Client, for the side that accepted the connection.
+// Server is like Client, for the side that accepted the connection. It waits at most 5 s for the peer's settings.
 func Server(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -53,7 +53,8 @@ func multiplex(ctx context.Context, secured net.Conn, side uint32, cfg *Config) 
 	return c, nil
 }
 
-// withProtocol returns a copy of base that requires TLS 1.3 and ALPN, also in the results of GetConfigForClient.
+// withProtocol returns a copy of base that requires TLS 1.3 and offers only this package's ALPN protocol. The same
+// applies to the configurations that GetConfigForClient returns.
 func withProtocol(base *tls.Config) *tls.Config {
 	conf := base.Clone()
 	conf.MinVersion, conf.NextProtos = tls.VersionTLS13, []string{ALPN}
@@ -70,7 +71,7 @@ func withProtocol(base *tls.Config) *tls.Config {
 	return conf
 }
 
-// handshake returns the peer's settings. It closes the connection if it fails.
+// handshake completes any TLS handshake and exchanges settings with the peer. On failure it closes the connection.
 func (c *Conn) handshake(ctx context.Context, secure io.ReadWriter) (settings, error) {
 	c.secure = secure
 	stop := context.AfterFunc(ctx, func() { c.socket.expireAfter(0) })

@@ -4,8 +4,8 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// checkIdle pings a silent peer, and closes the connection after IdleTimeout. TCP keep-alive does not suffice, because
-// a proxy or the kernel of a frozen process responds to it.
+// checkIdle pings a peer that has sent nothing for KeepAlive, and closes the connection after IdleTimeout. TCP
+// keep-alive does not suffice, because a proxy or the kernel of a frozen process responds to keep-alive probes.
 func (c *Conn) checkIdle() {
 	idle := c.socket.since(&c.socket.lastRead)
 	if idle >= c.cfg.IdleTimeout {

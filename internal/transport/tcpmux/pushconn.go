@@ -25,8 +25,8 @@ func (c *PushConn) Write(p []byte) (int, error) {
 	return c.socket.Write(p)
 }
 
-// Push writes p to top, which is c or a TLS connection over it, in one system call. The caller must wait until the
-// connection is writable, so that the backlog is at most one write.
+// Push writes p in one system call. The top writer is c itself or a TLS connection over c. The caller must have called
+// Detach, and must wait until the connection is writable, so that the backlog is at most one write.
 func (c *PushConn) Push(top io.Writer, p []byte) error {
 	c.socket.corked.Store(true)
 	defer c.socket.uncork()
@@ -37,7 +37,8 @@ func (c *PushConn) Push(top io.Writer, p []byte) error {
 // Writable reports whether the kernel has accepted all earlier writes.
 func (c *PushConn) Writable() bool { return !c.socket.congested.Load() }
 
-// AwaitWritable blocks until the connection is writable. Only one goroutine may wait at a time.
+// AwaitWritable blocks until the connection is writable. It returns an error if a write has failed, ctx ends or the
+// timeout expires. Only one goroutine may wait at a time.
 func (c *PushConn) AwaitWritable(ctx context.Context, timeout time.Duration) error {
 	for !c.Writable() {
 		if err := c.socket.writeError(); err != nil {

@@ -19,7 +19,8 @@ func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
 
 func (c *Conn) lostErr(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
 
-// readFrames dispatches frames until the socket fails or the peer closes. After a local close it discards them.
+// readFrames dispatches frames until the socket fails or the peer closes the connection or violates the protocol. After
+// a local close, it discards the frames.
 func (c *Conn) readFrames() error {
 	var buf [headerLen]byte
 	for {
@@ -162,8 +163,8 @@ func (c *Conn) handleStreamControl(h header, validDirection bool) error {
 	return nil
 }
 
-// addCredit adds n to a credit balance. It wakes the waiter only if the balance was 0, because a stream that is woken
-// while it waits for Conn.turn loses its position in the queue.
+// addCredit adds n to a credit balance. It wakes the waiter only if the balance was 0. A needless wake-up would cost a
+// stream its position among the streams that wait for Conn.turn.
 func addCredit(balance *int64, n uint32, waiter signal) error {
 	if *balance == 0 {
 		waiter.notify()

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// On a connection with more than batchStreams streams, TryWriteAll queues up to batchBytes for a goroutine to send,
-	// so that a record for many subscriptions costs one system call.
+	// On a connection with more than batchStreams streams, TryWriteAll queues up to batchBytes for a goroutine to send.
+	// Delivering one record to many subscriptions then costs one system call.
 	batchStreams = 8
 	batchBytes   = 32 << 10
 )
@@ -102,7 +102,8 @@ func (s *stream) TryWriteAll(p []byte) error {
 	return nil
 }
 
-// tryBatch queues p if other streams are likely to write next, and reports whether it did.
+// tryBatch queues p for a background flush, and reports whether it did. It does so only if the connection has more than
+// batchStreams streams, the queue stays within batchBytes, and all of p can be sent now.
 func (s *stream) tryBatch(p []byte) (bool, error) {
 	c := s.conn
 	c.mu.Lock()

@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	// maxBacklog limits the bytes that the kernel has not accepted yet. Stream data accounts for at most maxDataBytes,
-	// so only a peer that triggers control frames without reading them can reach the limit.
+	// maxBacklog limits the bytes that the kernel has not accepted yet. Exceeding it fails the connection. Stream data
+	// accounts for at most maxDataBytes, so only a peer that triggers control frames without reading them can reach the
+	// limit.
 	maxBacklog = 1 << 20
-	// lingerTimeout is how long a closing connection waits for the peer to close. Closing a socket while the peer still sends
-	// resets it, which discards unsent data and the reason for closing.
+	// lingerTimeout is how long a closing connection waits for the peer to close before it closes the socket. Closing
+	// while the peer still sends causes a TCP reset, which discards unsent data, including the CLOSE frame.
 	lingerTimeout = 250 * time.Millisecond
 )
 
@@ -109,7 +110,7 @@ func (s *socket) flush() {
 	s.draining.Go(func() { s.drain(buf, n) })
 }
 
-// drain sends buf from offset on, and then any bytes written in the meantime.
+// drain sends buf[offset:] with blocking writes, followed by any bytes that were written in the meantime.
 func (s *socket) drain(buf *[]byte, offset int) {
 	for buf != nil {
 		n, err := s.Conn.Write((*buf)[offset:])
@@ -147,7 +148,7 @@ func (s *socket) writeError() error {
 	return s.err
 }
 
-// shutdown closes the socket and waits for its goroutine.
+// shutdown closes the socket and waits for the drain goroutine, if there is one.
 func (s *socket) shutdown() {
 	s.mu.Lock()
 	s.fail(net.ErrClosed)

@@ -100,7 +100,7 @@ func (c *Conn) open(ctx context.Context, kind uint32) (transport.Stream, error) 
 	}
 	defer c.mu.Unlock()
 	k.credit--
-	c.enqueue(frameOpen, id, 0) // not flushed, so it is sent together with the next frame
+	c.enqueue(frameOpen, id, 0) // not flushed; the OPEN frame is sent together with the next frame
 	return c.newStream(id), nil
 }
 

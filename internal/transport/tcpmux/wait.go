@@ -25,8 +25,8 @@ func (s signal) poll() bool {
 
 func expired(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
 
-// await blocks until changed or event is notified or the deadline passes, and reports whether event was notified. event
-// may be nil, and the deadline may be zero.
+// await blocks until one of the two signals is notified or the deadline passes. It reports whether it was woken by the
+// event signal, which may be nil. A zero deadline never expires.
 func await(changed, event signal, deadline time.Time) bool {
 	var timeout <-chan time.Time
 	if !deadline.IsZero() {

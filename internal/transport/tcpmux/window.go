@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// slowReaderThreshold is the time since the last credit grant after which a stream's reader counts as slow.
+// slowReaderThreshold is the time since the last credit grant after which creditDue treats a reader as slow.
 const slowReaderThreshold = 100 * time.Millisecond
 
 // window is the receiver's flow-control state for a stream or a connection. credit + unread <= size.
@@ -36,9 +36,9 @@ func (w *window) grant() uint32 {
 	return uint32(n)
 }
 
-// updateWindow doubles the connection window if unread data or streamWindow exceeds half of it. It then grants credit
-// if the peer has used half of the space that unread data leaves free, so that stalled streams do not block the others.
-// The caller holds mu.
+// updateWindow resizes the connection window and grants connection credit. The window doubles, up to MaxConnWindow, if
+// the unread bytes or streamWindow exceed half of it. Credit is granted once the peer holds less than half of the free
+// space. Unread data does not count as free space, so stalled streams do not block the others. The caller holds mu.
 func (c *Conn) updateWindow(streamWindow int64) {
 	w := &c.window
 	delta := min(w.size, min(c.cfg.MaxConnWindow, maxCredit)-w.size)
@@ -52,8 +52,8 @@ func (c *Conn) updateWindow(streamWindow int64) {
 	}
 }
 
-// returnCredit frees the credit of n bytes that were read or discarded. The stream's window doubles if the application
-// read half of it within two round trips, because the window then limits throughput. The caller holds mu.
+// returnCredit frees the credit of n bytes that were read or discarded. If two grants fall within two round trips, the
+// stream's window is limiting throughput, so it doubles, up to MaxStreamWindow. The caller holds mu.
 func (s *stream) returnCredit(n int64) {
 	c, w := s.conn, &s.window
 	w.unread -= n

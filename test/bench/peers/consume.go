@@ -13,7 +13,8 @@ import (
 var _ = register("consume", func(f *flag.FlagSet) scenario {
 	volume := f.Int("volume", 32<<20, "bytes to store and consume")
 	return func(ctx context.Context, o options) (_ metrics, err error) {
-		// Disable fsync on a single server, which would sync every record. Filling the stream is not measured.
+		// A single server would sync every record while the stream is filled, which is slow and not measured. Fill it
+		// without fsync, and then restart it with fsync.
 		o.noSync = o.replicas == 1
 		srv, err := startJetStream(ctx, o)
 		if err != nil {

@@ -19,7 +19,7 @@ type deployment struct {
 	dir       string // data directory; empty if JetStream is disabled
 }
 
-// startServer starts core NATS.
+// startServer starts one NATS server without JetStream.
 func startServer() (*deployment, error) { return deploy(1, "", false) }
 
 // deploy starts n servers, each named after its client address. The deployment removes dir when it stops.
@@ -79,7 +79,6 @@ func (d *deployment) connect(more ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(d.addr, append([]nats.Option{nats.Secure(d.tls), nats.Timeout(timeout), nats.NoReconnect()}, more...)...)
 }
 
-// usage returns the total CPU time and RSS of all servers.
 func (d *deployment) usage() (usage, error) { return d.sendRequest(request{}) }
 
 func (d *deployment) sendRequest(r request) (sum usage, _ error) {

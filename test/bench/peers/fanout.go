@@ -142,7 +142,6 @@ func (l *fanoutLoad) run(d time.Duration) (records int, err error) {
 	return records, l.awaitDeliveries(l.sent)
 }
 
-// awaitDeliveries blocks until every subscriber has received n records.
 func (l *fanoutLoad) awaitDeliveries(n int64) error {
 	deadline := time.Now().Add(timeout)
 	for i, s := range l.subscribers {

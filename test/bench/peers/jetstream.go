@@ -58,7 +58,7 @@ func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
 	return jetstream.New(conn, jetstream.WithPublishAsyncTimeout(timeout))
 }
 
-// createStream creates a stream for subject, replicated on all servers. The returned connection and all later
+// createStream creates the benchmark stream, replicated on all servers. The returned connection and all later
 // connections use the stream's leader, as Felix's clients do.
 func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jetstream.Stream, error) {
 	first, err := d.connectJetStream()

@@ -13,12 +13,11 @@ import (
 )
 
 const (
-	// timeout limits each wait, and runTimeout a whole scenario.
+	// A scenario fails if one wait exceeds timeout, or if the whole scenario exceeds runTimeout.
 	timeout    = 2 * time.Minute
 	runTimeout = 15 * time.Minute
 )
 
-// options are the flags that all scenarios share.
 type options struct {
 	size, replicas   int
 	duration, warmup time.Duration

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// measure sends r to the servers and runs work, which returns its operation count. It returns throughput and cost.
+// measure sends r to the servers and then calls work, which returns the number of operations that it performed. The
+// result holds the throughput and the servers' CPU time and RSS.
 func (d *deployment) measure(r request, work func() (int, error)) (metrics, error) {
 	before, err := d.sendRequest(r)
 	if err != nil {

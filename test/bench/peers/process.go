@@ -8,7 +8,7 @@ import (
 	"os/exec"
 )
 
-// process is a child process that runs a NATS server through serve.
+// process is a child process of this program that runs a NATS server. See serve.
 type process struct {
 	cmd *exec.Cmd
 	in  io.Writer

@@ -34,7 +34,7 @@ var _ = register("replay", func(f *flag.FlagSet) scenario {
 	}
 })
 
-// fillStream creates the stream, publishes volume bytes and returns the number of records.
+// fillStream creates the stream, publishes slightly more than volume bytes and returns the number of records.
 func (d *deployment) fillStream(ctx context.Context, o options, volume int) (int, error) {
 	js, _, err := d.createStream(ctx)
 	if err != nil {

@@ -23,9 +23,10 @@ type serverConfig struct {
 	SyncAlways        bool
 }
 
+// request asks a server process for its resource usage, and optionally to restart its NATS server.
 type request struct {
 	Restart    bool
-	SyncAlways bool // whether JetStream syncs every write; applied only together with Restart
+	SyncAlways bool // whether the restarted server syncs every write; ignored without Restart
 }
 
 type usage struct {

@@ -98,7 +98,7 @@ func (l *sseLoad) countDeliveries(conn net.Conn, received *atomic.Int64) {
 	}
 }
 
-// awaitDeliveries waits until every subscriber has n records.
+// awaitDeliveries waits until every subscriber has received n records. A disconnect or a duplicate is an error.
 func (l *sseLoad) awaitDeliveries(n int64) error {
 	for i := range l.received {
 		r := &l.received[i]
@@ -112,7 +112,7 @@ func (l *sseLoad) awaitDeliveries(n int64) error {
 	return nil
 }
 
-// publishFor publishes at least once, and returns when everything is delivered.
+// publishFor publishes for the duration d, and at least one batch. It returns when all records are delivered.
 func (l *sseLoad) publishFor(ctx context.Context, d time.Duration) error {
 	batch := sseBatch
 	if l.rate > 0 {

@@ -25,7 +25,7 @@ const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
 // sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
 type sseServer struct {
 	dir, addr, token           string
-	publishPath, subscribePath string // URL paths for publishing and subscribing
+	publishPath, subscribePath string
 	tls                        *tls.Config
 	client                     *http.Client
 	cmd                        *exec.Cmd

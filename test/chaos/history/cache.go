@@ -31,7 +31,7 @@ func parseCacheValue(value []byte) int64 {
 	return n
 }
 
-// Work runs random operations until ctx ends, with pauses of up to maxPause.
+// Work runs random operations until ctx ends, with pauses of up to maxPause. With readOnly, it only calls Get.
 func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPause time.Duration, readOnly bool) {
 	seen := map[string]client.CacheEntry{}
 	for key := 0; ctx.Err() == nil; time.Sleep(time.Duration(rng.Int64N(int64(maxPause)))) {
@@ -100,7 +100,8 @@ func (h *Cache) execute(ctx context.Context, c *client.Cache, op *cacheOp, id in
 	return err
 }
 
-// Watch records the puts of a cache with one shard until ctx ends. It returns an error if the watch fails earlier.
+// Watch records the puts of a single-shard cache until ctx ends. It returns an error if the watch fails earlier or
+// delivers a value twice.
 func (h *Cache) Watch(ctx context.Context, c *client.Cache) error {
 	err := c.Watch(ctx, client.WatchConfig{From: map[uint32]uint64{0: 0}, ResumeTimeout: time.Hour}, func(e client.CacheEvent) error {
 		if e.Kind == client.CachePut {
@@ -129,7 +130,7 @@ func (h *Cache) WatchComplete() bool {
 // Puts returns the number of acknowledged puts.
 func (h *Cache) Puts() int64 { return h.puts.Load() }
 
-// Check returns an error unless the operations are linearizable. Call it after Work has returned.
+// Check returns an error if the operations are not linearizable or the check times out. Call it after Work returns.
 func (h *Cache) Check() error {
 	if result := porcupine.CheckOperationsTimeout(cacheModel, h.ops, 2*time.Minute); result != porcupine.Ok {
 		return fmt.Errorf("linearizability check of %s: %s", h, result)

@@ -23,8 +23,9 @@ const (
 // cacheOp is an operation and its outcome. Each put writes a unique positive number, which the model also uses as the
 // version for conditional writes. The value 0 means that the key is absent.
 type cacheOp struct {
-	kind          cacheOpKind
-	key           string
+	kind cacheOpKind
+	key  string
+	// value is the number to write or add, and expect is the value that a conditional write requires.
 	value, expect int64
 
 	got     int64

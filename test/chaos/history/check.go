@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Check runs all checks on h and returns the violations.
+// Check runs all checks on h and returns the first 64 violations.
 func Check(h History) []Violation {
 	f := &violationList{}
 	for _, b := range splitByShard(h, f) {
@@ -19,7 +19,7 @@ func Check(h History) []Violation {
 	return f.list
 }
 
-// linearizabilityTimeout limits the search for a linearization of one shard.
+// linearizabilityTimeout limits the linearizability check of one shard. A timeout is reported as NotChecked.
 const linearizabilityTimeout = time.Minute
 
 // observation is the offset at which a publisher, subscriber or final read saw a record.
@@ -28,14 +28,13 @@ type observation struct {
 	observer string
 }
 
-// shardHistory collects the observations of one shard.
 type shardHistory struct {
 	shard Shard
 	// recordAt maps each offset to its record, and observations maps each record to the offsets at which it was seen.
 	recordAt      map[uint64]ID
 	firstObserver map[uint64]string // name of the client that first saw each offset, for reports
 	observations  map[ID][]observation
-	// publishes is indexed by record, and sources by source number.
+	// publishes is keyed by record ID, and sources by source number.
 	publishes map[ID]*Publish
 	sources   map[uint32]Source
 	finals    []Final
@@ -94,7 +93,7 @@ func splitByShard(h History, f *violationList) []*shardHistory {
 	return sorted
 }
 
-// observe notes that observer saw the record id at offset.
+// observe records that a client saw a record at an offset. It reports Split if another record was seen there before.
 func (b *shardHistory) observe(f *violationList, offset uint64, id ID, observer string) {
 	before, taken := b.recordAt[offset]
 	switch {
@@ -115,7 +114,8 @@ func (b *shardHistory) check(f *violationList) {
 	}
 }
 
-// checkRecords verifies that each observed record was published, was not rejected and has one offset.
+// checkRecords verifies that each observed record was published and not rejected. A record must also have only one
+// offset, unless its source allows duplicates.
 func (b *shardHistory) checkRecords(f *violationList) {
 	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
 		id := b.recordAt[o]
@@ -137,7 +137,7 @@ func (b *shardHistory) checkRecords(f *violationList) {
 	}
 }
 
-// checkOrder verifies that each source's records are stored in publish order.
+// checkOrder verifies that records are stored in publish order, for each source that does not allow reordering.
 func (b *shardHistory) checkOrder(f *violationList) {
 	last := map[uint32]ID{}
 	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {

@@ -40,14 +40,15 @@ func (g *Group) Published(id string) {
 	g.published = append(g.published, id)
 }
 
-// Acks returns the number of records with a confirmed acknowledgement. The history uses this count as a logical clock.
+// Acks returns the number of records whose consumer acknowledgement the broker has confirmed. It serves as a logical
+// clock.
 func (g *Group) Acks() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.acks
 }
 
-// Delivered records a delivery. sent is the value of Acks at the time the poll request was sent.
+// Delivered records a delivery. The sent parameter is the value of Acks at the time of the poll request.
 func (g *Group) Delivered(id string, attempt uint32, sent int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -73,7 +74,7 @@ func (g *Group) Handled(id string, confirmed bool) {
 	}
 }
 
-// Check returns the first violations. Call it after the group's lag has reached zero.
+// Check returns an error that lists up to 20 violations, or nil. Call it after the group's lag has reached zero.
 func (g *Group) Check() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -52,7 +52,8 @@ type Source struct {
 	Unordered bool
 }
 
-// Publish is the publish of one record. All times in a history come from one clock, in any unit.
+// Publish describes the publish of one record. Call is its start time. All times in a history come from one clock, in
+// any unit.
 type Publish struct {
 	ID      ID
 	Call    int64
@@ -67,8 +68,8 @@ type Reader struct {
 	Shard Shard
 	// Via is the broker that the subscriber contacted first. It is used only in reports.
 	Via string
-	// Lossy is set if records may be missed because the stream is in memory or trimmed, or the subscriber may fall
-	// behind. Missed records must still be reported in Delivery.Gap.
+	// Lossy is set if the subscriber may miss records, because it may fall behind or the stream is in memory or
+	// trimmed. Missed records must still be reported in Delivery.Gap.
 	Lossy bool
 	// Latest is set if the subscription started at the latest offset. Call and Return are the times of the subscribe
 	// request, and Start is the start offset that the broker confirmed.

@@ -9,7 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// maxLinearizabilityOps limits the operations per shard in the linearizability check, whose memory use is quadratic.
+// maxLinearizabilityOps is the number of most recent operations per shard that the linearizability check covers. The
+// check's memory use is quadratic in this number.
 const maxLinearizabilityOps = 1500
 
 // logOp is an operation on a shard, together with the offset that it returned.
@@ -29,7 +30,8 @@ const (
 	opEnd                  // subscribes at the end of the log, which is offset
 )
 
-// logModel models a log whose state is the offset after the last record. Unobserved offsets may be control records.
+// logModel is the sequential specification of a log. Its state is the offset after the last record. An append may skip
+// offsets, because unobserved offsets may hold control records.
 var logModel = porcupine.Model{
 	Init: func() any { return uint64(0) },
 	Step: func(state, in, _ any) (bool, any) {
@@ -68,7 +70,6 @@ func checkLinearizability(h History, f *violationList, timeout time.Duration) {
 	}
 }
 
-// operations returns the appends, subscribes and reads of each shard.
 func operations(h History) map[Shard][]porcupine.Operation {
 	all := map[Shard][]porcupine.Operation{}
 	for shard, list := range intervals(h) {

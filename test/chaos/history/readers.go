@@ -1,7 +1,7 @@
 package history
 
-// checkReaders verifies that each subscriber received offsets in order, without unreported gaps, and never before their
-// publish began.
+// checkReaders verifies that each subscriber received offsets in order, with gaps only if they were allowed and
+// reported. It also verifies that no record was delivered before its publish began.
 func checkReaders(h History, f *violationList) {
 	calls := map[ID]int64{}
 	for _, p := range h.Publishes {

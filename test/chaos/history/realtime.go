@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// interval is an operation with a position in a log, which lasted from call to done.
+// interval is an append or a subscribe, with its position in the log and its start and completion times.
 type interval struct {
 	// position orders the operations in the log. It is 2*offset+1 for the append of a record, and 2*offset for a
 	// subscription that starts at that record, so that the subscription precedes the append.
@@ -17,8 +17,8 @@ type interval struct {
 
 func (i interval) offset() uint64 { return i.position / 2 }
 
-// checkRealTime reports each operation that completed before a second operation began, yet follows the second in the
-// log. An append completes at its acknowledgement or its first delivery, whichever is earlier.
+// checkRealTime reports a violation if operation A completed before operation B began, but B precedes A in the log. An
+// append completes at its acknowledgement or its first delivery, whichever is earlier.
 func checkRealTime(h History, f *violationList) {
 	for shard, ops := range intervals(h) {
 		// Scan backwards, tracking the earliest completion among the operations later in the log.
@@ -46,7 +46,8 @@ type shardOffset struct {
 	offset uint64
 }
 
-// intervals returns each shard's appends and subscriptions at the latest offset.
+// intervals returns each shard's observed appends and its subscriptions that started at the latest offset. It omits the
+// appends of sources that allow duplicates.
 func intervals(h History) map[Shard][]interval {
 	seen := firstDeliveryTimes(h)
 	offsets := observedOffsets(h)
@@ -77,7 +78,6 @@ func intervals(h History) map[Shard][]interval {
 	return all
 }
 
-// firstDeliveryTimes returns the time of each offset's first delivery.
 func firstDeliveryTimes(h History) map[shardOffset]int64 {
 	seen := map[shardOffset]int64{}
 	for i := range h.Readers {
@@ -92,7 +92,6 @@ func firstDeliveryTimes(h History) map[shardOffset]int64 {
 	return seen
 }
 
-// observedOffsets returns the offset of each record that was delivered or is in a final log.
 func observedOffsets(h History) map[ID]uint64 {
 	at := map[ID]uint64{}
 	for i := range h.Readers {

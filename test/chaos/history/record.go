@@ -38,7 +38,7 @@ func (i ID) Payload(size int) []byte {
 	return b
 }
 
-// Parse returns the ID of a payload and verifies every byte.
+// Parse returns the ID in a payload. It returns an error if any byte differs from what ID.Payload generates.
 func Parse(b []byte) (ID, error) {
 	if len(b) < Head {
 		return ID{}, fmt.Errorf("a record of %d bytes is none of ours", len(b))

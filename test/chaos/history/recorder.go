@@ -97,7 +97,7 @@ type Reading struct {
 	stopped bool   // guarded by mu
 }
 
-// Reader adds a subscriber. The caller must set Call, Return and Start.
+// Reader adds a subscriber and returns its handle. The caller must set the argument's Call, Return and Start fields.
 func (r *Recorder) Reader(reader Reader) *Reading {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,7 +33,7 @@ type Violation struct {
 // String formats the violation as one line.
 func (v Violation) String() string { return fmt.Sprintf("%s: %s: %s", v.Shard, v.Kind, v.Text) }
 
-// maxViolations limits the report, because one fault can cause many violations.
+// maxViolations limits the report, because one fault can cause many violations. Further violations are dropped.
 const maxViolations = 64
 
 type violationList struct{ list []Violation }

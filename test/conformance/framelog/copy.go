@@ -8,7 +8,6 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// direction marks whether a frame travels to the broker or to the client.
 type direction string
 
 const (
@@ -85,7 +84,7 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 		frames.scan(buf[:n])
 		if n > 0 {
 			if _, werr := out.Write(buf[:n]); werr != nil {
-				return // the AfterFunc above logs why the write failed
+				return // the AfterFunc above logs a STOP_SENDING, and serve logs a closed connection
 			}
 		}
 		var reset *quic.StreamError

@@ -42,7 +42,7 @@ type frameScanner struct {
 	desynchronized bool   // whether the scanner has lost track of the frame boundaries
 }
 
-// maxJSONBytes is the number of bytes to print of a JSON message.
+// maxJSONBytes is the length at which a printed JSON message is truncated.
 const maxJSONBytes = 4 << 10
 
 func (f *frameScanner) scan(b []byte) {

@@ -15,7 +15,7 @@ import (
 // pvcProtection is the finalizer that blocks the deletion of a PVC while a pod uses it.
 const pvcProtection = "kubernetes.io/pvc-protection"
 
-// syncClaims binds and expands PVCs, and releases the deleted ones that no pod uses.
+// syncClaims binds and expands PVCs, and removes the protection finalizer from deleted PVCs that no pod uses.
 func (s *Sim) syncClaims(ctx context.Context) error {
 	var all corev1.PersistentVolumeClaimList
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
@@ -102,7 +102,6 @@ func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.Persist
 	return volume
 }
 
-// deleteVolume deletes a volume and removes its finalizers.
 func (s *Sim) deleteVolume(ctx context.Context, name string) error {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	if err := s.client.Delete(ctx, volume); err != nil {
@@ -112,7 +111,7 @@ func (s *Sim) deleteVolume(ctx context.Context, name string) error {
 	return client.IgnoreNotFound(s.client.Patch(ctx, volume, patch))
 }
 
-// Strand pins the volume of the named PVC to the node host.
+// Strand replaces the volume of the named PVC with one that has affinity to the given node, like a local volume.
 func (s *Sim) Strand(ctx context.Context, name, host string) error {
 	var claim corev1.PersistentVolumeClaim
 	if err := s.client.Get(ctx, client.ObjectKey{Namespace: s.namespace, Name: name}, &claim); err != nil {

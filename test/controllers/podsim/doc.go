@@ -13,7 +13,7 @@
 // # Invariants
 //
 //   - Each step reads from the API server, never from a cache.
-//   - The simulator never writes the specs, labels or annotations that the operator is tested for.
+//   - The simulator never writes the specs, labels or annotations that the tests expect the operator to write.
 //   - Steps are idempotent.
 //
 // # Concurrency

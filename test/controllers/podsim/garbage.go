@@ -32,7 +32,8 @@ var namespacedKinds = []schema.GroupVersionKind{
 	{Group: "monitoring.coreos.com", Version: "v1", Kind: "PodMonitor"},
 }
 
-// collectPods deletes pods whose owners are gone, and completes the orphaning deletion of StatefulSets.
+// collectPods deletes pods whose owners no longer exist. It also finalizes StatefulSets that were deleted with the
+// Orphan propagation policy.
 func (s *Sim) collectPods(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {

@@ -125,7 +125,7 @@ func (s *Sim) volumeOf(ctx context.Context, pod *corev1.Pod) (string, error) {
 	return "", nil
 }
 
-// terminate stops the process of a deleted pod and removes the pod.
+// terminate stops the process of a deleted pod and removes the pod, unless HoldTerminating keeps the pod.
 func (s *Sim) terminate(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	s.stopProcess(pod.Name)
 	if injected.stuck[pod.Name] {

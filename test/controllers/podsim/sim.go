@@ -82,7 +82,7 @@ func (s *Sim) Run(ctx context.Context) error {
 	}
 }
 
-// Wake triggers the next step.
+// Wake makes Run execute the simulated controllers again. It does not block.
 func (s *Sim) Wake() {
 	select {
 	case s.wake <- struct{}{}:
@@ -115,7 +115,6 @@ func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 	}
 }
 
-// step runs each simulated controller once.
 func (s *Sim) step(ctx context.Context) error {
 	return errors.Join(
 		s.collectPods(ctx),

@@ -134,7 +134,6 @@ func (s *Sim) ensureClaims(ctx context.Context, set *appsv1.StatefulSet, n int) 
 	return nil
 }
 
-// syncStatuses updates the status of every StatefulSet from its pods.
 func (s *Sim) syncStatuses(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
@@ -177,7 +176,6 @@ func (s *Sim) updateSetStatus(ctx context.Context, set *appsv1.StatefulSet) erro
 	return s.client.Status().Update(ctx, set)
 }
 
-// revision returns a name derived from the hash of the pod template.
 func revision(set *appsv1.StatefulSet) string {
 	template, err := json.Marshal(set.Spec.Template)
 	if err != nil {

@@ -17,7 +17,7 @@ func (l *Ledger) Audit() *Audit {
 	return a
 }
 
-// Take adds a record to the audit.
+// Take adds a record of the second read to the audit. It ignores the records of other runs.
 func (a *Audit) Take(payload []byte, offset uint64) {
 	l := a.ledger
 	l.mu.Lock()

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Follower checks one subscriber of records that another process publishes. It assumes only that each publisher numbers
-// its records consecutively. It is safe for concurrent use.
+// Follower checks the deliveries to one subscriber when another process publishes the records. It assumes only that
+// each publisher numbers its records consecutively. It is safe for concurrent use.
 type Follower struct {
 	run uint64
 
@@ -21,9 +21,9 @@ type Followed struct {
 	// Received counts all records, Repeated the duplicated or reordered ones, and Missing those absent from a
 	// publisher's sequence. Gaps counts the offsets that the broker reported as missed.
 	Received, Repeated, Missing, Gaps uint64
-	// Before is the number of records published before the subscriber's first record from each publisher.
+	// Before counts the records that precede the first one received, summed over the publishers.
 	Before uint64
-	// Position is the number of records published up to and including the last one received.
+	// Position counts the records up to and including the last one received, summed over the publishers.
 	Position uint64
 }
 
@@ -32,7 +32,7 @@ func Follow(run string, publishers int) *Follower {
 	return &Follower{run: runHash(run), first: make([]uint64, publishers), next: make([]uint64, publishers)}
 }
 
-// Take adds a received record.
+// Take counts a received record and the gap that the broker reported before it. For other runs, only the gap counts.
 func (f *Follower) Take(payload []byte, gap uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

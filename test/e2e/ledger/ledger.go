@@ -12,7 +12,7 @@ import (
 // HeaderSize is the minimum record size. The header contains the run, the publisher and the record's number.
 const HeaderSize = 8 + 4 + 8
 
-// Ledger tracks the records of one run. It is safe for concurrent use.
+// Ledger tracks the records of one run, which is one named execution of a load client. It is safe for concurrent use.
 type Ledger struct {
 	run uint64
 
@@ -112,7 +112,7 @@ func (l *Ledger) checkOffset(a *publisherState, number, offset uint64) {
 	}
 }
 
-// Failed records a publish that was not acknowledged.
+// Failed records a publish that was not acknowledged, either with an unknown outcome or as rejected.
 func (l *Ledger) Failed(publisher int, unknown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

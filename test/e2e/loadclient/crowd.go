@@ -75,10 +75,10 @@ func (c *subscriberPool) execute(ctx context.Context) {
 	c.finish(err)
 }
 
-// errStopped is the cancellation cause of a normal stop.
 var errStopped = errors.New("told to stop")
 
-// runConnection runs subscribers first, first+c.connections, and so on, on one client. It passes their errors to fail.
+// runConnection runs every c.connections-th subscriber on one client, starting at the given index. It passes their
+// errors to the fail callback.
 func (c *subscriberPool) runConnection(ctx context.Context, first int, fail func(error)) {
 	cl, err := c.dial(ctx)
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *subscriberPool) runConnection(ctx context.Context, first int, fail func
 	}
 }
 
-// dial retries until a broker accepts the connection.
+// dial retries until a broker accepts the connection or c.timeout expires.
 func (c *subscriberPool) dial(ctx context.Context) (*client.Client, error) {
 	var cl *client.Client
 	err := c.retry(ctx, c.timeout, func(ctx context.Context) (final bool, err error) {

@@ -5,7 +5,8 @@
 //	GET  /report    return the current results
 //	POST /stop      stop publishing, drain the subscriptions, reread the stream and mark the report done
 //
-// With --once it stops after the given number of records, prints the report, and exits with status 0 on success.
+// With --once N, each publisher stops after N records. The command then prints the report and exits, with status 1 if
+// the client failed.
 //
 // With --crowd it only subscribes, and checks each of its subscriptions independently until it is stopped.
 //

@@ -43,7 +43,6 @@ type settings struct {
 	timeout           time.Duration
 }
 
-// workload is implemented by run and subscriberPool.
 type workload interface {
 	execute(ctx context.Context)
 	stop()
@@ -108,7 +107,8 @@ func printReport(w workload) int {
 	return 0
 }
 
-// serve runs until ctx ends, so that the test can fetch the final report before it deletes the pod.
+// serve runs the workload and the HTTP API. It keeps serving until ctx ends, so that the test can fetch the final
+// report.
 func serve(ctx context.Context, listen string, load workload, log *slog.Logger) int {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /report", func(w http.ResponseWriter, _ *http.Request) {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// maxWarnings is the number of recent warnings in a report.
+// maxWarnings is the number of warnings that a report retains. Older warnings are dropped.
 const maxWarnings = 20
 
 // progress is the state that all workloads share: the stop signal, the result and the warnings.
@@ -32,7 +32,6 @@ type progress struct {
 
 func (n *progress) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
 
-// finish marks the workload as done, with err as its result.
 func (n *progress) finish(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -63,7 +62,7 @@ func (n *progress) warn(format string, args ...any) {
 	n.warnings = append(n.warnings, line)
 }
 
-// retry calls try until it succeeds, fails permanently or the timeout expires. It records each failure as a warning.
+// retry calls try until it succeeds, reports a final error or the timeout expires. Each other error becomes a warning.
 func (n *progress) retry(ctx context.Context, timeout time.Duration, try func(context.Context) (final bool, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -86,7 +85,7 @@ func (n *progress) retry(ctx context.Context, timeout time.Duration, try func(co
 	}
 }
 
-// recordPause records how long a subscriber waited between deliveries.
+// recordPause records a subscriber's wait between two deliveries, if it is the longest so far.
 func (n *progress) recordPause(id int, from, to time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,7 +94,7 @@ func (n *progress) recordPause(id int, from, to time.Time) {
 	}
 }
 
-// recordResume records that a subscriber resumed after losing its stream.
+// recordResume counts a resumed subscription and adds a warning about it.
 func (n *progress) recordResume(id int, resumed client.Resumed) {
 	n.warn("reader %d went on at %d after %s at %s", id, resumed.Position, resumed.Down.Round(time.Millisecond), resumed.Broker)
 	n.mu.Lock()

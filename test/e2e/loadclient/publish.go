@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/test/e2e/ledger"
 )
 
-// maxInflight is large enough for a publisher to maintain its rate through the longest outage.
+// maxInflight limits a publisher's unacknowledged records. It is large enough not to block during the longest outage.
 const maxInflight = 1 << 15
 
 // publish runs all publishers until the run is stopped or they reach the --once count.
@@ -39,7 +39,6 @@ func (r *run) publish(ctx context.Context, c *client.Client, stream client.Strea
 	return errors.Join(errs...)
 }
 
-// runPublisher publishes at the run's rate and collects the acknowledgements.
 func (r *run) runPublisher(ctx context.Context, c *client.Client, stream client.Stream, id int) error {
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxInflight: maxInflight, MaxInflightBytes: maxInflight * r.size})
 	if err != nil {

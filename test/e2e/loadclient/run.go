@@ -44,7 +44,6 @@ func (r *run) report() report.Report {
 	return out
 }
 
-// execute performs the run and stores its result.
 func (r *run) execute(ctx context.Context) { r.finish(r.publishAndAudit(ctx)) }
 
 func (r *run) publishAndAudit(ctx context.Context) error {
@@ -108,7 +107,7 @@ func (r *run) tryConnect(ctx context.Context, stream client.Stream) (*client.Cli
 	return c, shards.Count, nil
 }
 
-// awaitDeliveries waits until the subscribers have received every acknowledged record.
+// awaitDeliveries waits up to r.timeout until the subscribers have received every acknowledged record.
 func (r *run) awaitDeliveries(ctx context.Context, ended <-chan error) error {
 	deadline := time.NewTimer(r.timeout)
 	defer deadline.Stop()

@@ -20,7 +20,7 @@ type Report struct {
 	Done bool   `json:"done"`
 	// Failed is the error that stopped the client. The counters remain valid up to that point.
 	Failed string `json:"failed,omitempty"`
-	// Refusal is the broker's error code if it permanently rejected the client, such as "forbidden".
+	// Refusal is the broker's error code if the client stopped on an authentication or authorization error.
 	Refusal string `json:"refusal,omitempty"`
 
 	// FirstAck is the time of the first acknowledgement.
@@ -46,7 +46,7 @@ type Report struct {
 	// Gaps counts the offsets that subscribers missed.
 	Gaps uint64 `json:"gaps"`
 
-	// Resumed counts the times that a subscriber resumed after losing its stream.
+	// Resumed counts the times that a subscription was interrupted and then resumed.
 	Resumed      uint64 `json:"resumed"`
 	PublishPause Pause  `json:"publish_pause"`
 	ReadPause    Pause  `json:"read_pause"`
@@ -66,7 +66,8 @@ type Crowd struct {
 	Least  uint64 `json:"least"`
 }
 
-// Wrong describes each violated guarantee. It returns nil if there is none.
+// Wrong describes each violated guarantee, a client failure, or a run without acknowledgements. It returns nil on
+// success.
 func (r Report) Wrong() []string {
 	var wrong []string
 	for _, c := range []struct {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// maxLifetime limits how long a process may run. It allows for a build with cold caches.
+	// maxLifetime is the time after which a process is killed. It allows for a build with cold caches.
 	maxLifetime = 20 * time.Minute
-	// exitTimeout limits how long Wait waits for a process to exit.
+	// exitTimeout is how long Wait waits for a process to exit before it fails the test.
 	exitTimeout = 2 * time.Minute
 	// logTailBytes is the number of trailing bytes of standard error that a failed test prints.
 	logTailBytes = 3000
@@ -134,7 +134,6 @@ func (p *Process) Wait(t testing.TB) error {
 	return p.err
 }
 
-// syncBuffer is an output buffer that can be read while a process writes to it.
 type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
