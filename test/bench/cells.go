@@ -123,7 +123,7 @@ func (s settings) peerCommand(name string, args ...string) command {
 	return command{name: name, tool: peers, args: slices.Concat(args[:1], s.timingFlags(), []string{"--dir", s.dir}, args[1:])}
 }
 
-func (s settings) quiclimitCommand(name string, args ...string) command {
+func (s settings) quicLimitCommand(name string, args ...string) command {
 	return command{name: name, tool: quiclimit, args: append(args, "-dur", s.duration.String())}
 }
 
@@ -205,15 +205,15 @@ func (s settings) fanoutCases(p *plan) {
 			streams := []string{"-streams", strconv.Itoa(fanout), "-size", strconv.Itoa(bytes)}
 			cs := []command{
 				s.fanoutCommand(fanout, bytes),
-				s.quiclimitCommand(quicRing, append(streams, "-write", "ring", "-gro")...),
+				s.quicLimitCommand(quicRing, append(streams, "-write", "ring", "-gro")...),
 				s.natsFanoutCommand(nats, fanout, bytes),
 			}
 			switch {
 			case fanout == 10 && bytes == 4096:
 				cs = append(
 					cs,
-					s.quiclimitCommand(quicGoroutines, append(streams, "-write", "gor", "-queue", "16")...),
-					s.quiclimitCommand(quicBulk, "-streams", "1", "-size", "1048576", "-write", "rr"),
+					s.quicLimitCommand(quicGoroutines, append(streams, "-write", "gor", "-queue", "16")...),
+					s.quicLimitCommand(quicBulk, "-streams", "1", "-size", "1048576", "-write", "rr"),
 				)
 				p.addRatioCell(name, "fan-out "+name+", deliveries/s", "1/s", rate(felixName), rate(quicRing), atLeast, 0.75)
 				p.addRatioCell(name, "fan-out "+name+", deliveries/s", "1/s", rate(felixName), rate(quicGoroutines), atLeast, 1)
@@ -241,24 +241,24 @@ func (s settings) singleProcCases(p *plan) {
 
 func (s settings) jetStreamCases(p *plan) {
 	for _, c := range []struct {
-		bytes            int
-		quiclimitCommand float64
+		bytes int
+		limit float64
 	}{{256, 6}, {4096, 2}, {65536, 1.3}} {
 		name := fmt.Sprintf("10 x %s, durable", formatSize(c.bytes))
 		p.addGroup(name,
 			s.fanoutCommand(10, c.bytes, "--durability", "durable"),
 			s.natsFanoutCommand(jetStreamDefault, 10, c.bytes, "--jetstream", "--no-sync"))
-		p.addRatioCell(name, "fan-out "+name+", deliveries per CPU second", "1/s", perCPU(felixName), perCPU(jetStreamDefault), atLeast, c.quiclimitCommand)
+		p.addRatioCell(name, "fan-out "+name+", deliveries per CPU second", "1/s", perCPU(felixName), perCPU(jetStreamDefault), atLeast, c.limit)
 	}
 }
 
 func (s settings) publishCases(p *plan) {
 	for _, c := range []struct {
-		name             string
-		publishers       int
-		fsync            string
-		reference        string
-		quiclimitCommand float64
+		name       string
+		publishers int
+		fsync      string
+		reference  string
+		limit      float64
 	}{
 		{"acked durable publish, 64 publishers x 256 B", 64, "always", jetStreamSync, 8},
 		{"acked durable publish, 1 publisher x 256 B", 1, "always", jetStreamSync, 0.8},
@@ -269,7 +269,7 @@ func (s settings) publishCases(p *plan) {
 			s.felixCommand("publish", "--size", "256", "--publishers", n, "--inflight", "1",
 				"--durability", "durable", "--fsync", c.fsync, "--duration", s.duration.String(), "--warmup", "0s"),
 			s.peerCommand(c.reference, "publish", "--size", "256", "--publishers", n, "--no-sync="+strconv.FormatBool(c.reference == jetStreamDefault), "--warmup", "0s"))
-		p.addRatioCell(c.name, c.name, "1/s", rate(felixName), rate(c.reference), atLeast, c.quiclimitCommand)
+		p.addRatioCell(c.name, c.name, "1/s", rate(felixName), rate(c.reference), atLeast, c.limit)
 	}
 }
 
