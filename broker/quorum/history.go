@@ -53,8 +53,8 @@ func (g *Group) history() lineage.History {
 	return g.historyAt(max(g.commitFile.index.Load(), g.raft.CommitIndex()))
 }
 
-// historyAt returns the history with the given commit index. The caller must read that index before the call, so that
-// the entries up to the index cannot change while the history is built.
+// historyAt returns the log's history with its commit index raised to commit, but not beyond the last entry. The
+// entries up to commit must already be committed, so that they cannot change while the history is built.
 func (g *Group) historyAt(commit uint64) lineage.History {
 	h := g.snaps.history()
 	h.Commit = min(max(h.Commit, commit), h.Last)

@@ -153,8 +153,8 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	return nil
 }
 
-// isUnsyncable reports whether a SyncDir error shows that this process cannot write to the directory. The process then
-// cannot have created names there, so the directory needs no sync.
+// isUnsyncable reports whether a SyncDir error means that this process cannot sync the directory: access is denied, or
+// the file system is read-only or cannot sync directories.
 func isUnsyncable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL)
 }

@@ -49,5 +49,5 @@ func validateName(name string) error {
 	return nil
 }
 
-// clampMillis caps a requested claim length or delay at maxVisibility.
+// clampMillis caps a requested visibility timeout or redelivery delay, in milliseconds, at maxVisibility.
 func clampMillis(ms uint64) uint64 { return min(ms, uint64(maxVisibility.Milliseconds())) }

@@ -27,7 +27,7 @@ func authStream(t *wire.Target) auth.Stream {
 	return auth.Stream{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
 }
 
-// readAction returns the action that subscribing to the stream t, or watching the cache t, requires.
+// readAction returns the action required to subscribe to t or, if t is a cache, to watch it.
 func readAction(t *wire.Target) auth.Action {
 	if t.Cache {
 		return auth.CacheRead

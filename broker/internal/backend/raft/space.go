@@ -36,9 +36,9 @@ func (b *Backend) AdmitEntry(id uint32, data []byte) error {
 	return nil
 }
 
-// Reclaim frees space on a full disk by trimming follower logs to the catalog's retention limits. A follower cannot
-// wait for the leader's trim or drop entry, because it cannot store the records before that entry. Calls must not
-// overlap.
+// Reclaim frees space on a full disk by trimming follower logs to the catalog's retention limits. The leader normally
+// frees space by replicating a trim entry or a drop entry. A follower with a full disk never reaches that entry,
+// because it cannot store the preceding records. Calls must not overlap.
 func (b *Backend) Reclaim(ctx context.Context) error {
 	// Sync the catalog before trimming, because stale retention limits could delete records that must be kept.
 	syncCatalog := iolock.OnceValue(func() error { return b.cfg.Store.Cluster.Sync(ctx) })

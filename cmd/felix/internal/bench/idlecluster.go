@@ -26,8 +26,8 @@ type idleClusterReport struct {
 // streamsToVerify is the number of streams that are published to after the idle period, to verify that they work.
 const streamsToVerify = 64
 
-// idleCluster creates the streams, waits for the warm-up, and measures the idle cluster's usage for the
-// duration. It then verifies some of the streams.
+// idleCluster creates the streams, waits for the warm-up, and measures the idle cluster's resource usage for the
+// configured duration. It then checks that the first streamsToVerify streams accept and deliver a record.
 func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		begun := time.Now()
