@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs pinned conda-forge packages once and prints the directory of their programs. Exits 1 if the caller must build
-# from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set.
+# from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set. SeaweedFS has no source
+# build, so it ignores that variable.
 #
 #   hack/prebuilt.sh kubernetes|helm|kustomize|seaweedfs
 set -euo pipefail
@@ -13,7 +14,7 @@ kustomize) packages=(kustomize=5.8.1) ;;
 seaweedfs) packages=(seaweedfs=4.18) ;;
 *) exit 1 ;;
 esac
-[ -z "${FELIX_FROM_SOURCE:-}" ] && command -v micromamba >/dev/null || exit 1
+[[ -z ${FELIX_FROM_SOURCE:-} || $1 == seaweedfs ]] && command -v micromamba >/dev/null || exit 1
 
 prefix=$cache/prebuilt/$1-${packages[0]#*=}
 mkdir -p "$cache/prebuilt"
