@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -144,7 +145,11 @@ func transferLeaders(c *cluster, _ []*liveStream) {
 	testkit.Must(c.t, err)
 	for _, g := range status.Groups {
 		to := g.Members[slices.IndexFunc(g.Members, func(m admin.ClusterMember) bool { return m.Voter && m.Node != g.Leader })].Node
-		testkit.Must(c.t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.TransferLeader(ctx, g.Group, to, "") }))
+		err := c.administer(func(ctx context.Context, a *admin.Client) error { return a.TransferLeader(ctx, g.Group, to, "") })
+		if _, stepped := c.steppedClocks.Load(to); stepped && err != nil && strings.Contains(err.Error(), "its clock is wrong") {
+			continue // a broker with a wrong clock must not lead
+		}
+		testkit.Must(c.t, err)
 	}
 	testkit.Must(c.t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.BalanceLeaders(ctx, "") }))
 }
