@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -48,8 +47,6 @@ type cluster struct {
 	members   []member
 	token, ca string
 	relay     member // if set, the clients of a liveStream connect to it
-
-	steppedClocks sync.Map // ids of the brokers whose clocks injectFault has stepped
 }
 
 // steady prevents elections when the host is briefly overloaded.

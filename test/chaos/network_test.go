@@ -294,7 +294,7 @@ func injectFault(c *cluster, rng *rand.Rand) (what string, heal func()) {
 		nw.Flaky(one.node(), other.node(), 50)
 		return "lose connections of " + one.node() + " and " + other.node(), nothing
 	case 6:
-		c.steppedClocks.Store(one.node(), true)
+		c.sim.steppedClocks.Store(one.node(), true)
 		p.StepClock(time.Duration(rng.Int64N(int64(2*time.Hour))) - time.Hour)
 		return "step the clock of " + one.node(), nothing
 	case 7:

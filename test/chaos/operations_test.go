@@ -146,8 +146,10 @@ func transferLeaders(c *cluster, _ []*liveStream) {
 	for _, g := range status.Groups {
 		to := g.Members[slices.IndexFunc(g.Members, func(m admin.ClusterMember) bool { return m.Voter && m.Node != g.Leader })].Node
 		err := c.administer(func(ctx context.Context, a *admin.Client) error { return a.TransferLeader(ctx, g.Group, to, "") })
-		if _, stepped := c.steppedClocks.Load(to); stepped && err != nil && strings.Contains(err.Error(), "its clock is wrong") {
-			continue // a broker with a wrong clock must not lead
+		if err != nil && c.sim != nil && strings.Contains(err.Error(), "its clock is wrong") {
+			if _, stepped := c.sim.steppedClocks.Load(to); stepped {
+				continue // a broker with a wrong clock must not lead
+			}
 		}
 		testkit.Must(c.t, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -44,6 +45,8 @@ type simulation struct {
 
 	rng  *rand.Rand
 	wake atomic.Pointer[chan struct{}] // closed to end the pauses of all workloads
+
+	steppedClocks sync.Map // ids of the brokers whose clocks injectFault has stepped
 }
 
 // pause waits for the next multiple of interval, so that the requests of different workloads overlap. It reports whether
