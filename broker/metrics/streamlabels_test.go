@@ -32,7 +32,7 @@ func TestStreamLabels(t *testing.T) {
 		{"a place becomes free: c moves in with what it gains", []StreamState{stateOf("a", 6), stateOf("c", 13), stateOf("d", 5)}, map[string]uint64{"a": 6, "c": 10, "(other)": 8}},
 		{"counters started again", []StreamState{stateOf("a", 1), stateOf("c", 13), stateOf("d", 2)}, map[string]uint64{"a": 7, "c": 10, "(other)": 10}},
 		{"the others are gone, their sum stays", []StreamState{stateOf("a", 1), stateOf("c", 13)}, map[string]uint64{"a": 7, "c": 10, "(other)": 10}},
-		{"a name that comes back starts anew", []StreamState{stateOf("a", 1), stateOf("e", 1)}, map[string]uint64{"a": 7, "e": 1, "(other)": 10}},
+		{"a name that returns starts a new counter", []StreamState{stateOf("a", 1), stateOf("e", 1)}, map[string]uint64{"a": 7, "e": 1, "(other)": 10}},
 	} {
 		got := records(b.scrape(step.streams))
 		if diff := cmp.Diff(got, step.want); diff != "" {

@@ -113,7 +113,7 @@ func TestHostileServer(t *testing.T) {
 	}
 	other, none := config.Clone(), config.Clone()
 	other.NextProtos, none.NextProtos = []string{"h2"}, nil
-	liar := helloResponse{node: "somebody", cluster: "c1"}
+	liar := helloResponse{node: "impostor", cluster: "c1"}
 	foreign := helloResponse{node: "b", cluster: "c2"}
 
 	for _, c := range []struct {

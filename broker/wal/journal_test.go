@@ -47,13 +47,13 @@ func TestJournal(t *testing.T) {
 	if put(j, 7, 8, nil) == nil {
 		t.Error("a forgotten journal takes an append")
 	}
-	anew := mustJournal(t, l, "j")
-	if got := replayed(t, anew); got != nil {
+	recreated := mustJournal(t, l, "j")
+	if got := replayed(t, recreated); got != nil {
 		t.Errorf("of the one before: %v", got)
 	}
-	must(t, put(anew, 1, 2, []byte("anew")))
+	must(t, put(recreated, 1, 2, []byte("recreated")))
 	again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-	if diff := cmp.Diff([]journalRecord{{1, 2, "anew"}}, replayed(t, mustJournal(t, again, "j"))); diff != "" {
+	if diff := cmp.Diff([]journalRecord{{1, 2, "recreated"}}, replayed(t, mustJournal(t, again, "j"))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

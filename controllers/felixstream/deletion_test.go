@@ -54,7 +54,7 @@ func TestDeletionDecision(t *testing.T) {
 				t.Errorf("(-want +got)\n%s", diff)
 			}
 			if want := ownerOf(s.stream); d.call == callDelete && (d.condition.Owner == nil || *d.condition.Owner != want) {
-				t.Errorf("it is deleted whoever has it: %+v", d.condition)
+				t.Errorf("the stream is deleted regardless of its owner: %+v", d.condition)
 			}
 		})
 	}

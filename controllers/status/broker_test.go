@@ -218,7 +218,7 @@ func TestBrokerConditions(t *testing.T) {
 			ready: {isFalse, "ForeignCluster"}, healthy: {isUnknown, "Unknown"}, quorum: {isUnknown, "Unknown"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"name is taken": {broker(), observation(func(o *o) { o.Conflict = "Service events belongs to somebody else" }), map[string]wantCondition{
+		"name is taken": {broker(), observation(func(o *o) { o.Conflict = "Service events belongs to another controller" }), map[string]wantCondition{
 			ready: {isFalse, "NameConflict"}, progressing: {isFalse, "NameConflict"},
 		}},
 
@@ -453,7 +453,7 @@ func TestForeignConditionsArePreserved(t *testing.T) {
 	b.Status.Conditions = []metav1.Condition{{Type: "Backup", Status: isTrue, Reason: "Done"}}
 	got := Conditions(b, observation())
 	if meta.FindStatusCondition(got, "Backup") == nil || len(got) != len(v1alpha1.BrokerConditions())+1 {
-		t.Errorf("conditions are %+v, want ours and that of somebody else", got)
+		t.Errorf("conditions are %+v, want ours and one from another controller", got)
 	}
 }
 

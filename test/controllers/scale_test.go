@@ -202,7 +202,7 @@ func TestDirectStatefulSetScalingIsReverted(t *testing.T) {
 			return nil
 		})
 	}
-	l.eventually("somebody is told", func() error { return l.hasEvent(b, "ReplicasRestored") })
+	l.eventually("the event is recorded", func() error { return l.hasEvent(b, "ReplicasRestored") })
 	l.settledAt(b, 3)
 	// The FelixBroker's scale subresource takes effect, and its selector matches the pods.
 	var scale autoscalingv1.Scale

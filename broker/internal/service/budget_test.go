@@ -147,7 +147,7 @@ func TestWaitBudgetExpiresOnce(t *testing.T) {
 			}
 			begun := time.Now()
 			if second.acquire(1, p) || time.Since(begun) > time.Second {
-				t.Fatal("waited for ever")
+				t.Fatal("the wait did not end")
 			}
 		})
 	}

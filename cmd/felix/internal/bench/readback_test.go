@@ -64,7 +64,7 @@ func TestReadbackDetectsCorruption(t *testing.T) {
 	payload := events(p, [2]uint64{0, 0})[0].Payload
 	payload[testSize-1]++
 	b.observe(payload)
-	b.observe([]byte("somebody else's"))
+	b.observe([]byte("another client's"))
 	if diff := cmp.Diff(b.computeTotals(), totals{Expected: 1, Unaccounted: 1, Damaged: 1, Foreign: 1}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}

@@ -57,7 +57,7 @@ func TestDiagnose(t *testing.T) {
 		{"two are away", func() *Snapshot { return newSnapshot("uaa", false) }, MajorityDown},
 		{"one is away and one is gone", func() *Snapshot { return newSnapshot("uag", false) }, MajorityDown},
 		{"two are gone", func() *Snapshot { return newSnapshot("ugg", false) }, MajorityLost},
-		{"two were made anew, empty", func() *Snapshot {
+		{"two were recreated empty", func() *Snapshot {
 			s := newSnapshot("uaa", false)
 			for i := range s.Claims {
 				s.Claims[i].CreationTimestamp = metav1.NewTime(time.Unix(2000, 0))
@@ -111,7 +111,7 @@ func TestDiagnose(t *testing.T) {
 			_, err := PlanRecreate(c.s())
 			may := err == nil
 			if lost := c.want == MajorityDown || c.want == MajorityLost; may && !lost {
-				t.Errorf("it would be made anew, and is %s", c.want)
+				t.Errorf("the cluster would be recreated, and is %s", c.want)
 			}
 		})
 	}
@@ -222,7 +222,7 @@ func TestRestarted(t *testing.T) {
 		t.Error("it has stopped")
 	}
 	if _, _, err := Restarted(b, pods, "later"); err == nil {
-		t.Error("somebody else has asked for another one")
+		t.Error("another user has requested a different one")
 	}
 }
 
