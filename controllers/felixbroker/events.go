@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/pki"
 	"felix.dev/felix/controllers/plan"
+	"felix.dev/felix/controllers/status"
 )
 
 // Event reasons other than condition reasons.
@@ -180,14 +181,8 @@ func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []p
 	r.recordEvents(b, all)
 }
 
-// maxEventNoteBytes is the API server's size limit for an event message. Longer messages are truncated.
-const maxEventNoteBytes = 1024
-
 func (r *Reconciler) recordEvent(b *v1alpha1.FelixBroker, kind, reason, note string) {
-	if len(note) > maxEventNoteBytes {
-		note = strings.ToValidUTF8(note[:maxEventNoteBytes-3], "") + "..."
-	}
-	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", note)
+	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", status.EventNote(note))
 }
 
 func logIncomplete(ctx context.Context, problem error) {

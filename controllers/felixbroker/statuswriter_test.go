@@ -81,7 +81,7 @@ func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
 		t.Errorf("%d more events than %s", len(b.recorder.Events), text)
 	}
 	b.r.recordCertificateEvents(broker, []pki.Event{{Reason: "CARotated", Message: strings.Repeat("x", 2000), Warning: true}})
-	if text := <-b.recorder.Events; len(text) > maxEventNoteBytes+100 || !strings.Contains(text, "Warning") {
+	if text := <-b.recorder.Events; len(text) > 1024+100 || !strings.Contains(text, "Warning") {
 		t.Errorf("%d bytes: %.40s", len(text), text)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/controllers/status"
 )
 
 // executeDecision makes d's admin API call, updates the snapshot from the response and returns the new decision.
@@ -78,7 +79,7 @@ func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(
 func (n *pendingEvent) addWarnings(warnings []string) {
 	if n != nil && len(warnings) > 0 {
 		n.warning = true
-		n.text += fmt.Sprintf("; %.400s", strings.Join(warnings, "; ")) // an event's note is limited to 1 KiB
+		n.text += "; " + strings.Join(warnings, "; ")
 	}
 }
 
@@ -90,7 +91,7 @@ func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	if n.warning {
 		kind = corev1.EventTypeWarning
 	}
-	r.cfg.Recorder.Eventf(r.kind.object(s), nil, kind, r.kind.reword(n.reason), n.action, "%s", r.kind.reword(n.text))
+	r.cfg.Recorder.Eventf(r.kind.object(s), nil, kind, r.kind.reword(n.reason), n.action, "%s", status.EventNote(r.kind.reword(n.text)))
 }
 
 func (r *Reconciler) setFinalizer(ctx context.Context, s *v1alpha1.FelixStream, wanted bool) error {

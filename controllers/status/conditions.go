@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -91,15 +90,18 @@ func sanitizeMessage(text string) string {
 	return truncateTo(text, maxMessageBytes)
 }
 
+// maxEventNoteBytes is the API server's size limit for an event message.
+const maxEventNoteBytes = 1024
+
+// EventNote returns text as an event message, truncated to the API server's size limit.
+func EventNote(text string) string { return truncateTo(text, maxEventNoteBytes) }
+
+// truncateTo limits text to length bytes, including a trailing "...". It never splits a UTF-8 character.
 func truncateTo(text string, length int) string {
 	if len(text) <= length {
 		return text
 	}
-	end := length - len("...")
-	for end > 0 && !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + "..."
+	return strings.ToValidUTF8(text[:length-len("...")], "") + "..."
 }
 
 func abridgeNames(names []string) string {

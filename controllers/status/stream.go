@@ -163,10 +163,5 @@ func trueCondition(reason, message string) metav1.Condition {
 
 // singleLine collapses the whitespace in a broker's message and truncates it to fit in a condition.
 func singleLine(message string) string {
-	const maxLength = 1024
-	message = strings.Join(strings.Fields(message), " ")
-	if len(message) <= maxLength {
-		return message
-	}
-	return strings.ToValidUTF8(message[:maxLength], "") + "..."
+	return truncateTo(strings.Join(strings.Fields(message), " "), maxMessageBytes)
 }
