@@ -158,8 +158,8 @@ func (c *decider) scaleUp(need int32) Decision {
 	}
 	if !c.mayScaleUp() {
 		var d Decision
-		if c.inCooldown(c.Rules.Up) {
-			d = c.inactiveDecision(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.dominant.Type, c.cooldownMessage(c.Rules.Up))
+		if c.upCooldown().activeAt(c.Now) {
+			d = c.inactiveDecision(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.dominant.Type, c.upCooldown().message())
 		} else {
 			d = c.activeDecision(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.dominant.Type)
 		}
@@ -183,8 +183,8 @@ func (c *decider) scaleDown(need int32) Decision {
 		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
 	case c.warmingUp || int32(len(c.Ready)) < c.Current:
 		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
-	case c.inCooldown(c.Rules.Down):
-		d = c.inactiveDecision(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.cooldownMessage(c.Rules.Down))
+	case c.downCooldown().activeAt(c.Now):
+		d = c.inactiveDecision(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.downCooldown().message())
 	default:
 		to := max(need, c.Current-c.Rules.Down.MaxStep)
 		d = c.activeDecision(v1alpha1.ReasonScalingDown, "scaling from %d to %d brokers: all metrics were below target for %s", c.Current, to, c.Rules.Down.Window)
@@ -202,30 +202,40 @@ func (c *decider) keepCurrent() Decision {
 // mayScaleUp reports whether the next scale-up may start. The cooldown must have ended, and the brokers added last must
 // be ready or have had a full stabilization window to start.
 func (c *decider) mayScaleUp() bool {
-	if c.inCooldown(c.Rules.Up) {
+	if c.upCooldown().activeAt(c.Now) {
 		return false
 	}
 	settled := !c.warmingUp && int32(len(c.Ready)) >= c.Current
 	return settled || c.memory.lastChange.IsZero() || c.Now.Sub(c.memory.lastChange) >= max(c.Rules.Up.Window, Period)
 }
 
-// inCooldown reports whether the last change is more recent than the cooldown of d. If no change is recorded, the
-// scale-down cooldown starts when the Memory was created.
-func (c *decider) inCooldown(d Direction) bool {
-	last := c.cooldownStart(d)
-	return !last.IsZero() && c.Now.Sub(last) < d.Cooldown
+// upCooldown returns the scale-up cooldown, which starts at the last change.
+func (c *decider) upCooldown() cooldown {
+	return cooldown{start: c.memory.lastChange, length: c.Rules.Up.Cooldown}
 }
 
-func (c *decider) cooldownStart(d Direction) time.Time {
-	if c.memory.lastChange.IsZero() && d == c.Rules.Down {
-		return c.memory.createdAt
+// downCooldown returns the scale-down cooldown. If no change is recorded, it starts when the Memory was created.
+func (c *decider) downCooldown() cooldown {
+	start := c.memory.lastChange
+	if start.IsZero() {
+		start = c.memory.createdAt
 	}
-	return c.memory.lastChange
+	return cooldown{start: start, length: c.Rules.Down.Cooldown}
 }
 
-// cooldownMessage states the end of a cooldown as an absolute time, so that the message stays stable.
-func (c *decider) cooldownMessage(d Direction) string {
-	return "the cooldown ends at " + c.cooldownStart(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2")
+// cooldown is a period in which scaling in one direction must wait. Its start is zero if there is none.
+type cooldown struct {
+	start  time.Time
+	length time.Duration
+}
+
+func (c cooldown) activeAt(now time.Time) bool {
+	return !c.start.IsZero() && now.Sub(c.start) < c.length
+}
+
+// message states the end of the cooldown as an absolute time, so that the message stays stable.
+func (c cooldown) message() string {
+	return "the cooldown ends at " + c.start.Add(c.length).UTC().Format("15:04:05 UTC on January 2")
 }
 
 func (c *decider) clamp(n int32) int32 { return min(max(n, c.Rules.Min), c.Rules.Max) }

@@ -130,6 +130,31 @@ func TestEachMetric(t *testing.T) {
 	}
 }
 
+// An operator restart discards the Memory. Only a scale-down then waits for a cooldown, even if both directions have
+// the same rules.
+func TestCooldownAfterRestart(t *testing.T) {
+	rules := egressRules()
+	rules.Up = Direction{MaxStep: 1, Window: time.Minute, Cooldown: 10 * time.Minute}
+	rules.Down = rules.Up
+
+	_, pass := ready(3, load{egress: 2 * perBroker}, rules)
+	var d Decision
+	for waited := time.Duration(0); waited < 2*time.Minute && d.Change == ""; waited += saysEvery {
+		d = pass(saysEvery)
+	}
+	if d.Target != 4 {
+		t.Errorf("high load: target %d, want 4 (%s)", d.Target, d.Message)
+	}
+	if d = pass(2 * time.Minute); d.Reason != v1alpha1.ReasonCooldown {
+		t.Errorf("second scale-up: reason %s, want Cooldown (%s)", d.Reason, d.Message)
+	}
+
+	_, pass = ready(3, load{egress: perBroker / 10}, rules)
+	if d = pass(2 * time.Minute); d.Target != 3 || d.Reason != v1alpha1.ReasonCooldown {
+		t.Errorf("low load: target %d and reason %s, want 3 and Cooldown (%s)", d.Target, d.Reason, d.Message)
+	}
+}
+
 func TestCPUMetricRequiresRequest(t *testing.T) {
 	rules := egressRules()
 	rules.Metrics = append(rules.Metrics, Metric{Type: CPU, Target: 0.5})
