@@ -110,6 +110,14 @@ func (t target) group() string {
 	return ""
 }
 
+// namespaceOf returns the namespace of a target, or "" if its resource is cluster-scoped.
+func (a *API) namespaceOf(t target) string {
+	if t.resource == volumes {
+		return ""
+	}
+	return a.Namespace
+}
+
 func (a *API) restClient(t target) rest.Interface { return a.restClients[t.group()] }
 
 func (a *API) withTarget(r *rest.Request, t target) *rest.Request {

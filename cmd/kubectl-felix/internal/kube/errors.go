@@ -45,17 +45,21 @@ func (d *Denied) Remedy() string {
 	return "to grant it, bind a Role with the rule " + rule
 }
 
-// MissingError reports that an object does not exist.
+// MissingError reports that an object does not exist. Namespace is empty for a cluster-scoped object.
 type MissingError struct{ Kind, Name, Namespace string }
 
-// Error names the object and its namespace.
+// Error names the object and its namespace, if it has one.
 func (m *MissingError) Error() string {
+	if m.Namespace == "" {
+		return fmt.Sprintf("there is no %s %s", m.Kind, m.Name)
+	}
 	return fmt.Sprintf("there is no %s %s in namespace %s", m.Kind, m.Name, m.Namespace)
 }
 
 var kindByResource = map[string]string{
 	brokers: "FelixBroker", streams: "FelixStream", caches: "FelixCache", pods: "pod", claims: "PersistentVolumeClaim",
 	secrets: "Secret", configMaps: "ConfigMap", accounts: "ServiceAccount", events: "Event",
+	volumes: "PersistentVolume", jobs: "Job", cronJobs: "CronJob",
 }
 
 // translateError converts an API server error to a typed error or a clearer message.
@@ -76,7 +80,7 @@ func (a *API) translateError(verb string, t target, err error) error {
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil && status.ErrStatus.Details.Name == "" && t.group() != "" {
 			return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 		}
-		return &MissingError{Kind: kindByResource[t.resource], Name: t.name, Namespace: a.Namespace}
+		return &MissingError{Kind: kindByResource[t.resource], Name: t.name, Namespace: a.namespaceOf(t)}
 	case apierrors.IsNotFound(err) && t.group() != "":
 		return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 	case apierrors.IsUnauthorized(err):

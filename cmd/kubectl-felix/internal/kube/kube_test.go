@@ -77,6 +77,22 @@ func TestNotFoundErrors(t *testing.T) {
 	}
 }
 
+func TestMissingErrorNamesKind(t *testing.T) {
+	_, api, ctx := connected(t)
+	_, job := api.Job(ctx, "backup-1")
+	_, cronJob := api.CronJob(ctx, "backup")
+	_, volume := api.Volume(ctx, "pv-1")
+	for want, err := range map[string]error{
+		"there is no Job backup-1 in namespace shop":   job,
+		"there is no CronJob backup in namespace shop": cronJob,
+		"there is no PersistentVolume pv-1":            volume,
+	} {
+		if missing, ok := errors.AsType[*kube.MissingError](err); !ok || missing.Error() != want {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 // A closed port in the pod is distinguished from a failure to open the tunnel.
 func TestDialReportsRefusedConnection(t *testing.T) {
 	s, api, ctx := connected(t)
