@@ -67,6 +67,8 @@ const (
 	maxGroups       = 64
 	// minTimeout is the lower limit of Heartbeat and Election. Below it, elections may not complete on a busy host.
 	minTimeout = Duration(100 * time.Millisecond)
+	// minLease is the lower limit of Lease. Package quorum rejects a shorter lease.
+	minLease = Duration(20 * time.Millisecond)
 )
 
 // nodeIDPattern matches a DNS label. Node ids must be DNS labels, because they appear in addresses.
@@ -158,6 +160,12 @@ func (c *Cluster) validate(parent *Config) error {
 	if c.Heartbeat < minTimeout || c.Election < minTimeout || c.Lease <= 0 || c.Lease > c.Heartbeat {
 		fail("heartbeat %v, election %v, lease %v: heartbeat and election must be at least %v, and lease must be positive and no longer than heartbeat",
 			time.Duration(c.Heartbeat), time.Duration(c.Election), time.Duration(c.Lease), time.Duration(minTimeout))
+	}
+	if c.Election < c.Heartbeat {
+		fail("election %v: must be at least heartbeat (%v)", time.Duration(c.Election), time.Duration(c.Heartbeat))
+	}
+	if c.Lease > 0 && c.Lease < minLease {
+		fail("lease %v: must be at least %v", time.Duration(c.Lease), time.Duration(minLease))
 	}
 	return errors.Join(errs...)
 }

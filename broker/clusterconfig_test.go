@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // With a shared configuration, only the named founder bootstraps. Without a founder, a broker that lost its volume
@@ -46,6 +47,10 @@ func TestInvalidClusterConfigIsRejected(t *testing.T) {
 		{Cluster{Founder: "a", Found: true, Join: []string{"a:5002"}}, "founder"},
 		{Cluster{Voters: 2}, "voters"},
 		{Cluster{Replicas: 2}, "replicas"},
+		{Cluster{Election: Duration(499 * time.Millisecond)}, "election 499ms: must be at least heartbeat (500ms)"},
+		{Cluster{Heartbeat: Duration(2 * time.Second), Election: Duration(time.Second)}, "election 1s: must be at least heartbeat (2s)"},
+		{Cluster{Lease: Duration(19 * time.Millisecond)}, "lease 19ms: must be at least 20ms"},
+		{Cluster{Election: Duration(500 * time.Millisecond), Lease: Duration(20 * time.Millisecond)}, ""},
 		{Cluster{}, ""},
 		{Cluster{Founder: "b", Voters: 3, Join: []string{"a:5002"}}, ""},
 	} {
