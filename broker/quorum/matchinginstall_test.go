@@ -55,3 +55,39 @@ func TestSnapshotWithinLogKeepsAcknowledgedEntries(t *testing.T) {
 		awaitApplied(follower, "first")
 	})
 }
+
+// Promotions and leadership transfers use a follower's progress to decide whether it has caught up.
+func TestRejectedSnapshotIsNotProgress(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, disableFailover)
+		leader := c.put("before")
+		c.settled()
+		g, state := leader.group, leader.group.State()
+		follower := c.others(leader)[0]
+		id := raft.ServerID(follower.self().String())
+		l, err := g.trans.link(raft.ServerAddress(id))
+		testkit.Must(t, err)
+
+		// The follower enters a later term, of which the leader has not learned yet.
+		responses := make(chan raft.RPCResponse, 1)
+		follower.group.trans.incoming <- raft.RPC{RespChan: responses, Command: &raft.AppendEntriesRequest{
+			RPCHeader: rpcHeader([]byte(c.others(leader)[1].self().String())), Term: state.Term + 1,
+		}}
+		testkit.Must(t, (<-responses).Error)
+
+		data := []byte("{}")
+		var installed raft.InstallSnapshotResponse
+		testkit.Must(t, g.trans.sendInstall(l, id, &raft.InstallSnapshotRequest{
+			SnapshotVersion: raft.SnapshotVersionMax, Term: state.Term, LastLogIndex: state.Last + 100, LastLogTerm: state.Term,
+			Configuration: raft.EncodeConfiguration(g.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
+			Size: int64(len(data)),
+		}, &installed, data))
+		if installed.Success {
+			t.Fatal("the follower accepted a snapshot of an earlier term")
+		}
+		if f, ok := g.trans.progress.lookup(id, state.Term); !ok || f.match > state.Last {
+			t.Errorf("the follower's progress is %+v, want at most index %d in term %d", f, state.Last, state.Term)
+		}
+	})
+}
