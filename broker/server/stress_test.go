@@ -13,6 +13,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/broker/wire/frameio"
@@ -91,7 +92,7 @@ func TestShutdownUnderAttack(t *testing.T) {
 	time.Sleep(300 * time.Millisecond)
 	begun := time.Now()
 	h.stop()
-	testkit.TimeLimit(t, "shutdown", time.Since(begun), 7*time.Second+testWait/2)
+	testkit.TimeLimit(t, "shutdown", time.Since(begun), service.AckDrainTimeout+service.SubscriberDrainTimeout+testWait/2)
 	cancel()
 	wg.Wait()
 	if st := h.server.Stats(); st.Streams != 0 || st.IngressBytes != 0 || h.server.svc.UnsentAcks.Load() != 0 || len(h.server.connections()) != 0 {

@@ -18,8 +18,8 @@ const (
 	pollInterval = 5 * time.Millisecond
 	// AckDrainTimeout is how long a shutdown waits for clients to read their last responses.
 	AckDrainTimeout = 2 * time.Second
-	// subscriberDrainTimeout is how long a shutdown lets subscribers receive records before it disconnects them.
-	subscriberDrainTimeout = 5 * time.Second
+	// SubscriberDrainTimeout is how long a shutdown lets subscribers receive records before it disconnects them.
+	SubscriberDrainTimeout = 5 * time.Second
 	// flushTimeout is how long a shutdown waits for a connection to send its buffered bytes.
 	flushTimeout = 500 * time.Millisecond
 )
@@ -143,7 +143,7 @@ func (s *Service) Drain(ctx context.Context) error {
 // Disconnect waits briefly for subscriptions to end, and then shuts down every connection. Call it after BeginShutdown.
 func (s *Service) Disconnect(ctx context.Context) {
 	conns := s.Conns()
-	delivery, cancel := context.WithTimeout(ctx, subscriberDrainTimeout)
+	delivery, cancel := context.WithTimeout(ctx, SubscriberDrainTimeout)
 	defer cancel()
 	for _, c := range conns {
 		poll(delivery, func() bool { return c.Subscriptions() == 0 })
