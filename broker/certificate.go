@@ -106,7 +106,10 @@ func (b *Broker) certificateCheck(now time.Time) admin.Check {
 }
 
 func (b *Broker) certificates() []admin.Certificate {
-	served := admin.Certificate{Name: "server"}
+	served := admin.Certificate{Name: "server", Problem: reloadProblem(b.cert.ReloadError())}
+	if served.Problem == "" && b.publicCert != nil {
+		served.Problem = reloadProblem(b.publicCert.ReloadError())
+	}
 	if c, err := b.cert.Certificate(nil); err == nil && c.Leaf != nil {
 		served.Serial, served.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter
 	}
@@ -116,10 +119,19 @@ func (b *Broker) certificates() []admin.Certificate {
 		if c, err := m.certFiles.Certificate(); err == nil && c.Leaf != nil {
 			peer.Serial, peer.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter
 		}
+		peer.Problem = reloadProblem(m.certFiles.ReloadError())
 		out = append(out, peer)
 	}
 	if b.adminCAs != nil {
-		out = append(out, admin.Certificate{Name: "admin", Trusts: b.adminCAs.Serials()})
+		out = append(out, admin.Certificate{Name: "admin", Trusts: b.adminCAs.Serials(), Problem: reloadProblem(b.adminCAs.ReloadError())})
 	}
 	return out
+}
+
+// reloadProblem returns the text of a reload error, or "" if err is nil.
+func reloadProblem(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

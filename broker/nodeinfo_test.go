@@ -1,8 +1,12 @@
 package broker_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
@@ -132,4 +136,52 @@ func TestNodeInfoReportsKernelBuffers(t *testing.T) {
 	if buffers := info.Report().UDP; buffers.Wanted == 0 || buffers.Receive == 0 || buffers.Send == 0 {
 		t.Errorf("UDP buffers: %+v", buffers)
 	}
+}
+
+// A file that cannot be reloaded is reported for its certificate until the file is valid again.
+func TestCertificateReloadErrorsAreReported(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		dir, ca := t.TempDir(), testkit.NewCA(t, "public")
+		public, adminCA := filepath.Join(dir, "public.pem"), filepath.Join(dir, "admin.crt")
+		cert, key := testkit.EncodePEM(t, ca.Server("*.example.com"))
+		testkit.Must(t, os.WriteFile(public, append(cert, key...), 0o600))
+		testkit.WriteCAs(t, adminCA, ca)
+		var used broker.Config
+		b := addMember(newCluster(t), "a", func(cfg *broker.Config) {
+			cfg.TLS.PublicCertFile, cfg.TLS.PublicKeyFile = public, public
+			cfg.Admin = broker.Admin{Listen: "127.0.0.1:0", TLS: true, ClientCAFile: adminCA}
+			used = *cfg
+		}).Start().Broker()
+		problemsAfterWrite := func(file string, content []byte) map[string]string {
+			testkit.Must(t, os.WriteFile(file, content, 0o600))
+			time.Sleep(2 * time.Second) // exceeds the interval between two checks of a file
+			b.NodeInfo().Sample()
+			st, err := b.ClusterAPI().ClusterStatus(bounded(t))
+			testkit.Must(t, err)
+			problems := map[string]string{}
+			for _, c := range st.Brokers[0].Facts.Certificates {
+				if c.Problem != "" {
+					problems[c.Name] = c.Problem
+				}
+			}
+			return problems
+		}
+		for _, tc := range []struct{ name, file string }{
+			{"server", used.TLS.CertFile},
+			{"server", public},
+			{"peer", used.Cluster.KeyFile},
+			{"peer", used.Cluster.CAFile},
+			{"admin", adminCA},
+		} {
+			valid, err := os.ReadFile(tc.file)
+			testkit.Must(t, err)
+			if got := problemsAfterWrite(tc.file, []byte("invalid")); len(got) != 1 || !strings.Contains(got[tc.name], tc.file) {
+				t.Errorf("%s is invalid: got %q, want one problem for %s", tc.file, got, tc.name)
+			}
+			if got := problemsAfterWrite(tc.file, valid); len(got) != 0 {
+				t.Errorf("%s is valid again: got %q", tc.file, got)
+			}
+		}
+	})
 }

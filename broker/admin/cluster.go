@@ -191,7 +191,7 @@ type Certificate struct {
 	NotAfter time.Time `json:"not_after,omitzero"`
 	// Sorted serial numbers of the trusted CAs, for tracking a CA rotation.
 	Trusts []string `json:"trusts,omitempty"`
-	// Why the files could not be reloaded. Brokers do not currently set it.
+	// Why the files could not be reloaded. The last valid version stays in use.
 	Problem string `json:"problem,omitempty"`
 }
 

@@ -55,3 +55,9 @@ func (c *CertificateFiles) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, 
 
 // NotAfter returns the expiry time of the current certificate. Like a handshake, it may reload the files.
 func (c *CertificateFiles) NotAfter() time.Time { return c.pair.Get().Leaf.NotAfter }
+
+// ReloadError returns the reason why the files cannot be reloaded, or nil if they are valid. It may reload the files.
+func (c *CertificateFiles) ReloadError() error {
+	c.pair.Get()
+	return c.pair.Err()
+}

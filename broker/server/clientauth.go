@@ -85,3 +85,9 @@ func (c *ClientCAs) Pool() *x509.CertPool { return c.bundle.Get().pool }
 
 // Serials returns the serial numbers of the current CAs, in the format of pki.Serials.
 func (c *ClientCAs) Serials() []string { return c.bundle.Get().serials }
+
+// ReloadError returns the reason why the file cannot be reloaded, or nil if it is valid. It may reload the file.
+func (c *ClientCAs) ReloadError() error {
+	c.bundle.Get()
+	return c.bundle.Err()
+}

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -84,6 +85,9 @@ func (f *Files) Names(node string) bool {
 	leaf := f.pair.Get().Leaf
 	return leaf != nil && Names(leaf, node)
 }
+
+// ReloadError returns the reason why the files were invalid when they were last read, or nil if they were valid.
+func (f *Files) ReloadError() error { return cmp.Or(f.pair.Err(), f.cas.Err()) }
 
 func (p Paths) readPair() ([][]byte, error) {
 	cert, err := readFile(p.Cert)
