@@ -13,8 +13,8 @@ const module = "felix.dev/felix"
 // layers assigns each package a layer. A package may import another Felix package only from a strictly lower layer. An
 // unlisted subdirectory counts as part of its listed parent (see layerKey).
 //
-// Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that the layer of each new
-// package is a deliberate choice.
+// Every package that isLayered selects must be covered here or in leafPackages, so that the layer of each new package
+// is a deliberate choice.
 var layers = map[string]int{
 	"broker/wire":    0,
 	"broker/vfs":     0,
@@ -39,6 +39,7 @@ var layers = map[string]int{
 	"internal/framezip":    1,
 	"broker/vfs/faultfs":   1,
 	"broker/metrics":       1,
+	"broker/seglog":        1,
 	"broker/peer/pki":      1,
 	"broker/peer/faultnet": 1,
 
@@ -47,16 +48,15 @@ var layers = map[string]int{
 	"internal/multiplex":        1,
 
 	"broker/wal":     2,
-	"broker/seglog":  2,
 	"broker/catalog": 2,
 	"broker/auth":    2,
 	"broker/peer":    2,
 	"client":         2, // relays use the client to reach their upstream
 
 	"internal/shardstate": 1,
+	"internal/logpage":    2,
 
 	"internal/inventory": 3,
-	"internal/logpage":   3,
 	"internal/statelog":  3,
 	"broker/kubeauth":    3,
 	"broker/quorum":      3,
@@ -120,7 +120,7 @@ var layers = map[string]int{
 // protocols are the client protocols. Each calls broker/internal/service, and none may import another.
 var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
 
-// leafPackages lists the packages that import nothing from the layers, so every layer may import them.
+// leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
@@ -210,7 +210,9 @@ func layerViolations(packages []pkg, standard map[string]bool) []string {
 			continue
 		}
 		fromKey, hasLayer := layerKey(from)
-		if !hasLayer {
+		if slices.Contains(leafPackages, from) {
+			fromKey = from
+		} else if !hasLayer {
 			violations = append(violations, from+": has no layer: assign one in hack/house/layers.go")
 			continue
 		}
@@ -224,10 +226,14 @@ func layerViolations(packages []pkg, standard map[string]bool) []string {
 	return violations
 }
 
-// isLayered reports whether a package's imports are checked. Those under test/, hack/ and internal/ are not.
+// isLayered reports whether a package's imports are checked. Those under test/, hack/ and internal/testkit/
+// are not.
 func isLayered(path string) bool {
+	if strings.HasPrefix(path+"/", "internal/testkit/") {
+		return false
+	}
 	first, _, _ := strings.Cut(path, "/")
-	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
+	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers", "internal"}, first)
 }
 
 // layerKey returns the longest key of the layers map that is path or a parent of path. The keys "broker" and
@@ -242,7 +248,8 @@ func layerKey(path string) (string, bool) {
 	return "", false
 }
 
-// importViolation returns why a package must not have an import, or "" if it may. fromKey is the package's layerKey.
+// importViolation returns why a package must not have an import, or "" if it may. fromKey is the package's layerKey,
+// or the path of a leaf package.
 func importViolation(fromKey, imported string, standard map[string]bool) string {
 	for _, t := range testOnlyPackages {
 		if imported == t || strings.HasPrefix(imported, t+"/") {
@@ -264,6 +271,8 @@ func importViolation(fromKey, imported string, standard map[string]bool) string 
 	}
 	targetKey, hasLayer := layerKey(target)
 	switch allowed, restricted := allowedPackages[fromKey]; {
+	case slices.Contains(leafPackages, fromKey):
+		return "a leaf package may import only other leaf packages"
 	case !hasLayer:
 		return "it has no layer"
 	case targetKey == fromKey:

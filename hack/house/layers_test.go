@@ -36,6 +36,23 @@ func TestLayerViolations(t *testing.T) {
 		{name: "assembly", from: "broker", imports: []string{module + "/broker/server", module + "/broker/admin"}},
 		{name: "tests and tools are free", from: "test/chaos", imports: []string{module + "/broker/server", "testing"}},
 		{name: "somebody else's module", from: "client", imports: []string{"github.com/quic-go/quic-go"}},
+		{name: "test kit is exempt", from: "internal/testkit/simcluster", imports: []string{module + "/broker", "testing"}},
+		{name: "leaf imports a leaf", from: "internal/reload", imports: []string{"io", module + "/internal/iolock"}},
+		{
+			name: "leaf imports a layer", from: "internal/parse", imports: []string{module + "/broker/wire", "testing"},
+			want: []string{
+				"internal/parse imports broker/wire: a leaf package may import only other leaf packages",
+				"internal/parse imports testing: it is for tests",
+			},
+		},
+		{
+			name: "internal package imports a higher layer", from: "internal/statelog", imports: []string{module + "/broker/replica"},
+			want: []string{"internal/statelog imports broker/replica: broker/replica is not in a layer below internal/statelog"},
+		},
+		{
+			name: "internal package without a layer", from: "internal/misc", imports: []string{"io"},
+			want: []string{"internal/misc: has no layer: assign one in hack/house/layers.go"},
+		},
 		{
 			name: "up", from: "broker/stream", imports: []string{module + "/broker/egress"},
 			want: []string{"broker/stream imports broker/egress: broker/egress is not in a layer below broker/stream"},
