@@ -5,7 +5,7 @@
 //
 // Tests run in simulated time. A test starts a broker process only if it needs the operating
 // system: SIGKILL, socket options, IPv6, finite throughput, or the broker's own memory and
-// goroutine counts.
+// goroutine counts. A simulated test that measures the whole test process must not be parallel.
 //
 // # Conventions
 //

@@ -3,7 +3,8 @@ package faults_test
 import (
 	"context"
 	"crypto/tls"
-	"net"
+	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // Fifty slow subscribers that replay a log cost the broker one page each, not the whole log.
@@ -99,53 +101,66 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 }
 
 // Connections that never authenticate, or that vanish without closing, leak neither goroutines nor memory.
+//
+// The test is not parallel, because it measures the goroutines and the heap of the whole test process.
 func TestAbandonedConnectionsLeakNothing(t *testing.T) {
-	t.Parallel()
-	attempts, atOnce := scaled(1_000, 150), 16
-	p := startProcess(t, nil, func(c *broker.Config) {
-		// Leave enough time for the connections that subscribe, even on a busy host.
-		c.Limits.AuthTimeout = admin.Duration(4 * time.Second)
-		c.Limits.IdleTimeout = admin.Duration(8 * time.Second)
+	testkit.Simulate(t, func(t *testing.T) {
+		attempts, atOnce := scaled(1_000, 150), 16
+		n := startNode(t, func(c *broker.Config) {
+			c.Limits.AuthTimeout = admin.Duration(4 * time.Second)
+			c.Limits.IdleTimeout = admin.Duration(8 * time.Second)
+		})
+		s := n.create("s")
+		publish(t, publisher(t, n.dial(), s), 1, 0, 100, 1<<10)
+		heap, goroutines := liveHeap(), sum(n.metrics(), "go_goroutines")
+		for _, authenticate := range []bool{false, true} {
+			g, ctx := errgroup.WithContext(bounded(t))
+			g.SetLimit(atOnce)
+			for range attempts {
+				g.Go(func() error { return n.abandonConnection(ctx, s, authenticate) })
+			}
+			testkit.Must(t, g.Wait())
+		}
+		// Some clients vanish before the broker completes their handshake.
+		if accepted := sum(n.metrics(), "felix_connections_accepted_total"); accepted < float64(attempts) {
+			t.Errorf("%v connections were accepted of %d", accepted, 2*attempts)
+		}
+		awaitAtMost := func(metric string, limit float64) {
+			testkit.Retry(t, "the abandoned connections are released", time.Second, func(context.Context) error {
+				if got := sum(n.metrics(), metric); got > limit {
+					return fmt.Errorf("%s is %v, want at most %v", metric, got, limit)
+				}
+				return nil
+			})
+		}
+		awaitAtMost("felix_connections", 1) // the publisher's connection
+		awaitAtMost("go_goroutines", goroutines+2)
+		// Goroutine descriptors and maps keep their peak size, about 3 KiB per connection.
+		if grown := liveHeap() - heap; grown > int64(scaled(8<<20, 4<<20)) {
+			t.Errorf("the heap has grown by %d bytes", grown)
+		}
 	})
-	s := p.create("s")
-	publish(t, publisher(t, p.dial(), s), 1, 0, 100, 1<<10)
-	heap, goroutines := p.liveHeap(), sum(p.metrics(), "go_goroutines")
-	to, err := net.ResolveUDPAddr("udp", p.cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, authenticate := range []bool{false, true} {
-		g, ctx := errgroup.WithContext(bounded(t))
-		g.SetLimit(atOnce)
-		for range attempts {
-			g.Go(func() error { return p.vanish(ctx, to, s, authenticate) })
-		}
-		if err := g.Wait(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	// Some clients vanish before the broker completes their handshake.
-	if n := sum(p.metrics(), "felix_connections_accepted_total"); n < float64(attempts) {
-		t.Errorf("%v connections were accepted of %d", n, 2*attempts)
-	}
-	testkit.Eventually(t, "only the publisher's connection is left", func() bool { return sum(p.metrics(), "felix_connections") <= 1 })
-	testkit.Eventually(t, "the goroutines have ended", func() bool { return sum(p.metrics(), "go_goroutines") <= goroutines+2 })
-	// Goroutine descriptors and maps keep their peak size, about 3 KiB per connection.
-	if grown := p.liveHeap() - heap; grown > int64(scaled(8<<20, 4<<20)) {
-		t.Errorf("the heap has grown by %d bytes", grown)
-	}
 }
 
-// vanish connects, optionally subscribes, and drops its socket.
-func (p *process) vanish(ctx context.Context, to net.Addr, s client.Stream, subscribes bool) error {
-	socket, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+// liveHeap returns the size of the test process's reachable objects.
+func liveHeap() int64 {
+	runtime.GC()
+	runtime.GC() // sync.Pool keeps its contents for one more collection
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+// abandonConnection connects over QUIC, optionally subscribes, and drops its socket.
+func (n *node) abandonConnection(ctx context.Context, s client.Stream, subscribes bool) error {
+	socket, err := n.net.Host(simcluster.ClientHost).ListenPacket(":0")
 	if err != nil {
 		return err
 	}
 	tr := &quic.Transport{Conn: socket}
 	defer tr.Close()
 	defer socket.Close() // before the transport can send CONNECTION_CLOSE
-	conn, err := tr.Dial(ctx, to, &tls.Config{InsecureSkipVerify: true}, &quic.Config{MaxIncomingUniStreams: 10})
+	conn, err := tr.Dial(ctx, n.Broker().Addr(), &tls.Config{InsecureSkipVerify: true}, &quic.Config{MaxIncomingUniStreams: 10})
 	if err != nil {
 		return err
 	}
@@ -156,7 +171,7 @@ func (p *process) vanish(ctx context.Context, to net.Addr, s client.Stream, subs
 	var b []byte
 	if subscribes {
 		flags := wire.BaseFlags
-		b = wire.AppendMessage(b, &wire.Auth{TenantID: tenant, Token: p.id.token, ClientFlags: &flags})
+		b = wire.AppendMessage(b, &wire.Auth{TenantID: tenant, Token: n.client.Token, ClientFlags: &flags})
 		b = wire.AppendMessage(b, &wire.Subscribe{
 			TenantID: tenant, Namespace: s.Namespace, Stream: s.Name, Start: &wire.Start{Kind: wire.StartEarliest},
 		})

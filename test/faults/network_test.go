@@ -138,7 +138,7 @@ func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	b := startProcess(t, nil, withFixedAddrs(t))
 	s := b.create("s")
 	var resumed atomic.Int32
-	r := newReader(subscribe(t, b.dial(byDefault), s, client.SubscribeConfig{
+	r := newReader(subscribe(t, b.dial(defaultIdleTimeout), s, client.SubscribeConfig{
 		Start: client.Earliest(), OnResumed: func(client.Resumed) { resumed.Add(1) },
 	}))
 	seen := newOffsetChecker()

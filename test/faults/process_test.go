@@ -201,19 +201,6 @@ func (p *process) start() {
 // heap returns the broker's heap size after a garbage collection.
 func (p *process) heap() int64 {
 	p.t.Helper()
-	return p.afterGC("go_memstats_heap_inuse_bytes")
-}
-
-// liveHeap is heap without the free space between objects. After a burst, that space depends on the burst's peak, and
-// so on the speed of the host.
-func (p *process) liveHeap() int64 {
-	p.t.Helper()
-	return p.afterGC("go_memstats_heap_alloc_bytes")
-}
-
-// afterGC collects the broker's garbage and returns a metric.
-func (p *process) afterGC(metric string) int64 {
-	p.t.Helper()
 	_, err := fmt.Fprintln(p.in)
 	if err == nil {
 		_, err = p.out.ReadBytes('\n')
@@ -221,7 +208,7 @@ func (p *process) afterGC(metric string) int64 {
 	if err != nil {
 		p.t.Fatalf("the broker process does not answer: %v", err)
 	}
-	return int64(sum(p.metrics(), metric))
+	return int64(sum(p.metrics(), "go_memstats_heap_inuse_bytes"))
 }
 
 // kill sends SIGKILL.
@@ -249,7 +236,5 @@ func (p *process) stop() {
 	p.cmd = nil
 }
 
-// byDefault restores a client's default timeouts.
-func byDefault(c *client.Config) {
-	c.DialTimeout, c.RequestTimeout, c.PublishTimeout, c.IdleTimeout = 0, 0, 0, 0
-}
+// defaultIdleTimeout makes a client detect a killed broker within seconds. Its other timeouts still allow for a busy host.
+func defaultIdleTimeout(c *client.Config) { c.IdleTimeout = 0 }
