@@ -40,10 +40,16 @@ func (c *pageCache) get(l *Log, at, limit uint64, load func(from, below uint64) 
 	from, below := aligned, min(aligned+pageRows, limit)
 	for {
 		p, err := c.load(l, from, below, load)
-		if err != nil || p.to > at || from == at {
-			return p, err
+		switch {
+		case err != nil:
+			return nil, err
+		case p.records == 0 && p.to == below && below < limit:
+			from, below = at, limit // skipped offsets can span any number of pages, so one query finds the next record
+		case p.to <= at && from != at:
+			from = at // the aligned page reached its byte limit too early, so load a page that starts at the requested offset
+		default:
+			return p, nil
 		}
-		from = at // the aligned page reached its byte limit too early, so load a page that starts at the requested offset
 	}
 }
 

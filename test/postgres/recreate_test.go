@@ -84,3 +84,22 @@ func TestRecreatedStreamRejectsEarlierDeliveries(t *testing.T) {
 		t.Errorf("acknowledge a record of the deleted stream: %v", err)
 	}
 }
+
+// Another deployment leaves a long range of skipped offsets when it recreates a stream that it deleted during an outage.
+func TestHistoryCrossesSkippedOffsetsInFewQueries(t *testing.T) {
+	d := newDatabase(t)
+	b := startBroker(t, polls(10*time.Millisecond))
+	b.create(d)
+	c := d.connect()
+	before := appendTo(t, c, "before")
+	exec(t, c, "SELECT felix.open_stream($1, $2)", orders, int64(1<<40))
+	after := appendTo(t, c, "after")
+	b.restart() // empties the tail ring
+
+	sub := b.subscribe(client.Earliest())
+	expectRecords(t, sub, before, "before")
+	expectRecords(t, sub, after, "after")
+	if n := b.count("felix_postgres_history_reads_total"); n < 1 || n > 3 {
+		t.Errorf("the subscriber needed %v history queries, want 1 to 3", n)
+	}
+}
