@@ -153,7 +153,9 @@ func (l *Log) Close() error {
 // offset. The database skips one offset, so that later records belong to the next stream of this name. If the query
 // fails or ctx ends first, EndAt returns the local committed mark plus a safety margin.
 func (l *Log) EndAt(ctx context.Context) uint64 {
-	const margin = 1 << 20 // allows for records that other brokers may have served
+	// The margin exceeds the length of any stream, because a broker that has not
+	// reached the database since it started knows only the stream's first offset.
+	const margin = 1 << 40
 	end := l.cfg.First
 	if s := l.shard.Load(); s != nil {
 		end = s.Mark()

@@ -54,6 +54,27 @@ func TestRecreatedStreamIsEmptyAtEveryBroker(t *testing.T) {
 	}
 }
 
+// A broker that has not reached the database since it started does not know how long the stream is.
+func TestStreamDeletedWithoutDatabaseIsRecreatedEmpty(t *testing.T) {
+	d := newDatabase(t)
+	b := startBroker(t, polls(10*time.Millisecond))
+	b.create(d)
+	c := d.connect()
+	exec(t, c, "SELECT felix.open_stream($1, $2)", orders, int64(10_000_000_000)) // simulates a long history
+	old := appendTo(t, c, "old")
+	d.write(d.dsnOf("missing_role", "x"))
+	b.restart()
+	testkit.Must(t, b.Admin().DeleteStream(bounded(t), nameOf(orders)))
+
+	d.write(d.dsn())
+	b.create(d)
+	sub := b.subscribe(client.Earliest())
+	if sub.StartOffset() <= old {
+		t.Fatalf("the recreated stream starts at offset %d, but the deleted stream had a record at %d", sub.StartOffset(), old)
+	}
+	expectRecords(t, sub, appendTo(t, c, "new"), "new")
+}
+
 // A broker of an earlier release, or another deployment, skips an offset when it deletes its stream.
 func TestSkippedOffsetsAtTheEndAreNotAwaited(t *testing.T) {
 	d := newDatabase(t)
