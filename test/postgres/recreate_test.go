@@ -124,3 +124,24 @@ func TestHistoryCrossesSkippedOffsetsInFewQueries(t *testing.T) {
 		t.Errorf("the subscriber needed %v history queries, want 1 to 3", n)
 	}
 }
+
+func TestGroupCrossesSkippedOffsets(t *testing.T) {
+	d := newDatabase(t)
+	b := startBroker(t, polls(10*time.Millisecond))
+	b.create(d)
+	c := d.connect()
+	before := appendTo(t, c, "before")
+	exec(t, c, "SELECT felix.open_stream($1, $2)", orders, int64(1<<40))
+	after := appendTo(t, c, "after")
+	b.restart() // empties the tail ring
+
+	g := b.client.Group(ordersStream, "g")
+	for _, want := range []uint64{before, after} {
+		records, err := g.Poll(bounded(t), 0, client.PollOptions{MaxRecords: 1, Wait: patience})
+		testkit.Must(t, err)
+		if len(records) != 1 || records[0].Offset != want {
+			t.Fatalf("polled %+v, want the record at offset %d", records, want)
+		}
+		testkit.Must(t, g.Ack(bounded(t), records[0]))
+	}
+}
