@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -151,11 +152,9 @@ func (l *Log) Close() error {
 
 // EndAt returns the final offset of a stream that is being deleted. No subscriber on any broker has read beyond that
 // offset. The database skips one offset, so that later records belong to the next stream of this name. If the query
-// fails or ctx ends first, EndAt returns the local committed mark plus a safety margin.
+// fails or ctx ends first, EndAt returns an offset based on the clock, as a forced recovery does. The local committed
+// mark does not limit the stream's end, because the broker may not have reached the database since it started.
 func (l *Log) EndAt(ctx context.Context) uint64 {
-	// The margin exceeds the length of any stream, because a broker that has not
-	// reached the database since it started knows only the stream's first offset.
-	const margin = 1 << 40
 	end := l.cfg.First
 	if s := l.shard.Load(); s != nil {
 		end = s.Mark()
@@ -167,6 +166,6 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 			return max(end, uint64(at))
 		}
 	}
-	l.log.Warn("failed to read the stream's final offset; a recreated stream will skip ahead by a safety margin", slog.Any("error", err))
-	return end + margin
+	l.log.Warn("failed to read the stream's final offset; a recreated stream will skip ahead", slog.Any("error", err))
+	return seglog.ResumeOffset(time.Now(), end)
 }

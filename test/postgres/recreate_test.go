@@ -60,7 +60,7 @@ func TestStreamDeletedWithoutDatabaseIsRecreatedEmpty(t *testing.T) {
 	b := startBroker(t, polls(10*time.Millisecond))
 	b.create(d)
 	c := d.connect()
-	exec(t, c, "SELECT felix.open_stream($1, $2)", orders, int64(10_000_000_000)) // simulates a long history
+	exec(t, c, "SELECT felix.open_stream($1, $2)", orders, int64(1<<41)) // simulates a long history
 	old := appendTo(t, c, "old")
 	d.write(d.dsnOf("missing_role", "x"))
 	b.restart()
@@ -72,7 +72,9 @@ func TestStreamDeletedWithoutDatabaseIsRecreatedEmpty(t *testing.T) {
 	if sub.StartOffset() <= old {
 		t.Fatalf("the recreated stream starts at offset %d, but the deleted stream had a record at %d", sub.StartOffset(), old)
 	}
-	expectRecords(t, sub, appendTo(t, c, "new"), "new")
+	at := appendTo(t, c, "new")
+	expectRecords(t, sub, at, "new")
+	wantRecords(t, new(b.shard(orders)), b.client, 1, at+1)
 }
 
 // A broker of an earlier release, or another deployment, skips an offset when it deletes its stream.
