@@ -158,7 +158,7 @@ func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.g.retryWrite(func() error {
-		if s.repairCause() != nil && s.g.cfg.Deleted != nil && s.g.cfg.Deleted(s.key) {
+		if s.repairCause() != nil && s.streamDeleted() {
 			skip()
 			return nil
 		}

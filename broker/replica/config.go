@@ -49,8 +49,8 @@ type Config struct {
 	Settings func(spec []byte) (Settings, error)
 	// Peers, if set, returns the other nodes from which lost records of the group may be fetched.
 	Peers func() []string
-	// Deleted, if set, reports whether a shard's stream was deleted. Apply then skips the shard instead of repairing
-	// it.
+	// Deleted, if set, reports whether a shard's stream was deleted. If such a shard is corrupt or incomplete, it is
+	// neither reported nor repaired, and Apply skips it. Deleted must not block.
 	Deleted func(ShardKey) bool
 	// Dial opens a fetch connection to a node, as peer.Transport.Dial does with KindFetch.
 	Dial func(ctx context.Context, node string) (net.Conn, error)

@@ -21,6 +21,10 @@ func (g *Group) repairLoop() {
 			if s.repairCause() == nil {
 				continue
 			}
+			if s.streamDeleted() { // the shard is about to be dropped, and possibly no replica has its records
+				wait = repairRetryDelay // check again, because the catalog remembers a limited number of deletions
+				continue
+			}
 			err := g.repairOne(s)
 			if err == nil {
 				delete(lastErr, s)

@@ -126,8 +126,13 @@ func (s *shard) checkLog() {
 	}
 }
 
+// streamDeleted reports whether the shard's stream is known to be deleted. The group then only has to drop the shard.
+func (s *shard) streamDeleted() bool { return s.g.cfg.Deleted != nil && s.g.cfg.Deleted(s.key) }
+
+// markForRepair records that the shard is corrupt or incomplete. It does not report a shard of a deleted stream,
+// because a snapshot taken before the drop still lists the shard after its files were removed.
 func (s *shard) markForRepair(err error) {
-	if s.failure.Swap(&failure{err}) == nil {
+	if s.failure.Swap(&failure{err}) == nil && !s.streamDeleted() {
 		s.g.cfg.Metrics.Broken()
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
