@@ -35,7 +35,9 @@ func TestSubGroupClaimsNoLossInRestoreGap(t *testing.T) {
 	h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "3")
 	h.run(t, 0, "", "stream", "trim", "r", "--before", "1000")
 	h.run(t, 0, "", "pub", "r", "d")
-	h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "1").wantStderr(t, "may or may not have contained records")
+	sub := h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "1")
+	sub.wantStderr(t, "may or may not have contained records")
+	sub.wantStderr(t, "a trim, retention or a restore")
 }
 
 // The shard count lookup needs no permission, as docs/reference/permissions.md states.

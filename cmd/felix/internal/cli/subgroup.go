@@ -77,9 +77,9 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 
-// reportRemoved prints a notice if offsets that the group skipped before delivery d are no longer retained.
-// Delivery.Skipped also counts control records and offset gaps, so a read must confirm the removal. The client cannot
-// determine whether the removed offsets contained records, so the notice does not claim a loss.
+// reportRemoved prints a notice if offsets that the group skipped before delivery d are unavailable.
+// Delivery.Skipped also counts control records and offset gaps, so a read must confirm that they are unavailable. That
+// read fails in the same way inside a restore's offset gap, so the notice claims neither a removal nor a loss.
 func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
 	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
 		return
@@ -89,7 +89,7 @@ func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.
 	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Available > from {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.notice("the group skipped offsets %d to %d of shard %d, which a trim or retention removed; they may or may not have contained records",
-			from, min(e.Available, d.Offset)-1, d.Shard)
+		r.notice("the group skipped offsets %d to %d of shard %d, which are unavailable because of a trim, retention or a restore; "+
+			"they may or may not have contained records", from, min(e.Available, d.Offset)-1, d.Shard)
 	}
 }
