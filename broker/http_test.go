@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
@@ -124,6 +125,37 @@ func TestHTTPOnARelay(t *testing.T) {
 			if !strings.Contains(string(page), fmt.Sprintf(`"payload":"%d"}]`, i)) {
 				t.Fatalf("record %d: got %s, %v", i, page, err)
 			}
+		}
+	})
+}
+
+// A relay responds with 413 to a batch that exceeds the upstream's limits or does not fit in a forwarded frame.
+func TestHTTPOnARelayRejectsOversizedBatches(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c := bounded(t), newCluster(t)
+		core := c.AddStandalone("core", func(cfg *broker.Config) { cfg.Limits.MaxRecordBytes, cfg.Limits.MaxBatchBytes = 1000, 5000 }).Start()
+		createStream(t, core, admin.StreamSpec{Name: named("s")})
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, withHTTP).Start()
+		for name, body := range map[string]string{
+			"record": strings.Repeat("x", 1001),
+			"batch":  strings.Repeat(strings.Repeat("x", 999)+"\n", 6),
+			"frame":  strings.Repeat("x", wire.MaxRecord),
+		} {
+			r, err := http.NewRequestWithContext(ctx, "POST", relay.Broker().HTTPURL()+"/v1/streams/dev/default/s/records", strings.NewReader(body))
+			testkit.Must(t, err)
+			r.Header, r.Close = http.Header{"Authorization": {"Bearer " + c.Token}, "Content-Type": {"application/x-ndjson"}}, true
+			response, err := c.HTTP().Transport.RoundTrip(r)
+			testkit.Must(t, err)
+			text, err := io.ReadAll(response.Body)
+			response.Body.Close()
+			if response.StatusCode != http.StatusRequestEntityTooLarge || !strings.Contains(string(text), `"retry":"fatal"`) {
+				t.Errorf("%s: got %d %s, %v", name, response.StatusCode, text, err)
+			}
+		}
+		page, err := io.ReadAll(httpRequest(t, c, relay, "POST", "records", "fits", ""))
+		if !strings.Contains(string(page), `"offset":0`) {
+			t.Errorf("the first stored record: got %s, %v", page, err)
 		}
 	})
 }

@@ -109,9 +109,36 @@ func (f *Forwarder) Send(b *Forward) {
 		return
 	}
 	b.id, b.queuedAt, b.sent, b.awaitsResend = f.base+uint64(len(f.queue)), time.Now(), false, false
+	if err := f.checkSize(b); err != nil {
+		f.mu.Unlock()
+		b.Done(0, err)
+		return
+	}
 	f.queue = append(f.queue, b)
 	f.mu.Unlock()
 	signal(f.wake)
+}
+
+// checkSize rejects a batch whose frame would exceed the frame limit. The broker would close the transport stream on
+// such a frame, which leaves the outcome of every batch in flight unknown.
+func (f *Forwarder) checkSize(b *Forward) error {
+	if b.Records.Size() <= wire.MaxPayload/8 { // fits in either encoding, with any key and name
+		return nil
+	}
+	var size int
+	if b.Shard != nil {
+		size = len(wire.AppendMessage(nil, f.explicitPublish(b))) - wire.HeaderLen
+	} else if e, ok := errors.AsType[*wire.TooLargeError](f.binaryPublish(b, b.Records).Check()); ok {
+		size = int(e.Length)
+	}
+	if size <= wire.MaxPayload {
+		return nil
+	}
+	return &Error{
+		Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: wire.ReasonTooLarge,
+		Message: fmt.Sprintf("the batch is too large to forward: with its stream name and key it needs a frame of %d bytes, "+
+			"and the limit is %d; nothing was written", size, wire.MaxPayload),
+	}
 }
 
 // Close stops the Forwarder. Batches that may have been stored fail with ErrOutcomeUnknown, and other pending
@@ -154,11 +181,7 @@ func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 		if b.Shard != nil {
 			out = wire.AppendMessage(out, f.explicitPublish(b))
 		} else {
-			out = wire.AppendPublish(out, &wire.Publish{
-				Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
-				Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
-				Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
-			})
+			out = wire.AppendPublish(out, f.binaryPublish(b, records))
 		}
 		b.sent, b.awaitsResend = true, false
 		f.next++
@@ -287,6 +310,15 @@ func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 var errNoExplicitShard = &Error{
 	Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: "explicit_shard",
 	Message: "the upstream broker does not support publishing to an explicit shard",
+}
+
+// binaryPublish returns the binary form of a batch with the given records.
+func (f *Forwarder) binaryPublish(b *Forward, records wire.Records) *wire.Publish {
+	return &wire.Publish{
+		Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
+		Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
+		Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
+	}
 }
 
 // explicitPublish returns the JSON form of a batch, because the binary form cannot name a shard.

@@ -39,6 +39,27 @@ func (f *forwarded) send(w *Forwarder, from, to int, idempotent bool) {
 	}
 }
 
+func TestForwarderRejectsBatchesAboveTheFrameLimit(t *testing.T) {
+	f := &Forwarder{client: &Client{}, stream: demo, name: []byte("s")}
+	const fits = wire.MaxPayload - 24 // 19 bytes of fixed fields, the name and the record's length
+	payload := make([]byte, fits+1)
+	for name, c := range map[string]struct {
+		batch    Forward
+		rejected bool
+	}{
+		"at the limit":   {Forward{Records: wire.RecordsOf(payload[:fits])}, false},
+		"one byte above": {Forward{Records: wire.RecordsOf(payload)}, true},
+		"idempotent":     {Forward{Records: wire.RecordsOf(payload[:fits]), Idempotent: true}, true},
+		"explicit shard": {Forward{Records: wire.RecordsOf(payload[:12<<20]), Shard: new(uint32(0))}, true},
+	} {
+		err := f.checkSize(&c.batch)
+		e, rejected := errors.AsType[*Error](err)
+		if rejected != c.rejected || rejected && (e.Retry != wire.RetryFatal || e.Reason != wire.ReasonTooLarge) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
 func newForwarder(t *testing.T, c *Client) *Forwarder {
 	t.Helper()
 	f, err := c.NewForwarder(demo)

@@ -130,7 +130,7 @@ var policyCases = []struct {
 	{"record size", func(c *Config) { c.MaxRecordBytes = 100 }, func(f *policyFixture) {
 		c := f.as("good")
 		f.want(c.publish(streamS, strings.Repeat("x", 100)), success)
-		f.want(outcome{code: c.publish(streamS, strings.Repeat("x", 101)).code}, failure(wire.CodeInvalidRequest, "")) // only HTTP adds a reason
+		f.want(c.publish(streamS, strings.Repeat("x", 101)), failure(wire.CodeInvalidRequest, wire.ReasonTooLarge))
 	}},
 	{"ingress budget", func(c *Config) { c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 1, 1, 1 }, func(f *policyFixture) {
 		stalled := f.held("stalled")

@@ -154,8 +154,8 @@ func TestPublishErrors(t *testing.T) {
 		{"other tenant", wire.AppendPublish(nil, other), wire.CodeForbidden, wire.RetryFatal, "", "forbidden"},
 		{"unavailable", wire.AppendPublish(nil, publish(1, "open-damaged", "x")), wire.CodeShardUnavailable, wire.RetryNow, "not_ready", "damaged"},
 		{"empty batch", wire.AppendPublish(nil, publish(1, "open-s")), wire.CodeInvalidRequest, wire.RetryFatal, "", "empty"},
-		{"record too large", wire.AppendPublish(nil, publish(1, "open-s", "small", big, "small")), wire.CodeInvalidRequest, wire.RetryFatal, "", "record 1"},
-		{"batch too large", wire.AppendPublish(nil, publish(1, "open-s", big[:2000], big[:2000], big[:2000])), wire.CodeInvalidRequest, wire.RetryFatal, "", "record 2"},
+		{"record too large", wire.AppendPublish(nil, publish(1, "open-s", "small", big, "small")), wire.CodeInvalidRequest, wire.RetryFatal, "too_large", "record 1"},
+		{"batch too large", wire.AppendPublish(nil, publish(1, "open-s", big[:2000], big[:2000], big[:2000])), wire.CodeInvalidRequest, wire.RetryFatal, "too_large", "record 2"},
 		{"malformed behind the id", malformed, wire.CodeInvalidRequest, wire.RetryFatal, "", ""},
 		{"unknown ack mode", badMode, wire.CodeInvalidRequest, wire.RetryFatal, "", ""},
 	} {

@@ -51,6 +51,9 @@ func (e *FlagsError) Error() string {
 // Is reports whether target is ErrMalformed.
 func (e *FlagsError) Is(target error) bool { return target == ErrMalformed }
 
+// ReasonTooLarge is the reason of an invalid_request error for a record or batch that exceeds a size limit.
+const ReasonTooLarge = "too_large"
+
 // TooLargeError reports a frame whose payload exceeds the receiver's limit. The payload was not read.
 type TooLargeError struct {
 	Length uint32

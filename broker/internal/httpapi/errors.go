@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	reasonTooLarge = "too_large"
+	reasonTooLarge = wire.ReasonTooLarge
 	reasonMethod   = "method_not_allowed"
 	reasonEncoding = "unsupported_encoding"
 )

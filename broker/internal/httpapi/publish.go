@@ -102,9 +102,6 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 
 func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, error) {
 	if e := h.svc.CheckRecords(p.Records); e != nil {
-		if p.Records.Count > 0 {
-			e.Reason = reasonTooLarge
-		}
 		return nil, e
 	}
 	if e := req.CheckCredentials(); e != nil { // report an expired token before any lookup error

@@ -158,7 +158,7 @@ func (s *Service) CheckRecords(r wire.Records) *stream.Error {
 		return nil
 	}
 	if err := r.CheckSizes(s.MaxRecordBytes); err != nil {
-		return Errorf(wire.CodeInvalidRequest, "%v; nothing was written", err)
+		return tooLargeError("%v; nothing was written", err)
 	}
 	if len(r.Bytes) <= s.MaxBatchBytes {
 		return nil
@@ -170,8 +170,15 @@ func (s *Service) CheckRecords(r wire.Records) *stream.Error {
 			break
 		}
 	}
-	return Errorf(wire.CodeInvalidRequest, "the batch of %d bytes exceeds the limit of %d at record %d; nothing was written",
+	return tooLargeError("the batch of %d bytes exceeds the limit of %d at record %d; nothing was written",
 		len(r.Bytes), s.MaxBatchBytes, first)
+}
+
+// tooLargeError returns the error for an oversized record or batch. A relay needs the reason to respond with HTTP 413.
+func tooLargeError(format string, args ...any) *stream.Error {
+	e := Errorf(wire.CodeInvalidRequest, format, args...)
+	e.Reason = wire.ReasonTooLarge
+	return e
 }
 
 // Shed counts a publish that found no capacity, and returns its error.
