@@ -97,7 +97,9 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 			rec.StateFrom = base
 			return i, nil
 		}
-		if i > 0 || !l.startsLog(base) { // no warning for a log's first segment, which has no snapshot
+		// A log's first segment has no snapshot, nor does a segment that was copied from another broker. Replay rebuilds
+		// the state, so a missing snapshot matters only if earlier records were removed.
+		if i > 0 && !errors.Is(err, fs.ErrNotExist) || i == 0 && !l.startsLog(base) {
 			l.log.Warn("state snapshot is unusable, trying an older one", "dir", l.cfg.Dir, "offset", base, "err", err)
 		}
 	}

@@ -84,6 +84,8 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 		s.closeShard(ctx, sl, k)
 		if !owned && k.Segments != nil {
 			k.Health.InventoryUpdated(s.inventory(e, i).Forget())
+			k.Health.Log.Info("shard has moved to another broker; its old log stays on disk until the stream is deleted",
+				slog.String("owner", p.Owner), slog.String("dir", datadir.ShardDir(s.cfg.DataDir, e, i)))
 		}
 	}
 	if !owned {

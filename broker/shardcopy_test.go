@@ -1,0 +1,115 @@
+package broker_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// moveLog records the messages about migrated shards.
+type moveLog struct {
+	slog.Handler
+
+	snapshotWarnings, oldCopies *atomic.Int32
+}
+
+func (moveLog) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
+func (h moveLog) WithAttrs([]slog.Attr) slog.Handler             { return h }
+func (h moveLog) WithGroup(string) slog.Handler                  { return h }
+
+func (h moveLog) Handle(_ context.Context, r slog.Record) error {
+	switch {
+	case strings.HasPrefix(r.Message, "state snapshot"):
+		h.snapshotWarnings.Add(1)
+	case strings.HasPrefix(r.Message, "shard has moved to another broker"):
+		h.oldCopies.Add(1)
+	}
+	return nil
+}
+
+// A migrated shard with several segments opens without a warning and keeps its producer state. The former owner keeps
+// its copy, and the shard can still move back after an operator has deleted that copy.
+func TestMigratedShardAndItsOldCopy(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		logged := moveLog{slog.DiscardHandler, new(atomic.Int32), new(atomic.Int32)}
+		capture := func(cfg *broker.Config) { cfg.Log = slog.New(logged) }
+		from, to := addMember(c, "a", capture).Start(), addMember(c, "b", capture).Start()
+		c.AwaitInSync()
+		ctx := bounded(t)
+		spec := admin.StreamSpec{Name: named("s"), Durability: "Durable", Retention: admin.Retention{MaxBytes: 1 << 20, OnFull: "RejectNew"}}
+		_, _, err := from.Broker().Admin().CreateStream(ctx, spec, "")
+		testkit.Must(t, err)
+		pub, err := c.Dial(c.Members()).NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true})
+		testkit.Must(t, err)
+		publish := func(size int, offset uint64) {
+			t.Helper()
+			pending, err := pub.Publish(ctx, client.Message{Payload: bytes.Repeat([]byte("x"), size)})
+			testkit.Must(t, err)
+			if got, err := pending.Wait(ctx); err != nil || got.Offset != offset {
+				t.Fatalf("publish: %+v, %v, want offset %d", got, err, offset)
+			}
+		}
+		for offset := range uint64(3) {
+			publish(300_000, offset)
+		}
+		e := &from.Broker().Cluster().State().List()[0]
+		if e.Places[0].Owner == to.Name {
+			from, to = to, from
+		}
+		key := backend.Key(e, 0)
+		awaitOwner := func(n *simcluster.Node) {
+			t.Helper()
+			testkit.Eventually(t, n.Name+" serves the shard", func() bool { return n.Broker().Streams().Lookup(key).Local != nil })
+		}
+		moveTo := func(n *simcluster.Node, epoch uint64) {
+			t.Helper()
+			move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: epoch, To: n.Name}
+			testkit.Eventually(t, "the move begins", func() bool {
+				r, err := n.Broker().Cluster().Propose(ctx, catalog.BeginMove{MoveShard: move})
+				return err == nil && r.Err == nil
+			})
+			awaitOwner(n)
+		}
+		moveTo(to, e.Places[0].Epoch)
+		testkit.Eventually(t, "the former owner logs its old copy", func() bool { return logged.oldCopies.Load() == 1 })
+		to.Stop()
+		to.Start()
+		awaitOwner(to)
+		publish(1, 3)
+		last, _, err := to.Broker().Transfers().Local.Shard(key).Segments.Records(3, 1, nil)
+		testkit.Must(t, err)
+		if len(last) != 1 || last[0].Sequence != 3 { // a publisher that the shard has forgotten restarts at sequence 0
+			t.Errorf("batch after the move: %+v, want sequence 3", last)
+		}
+
+		cfg, err := from.Broker().Env().LogConfig(e, 0)
+		testkit.Must(t, err)
+		from.Stop()
+		_, err = from.Disk().Stat(filepath.Join(cfg.Dir, "HANDED"))
+		testkit.Must(t, err)
+		testkit.Must(t, vfs.RemoveAll(from.Disk(), cfg.Dir))
+		from.Start()
+		moveTo(from, e.Places[0].Epoch+1)
+		if k := from.Broker().Transfers().Local.Shard(key); k.Oldest() != 0 || k.Mark() != 4 {
+			t.Errorf("offsets after the move back: %d to %d, want 0 to 4", k.Oldest(), k.Mark())
+		}
+		if n := logged.snapshotWarnings.Load(); n != 0 {
+			t.Errorf("%d warnings about state snapshots, want none", n)
+		}
+	})
+}
