@@ -31,7 +31,8 @@ NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house
 # These run twice, because the race detector changes allocations and needs smaller cases.
 FULL_SIZE = ./broker/seglog ./broker/wal
 # go test starts packages in order, so the slowest come first.
-SLOWEST = ./broker/server ./cmd/felix/internal/cli ./client ./broker/seglog ./cmd/felix/internal/backup ./cmd/felix/internal/bench
+SLOWEST = ./broker/server ./cmd/felix/internal/cli ./client ./broker/seglog ./cmd/felix/internal/backup ./cmd/felix/internal/bench \
+	./cmd/kubectl-felix/internal/cli ./broker/catalog ./cmd/felix/internal/demo
 # Tests also wait, so it takes more packages than CPUs to keep the host busy. Many more starve the clusters on slow CPUs.
 AT_ONCE = $$(( $$(getconf _NPROCESSORS_ONLN) * 2 ))
 
