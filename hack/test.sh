@@ -11,8 +11,9 @@ flags=(-vet=off) # `make verify` runs every vet check
 if [ "${RACE:-1}" = 1 ]; then
 	if hack/need.sh cc; then
 		flags+=(-race)
-		# By default every race-enabled process sleeps for a second before it exits.
-		export CGO_ENABLED=1 GORACE=${GORACE:-atexit_sleep_ms=0}
+		# By default every race-enabled process sleeps for a second before it exits. It also clears the shadow memory of each
+		# large allocation with mmap, whose page faults cost more than the memset that it uses below the threshold.
+		export CGO_ENABLED=1 GORACE=${GORACE:-atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((64 << 20))}
 	else
 		echo "WARNING: no C compiler, so the tests run WITHOUT the race detector" >&2
 	fi
