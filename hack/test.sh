@@ -18,6 +18,7 @@ if [ "${RACE:-1}" = 1 ]; then
 		echo "WARNING: no C compiler, so the tests run WITHOUT the race detector" >&2
 	fi
 fi
+flags+=(-toolexec "'$PWD/hack/linkcache.sh' '$cache/tests/cgo$CGO_ENABLED'")
 gotestsum=$(hack/tool.sh gotestsum)
 # Only the summary shows why a package failed outside its tests, such as a goroutine leak found by TestMain.
 exec "$gotestsum" --format "${TEST_FORMAT:-pkgname-and-test-fails}" --format-hide-empty-pkg --hide-summary=skipped -- "${flags[@]}" "$@"
