@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # A wrapper for `go test -toolexec` that reuses test binaries. Go caches compiled packages but links every test binary on
-# each run, which takes a fifth of the CPU time of `make test`. The tests themselves always run.
+# each run. Without this cache, linking uses a fifth of the CPU time of `make test`. The tests themselves always run.
 #
 #   hack/linkcache.sh DIRECTORY TOOL ARGUMENT...
 #
 # The key is the build ID, which Go derives from the linker, its flags and the contents of every package in the binary.
-# DIRECTORY holds only the newest binary of each package, and can be deleted at any time.
+# DIRECTORY stores only the newest binary of each package. Delete it to force a link; `go test -a` does not.
 set -euo pipefail
 directory=$1
 shift
@@ -13,7 +13,8 @@ shift
 
 id='' output='' previous=''
 for argument; do
-	[[ $argument != -buildid=* ]] || id=${argument#-buildid=}
+	# Go's build ID comes first. A later one is from -ldflags and does not identify the contents.
+	[[ $id || $argument != -buildid=* ]] || id=${argument#-buildid=}
 	[ "$previous" != -o ] || output=$argument
 	previous=$argument
 done

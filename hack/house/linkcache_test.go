@@ -34,7 +34,8 @@ func TestWord(t *testing.T) { t.Log("word:", dep.Word()) }
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.CommandContext(t.Context(), "go", "test", "-trimpath", "-vet=off", "-count=1", "-v", "-toolexec", "'"+script+"' '"+cache+"'", ".")
+		cmd := exec.CommandContext(t.Context(), "go", "test", "-trimpath", "-vet=off", "-count=1", "-v",
+			"-ldflags=-buildid=constant", "-toolexec", "'"+script+"' '"+cache+"'", ".")
 		cmd.Dir = module
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "word: "+word) {
 			t.Fatalf("go test returned %v, want a pass that logs %q:\n%s", err, word, out)
