@@ -81,10 +81,8 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 	}
 	// Survey treats an index file as proof that the segment has a successor, so the successor's directory entry must be
 	// durable first.
-	if l.dirSyncNeeded.Load() {
-		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-			return err
-		}
+	if err := l.syncSegmentName(); err != nil {
+		return err
 	}
 	path := l.path(s.base, indexSuffix)
 	size := indexHeaderLen + len(x.entries)*indexEntryLen + 4

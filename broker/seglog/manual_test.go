@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 func (d *disk) manual() Config {
@@ -242,6 +243,29 @@ func TestResetInterrupted(t *testing.T) {
 				}
 				_ = l.Close()
 			}
+		}
+	}
+}
+
+// The name of an empty log's only segment is the only record of its next offset.
+func TestSyncMakesAnEmptySegmentDurable(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		d := newDisk(t)
+		cfg := d.manual()
+		cfg.First = 40
+		d.fs.Inject(faultfs.Fault{Op: faultfs.OpSyncDir, Name: faultfs.HasSuffix(diskDir), Times: -1, Err: syscall.ENOSPC})
+		l, _ := mustOpen(t, cfg)
+		if err := l.Sync(); !errors.Is(err, ErrDiskFull) {
+			t.Errorf("while the directory cannot be synced: got %v, want ErrDiskFull", err)
+		}
+		if killed {
+			d.fs = d.fs.Clone(1)
+			l, _ = mustOpen(t, d.manual())
+		}
+		d.fs.Heal()
+		testkit.Must(t, l.Sync())
+		if _, rec := mustOpen(t, d.crash(faultfs.Drop, 1).manual()); rec.Next != cfg.First {
+			t.Errorf("killed %t: the log ends at %d after a power failure, want %d", killed, rec.Next, cfg.First)
 		}
 	}
 }

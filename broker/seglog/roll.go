@@ -98,6 +98,15 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	return w, err
 }
 
+// syncSegmentName syncs the directory if the newest segment's name may not be durable. It needs no lock, and leaves
+// dirSyncNeeded for the appender to clear.
+func (l *Log) syncSegmentName() error {
+	if !l.dirSyncNeeded.Load() {
+		return nil
+	}
+	return l.fs.SyncDir(l.cfg.Dir)
+}
+
 func (l *Log) newSegment(base uint64) *segment {
 	s := &segment{base: base, path: l.path(base, segmentSuffix), seed: seedOf(l.cfg.Incarnation, base)}
 	s.newest.Store(noTime)

@@ -97,8 +97,8 @@ func (l *Log) unlinkTrimmed() error {
 		return nil
 	}
 	// The only remaining segment's name must be durable first, or a power loss could leave no segment at all.
-	if len(*l.segs.Load()) == 1 && l.dirSyncNeeded.Load() {
-		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
+	if len(*l.segs.Load()) == 1 {
+		if err := l.syncSegmentName(); err != nil {
 			return l.wrapError("retention", err)
 		}
 	}
