@@ -167,11 +167,8 @@ func (l *Log) prepareAppend(size int64) (*writer, error) {
 			return nil, err
 		}
 	}
-	if l.dirSyncNeeded.Load() {
-		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-			return nil, l.failOrPoison("sync directory", err)
-		}
-		l.dirSyncNeeded.Store(false)
+	if err := l.syncSegmentName(); err != nil {
+		return nil, l.failOrPoison("sync directory", err)
 	}
 	if end := w.seg.end.Load(); end > segmentHeaderLen && end+size > l.segmentBytes.Load() {
 		if err := l.roll(); err != nil {

@@ -32,8 +32,8 @@ type Log struct {
 	pendingRepair *repair // repair to complete before the next append; nil if there is none
 	badTail       bool    // whether a failed append left bytes that the next append must first truncate
 
-	// dirSyncNeeded is set while the newest segment's directory entry may not be durable. Only the appender changes it.
-	dirSyncNeeded atomic.Bool
+	// unsyncedName is the segment whose directory entry may not be durable, or nil if there is none.
+	unsyncedName atomic.Pointer[segment]
 
 	// active is the writer of the newest segment. It is nil until the first segment is created or the pending repair
 	// succeeds, and stays nil if Open found corruption. It is stored under appendMu.

@@ -24,6 +24,9 @@ func (l *Log) Sync() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	if err := l.syncSegmentName(); err != nil {
+		if errors.Is(l.Err(), ErrClosed) { // the owner may already have removed the directory
+			return ErrClosed
+		}
 		return l.failOrPoison("sync directory", err)
 	}
 	if l.active.Load() == nil || l.synced.Load() == l.next.Load() {

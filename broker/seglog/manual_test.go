@@ -3,6 +3,7 @@ package seglog
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -267,5 +268,27 @@ func TestSyncMakesAnEmptySegmentDurable(t *testing.T) {
 		if _, rec := mustOpen(t, d.crash(faultfs.Drop, 1).manual()); rec.Next != cfg.First {
 			t.Errorf("killed %t: the log ends at %d after a power failure, want %d", killed, rec.Next, cfg.First)
 		}
+		before := d.fs.Counts().Of(faultfs.OpSyncDir)
+		testkit.Must(t, l.Sync())
+		if d.fs.Counts().Of(faultfs.OpSyncDir) != before {
+			t.Errorf("killed %t: the directory was synced again", killed)
+		}
+	}
+}
+
+func TestSyncDuringRemovalReportsAClosedLog(t *testing.T) {
+	d := newDisk(t)
+	l, _ := mustOpen(t, d.manual())
+	testkit.Must(t, l.Close())
+	l, _ = mustOpen(t, d.manual())
+	var first atomic.Bool
+	entered, release := d.fs.Hold(faultfs.OpSyncDir, func(string) bool { return !first.Swap(true) })
+	result := make(chan error)
+	go func() { result <- l.Sync() }()
+	<-entered
+	testkit.Must(t, errors.Join(l.Close(), Remove(d.fs, diskDir)))
+	release()
+	if err := <-result; !errors.Is(err, ErrClosed) {
+		t.Errorf("got %v, want ErrClosed", err)
 	}
 }

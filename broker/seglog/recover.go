@@ -242,7 +242,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 			return err
 		}
 	}
-	l.dirSyncNeeded.Store(true) // the previous process may have crashed before it synced this segment's name
+	l.unsyncedName.Store(s) // the previous process may have crashed before it synced this segment's name
 	return nil
 }
 

@@ -88,8 +88,8 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	}
 	if err = l.fs.SyncDir(l.cfg.Dir); err != nil {
 		// The new segment exists, so the old one must not receive more records. The new name may not be
-		// durable yet, so the next append syncs the directory again.
-		l.dirSyncNeeded.Store(true)
+		// durable yet, so the next append or Sync syncs the directory again.
+		l.unsyncedName.Store(w.seg)
 		err = l.failOrPoison("sync directory", err)
 	}
 	w.seg.idx = &index{end: segmentHeaderLen, next: base}
@@ -98,13 +98,17 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	return w, err
 }
 
-// syncSegmentName syncs the directory if the newest segment's name may not be durable. It needs no lock, and leaves
-// dirSyncNeeded for the appender to clear.
+// syncSegmentName syncs the directory if the newest segment's name may not be durable. It needs no lock.
 func (l *Log) syncSegmentName() error {
-	if !l.dirSyncNeeded.Load() {
+	s := l.unsyncedName.Load()
+	if s == nil {
 		return nil
 	}
-	return l.fs.SyncDir(l.cfg.Dir)
+	if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
+		return err
+	}
+	l.unsyncedName.CompareAndSwap(s, nil) // a concurrent roll may have stored a newer segment
+	return nil
 }
 
 func (l *Log) newSegment(base uint64) *segment {

@@ -20,7 +20,7 @@ func TestShardOpensAfterFailedFirstCommitAndPowerLoss(t *testing.T) {
 		for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
 			for name, fault := range map[string]faultfs.Fault{
 				"once":            {Times: 1, Name: pathContains("/streams/")},
-				"shard directory": {Times: -1, Name: pathContains("/streams/")},
+				"all directories": {Times: -1, Name: pathContains("/streams/")},
 				"state directory": {Times: -1, Name: pathContains("/" + statelog.DirName)},
 			} {
 				t.Run(fmt.Sprintf("%s/%v/%s", op, errno, name), func(t *testing.T) {
