@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
@@ -211,6 +212,28 @@ func TestBoltAcrossRestarts(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.stop()
+		}
+	})
+}
+
+// A server that is killed after renaming a file into its group's directory uses that file after the restart.
+func TestFilesOfAKilledServerSurvivePowerLoss(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		h := c.put("entry")
+		dir := h.node.groupDir(1)
+		h.disk.Inject(faultfs.Fault{Op: faultfs.OpSyncDir, Name: faultfs.HasSuffix(dir), Times: -1, Err: syscall.ENOSPC})
+		if err := h.group.Snapshot(t.Context()); err == nil {
+			t.Fatal("the snapshot did not sync the directory")
+		}
+		h.kill()
+		h.disk.Heal()
+		h.restart()
+		used := h.group.log.baseIndex
+		stored, _, _, err := readSnaps(h.disk.CrashImage(faultfs.Drop, 1), dir)
+		if err != nil || stored == nil || stored.Index != used {
+			t.Errorf("the server uses the snapshot at %d, but a power failure leaves %+v, %v", used, stored, err)
 		}
 	})
 }

@@ -122,6 +122,10 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	if err := vfs.MkdirAllSync(fsys, dir, 0o700); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
+	// The previous process may have been killed before the name of a snapshot or of the state store was durable.
+	if err := fsys.SyncDir(dir); err != nil && !vfs.IsFull(err) && !vfs.IsReadOnly(err) {
+		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
+	}
 	if manifest, err = g.openEntries(); err != nil {
 		return nil, err
 	}
