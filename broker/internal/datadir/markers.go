@@ -41,7 +41,7 @@ func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	path := filepath.Join(dir, servedMarker)
 	_, err := fsys.Stat(path)
 	if err == nil {
-		return false, nil
+		return false, SyncExisting(fsys, path)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("broker: memory shard: %w", err)

@@ -48,6 +48,11 @@ func OpenFile(volume vfs.FS, dataDir string, maxStreams int, reserve *datadir.Re
 	if err != nil {
 		return nil, err
 	}
+	if !cfg.InMemory {
+		if err := datadir.SyncExisting(volume, cfg.Path); err != nil {
+			return nil, err
+		}
+	}
 	f := &File{catalog: c, volume: volume, dataDir: dataDir, reserve: reserve, gate: gate, deletions: make(map[catalog.Name]*deletion)}
 	for e := range c.State().All() {
 		f.Add(e.Spec.Name)
