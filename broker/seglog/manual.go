@@ -10,8 +10,8 @@ import (
 
 var errNotManual = errors.New("seglog: manual removal requires FsyncManual mode")
 
-// Sync blocks until all records appended before the call are synced in their segment, and until the newest
-// segment's name is durable even if it is empty. Appends and retention continue meanwhile.
+// Sync blocks until all records appended before the call are synced in their segment, and until the log's
+// end is durable even if the log is empty. Appends and retention continue meanwhile.
 func (l *Log) Sync() error {
 	if err := l.Err(); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (l *Log) Sync() error {
 	}
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	if err := l.syncSegmentName(); err != nil {
+	if err := l.syncSoleSegmentName(); err != nil {
 		if errors.Is(l.Err(), ErrClosed) { // the owner may already have removed the directory
 			return ErrClosed
 		}

@@ -88,7 +88,7 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	}
 	if err = l.fs.SyncDir(l.cfg.Dir); err != nil {
 		// The new segment exists, so the old one must not receive more records. The new name may not be
-		// durable yet, so the next append or Sync syncs the directory again.
+		// durable yet, so the next append syncs the directory again.
 		l.unsyncedName.Store(w.seg)
 		err = l.failOrPoison("sync directory", err)
 	}
@@ -109,6 +109,15 @@ func (l *Log) syncSegmentName() error {
 	}
 	l.unsyncedName.CompareAndSwap(s, nil) // a concurrent roll may have stored a newer segment
 	return nil
+}
+
+// syncSoleSegmentName calls syncSegmentName if the log has one segment, because a power failure could otherwise leave
+// none. In a longer log, the previous segment ends at the same offset.
+func (l *Log) syncSoleSegmentName() error {
+	if len(*l.segs.Load()) != 1 {
+		return nil
+	}
+	return l.syncSegmentName()
 }
 
 func (l *Log) newSegment(base uint64) *segment {

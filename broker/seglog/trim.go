@@ -96,11 +96,8 @@ func (l *Log) unlinkTrimmed() error {
 	if s == nil {
 		return nil
 	}
-	// The only remaining segment's name must be durable first, or a power loss could leave no segment at all.
-	if len(*l.segs.Load()) == 1 {
-		if err := l.syncSegmentName(); err != nil {
-			return l.wrapError("retention", err)
-		}
+	if err := l.syncSoleSegmentName(); err != nil {
+		return l.wrapError("retention", err)
 	}
 	if err := l.fs.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return l.wrapError("retention", err)
