@@ -228,8 +228,12 @@ func TestFilesOfAKilledServerSurvivePowerLoss(t *testing.T) {
 			t.Fatal("the snapshot did not sync the directory")
 		}
 		h.kill()
+		h.start()
+		if _, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: c.machines.machine(h.self())}); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("open while the directory cannot be synced: %v", err)
+		}
 		h.disk.Heal()
-		h.restart()
+		h.join(nil)
 		used := h.group.log.baseIndex
 		stored, _, _, err := readSnaps(h.disk.CrashImage(faultfs.Drop, 1), dir)
 		if err != nil || stored == nil || stored.Index != used {

@@ -122,10 +122,6 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	if err := vfs.MkdirAllSync(fsys, dir, 0o700); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
-	// The previous process may have been killed before the name of a snapshot or of the state store was durable.
-	if err := fsys.SyncDir(dir); err != nil && !vfs.IsFull(err) && !vfs.IsReadOnly(err) {
-		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
-	}
 	if manifest, err = g.openEntries(); err != nil {
 		return nil, err
 	}
@@ -141,9 +137,21 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	return manifest, nil
 }
 
+// syncExisting makes the names in a group's directory durable before the files are used, because the previous process
+// may have been killed after a rename. A read-only disk is not an error, because nothing can be written to it.
+func syncExisting(fsys vfs.FS, dir string) error {
+	if err := fsys.SyncDir(dir); !vfs.IsReadOnly(err) {
+		return err
+	}
+	return nil
+}
+
 // openEntries reads the snapshot, the log and the commit index. It leaves no files open.
 func (g *Group) openEntries() (manifest []byte, err error) {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
+	if err := syncExisting(fsys, dir); err != nil {
+		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
+	}
 	newest, manifest, path, err := readSnaps(fsys, dir)
 	switch {
 	case errors.Is(err, errInvalidSnapshot):

@@ -32,6 +32,9 @@ func (g *Group) quarantine() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	if err == nil {
+		err = syncExisting(fsys, dir)
+	}
 	if err == nil && g.cfg.ForceSoleVoter && !g.n.quarantineBegun(&r) {
 		g.logger.Warn("cancelling the quarantine of a diverged replica, because the forced recovery continues its history")
 		return g.forgetDivergence()

@@ -108,7 +108,7 @@ func (l *Log) rollBefore(offset uint64) error {
 		l.rollBlocked.Store(false)
 		return nil
 	}
-	_ = l.Sync() // shortens the roll's own sync, which blocks appends; the roll reports a lasting failure
+	_ = l.Sync() // shortens the roll's own sync, which blocks appends; the roll reports any error
 	rolled, err := l.rollIf(needed)
 	l.rollBlocked.Store(errors.Is(err, ErrDiskFull))
 	if rolled && err == nil {

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,17 +12,17 @@ import (
 )
 
 // SyncExisting makes a file and its name durable, if the file exists. Call it before relying on a file of the previous
-// process, which may have been killed before it synced. A full or read-only disk is not an error, because the broker
-// must still start and serve reads.
+// process, which may have been killed before it synced. A read-only disk is not an error, because the broker must
+// still start and serve reads.
 func SyncExisting(fsys vfs.FS, path string) error {
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		err = errors.Join(f.Datasync(), f.Close(), fsys.SyncDir(filepath.Dir(path)))
+		err = cmp.Or(f.Datasync(), f.Close(), fsys.SyncDir(filepath.Dir(path)))
 	}
-	if err != nil && !vfs.IsFull(err) && !vfs.IsReadOnly(err) {
+	if err != nil && !vfs.IsReadOnly(err) {
 		return fmt.Errorf("broker: sync %s: %w", path, err)
 	}
 	return nil

@@ -40,8 +40,8 @@ func UnmarkDeleted(fsys vfs.FS, dir string) error {
 func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	path := filepath.Join(dir, servedMarker)
 	_, err := fsys.Stat(path)
-	if err == nil {
-		return false, SyncExisting(fsys, path)
+	if err == nil { // an earlier call may have failed, or been killed, before the marker's name was durable
+		return false, syncDir(fsys, dir)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("broker: memory shard: %w", err)
