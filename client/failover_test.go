@@ -98,7 +98,7 @@ func TestPublishersLeaveBrokerOfTwoNames(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var leaving atomic.Bool
 			over := make(chan struct{})
-			var other string
+			var other atomic.Pointer[fakebroker.Broker]
 			brokers, store := cluster(t, fakebroker.Hooks{
 				Publish: func(p *fakebroker.Publish) bool {
 					leaving.Store(true)
@@ -112,11 +112,11 @@ func TestPublishersLeaveBrokerOfTwoNames(t *testing.T) {
 					return nil
 				},
 				Subscribe: func(*wire.Subscribe) wire.Message {
-					return &wire.NotLeader{NodeID: "b1", Addr: other, Generation: 1}
+					return &wire.NotLeader{NodeID: "b1", Addr: other.Load().Addr(), Generation: 1}
 				},
 			}, fakebroker.Hooks{})
 			t.Cleanup(func() { close(over) })
-			other = brokers[1].Addr()
+			other.Store(brokers[1])
 			config := configFor(brokers...)
 			config.Addrs = append([]string{fmt.Sprintf("localhost:%d", brokers[0].Port())}, config.Addrs...)
 			config.DialTimeout, config.DialStagger = time.Minute, time.Minute // longer than the test
