@@ -2,5 +2,3 @@
 limits:
   connections: 65536
   connections_per_address: 65536
-  # Reconnecting clients share one CPU, so each handshake lasts about as long as all of them.
-  auth_timeout: 2m

@@ -8,13 +8,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// reconnectTimeout replaces the client's timeouts in the reconnect scenario. Thousands of clients share the load
-// generator's CPU, so the default timeouts would expire even if the broker were fast.
+// reconnectTimeout limits the wait for all subscribers to resume in the reconnect scenario.
 const reconnectTimeout = 2 * time.Minute
-
-// reconnectKeepAlive is a long keep-alive interval, so that connected clients leave CPU for those still reconnecting.
-// At the default interval, 10,000 clients would send 7,700 keep-alives a second.
-const reconnectKeepAlive = 15 * time.Second
 
 // replay fills the streams, restarts the broker to empty its tail rings, and reads the streams from the start.
 func (b *bench) replay(ctx context.Context) (*report, error) {
@@ -52,7 +47,6 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 		b.p.Conns = b.p.subscriptions()
 	}
 	return b.runWithRestart(ctx, func(s *session) error {
-		s.subscribeConfig = client.SubscribeConfig{ResumeTimeout: reconnectTimeout}
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 			return err
 		}

@@ -63,18 +63,10 @@ func (s *session) dial(ctx context.Context) (*client.Client, error) {
 // parallelDials is the number of connections that are opened or closed at a time.
 const parallelDials = 16
 
-// manyQUICConns is the number of QUIC connections at which default keep-alives alone can saturate the load generator.
-// Runs with at least this many connections use the timeouts of the reconnect scenario.
-const manyQUICConns = 5000
-
 // dialMany opens n connections, at least one.
 func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error) {
 	cfg := s.target.client()
 	cfg.Transport = s.p.Transport
-	if s.p.Scenario == scenarioReconnect || s.p.Conns >= manyQUICConns && s.p.Transport != client.TransportTCP {
-		cfg.DialTimeout, cfg.RequestTimeout, cfg.IdleTimeout = reconnectTimeout, reconnectTimeout, reconnectTimeout
-		cfg.KeepAlive = reconnectKeepAlive
-	}
 	cs := make([]*client.Client, max(n, 1))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelDials)
