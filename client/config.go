@@ -35,8 +35,11 @@ type Config struct {
 	// Addrs lists the bootstrap brokers as "host:port", in dial order. A host is a DNS name, an IPv4 address or an IPv6
 	// address in brackets. The client discovers the other brokers from the cluster's topology.
 	Addrs []string
-	// Transport selects QUIC, TCP, or QUIC with a fallback to TCP. Defaults to TransportQUIC.
+	// Transport selects QUIC, TCP, or one of them with a fallback to the other. Defaults to TransportQUIC.
 	Transport Transport
+	// Device selects defaults for a program on a mobile or unreliable network: subscriptions resume indefinitely.
+	// Explicit settings take precedence.
+	Device bool
 	// NoDirectPublish makes publishers send all records through the broker that the client is connected to. By default,
 	// a publisher with acknowledgements connects to each shard's leader if that leader is reachable.
 	NoDirectPublish bool
@@ -215,15 +218,17 @@ const (
 	// TransportAuto dials QUIC, and also TCP if QUIC fails or has not connected after 250ms. Each connection uses the
 	// first handshake that completes.
 	TransportAuto Transport = "auto"
+	// TransportPreferTCP is like TransportAuto, but dials TCP first.
+	TransportPreferTCP Transport = "prefer-tcp"
 )
 
 // Validate returns an error unless t is empty or one of the Transport constants.
 func (t Transport) Validate() error {
 	switch t {
-	case "", TransportQUIC, TransportTCP, TransportAuto:
+	case "", TransportQUIC, TransportTCP, TransportAuto, TransportPreferTCP:
 		return nil
 	}
-	return fmt.Errorf("unknown transport %q: use auto, quic or tcp", string(t))
+	return fmt.Errorf("unknown transport %q: use auto, prefer-tcp, quic or tcp", string(t))
 }
 
 func transportOf(link transport.Conn) Transport {

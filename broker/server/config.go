@@ -35,6 +35,9 @@ type Config struct {
 	RequireALPN bool
 	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart.
 	StatelessResetKey *quic.StatelessResetKey
+	// SessionSecret, if set, returns the secret from which the keys of TLS session tickets are derived. Clients resume
+	// their sessions on any server that has the same secret.
+	SessionSecret func() []byte
 	// DisableGRO turns off UDP generic receive offload, so that the server receives datagrams one by one.
 	DisableGRO bool
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.

@@ -14,7 +14,6 @@ import (
 
 	"felix.dev/felix/broker/internal/httpapi"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -57,22 +56,6 @@ func tlsConfig(cfg *Config) *tls.Config {
 // handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised:
 // concurrent handshakes share the CPU, so in a large burst all of them could time out together and start again.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
-
-func quicConfig(cfg *Config, w *windows) *quic.Config {
-	return &quic.Config{
-		InitialPacketSize:              udp.InitialPacketSize,
-		HandshakeIdleTimeout:           handshakeTimeout(cfg),
-		MaxIdleTimeout:                 cfg.IdleTimeout,
-		KeepAlivePeriod:                cfg.IdleTimeout / 3,
-		InitialStreamReceiveWindow:     uint64(min(initialStreamWindow, cfg.StreamWindow)),
-		MaxStreamReceiveWindow:         uint64(cfg.StreamWindow),
-		InitialConnectionReceiveWindow: uint64(min(initialConnectionWindow, cfg.ConnectionWindow)),
-		MaxConnectionReceiveWindow:     uint64(cfg.ConnectionWindow),
-		AllowConnectionWindowIncrease:  func(c *quic.Conn, delta uint64) bool { return w.allow(transport.QUIC{Conn: c}, delta) },
-		MaxIncomingStreams:             int64(cfg.MaxStreams),
-		MaxIncomingUniStreams:          int64(cfg.MaxUniStreams),
-	}
-}
 
 // socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener. It also owns the HTTP
 // listener.

@@ -9,7 +9,6 @@ import (
 
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport/network"
-	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // portAttempts limits the tries to find an ephemeral port that is free for UDP and TCP, before serving only QUIC.
@@ -45,23 +44,4 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, er
 		return conn, udp.Report{GSO: true, ReadBuffer: udp.DefaultBuffer, WriteBuffer: udp.DefaultBuffer, Wanted: udp.DefaultBuffer}, err
 	}
 	return udp.Listen(ctx, cfg.Addr, udp.Options{GRO: !cfg.DisableGRO, LargeHandshakes: true, Log: cfg.Log})
-}
-
-func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
-	return &tcpmux.Config{
-		StreamWindow:        min(initialStreamWindow, cfg.StreamWindow),
-		MaxStreamWindow:     cfg.StreamWindow,
-		ConnWindow:          min(initialConnectionWindow, cfg.ConnectionWindow),
-		MaxConnWindow:       cfg.ConnectionWindow,
-		AllowWindowIncrease: w.allow,
-		MaxStreams:          int64(cfg.MaxStreams),
-		MaxUniStreams:       int64(cfg.MaxUniStreams),
-		KeepAlive:           cfg.IdleTimeout / 3,
-		IdleTimeout:         cfg.IdleTimeout,
-		Heartbeat:           cfg.IdleTimeout / 4,
-		HandshakeTimeout:    handshakeTimeout(cfg),
-		OnAcceptError: func(err error) {
-			cfg.Log.Warn("failed to accept a TCP connection; retrying", slog.Any("error", err))
-		},
-	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// FallbackDelay is how long the auto transport waits for QUIC before it also dials TCP.
+	// FallbackDelay is how long the preferred transport may take before the other is dialed too.
 	FallbackDelay = 250 * time.Millisecond
 	// uniStreamMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
@@ -27,9 +27,10 @@ const (
 
 // The values of Config.Transport.
 const (
-	transportQUIC = "quic"
-	transportTCP  = "tcp"
-	transportAuto = "auto"
+	transportQUIC      = "quic"
+	transportTCP       = "tcp"
+	transportAuto      = "auto"
+	transportPreferTCP = "prefer-tcp"
 )
 
 // Config configures a Dialer. The fields are those of client.Config, with the defaults applied.
@@ -62,7 +63,7 @@ func New(ctx context.Context, cfg *Config) (*Dialer, error) {
 	}
 	socket, err := listenUDP(ctx, cfg)
 	switch {
-	case err != nil && d.transport == transportAuto:
+	case err != nil && d.transport != transportQUIC:
 		cfg.Log.Warn("failed to open a UDP socket; using TCP", "error", err)
 		d.transport = transportTCP
 		return d, nil
@@ -87,7 +88,13 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
 
 // Dial connects to a resolved address. If checkPort is set, a QUIC handshake fails as soon as the port is found closed.
 func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
+	order := dialOrder(d.transport)
 	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
+		conf := conf
+		if name != order[0] {
+			conf = conf.Clone()
+			conf.ClientSessionCache = nil // the cache has one session per server name, so reserve it for the preferred transport
+		}
 		if name == transportTCP {
 			return d.dialTCP(ctx, addr, conf)
 		}
@@ -98,16 +105,30 @@ func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkP
 		}
 		return d.dialQUIC(ctx, addr, conf)
 	}
-	if d.transport != transportAuto {
+	if len(order) == 1 {
 		return dialTransport(ctx, d.transport)
 	}
-	link, err := Race(ctx, []string{transportQUIC, transportTCP}, FallbackDelay, dialTransport,
-		func(err error) bool { return errors.As(err, new(*tls.CertificateVerificationError)) },
+	link, err := Race(ctx, order, FallbackDelay, dialTransport,
+		func(err error) bool {
+			// If TCP is dialed first, the certificate may be that of another program on the broker's TCP port.
+			return order[0] == transportQUIC && errors.As(err, new(*tls.CertificateVerificationError))
+		},
 		func(late transport.Conn) { _ = late.CloseWithError(0, "another transport was faster") })
 	if failed, ok := errors.AsType[*AllFailedError](err); ok {
 		return nil, errors.Join(failed.Errs...)
 	}
 	return link, err
+}
+
+// dialOrder returns the transports that a value of Config.Transport dials, in order of preference.
+func dialOrder(setting string) []string {
+	switch setting {
+	case transportAuto:
+		return []string{transportQUIC, transportTCP}
+	case transportPreferTCP:
+		return []string{transportTCP, transportQUIC}
+	}
+	return []string{setting}
 }
 
 func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
@@ -123,10 +144,6 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 }
 
 func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
-	if d.transport == transportAuto {
-		conf = conf.Clone()
-		conf.ClientSessionCache = nil // the cache has one session per server name, so reserve it for QUIC
-	}
 	c, err := d.dialMux(ctx, addr, conf)
 	if err != nil {
 		return nil, err
