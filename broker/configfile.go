@@ -32,7 +32,7 @@ var (
 		"streams.on_full":          {"DropNew", "Block", "CatchUp"},
 		"streams.fsync":            {"Always", "Interval"},
 		"egress.lane_policy":       {"Auto", "SubscriberIDHash", "ConnectionIDHash", "RoundRobinPin"},
-		"relay.upstream.transport": {"auto", "quic", "tcp"},
+		"relay.upstream.transport": {"auto", "prefer-tcp", "quic", "tcp"},
 	}
 	pathSettingPattern = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
 )

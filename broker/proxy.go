@@ -44,6 +44,8 @@ func (m *member) openProxy() (err error) {
 			return client.Config{
 				Addrs: []string{transport.PeerAddr(m.self.Node)}, Transport: client.TransportTCP, Peers: dialer,
 				Tenant: tenant, Token: m.self.Node,
+				// Many subscribers depend on these connections, so a busy leader must not slow their probes.
+				KeepAlive: client.DefaultKeepAlive, IdleTimeout: client.DefaultIdleTimeout,
 			}, nil
 		},
 		// The proxy looks up the mirror for each subscription, so it needs no notice of deleted streams or new shards.

@@ -35,7 +35,7 @@ type Relay struct {
 type Upstream struct {
 	// Addrs are the upstream's client addresses, which are tried in order. Required.
 	Addrs []string `json:"addrs,omitempty"`
-	// Transport is "quic", "tcp" or "auto". Defaults to "quic".
+	// Transport is "prefer-tcp", "tcp", "quic" or "auto". Defaults to "prefer-tcp".
 	Transport client.Transport `json:"transport,omitempty"`
 	// CAFile contains the upstream's CA certificates. Defaults to the system roots. ServerName is the name in the
 	// upstream's certificate. It defaults to the host of the address.
@@ -57,6 +57,7 @@ func (r *Relay) withDefaults() *Relay {
 		return nil
 	}
 	out := *r
+	out.Upstream.Transport = cmp.Or(r.Upstream.Transport, client.TransportPreferTCP)
 	out.IdleTimeout = cmp.Or(r.IdleTimeout, Duration(relay.DefaultIdleTimeout))
 	out.HistoryReaders = cmp.Or(r.HistoryReaders, relay.DefaultHistoryReaders)
 	out.RingBytes = cmp.Or(r.RingBytes, defaultRingBytes())
@@ -125,6 +126,8 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
 		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
+		// All of the relay's subscribers depend on these connections, so a busy upstream must not slow their probes.
+		KeepAlive: client.DefaultKeepAlive, IdleTimeout: client.DefaultIdleTimeout,
 	}
 	if file == "" {
 		if len(u.Tokens) == 0 {

@@ -19,6 +19,7 @@ spec:
           args: [sub, orders, --group, billing]
           env:
             - {name: FELIX_ADDR, value: "felix.shop.svc:5000"}
+            - {name: FELIX_TRANSPORT, value: prefer-tcp}
             - {name: FELIX_TENANT, value: shop}
             - {name: FELIX_TOKEN_FILE, value: /var/run/felix/token}
             - {name: FELIX_CA_FILE, value: /var/run/felix/ca.crt}

@@ -7,6 +7,8 @@ metadata:
 spec:
   image: felix:latest
   replicas: 2
+  listeners:
+    - {name: quic, port: 5000, transport: Both} # TCP costs relays less CPU than QUIC
   upstream:
     brokerRef:
       name: felix

@@ -5,6 +5,8 @@ metadata:
 spec:
   image: felix:latest
   replicas: 3
+  listeners:
+    - {name: quic, port: 5000, transport: Both} # TCP costs brokers less CPU than QUIC
   storage:
     size: 10Gi
   resources:

@@ -40,7 +40,11 @@ func wantsTCP(l v1alpha1.Listener) bool {
 // servesTCP reports whether a listener exposes TCP. A request for TCP is ignored if the client port has the same number
 // as the admin, peer or health port, because the listener would expose that internal port.
 func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
-	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
+	return wantsTCP(l) && !clientPortReserved(b)
+}
+
+func clientPortReserved(b *v1alpha1.FelixBroker) bool {
+	return slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
 }
 
 // PodHost returns a pod's in-cluster DNS name. It omits the cluster domain, which the resolver's search list supplies.

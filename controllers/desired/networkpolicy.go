@@ -29,6 +29,8 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	rules := []networkingv1.NetworkPolicyIngressRule{ingressRule(corev1.ProtocolUDP, QUICPort(b))}
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b)))
+	} else if !clientPortReserved(b) {
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b), possibleRelays(b)))
 	}
 	if h := b.Spec.HTTP; h != nil {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, h.Port))
@@ -48,6 +50,14 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 			Ingress:     append(rules, admin, ingressRule(corev1.ProtocolTCP, PortHealth)),
 		},
 	}
+}
+
+// possibleRelays selects the pods of all FelixBrokers in b's namespace, which may be relays that prefer TCP for their
+// upstream. Relay pods have no label of their own, and adding one would restart them.
+func possibleRelays(b *v1alpha1.FelixBroker) networkingv1.NetworkPolicyPeer {
+	labels := Selector(b)
+	delete(labels, LabelInstance)
+	return networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: labels}}
 }
 
 // ingressRule returns a rule that admits the given peers, or all sources if there are none.

@@ -2,12 +2,15 @@ package desired
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/internal/testkit"
@@ -42,6 +45,23 @@ func TestListenerTransports(t *testing.T) {
 		}
 		if got.String() != c.want || open != strings.Contains(c.want, tcp) || len(problems) != c.problems {
 			t.Errorf("%+v: ports %s, TCP allowed %v, problems %v", c, &got, open, problems)
+		}
+	}
+}
+
+// Without a listener for TCP, the client port admits TCP only from Felix pods in the same namespace, and a port number
+// that is reserved for other traffic admits no additional pods.
+func TestRelaysReachTheClientPortOverTCP(t *testing.T) {
+	felixPods := []networkingv1.NetworkPolicyPeer{{
+		PodSelector: &metav1.LabelSelector{MatchLabels: map[string]string{LabelName: "felix", LabelComponent: "broker"}},
+	}}
+	for port, want := range map[int32]bool{5000: true, PortAdmin: false, PortPeer: false} {
+		b := withListeners(v1alpha1.Listener{Name: "quic", Port: port, Type: v1alpha1.ListenerInternal})
+		got := slices.ContainsFunc(NetworkPolicy(b, facts()).Spec.Ingress, func(r networkingv1.NetworkPolicyIngressRule) bool {
+			return *r.Ports[0].Protocol == corev1.ProtocolTCP && r.Ports[0].Port.IntVal == port && cmp.Equal(r.From, felixPods)
+		})
+		if ports := ClientService(b).Spec.Ports; got != want || len(ports) != 1 {
+			t.Errorf("port %d: relays admitted: %t, want %t; the client Service has %v, want only UDP", port, got, want, ports)
 		}
 	}
 }

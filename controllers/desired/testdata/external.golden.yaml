@@ -235,6 +235,14 @@ spec:
     - podSelector:
         matchLabels:
           app.kubernetes.io/component: broker
+          app.kubernetes.io/name: felix
+    ports:
+    - port: 5443
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: broker
           app.kubernetes.io/instance: events
           app.kubernetes.io/name: felix
     ports:

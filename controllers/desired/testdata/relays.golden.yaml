@@ -222,6 +222,14 @@ spec:
     - podSelector:
         matchLabels:
           app.kubernetes.io/component: broker
+          app.kubernetes.io/name: felix
+    ports:
+    - port: 5000
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: broker
           app.kubernetes.io/instance: edge
           app.kubernetes.io/name: felix
     - namespaceSelector:
