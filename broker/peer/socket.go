@@ -23,7 +23,7 @@ const (
 // socket is the net.Conn under TLS. Between cork and uncork it buffers writes, to send them in one system call.
 type socket struct {
 	net.Conn
-	reader  io.Reader
+	reader  rawio.Reader
 	closing atomic.Bool
 
 	mu     iolock.Mutex // held while writing
@@ -36,7 +36,8 @@ func newSocket(conn net.Conn, deadAfter time.Duration) *socket {
 	if simulated, ok := conn.(network.UserTimeout); ok {
 		simulated.SetUserTimeout(deadAfter)
 	}
-	s := &socket{Conn: conn, reader: rawio.NewReader(conn)}
+	s := &socket{Conn: conn}
+	s.reader.Init(conn)
 	s.direct.Init(conn)
 	return s
 }

@@ -2,10 +2,7 @@
 
 package rawio
 
-import (
-	"io"
-	"net"
-)
+import "net"
 
 // Writer is a stub on this platform, so every write falls back to the connection's own Write.
 type Writer struct{}
@@ -19,5 +16,17 @@ func (*Writer) LimitUnsent(int) {}
 // TryWrite returns 0.
 func (*Writer) TryWrite([]byte) int { return 0 }
 
-// NewReader returns conn.
-func NewReader(conn net.Conn) io.Reader { return conn }
+// Reader reads through the connection on this platform.
+type Reader struct {
+	conn net.Conn
+	// NoWait has no effect.
+	NoWait bool
+}
+
+// Init attaches r to conn.
+func (r *Reader) Init(conn net.Conn) { r.conn = conn }
+
+func (r *Reader) Read(p []byte) (int, error) { return r.conn.Read(p) }
+
+// Await does nothing, because Read never returns ErrWouldBlock.
+func (*Reader) Await() {}

@@ -47,42 +47,54 @@ func (w *Writer) TryWrite(p []byte) int {
 	return max(w.n, 0)
 }
 
-type reader struct {
-	raw     syscall.RawConn
+// Reader reads from a socket's file descriptor, or through the connection if it has none. It must not be copied after
+// Init, and is not safe for concurrent use.
+type Reader struct {
+	conn    net.Conn
+	raw     syscall.RawConn // nil if the connection has no file descriptor
 	attempt func(fd uintptr) bool
 	p       []byte
 	n       int
 	err     error
+	// NoWait makes Read return ErrWouldBlock instead of waiting. It has no effect without a file descriptor.
+	NoWait bool
 }
 
-// NewReader returns a reader that uses conn's file descriptor directly, or conn itself if it has none.
-func NewReader(conn net.Conn) io.Reader {
-	r := &reader{raw: rawSocket(conn)}
-	if r.raw == nil {
-		return conn
-	}
+// Init attaches r to conn.
+func (r *Reader) Init(conn net.Conn) {
+	r.conn, r.raw = conn, rawSocket(conn)
 	r.attempt = func(fd uintptr) bool {
 		for r.err = unix.EINTR; errors.Is(r.err, unix.EINTR); {
 			r.n, r.err = sysRead(fd, r.p)
 		}
-		return !errors.Is(r.err, unix.EAGAIN)
+		return r.NoWait || !errors.Is(r.err, unix.EAGAIN)
 	}
-	return r
 }
 
-func (r *reader) Read(p []byte) (int, error) {
+func (r *Reader) Read(p []byte) (int, error) {
+	if r.raw == nil {
+		return r.conn.Read(p)
+	}
 	r.p = p
 	err := r.raw.Read(r.attempt)
 	r.p = nil
 	switch {
 	case err != nil:
 		return 0, err
+	case errors.Is(r.err, unix.EAGAIN):
+		return 0, ErrWouldBlock
 	case r.err != nil:
 		return 0, &net.OpError{Op: "read", Net: "tcp", Err: r.err}
 	case r.n == 0 && len(p) > 0:
 		return 0, io.EOF
 	}
 	return r.n, nil
+}
+
+// Await blocks until Read has data or an error to return. It fits the smallest goroutine stack. Call it only after Read
+// has returned ErrWouldBlock.
+func (r *Reader) Await() {
+	_ = r.raw.Read(sysReadable) // Read reports a closed socket or an expired deadline too
 }
 
 func rawSocket(conn net.Conn) syscall.RawConn {

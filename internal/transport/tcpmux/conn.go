@@ -26,8 +26,11 @@ type Conn struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	done     chan struct{} // closed when the socket is closed and the goroutines have ended
+	onClosed func()
 	flushers sync.WaitGroup
-	pings    atomic.Uint64
+	// receiving is the number of streams on which the peer may still send data. It changes under mu.
+	receiving atomic.Int32
+	pings     atomic.Uint64
 
 	// turn is a lock that a stream must hold to send data. The channel contains a token while the lock is free. Channel
 	// waiters are served in order, so streams share a congested connection round-robin.
@@ -36,17 +39,18 @@ type Conn struct {
 	// it before mu.
 	sendMu sync.Mutex
 
-	mu         sync.Mutex // guards the fields below and the mutable fields of all streams
-	err        error
-	streams    map[uint32]*stream
-	nextID     [idStep]uint32          // next stream ID, indexed by initiator and kind
-	handler    transport.StreamHandler // receives the peer's streams; nil until HandleStreams
-	kinds      [2]streamKind
-	queue      []byte // encoded frames that the next write sends first
-	flushing   bool   // whether a goroutine has been started to send the queued frames
-	sendCredit int64
-	window     window
-	idleTimer  *time.Timer
+	mu          sync.Mutex // guards the fields below and the mutable fields of all streams
+	err         error
+	streams     map[uint32]*stream
+	nextID      [idStep]uint32          // next stream ID, indexed by initiator and kind
+	handler     transport.StreamHandler // receives the peer's streams; nil until HandleStreams
+	handlerDone func()                  // the done callback of HandleStreams
+	kinds       [2]streamKind
+	queue       []byte // encoded frames that the next write sends first
+	flushing    bool   // whether a goroutine has been started to send the queued frames
+	sendCredit  int64
+	window      window
+	idleTimer   *time.Timer
 }
 
 func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn {
@@ -65,16 +69,25 @@ func (c *Conn) start(peer settings, closed func()) {
 	defer c.mu.Unlock()
 	c.peer, c.sendCredit = peer, peer.connWindow
 	for kind, limit := range c.cfg.settings().streams {
-		c.kinds[kind] = streamKind{credit: peer.streams[kind], peerCredit: limit, openable: newSignal(), acceptable: newSignal()}
+		c.kinds[kind] = streamKind{credit: peer.streams[kind], peerCredit: limit}
 	}
 	c.idleTimer = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
-	go func() {
-		c.fail(c.readFrames(), nil)
-		c.socket.shutdown()
-		c.flushers.Wait()
-		closed()
-		close(c.done)
-	}()
+	c.onClosed = closed
+	go c.readLoop()
+}
+
+// release frees the socket and reports the end of the connection. The read loop calls it last.
+func (c *Conn) release() {
+	c.socket.shutdown()
+	c.flushers.Wait()
+	c.onClosed()
+	c.mu.Lock()
+	close(c.done)
+	done := c.handlerDone
+	c.mu.Unlock()
+	if done != nil {
+		go done()
+	}
 }
 
 // fail ends the connection and its streams with err, and queues lastFrame. It returns false if the connection had

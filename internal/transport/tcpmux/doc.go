@@ -11,5 +11,6 @@
 //   - No mutex is held while waiting for the network.
 //   - Data is copied only once it has credit and the socket has no backlog. A stalled stream therefore holds no send
 //     buffer, and a stalled connection holds one write plus control frames.
-//   - An idle connection has one goroutine and no pooled buffer.
+//   - An idle connection has one goroutine and no pooled buffer. If the peer has no stream to send on, that goroutine
+//     has a stack of the initial size, and the TLS read buffers are freed.
 package tcpmux

@@ -2,10 +2,13 @@ package tcpmux
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"net"
 
 	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 // lostError reports a connection that ended without a CLOSE frame. It does not wrap its cause: callers would mistake
@@ -19,14 +22,47 @@ func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
 
 func (c *Conn) lostErr(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
 
-// readFrames dispatches frames until the socket fails or the peer closes the connection or violates the protocol. After
-// a local close, it discards the frames.
+// readLoop reads until the connection ends or becomes quiet. A quiet connection waits on a new goroutine, because the
+// runtime never shrinks a used stack back to its initial size.
+func (c *Conn) readLoop() {
+	err := c.readFrames()
+	if errors.Is(err, rawio.ErrWouldBlock) {
+		releaseReadBuffers(c.secure)
+		go c.awaitFrames()
+		return
+	}
+	c.fail(err, nil)
+	c.release()
+}
+
+func (c *Conn) awaitFrames() {
+	c.socket.reader.Await()
+	c.readLoop()
+}
+
+// readHeader reads the next frame header. It returns rawio.ErrWouldBlock if the connection is quiet: no byte of the
+// header has arrived, and the peer has no stream to send data on.
+func (c *Conn) readHeader(buf *[headerLen]byte) error {
+	c.socket.reader.NoWait = c.receiving.Load() == 0
+	n, err := c.secure.Read(buf[:])
+	c.socket.reader.NoWait = false
+	if n > 0 || err == nil {
+		_, err = io.ReadFull(c.secure, buf[n:])
+	}
+	if err != nil && !errors.Is(err, rawio.ErrWouldBlock) {
+		return c.lostErr(err)
+	}
+	return err
+}
+
+// readFrames dispatches frames until the socket fails, the peer closes the connection or violates the protocol, or the
+// connection is quiet. After a local close, it discards the frames.
 func (c *Conn) readFrames() error {
 	var buf [headerLen]byte
 	for {
-		_, err := io.ReadFull(c.secure, buf[:])
+		err := c.readHeader(&buf)
 		if err != nil {
-			return c.lostErr(err)
+			return err
 		}
 		switch h := parseHeader(&buf); h.typ {
 		case frameData:

@@ -60,12 +60,14 @@ func (s *stream) abortReceive(err error) {
 func (s *stream) endReceive(err error) {
 	if s.readErr == nil {
 		s.readErr = err
+		s.conn.receiving.Add(-1)
 		s.readable.notify()
 	}
 }
 
 // discard drops the buffered data and makes reads return err. The caller holds mu.
 func (s *stream) discard(err error) {
+	s.endReceive(err)
 	s.readErr, s.buffer = err, byteQueue{}
 	s.returnCredit(s.window.unread)
 	s.readable.notify()

@@ -2,7 +2,6 @@ package tcpmux
 
 import (
 	"errors"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -28,7 +27,7 @@ var errBacklogFull = errors.New("the peer does not read control frames")
 type socket struct {
 	net.Conn
 	direct   rawio.Writer
-	reader   io.Reader
+	reader   rawio.Reader
 	drained  signal // notified when congested becomes false
 	openedAt time.Time
 
@@ -44,7 +43,8 @@ type socket struct {
 }
 
 func newSocket(conn net.Conn) *socket {
-	s := &socket{Conn: conn, reader: rawio.NewReader(conn), drained: newSignal(), openedAt: time.Now()}
+	s := &socket{Conn: conn, drained: newSignal(), openedAt: time.Now()}
+	s.reader.Init(conn)
 	s.direct.Init(conn)
 	s.direct.LimitUnsent(maxDataBytes) // otherwise a busy stream queues megabytes in the kernel ahead of the other streams
 	return s

@@ -15,7 +15,7 @@ import (
 type streamKind struct {
 	credit, peerCredit   int64     // number of streams that this end and the peer may still open
 	incoming             []*stream // streams that the peer opened and the application has not accepted yet
-	openable, acceptable signal
+	openable, acceptable signal    // nil until a caller has to wait
 }
 
 // stream implements transport.Stream. The missing direction of a unidirectional stream starts out closed. Conn.mu
@@ -51,6 +51,7 @@ func (c *Conn) newStream(id uint32) *stream {
 	}
 	if c.receivesOn(id) {
 		s.readable = newSignal()
+		c.receiving.Add(1)
 	} else {
 		s.readErr, s.readDone = quic.ErrStreamClosed, true
 	}
@@ -90,7 +91,7 @@ const maxID = math.MaxUint32 - idStep
 
 func (c *Conn) open(ctx context.Context, kind uint32) (transport.Stream, error) {
 	k := &c.kinds[kind]
-	if err := c.lockWhen(ctx, k.openable, func() bool { return k.credit > 0 }); err != nil {
+	if err := c.lockWhen(ctx, &k.openable, func() bool { return k.credit > 0 }); err != nil {
 		return nil, err
 	}
 	id := c.nextID[kind<<1|c.side]
@@ -106,7 +107,7 @@ func (c *Conn) open(ctx context.Context, kind uint32) (transport.Stream, error) 
 
 func (c *Conn) accept(ctx context.Context, kind uint32) (transport.Stream, error) {
 	k := &c.kinds[kind]
-	if err := c.lockWhen(ctx, k.acceptable, func() bool { return len(k.incoming) > 0 }); err != nil {
+	if err := c.lockWhen(ctx, &k.acceptable, func() bool { return len(k.incoming) > 0 }); err != nil {
 		return nil, err
 	}
 	defer c.mu.Unlock()
@@ -117,13 +118,18 @@ func (c *Conn) accept(ctx context.Context, kind uint32) (transport.Stream, error
 }
 
 // lockWhen waits until ready reports true. It returns with mu held, unless it returns an error.
-func (c *Conn) lockWhen(ctx context.Context, changed signal, ready func() bool) error {
-	defer changed.notify() // wake the next waiter, because a signal wakes only one
+func (c *Conn) lockWhen(ctx context.Context, event *signal, ready func() bool) error {
+	var changed signal
+	defer func() { changed.notify() }() // wake the next waiter, because a signal wakes only one
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		if c.err == nil && ready() {
 			return nil
 		}
+		if *event == nil {
+			*event = newSignal()
+		}
+		changed = *event
 		c.mu.Unlock()
 		select {
 		case <-changed:
@@ -160,10 +166,14 @@ func (c *Conn) HandleStreams(handle transport.StreamHandler, done func()) {
 	c.mu.Unlock()
 	c.dispatch(bidi)
 	c.dispatch(uni)
-	context.AfterFunc(c.ctx, func() {
-		<-c.done
-		done()
-	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	select {
+	case <-c.done:
+		go done()
+	default:
+		c.handlerDone = done
+	}
 }
 
 // dispatch passes the incoming streams of a kind to the handler, if there is one.

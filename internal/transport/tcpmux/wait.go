@@ -2,7 +2,8 @@ package tcpmux
 
 import "time"
 
-// signal wakes one waiter. A notification without a waiter is kept for the next one.
+// signal wakes one waiter. A notification without a waiter is kept for the next one. Notifying a nil signal has
+// no effect.
 type signal chan struct{}
 
 func newSignal() signal { return make(signal, 1) }
