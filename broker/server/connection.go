@@ -42,7 +42,8 @@ type connection struct {
 	path     udp.PathWatch // detects a dead network path; used only by Server.watchPaths
 	sessions sync.WaitGroup
 
-	authenticated    chan struct{} // closed when the first stream has authenticated
+	authenticated    chan struct{}              // closed when the first stream has authenticated
+	authDeadline     atomic.Pointer[time.Timer] // nil once it is stopped
 	authOnce         sync.Once
 	unauthenticated  chan struct{} // semaphore for the streams that are read before authentication
 	earlyStreamCount atomic.Int64  // number of streams that were opened before authentication
@@ -64,9 +65,9 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 	if s.connLimiter.crowded() {
 		timeout /= crowdedShare
 	}
-	deadline := time.AfterFunc(timeout, c.closeIfUnauthenticated)
+	c.authDeadline.Store(time.AfterFunc(timeout, c.closeIfUnauthenticated))
 	link.HandleStreams(c.acceptStream, func() {
-		deadline.Stop()
+		c.stopAuthDeadline()
 		c.sessions.Wait()
 		s.windows.remove(link)
 		conn.Close()
@@ -120,7 +121,14 @@ func (c *connection) Authenticated() {
 	c.authOnce.Do(func() {
 		c.srv.windows.add(c.Conn)
 		close(c.authenticated)
+		c.stopAuthDeadline()
 	})
+}
+
+func (c *connection) stopAuthDeadline() {
+	if t := c.authDeadline.Swap(nil); t != nil {
+		t.Stop()
+	}
 }
 
 func (c *connection) RejectProtocol() { c.close(closeNotFelix, "not a felix connection") }

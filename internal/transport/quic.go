@@ -2,7 +2,7 @@ package transport
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 
 	"github.com/quic-go/quic-go"
 )
@@ -69,25 +69,43 @@ func (c QUIC) BytesSent() uint64 { return c.ConnectionStats().BytesSent }
 
 // HandleStreams implements Conn.
 func (c QUIC) HandleStreams(handle StreamHandler, done func()) {
-	var uni sync.WaitGroup
-	uni.Go(func() {
-		for {
-			s, err := c.AcceptUniStream(c.Context())
-			if err != nil {
-				return
-			}
-			handle(s, nil)
-		}
-	})
-	go func() {
-		defer done()
-		defer uni.Wait()
-		for {
-			s, err := c.AcceptStream(c.Context())
-			if err != nil {
-				return
-			}
-			handle(s, s)
-		}
-	}()
+	a := &acceptor{conn: c.Conn, handle: handle, done: done}
+	go a.acceptBidi()
+	go a.acceptUni()
+}
+
+// acceptor passes the streams of a QUIC connection to a handler. quic-go requires a waiting goroutine for each kind of
+// stream. Each goroutine accepts one stream and starts its successor, so that it waits with a stack of the initial size.
+// The waits need no context, because they fail when the connection closes.
+type acceptor struct {
+	conn     *quic.Conn
+	handle   StreamHandler
+	done     func()
+	oneEnded atomic.Bool
+}
+
+func (a *acceptor) acceptBidi() {
+	s, err := a.conn.AcceptStream(context.Background())
+	if err != nil {
+		a.end()
+		return
+	}
+	a.handle(s, s)
+	go a.acceptBidi()
+}
+
+func (a *acceptor) acceptUni() {
+	s, err := a.conn.AcceptUniStream(context.Background())
+	if err != nil {
+		a.end()
+		return
+	}
+	a.handle(s, nil)
+	go a.acceptUni()
+}
+
+func (a *acceptor) end() {
+	if a.oneEnded.Swap(true) {
+		a.done()
+	}
 }
