@@ -2,8 +2,8 @@ package service
 
 import (
 	"log/slog"
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/auth"
@@ -92,15 +92,15 @@ func (c *Conn) reportEnded(p *auth.Principal, reason auth.Reason) {
 // token at its next request. The service calls it periodically unless Config.KeepExpiredSessions is set.
 func (s *Service) CheckCredentials() {
 	s.credentialRound.Add(1)
-	var subs []*Subscription
-	for _, c := range s.Conns() {
-		c.mu.Lock()
-		subs = slices.AppendSeq(subs[:0], maps.Keys(c.started))
-		c.mu.Unlock()
-		for _, sub := range subs {
-			if reason := sub.principal.Ended(); reason != "" {
-				sub.renewOrEnd(reason)
-			}
+	var valid *auth.Principal // subscriptions that share a token need one check
+	for _, sub := range s.checked.snapshot() {
+		if sub.principal == valid {
+			continue
+		}
+		if reason := sub.principal.Ended(); reason != "" {
+			sub.renewOrEnd(reason)
+		} else {
+			valid = sub.principal
 		}
 	}
 }
@@ -117,14 +117,41 @@ func (sub *Subscription) renewOrEnd(reason auth.Reason) {
 		sub.principal = next
 		return
 	}
-	sub.stopCredentialChecks()
+	sub.conn.svc.checked.remove(sub)
 	sub.conn.reportEnded(sub.principal, reason)
 	// Stopping resets the stream, so the client resubscribes. It then uses a new token or gets an authentication error.
 	sub.Stop(stream.EndForbidden)
 }
 
-func (sub *Subscription) stopCredentialChecks() {
-	sub.conn.mu.Lock()
-	defer sub.conn.mu.Unlock()
-	delete(sub.conn.started, sub)
+// subscriptionSet holds the subscriptions whose tokens are checked periodically. It is a slice, because walking a map
+// for each connection costs an idle broker several cache misses per subscription.
+type subscriptionSet struct {
+	mu   sync.Mutex
+	subs []*Subscription
+}
+
+func (s *subscriptionSet) add(sub *Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subs = append(s.subs, sub)
+	sub.position = len(s.subs)
+}
+
+// remove is idempotent.
+func (s *subscriptionSet) remove(sub *Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sub.position == 0 {
+		return
+	}
+	n := len(s.subs)
+	last := s.subs[n-1]
+	s.subs[sub.position-1], last.position = last, sub.position
+	s.subs, sub.position = slices.Delete(s.subs, n-1, n), 0
+}
+
+func (s *subscriptionSet) snapshot() []*Subscription {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.subs)
 }

@@ -39,6 +39,7 @@ type Service struct {
 	shards                   shardBudgets
 	partial                  partialFrames
 	tenants                  tenants
+	checked                  subscriptionSet
 	grants                   grantSet
 	caches                   cache.Manager
 	groups                   groups.Coordinator

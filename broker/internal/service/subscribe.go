@@ -103,7 +103,8 @@ type Subscription struct {
 	*stream.Subscription
 	readAccess // after Start, only Service.CheckCredentials may use the principal
 
-	egress *egress.Conn
+	egress   *egress.Conn
+	position int // 1 + the index in Service.checked, or 0; guarded by its mutex
 }
 
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
@@ -208,15 +209,13 @@ func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stre
 	svc.OpenStreams.Add(1)
 	c.feeders.Add(1)
 	g := svc.grants.add(sub.principal, readAction(&sub.target), &sub.target, sub.decision, func() { sub.Stop(stream.EndForbidden) })
-	c.mu.Lock()
-	c.started[sub] = struct{}{}
-	c.mu.Unlock()
+	svc.checked.add(sub)
 	if confirm != nil {
 		confirm()
 	}
 	svc.Egress.Start(sub.egress, sub.Subscription, out, func(end stream.End) {
 		svc.grants.release(g)
-		sub.stopCredentialChecks()
+		svc.checked.remove(sub)
 		sub.tenant.removeSubscription()
 		sub.reportEnd(end)
 		c.removeSubscription()
@@ -235,7 +234,7 @@ func (c *Conn) addSubscription() *egress.Conn {
 	}
 	c.subscriptions++
 	if c.egress == nil {
-		c.egress, c.started = c.svc.Egress.NewConn(c.id), make(map[*Subscription]struct{})
+		c.egress = c.svc.Egress.NewConn(c.id)
 	}
 	return c.egress
 }
