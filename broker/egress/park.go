@@ -74,7 +74,7 @@ func (g *group) serveParked() {
 	direct := now-g.lastServed.Swap(now) > int64(directGap)
 	g.mu.Lock()
 	due := g.parked
-	g.parked = nil
+	g.parked = make([]*feeder, 0, len(due))
 	g.parkedCount.Store(0)
 	for _, f := range due {
 		f.state = borrowed
