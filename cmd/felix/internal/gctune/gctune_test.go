@@ -3,6 +3,7 @@ package gctune
 import (
 	"runtime"
 	"testing"
+	"time"
 
 	"felix.dev/felix/internal/testkit"
 )
@@ -29,6 +30,14 @@ func TestPercentFollowsTheAllocationRate(t *testing.T) {
 func TestMemoryIsReleasedOnlyFromAQuietHeapAboveItsGoal(t *testing.T) {
 	if !worthReleasing(100*mib, 200*mib, minPercent) || worthReleasing(100*mib, 125*mib, minPercent) || worthReleasing(100*mib, 900*mib, defaultPercent) {
 		t.Error("wrong decision")
+	}
+}
+
+func TestPauseAfterReleaseFollowsItsCost(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{10 * time.Millisecond: time.Second / 2, time.Second: quietInterval} {
+		if got := releasePause(took); got != want {
+			t.Errorf("after a release of %v: got %v, want %v", took, got, want)
+		}
 	}
 }
 

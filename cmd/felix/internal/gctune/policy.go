@@ -7,6 +7,9 @@ const (
 	quietInterval = 20 * time.Second
 	minPercent    = 25
 
+	// Releasing memory takes at most 1/releaseShare of the time.
+	releaseShare = 50
+
 	defaultPercent = 100
 	// minHeap is the runtime's minimum heap goal at GOGC=100. The runtime scales it with GOGC.
 	minHeap = 4 << 20
@@ -18,6 +21,10 @@ func targetPercent(live, rate float64) int {
 	live = max(live, minHeap)
 	return int(min(max(defaultPercent*rate*quietInterval.Seconds()/live, minPercent), defaultPercent))
 }
+
+// releasePause returns how long to wait after a release that took the given time. A small heap is released quickly, so
+// its release does not postpone the one that follows a burst of handshakes.
+func releasePause(took time.Duration) time.Duration { return min(releaseShare*took, quietInterval) }
 
 // worthReleasing reports whether GOGC is lowered and the resident heap exceeds the heap goal, as it does after a burst
 // of handshakes. Left alone, the runtime would take minutes to return that memory to the operating system.

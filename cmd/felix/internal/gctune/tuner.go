@@ -33,7 +33,7 @@ func run(ctx context.Context) {
 	ticker := time.NewTicker(sampleInterval)
 	defer ticker.Stop()
 	collected := nextCollection()
-	var released time.Time
+	var nextRelease time.Time
 	for current, last := defaultPercent, readSample(); ; {
 		select {
 		case <-ctx.Done():
@@ -49,9 +49,9 @@ func run(ctx context.Context) {
 			current = wanted
 			debug.SetGCPercent(wanted)
 		}
-		if now.at.Sub(released) >= quietInterval && worthReleasing(now.live, now.resident, current) {
-			released = now.at
+		if now.at.After(nextRelease) && worthReleasing(now.live, now.resident, current) {
 			debug.FreeOSMemory()
+			nextRelease = now.at.Add(releasePause(time.Since(now.at)))
 		}
 		last = now
 	}
