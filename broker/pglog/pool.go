@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/time/rate"
@@ -22,6 +23,7 @@ type pool struct {
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
 	resetLimiter rate.Sometimes
+	onStandby    atomic.Pointer[bool] // whether the newest connection reached a standby; nil before the first
 	// History and state reads, writes and retention can block for a long time. Each may use only its share of the
 	// connections and otherwise waits, so that some connections remain for reading new records and for health checks.
 	history, writes, retention connShare
@@ -63,22 +65,27 @@ func (c *Config) newPool(src dsnSource) (*pool, error) {
 	cfg.MaxConnLifetimeJitter = 10 * time.Minute
 	// Discard notifications. A pooler can forward those meant for other sessions, and pgx would buffer them forever.
 	cfg.ConnConfig.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {}
-	cfg.AfterConnect = c.prepare
-	// The context needs no deadline, because database.close closes the pool and each statement has its own timeout.
-	p, err := pgxpool.NewWithConfig(context.Background(), cfg)
-	if err != nil {
-		return nil, fmt.Errorf("pglog: connections: %w", err)
-	}
 	hosts := map[pgconn.FallbackConfig]bool{{Host: cfg.ConnConfig.Host, Port: cfg.ConnConfig.Port}: true}
 	for _, f := range cfg.ConnConfig.Fallbacks {
 		hosts[pgconn.FallbackConfig{Host: f.Host, Port: f.Port}] = true
 	}
 	history, writes, retention := c.shares()
-	return &pool{
-		Pool: p, resetLimiter: rate.Sometimes{Interval: minResetInterval},
+	p := &pool{
+		resetLimiter: rate.Sometimes{Interval: minResetInterval},
 		checkTimeout: time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
 		history:      make(connShare, history), writes: make(connShare, writes), retention: make(connShare, retention),
-	}, nil
+	}
+	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		if err := c.prepare(ctx, conn); err != nil {
+			return err
+		}
+		return p.resetIfRoleChanged(ctx, conn)
+	}
+	// The context needs no deadline, because database.close closes the pool and each statement has its own timeout.
+	if p.Pool, err = pgxpool.NewWithConfig(context.Background(), cfg); err != nil {
+		return nil, fmt.Errorf("pglog: connections: %w", err)
+	}
+	return p, nil
 }
 
 // check verifies that the database is reachable and that this role can use its schema.

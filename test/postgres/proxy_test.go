@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // proxy forwards between a broker and its database, and can withhold responses.
@@ -14,6 +15,9 @@ type proxy struct {
 	l    net.Listener
 	to   atomic.Pointer[string] // target of new connections
 	wait sync.WaitGroup
+	// stalled is a target whose connections pass no statements, or nil.
+	stalled    atomic.Pointer[string]
+	hasStalled atomic.Bool // whether a statement has waited for that reason
 
 	mu    sync.Mutex
 	keeps bool
@@ -33,6 +37,7 @@ func startProxy(t *testing.T, to string) *proxy {
 	p.wait.Go(p.run)
 	t.Cleanup(func() {
 		_ = l.Close()
+		p.stalled.Store(nil)
 		p.cut()
 		p.wait.Wait()
 	})
@@ -45,7 +50,8 @@ func (p *proxy) run() {
 		if err != nil {
 			return
 		}
-		s, err := net.Dial("tcp", *p.to.Load())
+		to := p.to.Load()
+		s, err := net.Dial("tcp", *to)
 		if err != nil {
 			_ = c.Close()
 			continue
@@ -56,6 +62,10 @@ func (p *proxy) run() {
 		lost := new(atomic.Bool)
 		p.wait.Go(func() {
 			pass(s, c, func(b []byte) bool {
+				for p.stalled.Load() == to {
+					p.hasStalled.Store(true)
+					time.Sleep(time.Millisecond)
+				}
 				if p.isLost(b) {
 					lost.Store(true)
 				}
