@@ -47,6 +47,7 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 		b.p.Conns = b.p.subscriptions()
 	}
 	return b.runWithRestart(ctx, func(s *session) error {
+		s.subscribeConfig = client.SubscribeConfig{} // the other scenarios do not resume
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 			return err
 		}
