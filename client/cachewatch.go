@@ -22,10 +22,14 @@ type WatchConfig struct {
 	Snapshot bool
 	// From maps a shard to the first version to deliver. Snapshot is ignored for the shards in From.
 	From map[uint32]uint64
-	// ResumeTimeout is how long an interrupted watch tries to resume before Watch returns an error. Defaults to 30s.
+	// ResumeTimeout is how long an interrupted watch tries to resume before Watch returns an error. Defaults to 30s,
+	// or to ResumeForever if Config.Device is set.
 	ResumeTimeout time.Duration
 	// OnLagged is called when a broker ends a shard's watch because the watcher is too slow. The watch then resumes.
 	OnLagged func(shard uint32)
+	// OnLost, OnResumeError and OnResumed are those of SubscribeConfig, for each shard. They may be called concurrently.
+	OnLost, OnResumeError func(shard uint32, err error)
+	OnResumed             func(shard uint32, r Resumed)
 }
 
 // CacheEventKind is the kind of a CacheEvent.
@@ -64,8 +68,12 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 	case !utf8.ValidString(filter.Prefix):
 		return errCacheKey
 	}
-	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	count, err := c.shards(ctx)
+	cfg.ResumeTimeout = c.client.resumeTimeout(cfg.ResumeTimeout)
+	var count uint32
+	err := c.client.lookUp(ctx, cfg.ResumeTimeout == ResumeForever, func() (err error) {
+		count, err = c.shards(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -76,7 +84,10 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	w := &cacheWatcher{cache: c, cfg: cfg, filter: filter, totalShards: total, watchedShards: count, handle: handle, stop: stop, ready: make(map[uint32]bool)}
+	w := &cacheWatcher{
+		cache: c, cfg: cfg, filter: filter, totalShards: total, watchedShards: count, handle: handle, stop: stop,
+		ready: map[uint32]bool{}, justReset: map[uint32]bool{},
+	}
 	for _, shard := range slices.Sorted(maps.Keys(cfg.From)) {
 		if shard < total {
 			continue
@@ -105,13 +116,21 @@ type cacheWatcher struct {
 	handle     func(CacheEvent) error
 	handlerErr error
 	ready      map[uint32]bool
+	justReset  map[uint32]bool // the shards whose last event was CacheReset
 }
 
-// deliver passes an event to the handler. It suppresses CacheReady until every watched shard is ready.
+// deliver passes an event to the handler. It suppresses CacheReady until every watched shard is ready, and a
+// CacheReset that repeats the shard's last event.
 func (w *cacheWatcher) deliver(e CacheEvent) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if e.Kind == CacheReset {
+	switch {
+	case e.Kind != CacheReset:
+		delete(w.justReset, e.Shard)
+	case w.justReset[e.Shard]:
+		return w.handlerErr
+	default:
+		w.justReset[e.Shard] = true
 		delete(w.ready, e.Shard)
 	}
 	if e.Kind == CacheReady {
@@ -130,6 +149,7 @@ func (w *cacheWatcher) deliver(e CacheEvent) error {
 // watchShard delivers one shard's events. If the next change is no longer retained, it restarts from a new snapshot.
 func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	var err error
+	var restarted time.Time // when the watch last began to need a snapshot; zero while errors are not retried
 	switch from, resumes := w.cfg.From[shard]; {
 	case resumes:
 		err = w.follow(ctx, shard, At(from))
@@ -137,15 +157,24 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 			return err
 		}
 	case w.cfg.Snapshot:
+		if w.cfg.ResumeTimeout == ResumeForever {
+			restarted = time.Now()
+		}
 		err = w.followSnapshot(ctx, shard)
 	default:
 		err = w.follow(ctx, shard, Latest())
 	}
-	var deadline time.Time
+	policy := w.cache.client.newRetryPolicy(w.cfg.ResumeTimeout, 0)
 	for r := backoff.New(); ; err = w.restartFromSnapshot(ctx, shard) {
-		if isA[*CursorError](err) {
-			deadline = time.Now().Add(w.cfg.ResumeTimeout)
-		} else if time.Now().After(deadline) || !resendable(err) {
+		switch {
+		case isA[*CursorError](err):
+			if time.Since(restarted) >= stableAfter {
+				r.Reset()
+			}
+			restarted, policy.unknownSince = time.Now(), time.Time{}
+		case err == io.EOF, isA[*LostError](err): //nolint:errorlint // a wrapped EOF is a lost connection
+			return err
+		case restarted.IsZero() || time.Since(restarted) > w.cfg.ResumeTimeout || !policy.allows(err, time.Now()):
 			return err
 		}
 		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {
@@ -185,6 +214,15 @@ func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) er
 	cfg := SubscribeConfig{Start: start, Shard: shard, ResumeTimeout: w.cfg.ResumeTimeout, cacheFilter: w.filter}
 	if w.cfg.OnLagged != nil {
 		cfg.OnLagged = func(uint64, uint64) { w.cfg.OnLagged(shard) }
+	}
+	if w.cfg.OnLost != nil {
+		cfg.OnLost = func(err error) { w.cfg.OnLost(shard, err) }
+	}
+	if w.cfg.OnResumeError != nil {
+		cfg.OnResumeError = func(err error) { w.cfg.OnResumeError(shard, err) }
+	}
+	if w.cfg.OnResumed != nil {
+		cfg.OnResumed = func(r Resumed) { w.cfg.OnResumed(shard, r) }
 	}
 	sub, err := w.cache.client.Subscribe(ctx, w.cache.changeLog(), cfg)
 	if err != nil {

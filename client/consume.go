@@ -32,6 +32,8 @@ type ConsumeConfig struct {
 	Metadata bool
 	// OnError, if set, receives the broker and network errors that Consume retries. It may be called concurrently.
 	OnError func(error)
+	// OnResumed, if set, is called when a request for a shard succeeds after OnError. It may be called concurrently.
+	OnResumed func(shard uint32)
 	// OnReady, if set, is called once for each shard, after its first successful poll. It may be called concurrently.
 	OnReady func(shard uint32)
 }
@@ -62,7 +64,8 @@ type consumer struct {
 //
 // When ctx ends, Consume waits for running handlers, sends the remaining acknowledgements, releases all other records
 // without counting their delivery, and returns nil. It retries transient errors indefinitely. It returns an error if
-// the stream is deleted, a request is rejected permanently, or the last acknowledgements cannot be confirmed.
+// the stream is deleted, a request is rejected permanently, or the last acknowledgements cannot be confirmed. If
+// Config.Device is set, it also waits for Config.TokenSource or TokenFile to replace an expired token.
 func (c *Client) Consume(ctx context.Context, s Stream, group string, cfg ConsumeConfig, handle func(context.Context, Delivery) error) error {
 	if cfg.Concurrency < 0 || cfg.RetryDelay < 0 {
 		return errors.New("felix: ConsumeConfig.Concurrency and RetryDelay cannot be negative")
@@ -83,7 +86,7 @@ func (c *Client) Consume(ctx context.Context, s Stream, group string, cfg Consum
 	k := &consumer{group: c.Group(s, group), cfg: cfg, jobs: make(chan *job, 4096), fail: fail}
 	err := k.run(running, handle)
 	if cause := context.Cause(running); !errors.Is(cause, context.Cause(ctx)) {
-		return cause
+		return c.explainExpiry(cause)
 	}
 	return err
 }
@@ -116,6 +119,9 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 		})
 	})
 
+	if len(k.group.client.Connections()) == 0 {
+		cancelPolls() // no response can arrive, so do not delay the stop during an outage
+	}
 	defer time.AfterFunc(lastPollTimeout, cancelPolls).Stop()
 	polling.Wait()
 	close(k.jobs)
@@ -132,13 +138,12 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 
 // followShards calls start once for each shard, including shards that are added later, until ctx ends.
 func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
-	tick := time.NewTicker(shardPollInterval)
-	defer tick.Stop()
+	c, r := k.group.client, backoff.New()
 	for known := uint32(0); ctx.Err() == nil; {
-		shards, err := k.group.client.Shards(ctx, k.group.stream)
+		shards, err := c.Shards(ctx, k.group.stream)
 		switch {
 		case err == nil || ctx.Err() != nil:
-		case !retryable(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
+		case !k.transient(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
 			k.fail(err)
 		case known == 0: // after the first success, the shards' poll loops report errors instead
 			k.reportError(err)
@@ -146,11 +151,19 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		for ; known < shards.Count; known++ {
 			start(known)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		// The waits fail only if ctx has ended.
+		if known == 0 {
+			_ = r.Wait(ctx, max(shardPollInterval, retryAfterOf(err)))
+		} else {
+			_ = c.awaitShardPoll(ctx, r, err)
 		}
 	}
+}
+
+func (k *consumer) transient(err error) bool {
+	c := k.group.client
+	policy := c.newRetryPolicy(c.resumeTimeout(0), 0)
+	return policy.transient(err)
 }
 
 func (k *consumer) reportError(err error) {
@@ -397,9 +410,13 @@ func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (m
 // retry repeats a request until it succeeds, fails permanently or ctx ends.
 func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 	var unknownSince time.Time
+	reported := false
 	for r := backoff.New(); ; {
 		err := request()
 		if err == nil {
+			if reported && s.cfg.OnResumed != nil {
+				s.cfg.OnResumed(s.index)
+			}
 			return nil
 		}
 		if ctx.Err() != nil {
@@ -412,10 +429,11 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 			} else if time.Since(unknownSince) > catalogDelay {
 				return err
 			}
-		case !retryable(err):
+		case !s.transient(err):
 			return err
 		default:
-			s.reportError(err)
+			unknownSince, reported = time.Time{}, true
+			s.reportError(s.group.client.explainExpiry(err))
 		}
 		if r.Wait(ctx, retryAfterOf(err)) != nil {
 			return err

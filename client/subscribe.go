@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"strconv"
 	"time"
 
@@ -12,8 +13,17 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// DefaultResumeTimeout is the default value of SubscribeConfig.ResumeTimeout.
-const DefaultResumeTimeout = 30 * time.Second
+// Values of SubscribeConfig.ResumeTimeout and WatchConfig.ResumeTimeout.
+const (
+	// DefaultResumeTimeout is the default, unless Config.Device is set.
+	DefaultResumeTimeout = 30 * time.Second
+	// ResumeForever retries until the context ends or an error is permanent, even before the subscription has opened.
+	// It also waits for Config.TokenSource or TokenFile to replace an expired token.
+	ResumeForever time.Duration = math.MaxInt64
+)
+
+// ErrResumeTimeout matches, with errors.Is, a *LostError that was returned because ResumeTimeout passed.
+var ErrResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
 // SubscribeConfig configures a Subscription. The zero value reads new records from shard 0 and resumes
 // automatically after an interruption. All callbacks are optional.
@@ -28,7 +38,8 @@ type SubscribeConfig struct {
 	// NoReconnect disables retries and automatic resumption. After an interruption, Next returns a *LaggedError or a
 	// *LostError.
 	NoReconnect bool
-	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s.
+	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s, or to
+	// ResumeForever if Config.Device is set.
 	ResumeTimeout time.Duration
 	// SkipLost resumes at the oldest retained record if retention has removed the resume position. Event.Gap reports
 	// the number of records missed. If SkipLost is false, Next returns a *CursorError.
@@ -41,6 +52,8 @@ type SubscribeConfig struct {
 	OnLagged func(resumeFrom, position uint64)
 	// OnLost is called with the cause of any other interruption, such as a lost connection or a leader change.
 	OnLost func(err error)
+	// OnResumeError is called with the error of each failed attempt to resume that will be retried.
+	OnResumeError func(err error)
 	// OnResumed is called when the subscription has resumed after an interruption.
 	OnResumed func(r Resumed)
 	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
@@ -49,13 +62,18 @@ type SubscribeConfig struct {
 	cacheFilter wire.CacheFilter
 }
 
+func (cfg *SubscribeConfig) retriesForever() bool {
+	return cfg.ResumeTimeout == ResumeForever && !cfg.NoReconnect
+}
+
 // Resumed describes a subscription's recovery from an interruption.
 type Resumed struct {
 	// Position is the offset at which the subscription resumed.
 	Position uint64
 	// Down is the duration of the interruption.
 	Down time.Duration
-	// Attempts is the number of attempts to resume since the last delivered record.
+	// Attempts is the number of attempts to resume since the subscription last delivered a record or stayed open for
+	// 10 seconds.
 	Attempts int
 	// Broker is the address of the broker that now serves the subscription.
 	Broker string
@@ -63,12 +81,13 @@ type Resumed struct {
 
 // Subscribe opens a subscription to one shard of a stream. It returns a *CursorError if cfg.Start is out of range
 // and an *Error if the broker rejects the request. Transient errors are retried for up to Config.RequestTimeout.
-// Subscribe does not retry if the stream does not exist or no broker is reachable.
+// Subscribe does not retry if the stream does not exist or no broker is reachable. With ResumeForever, it retries
+// as an interrupted subscription does.
 func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (*Subscription, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
+	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
 	t := subscribeTarget{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
@@ -150,7 +169,12 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	if err != nil {
 		return nil, err
 	}
-	offset, found, err := c.OffsetForTime(ctx, s, cfg.Shard, t)
+	var offset uint64
+	var found bool
+	err = c.lookUp(ctx, sub.cfg.retriesForever(), func() (err error) {
+		offset, found, err = c.OffsetForTime(ctx, s, cfg.Shard, t)
+		return err
+	})
 	if err == nil && !found {
 		return sub, nil
 	}
@@ -168,32 +192,46 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	return sub, err
 }
 
-const shardPollInterval = time.Second
+// The intervals at which a stream's shard count is checked. A device checks rarely, so that its link can stay idle.
+const (
+	shardPollInterval       = time.Second
+	deviceShardPollInterval = time.Minute
+)
 
-// FollowShards yields a subscription to each shard that is added to a stream, within about a second. The known
-// parameter is the number of shards that the caller already reads. The config function returns a shard's configuration,
-// but its Shard and Start are ignored: each subscription starts at its shard's oldest retained record. The caller must
-// close the subscriptions.
+// awaitShardPoll waits until the next check of a shard count is due. It backs off if the last check failed.
+func (c *Client) awaitShardPoll(ctx context.Context, r *backoff.Backoff, lastErr error) error {
+	interval := shardPollInterval
+	if c.cfg.Device {
+		interval = deviceShardPollInterval
+	}
+	if lastErr == nil {
+		r.Reset()
+	}
+	return r.Wait(ctx, max(interval, retryAfterOf(lastErr)))
+}
+
+// FollowShards yields a subscription to each shard that is added to a stream, within about a second, or a minute if
+// Config.Device is set. The known parameter is the number of shards that the caller already reads. The config function
+// returns a shard's configuration, but its Shard and Start are ignored: each subscription starts at its shard's oldest
+// retained record. The caller must close the subscriptions.
 //
 // Transient errors are retried. The sequence ends with an error when ctx ends or a request fails permanently. It does
-// not end when the stream is deleted, which the subscriptions report.
+// not end when the stream is deleted or a renewable token has expired, which the subscriptions report.
 func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, config func(shard uint32) SubscribeConfig) iter.Seq2[*Subscription, error] {
 	return func(yield func(*Subscription, error) bool) {
 		if err := s.validate(); err != nil {
 			yield(nil, err)
 			return
 		}
-		tick := time.NewTicker(shardPollInterval)
-		defer tick.Stop()
+		policy, r := c.newRetryPolicy(ResumeForever, 0), backoff.New()
+		var shards Shards
+		var err error
 		for next := known; ; {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
+			if c.awaitShardPoll(ctx, r, err) != nil {
 				yield(nil, ctx.Err())
 				return
 			}
-			shards, err := c.Shards(ctx, s)
-			if err != nil && !retryable(err) {
+			if shards, err = c.Shards(ctx, s); err != nil && !policy.transient(err) {
 				yield(nil, err)
 				return
 			}
@@ -210,21 +248,13 @@ func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, confi
 // subscribeAdded subscribes to a new shard, and retries for up to cfg.ResumeTimeout.
 func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg SubscribeConfig) (*Subscription, error) {
 	cfg.Shard, cfg.Start = shard, Earliest()
-	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	r, began := backoff.New(), time.Now()
-	for {
-		sub, err := c.Subscribe(ctx, s, cfg)
-		if err == nil {
-			return sub, nil
-		}
-		// A broker that has not yet learned of the new shard rejects the shard index with invalid_request.
-		e, ok := errors.AsType[*Error](err)
-		transient := retryable(err) || ok && e.Code == wire.CodeInvalidRequest
-		if !transient || time.Since(began) > cfg.ResumeTimeout {
-			return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
-		}
-		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {
-			return nil, err
-		}
+	var sub *Subscription
+	err := c.retryFor(ctx, c.resumeTimeout(cfg.ResumeTimeout), shard, func() (err error) {
+		sub, err = c.Subscribe(ctx, s, cfg)
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
 	}
+	return sub, err
 }

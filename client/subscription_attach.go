@@ -37,6 +37,7 @@ type attachment struct {
 	hasOffsets  bool
 	startOffset uint64
 	liveOffset  uint64
+	opened      time.Time
 
 	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
 	closed chan struct{}
@@ -109,7 +110,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	}
 	switch m := m.(type) {
 	case *wire.Subscribed:
-		a := &attachment{conn: cn, id: m.SubscriptionID}
+		a := &attachment{conn: cn, id: m.SubscriptionID, opened: time.Now()}
 		if m.StartOffset != nil {
 			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {
@@ -156,11 +157,12 @@ func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subsc
 }
 
 // attachWithRetry opens a subscription's first event stream. It retries for up to Config.RequestTimeout, which is long
-// enough for a leader change.
+// enough for a leader change, or indefinitely with ResumeForever.
 func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg SubscribeConfig) (*attachment, error) {
 	r := backoff.New()
 	begin := time.Now()
 	addr := ""
+	policy := c.newRetryPolicy(cfg.ResumeTimeout, 0)
 	for {
 		a, lastAddr, err := c.attach(ctx, t, cfg.Start, addr)
 		if err == nil {
@@ -168,7 +170,13 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 		}
 		e, refused := errors.AsType[*Error](err)
 		switch {
-		case cfg.NoReconnect || !retryable(err) || ctx.Err() != nil || time.Since(begin) > c.cfg.RequestTimeout:
+		case cfg.NoReconnect || ctx.Err() != nil:
+			return nil, err
+		case policy.forever:
+			if !policy.allows(err, time.Now()) {
+				return nil, c.explainExpiry(err)
+			}
+		case !retryable(err) || time.Since(begin) > c.cfg.RequestTimeout:
 			return nil, err
 		case isA[*ConnectError](err) && lastAddr == "": // every known address was tried and is unreachable
 			return nil, err

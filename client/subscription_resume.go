@@ -23,11 +23,14 @@ type interruption struct {
 	since time.Time
 	// timeSpent is the total time that read calls have spent resuming.
 	timeSpent time.Duration
+	policy    retryPolicy
+	// due is closed when the next attempt may start. It is nil until the backoff for that attempt has begun.
+	due chan struct{}
 }
 
-// notFoundGrace is how long a resume retries not_found, because a broker that has just started may have an incomplete
-// catalog. After that time, not_found ends the subscription.
-const notFoundGrace = 5 * time.Second
+// stableAfter is how long an event stream must last to reset the backoff without delivering a record. Otherwise a
+// subscription to a quiet stream would start each interruption with the longest delay of the previous one.
+const stableAfter = 10 * time.Second
 
 // electionGrace is how long the backoff stays at its minimum while brokers report no reachable leader. Exponential
 // backoff during an election could double the time to recover.
@@ -46,7 +49,10 @@ func (s *Subscription) handleEnd(end *streamEnd) {
 
 // detach closes an event stream that has ended, records the interruption, and calls OnLagged or OnLost.
 func (s *Subscription) detach(l *interruption) {
-	l.since = time.Now()
+	l.since, l.policy = time.Now(), s.client.newRetryPolicy(s.cfg.ResumeTimeout, s.target.shard)
+	if l.since.Sub(s.current.opened) >= stableAfter {
+		s.retry.Reset()
+	}
 	s.mu.Lock()
 	a := s.attached
 	s.attached = nil
@@ -70,12 +76,15 @@ func (s *Subscription) resume(ctx context.Context) error {
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
 		return s.finish(s.interruption.lagged)
 	case s.cfg.NoReconnect || !s.dec.hasExpected:
-		return s.finish(s.lostError())
+		return s.finish(s.lostError(false))
 	}
 	began := time.Now()
 	earlier := s.interruption.timeSpent
-	ctx, cancel := context.WithDeadlineCause(ctx, began.Add(s.cfg.ResumeTimeout-earlier), errResumeTimeout)
-	defer cancel()
+	if s.cfg.ResumeTimeout != ResumeForever {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, s.cfg.ResumeTimeout-earlier, ErrResumeTimeout)
+		defer cancel()
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(s.lifetime, func() { stop(ErrClosed) })()
@@ -88,26 +97,50 @@ func (s *Subscription) resume(ctx context.Context) error {
 			return nil
 		case s.isClosed():
 			return ErrClosed
-		case errors.Is(context.Cause(ctx), errResumeTimeout):
-			return s.finish(s.lostError())
+		case errors.Is(context.Cause(ctx), ErrResumeTimeout):
+			return s.finish(s.lostError(true))
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !s.shouldRetry(err):
+		case !s.interruption.policy.allows(err, time.Now()):
 			if isA[*CursorError](err) {
 				return s.finish(err)
 			}
-			return s.finish(s.lostError())
+			return s.finish(s.lostError(false))
+		}
+		if s.cfg.OnResumeError != nil {
+			s.cfg.OnResumeError(s.client.explainExpiry(err))
 		}
 		s.client.log.Debug("failed to resume a subscription; retrying", "stream", s.target.stream.String(),
 			"shard", s.target.shard, "position", s.Position(), "attempts", s.retry.Attempts, "error", err)
 	}
 }
 
-var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
+// awaitBackoff waits until the next attempt is due. The delay keeps running if ctx ends, because a caller whose read
+// calls are shorter than the delay would otherwise never make an attempt.
+func (s *Subscription) awaitBackoff(ctx context.Context) error {
+	l := s.interruption
+	if l.due == nil {
+		due, atLeast := make(chan struct{}), retryAfterOf(l.lastErr)
+		started := s.client.goBackground(func() {
+			_ = s.retry.Wait(s.client.lifetime, atLeast) // it fails only if the client is closed, which the attempt reports
+			close(due)
+		})
+		if !started {
+			return ErrClosed
+		}
+		l.due = due
+	}
+	select {
+	case <-l.due:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
 
 func (s *Subscription) tryResume(ctx context.Context) error {
 	if s.retry.Attempts > 0 || !s.interruption.graceful {
-		if err := s.retry.Wait(ctx, retryAfterOf(s.interruption.lastErr)); err != nil {
+		if err := s.awaitBackoff(ctx); err != nil {
 			return err
 		}
 	}
@@ -124,9 +157,13 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)
 		}
 	}
+	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		return err // the attempt was cut short, so the next call repeats it immediately and lastErr stays informative
+	}
+	s.interruption.due = nil
 	if err != nil {
 		s.interruption.lastErr, s.interruption.addr = err, s.client.nextBroker(lastAddr, err)
-		if lastAddr != "" && s.shardUnknown(err) {
+		if lastAddr != "" && s.interruption.policy.shardUnknown(err) {
 			s.interruption.addr = s.client.pool.FailOver(lastAddr)
 		}
 		if lastAddr != "" && (shouldFailOver(err) || isA[*ConnectError](err)) && time.Since(s.interruption.since) < electionGrace {
@@ -154,19 +191,6 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	return nil
 }
 
-func (s *Subscription) shouldRetry(err error) bool {
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.interruption.timeSpent > notFoundGrace {
-		return false
-	}
-	return retryable(err) || s.shardUnknown(err)
-}
-
-// shardUnknown reports whether err may come from a broker that has not yet learned of an added shard. The request was
-// accepted before, so invalid_request cannot mean that it is malformed.
-func (s *Subscription) shardUnknown(err error) bool {
-	return s.target.shard > 0 && codeOf(err) == wire.CodeInvalidRequest
-}
-
 func (s *Subscription) completeResume() {
 	l := s.interruption
 	s.interruption = nil
@@ -175,10 +199,13 @@ func (s *Subscription) completeResume() {
 	}
 }
 
-func (s *Subscription) lostError() error {
+func (s *Subscription) lostError(timedOut bool) error {
 	err := s.interruption.cause
-	if s.interruption.lastErr != nil {
-		err = fmt.Errorf("%w; resuming: %w", err, s.interruption.lastErr)
+	if last := s.interruption.lastErr; last != nil {
+		err = fmt.Errorf("%w; resuming: %w", err, s.client.explainExpiry(last))
+	}
+	if timedOut {
+		err = fmt.Errorf("%w after %v: %w", ErrResumeTimeout, s.cfg.ResumeTimeout, err)
 	}
 	return &LostError{Position: s.Position(), Resumable: s.dec.hasExpected, Err: err}
 }

@@ -27,6 +27,8 @@ type Cache struct {
 	rereadAt time.Time // guarded by mu; when the token file is read again
 	expires  time.Time // guarded by mu; expiry of the last token fetched, or zero if unknown
 	renewAt  time.Time // guarded by mu; when Refresh calls the source, or zero for never
+
+	rejectedExpiry time.Time // guarded by mu; see RejectedExpiry
 }
 
 // New returns a Cache that uses the first of these that is set: the source function, the file path, the static token.
@@ -90,11 +92,14 @@ func (t *Cache) Get(ctx context.Context) (string, error) {
 
 // Reject discards a token that a broker rejected. It reports whether there is a source for another token.
 func (t *Cache) Reject(token string) bool {
-	if t.source == nil {
-		return false
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.rejectedExpiry = expiryOf(token); t.now().Before(t.rejectedExpiry) {
+		t.rejectedExpiry = time.Time{}
+	}
+	if !t.Renewable() {
+		return false
+	}
 	if t.current == token {
 		t.current = ""
 	}
@@ -102,6 +107,16 @@ func (t *Cache) Reject(token string) bool {
 		t.fallback = ""
 	}
 	return true
+}
+
+// Renewable reports whether there is a token source or file.
+func (t *Cache) Renewable() bool { return t.source != nil }
+
+// RejectedExpiry returns the expiry of the last rejected token, or zero if that token had not expired.
+func (t *Cache) RejectedExpiry() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.rejectedExpiry
 }
 
 // SourceError is a failure of the token source or file.
