@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,11 @@ type app struct {
 
 // style returns the style for standard error.
 func (a *app) style() term.Style { return term.NewStyle(a.env.Stderr, a.env.Sources.Getenv) }
+
+// notice prints a message to standard error.
+func (a *app) notice(format string, args ...any) {
+	fmt.Fprintln(a.env.Stderr, a.style().Dim("# "+fmt.Sprintf(format, args...)))
+}
 
 func newRoot(env Env) *cobra.Command {
 	a := &app{env: env}

@@ -25,7 +25,7 @@ func (o *relayOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&o.isRelay, "relay", false, "run as a stateless relay of the --upstream brokers")
 	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of an upstream broker or relay; implies --relay; may be repeated")
-	f.StringVar(&o.transport, "upstream-transport", "", "transport to upstream brokers: quic, tcp, or auto to fall back from QUIC to TCP (default quic)")
+	f.StringVar(&o.transport, "upstream-transport", "", "transport to upstream brokers: quic, tcp, auto (QUIC, then TCP) or prefer-tcp (TCP, then QUIC) (default prefer-tcp)")
 	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the CA certificates that verify upstream brokers (default the system roots)")
 	f.StringVar(&o.server, "upstream-server-name", "", "override the name used to verify upstream certificates")
 	f.StringVar(&o.token, "upstream-token-file", "", "file with the upstream token for all tenants")

@@ -25,6 +25,8 @@ type subOptions struct {
 	noResume bool
 	skipLost bool
 	quiet    bool
+
+	resumeTimeout time.Duration // 0 selects the client's default
 }
 
 func (a *app) subCommand() *cobra.Command {
@@ -36,7 +38,8 @@ func (a *app) subCommand() *cobra.Command {
 shards, including any that are added while it runs. Records are ordered only within a shard.
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
-offset and prints a notice to standard error.
+offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never
+gives up.
 
 Output formats:
 
@@ -48,6 +51,7 @@ Output formats:
   felix sub orders --from earliest
   felix sub orders --group billing                    # continue where the group stopped
   felix sub orders --since 10m
+  felix sub orders --device                           # outlast network outages
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
 		Args: checkArgs(cobra.ExactArgs(1)),
@@ -66,6 +70,7 @@ Output formats:
 	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration; fail if the subscription is still being rejected (default no limit)")
 	f.BoolVar(&o.toEnd, "to-end", false, "exit at the offset where the stream ended when the command started")
 	f.BoolVar(&o.noResume, "no-resume", false, "fail instead of resuming after a lost connection or a slow-subscriber disconnect")
+	addResumeTimeoutFlag(f, &o.resumeTimeout)
 	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one; does not apply to the start position")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress notices, progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -88,6 +93,12 @@ Output formats:
 		}
 		if err := checkGroupFlags(f, o.group); err != nil {
 			return err
+		}
+		if o.resumeTimeout != 0 && o.noResume {
+			return usagef("--resume-timeout cannot be combined with --no-resume")
+		}
+		if o.resumeTimeout != 0 && o.resumeTimeout != client.ResumeForever && o.group != "" {
+			return usagef("--resume-timeout must be forever with --group, which retries indefinitely; use --timeout to limit the wait for a record")
 		}
 		o.output = output.value
 		if *asJSON {
@@ -123,16 +134,17 @@ func parseStart(s string) (client.Start, error) {
 }
 
 func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) error {
-	c, err := a.dial(ctx)
+	r := newSubRun(a, stream, o)
+	wait := !o.noResume && a.resumesForever(o.resumeTimeout)
+	c, shards, err := r.connect(ctx, wait)
+	if c == nil && wait && !o.toEnd && errors.Is(ctx.Err(), context.Canceled) {
+		return nil // Ctrl-C is the normal way to stop
+	}
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // no request is in flight, so a close error is harmless
-	shards, err := shardsToRead(ctx, c, stream, o)
-	if err != nil {
-		return err
-	}
-	r := newSubRun(a, stream, o)
+	r.begin = time.Now()
 	r.sharded.Store(len(shards) > 1)
 	if o.group != "" {
 		err = r.consume(ctx, c, len(shards))
@@ -140,7 +152,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 		err = r.run(ctx, c, shards)
 	}
 	r.finish()
-	err = a.explainLateAuthError(err)
+	err = explainResumeTimeout(a.explainLateAuthError(err))
 	if err == nil || r.received > 0 {
 		r.notice("%s", r.summary())
 	}
@@ -148,6 +160,29 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 		return err
 	}
 	return &shortReadError{got: r.received, want: o.count, reason: r.endReason}
+}
+
+// connect returns a client and the shards to read. If the wait flag is set, it retries for up to --timeout.
+func (r *subRun) connect(ctx context.Context, wait bool) (c *client.Client, shards []uint32, err error) {
+	attempt := func() (err error) {
+		if c == nil {
+			if c, err = r.app.dial(ctx); err != nil {
+				return err
+			}
+		}
+		shards, err = shardsToRead(ctx, c, r.stream, r.opts)
+		return err
+	}
+	if wait {
+		err = r.app.awaitBroker(ctx, r.opts.timeout, &r.retries, attempt)
+	} else {
+		err = attempt()
+	}
+	if err != nil && c != nil {
+		_ = c.Close() // the request has failed, so a close error is harmless
+		c = nil
+	}
+	return c, shards, err
 }
 
 // shardsToRead returns the shard that --shard selects, or else all of the stream's shards.

@@ -43,12 +43,14 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.lastRetried = err
-		r.notice("retrying: %s", oneLine(err))
+		r.retries.failed(err)
 	}}
+	cfg.OnResumed = func(uint32) { r.retries.recovered("resumed") }
 	var ready atomic.Int64 // number of shards that have been polled successfully
 	cfg.OnReady = func(uint32) {
 		ready.Add(1)
 		r.setLastRetried(nil)
+		r.retries.recovered("resumed")
 	}
 	var stopped error
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {

@@ -39,11 +39,11 @@ func (e *shortReadError) Error() string {
 type subRun struct {
 	stream    client.Stream
 	opts      *subOptions
-	style     term.Style
 	app       *app
 	begin     time.Time
 	endReason string // the reason that reading ended, for error messages
 
+	retries retryNotices
 	sharded atomic.Bool // whether the stream is known to have several shards; if not, notices omit "on shard 0"
 
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
@@ -61,16 +61,18 @@ type subRun struct {
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
-	return &subRun{
-		stream: stream, opts: o, style: a.style(), app: a, begin: time.Now(), next: map[uint32]uint64{},
+	r := &subRun{
+		stream: stream, opts: o, app: a, next: map[uint32]uint64{},
 		out: bufio.NewWriterSize(a.env.Stdout, 64<<10), printer: newPrinter(o.output),
 	}
+	r.retries.print = r.notice
+	return r
 }
 
 // notice prints a message to standard error unless --quiet is set.
 func (r *subRun) notice(format string, args ...any) {
 	if !r.opts.quiet {
-		fmt.Fprintf(r.app.env.Stderr, "%s\n", r.style.Dim(fmt.Sprintf("# "+format, args...)))
+		r.app.notice(format, args...)
 	}
 }
 
@@ -95,6 +97,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 		subs = append(subs, s)
 		r.setLastRetried(nil)
 	}
+	r.retries.recovered("subscribed")
 	r.startProgress(subs)
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, s := range subs {
@@ -191,12 +194,17 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 	}
 	return client.SubscribeConfig{
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost, Metadata: r.opts.output == "json",
-		OnRetry: r.setLastRetried,
+		ResumeTimeout: r.opts.resumeTimeout, OnResumeError: r.retries.failed,
+		OnRetry: func(err error) {
+			r.setLastRetried(err)
+			r.retries.failed(err)
+		},
 		OnLagged: func(from, position uint64) {
 			r.notice("disconnected as a slow subscriber%s at offset %d; next unread offset is %d", of(), from, position)
 		},
 		OnLost: func(err error) { r.notice("subscription interrupted%s: %s", of(), oneLine(err)) },
 		OnResumed: func(g client.Resumed) {
+			r.retries.reset()
 			r.notice("resumed%s at offset %d after %s and %s", of(), g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
 		},
 		OnGap: func(from, to uint64) { r.notice("offsets %d to %d%s are missing", from, to-1, of()) },

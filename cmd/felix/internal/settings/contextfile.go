@@ -26,8 +26,10 @@ type ContextFile struct {
 	// CertFile and KeyFile are the paths of a client certificate and its key. They are resolved like CAFile.
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// Transport is "quic", "tcp" or "auto".
+	// Transport is "quic", "tcp", "auto" or "prefer-tcp".
 	Transport string `json:"transport,omitempty"`
+	// Device sets client.Config.Device.
+	Device bool `json:"device,omitempty"`
 }
 
 // ReadContextFile reads a context file. It rejects unknown fields, so that a misspelled setting is not ignored.

@@ -18,6 +18,7 @@ const (
 	EnvTokenFile = "FELIX_TOKEN_FILE"
 	EnvCAFile    = "FELIX_CA_FILE"
 	EnvTransport = "FELIX_TRANSPORT"
+	EnvDevice    = "FELIX_DEVICE"
 	EnvCertFile  = "FELIX_CERT_FILE"
 	EnvKeyFile   = "FELIX_KEY_FILE"
 	EnvContext   = "FELIX_CONTEXT"
@@ -38,6 +39,7 @@ type Flags struct {
 	KeyFile    string
 	ServerName string
 	Transport  string
+	Device     string // "true", "false", or "" if the flag is not given
 	Context    string
 }
 
@@ -55,9 +57,10 @@ func (f *Flags) Register(set *pflag.FlagSet) {
 	set.StringVar(&f.CertFile, "cert-file", "", "PEM client certificate, for brokers that require one (env "+EnvCertFile+")")
 	set.StringVar(&f.KeyFile, "key-file", "", "PEM private key of --cert-file (env "+EnvKeyFile+")")
 	set.StringVar(&f.ServerName, "server-name", "", "override the name used to verify the broker's certificate")
-	set.StringVar(&f.Transport, "transport", "", "transport for records: quic, tcp, or auto to fall back from QUIC to TCP (env "+EnvTransport+"; default quic)")
+	set.StringVar(&f.Transport, "transport", "", "transport for records: quic, tcp, auto (QUIC, then TCP) or prefer-tcp (TCP, then QUIC) (env "+EnvTransport+"; default quic, or auto with --device)")
+	set.VarPF((*optionalBool)(&f.Device), "device", "", "use defaults for a mobile or unreliable network, and never stop resuming (env "+EnvDevice+")").NoOptDefVal = "true"
 	set.StringVar(&f.Context, "context", "", "context file with default connection settings (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in your user configuration directory)")
-	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "cert-file", "key-file", "server-name", "transport", "context"} {
+	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "cert-file", "key-file", "server-name", "transport", "device", "context"} {
 		_ = set.SetAnnotation(name, Annotation, []string{"true"}) // fails only for a flag that does not exist
 	}
 }

@@ -31,6 +31,7 @@ type Settings struct {
 	Addr, AdminAddr, Tenant, Token, CAFile Value
 	CertFile, KeyFile                      Value
 	Transport                              Value
+	Device                                 Value // "true", "false" or ""
 	ServerName                             string
 	// TokenFile is the file from which the token is read and reloaded, or "" if there is none.
 	TokenFile string
@@ -122,6 +123,15 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	s.Transport.Value = string(ParseTransport(s.Transport.Value))
 	if err := client.Transport(s.Transport.Value).Validate(); err != nil {
 		return nil, fmt.Errorf("%w in %s: %w", ErrInvalid, s.Transport.From, err)
+	}
+	var deviceInFile string
+	if file.Device {
+		deviceInFile = "true"
+	}
+	if s.Device = pick("--device", f.Device, EnvDevice, deviceInFile); s.Device.From != "" {
+		if err := (*optionalBool)(&s.Device.Value).Set(s.Device.Value); err != nil {
+			return nil, fmt.Errorf("%w %q in %s: %w", ErrInvalid, s.Device.Value, s.Device.From, err)
+		}
 	}
 	if name := getenv(EnvTokenFile); name != "" && (s.Token.From == "" || s.Token.From == path) {
 		s.Token = Value{"@" + name, EnvTokenFile}

@@ -7,7 +7,9 @@ import (
 
 // ParseTransport returns the transport that text names. Unknown text is returned unchanged, for Validate to reject.
 func ParseTransport(text string) client.Transport {
-	if name, err := parse.Enum(text, string(client.TransportAuto), string(client.TransportQUIC), string(client.TransportTCP)); err == nil {
+	name, err := parse.Enum(text,
+		string(client.TransportAuto), string(client.TransportPreferTCP), string(client.TransportQUIC), string(client.TransportTCP))
+	if err == nil {
 		return client.Transport(name)
 	}
 	return client.Transport(text)

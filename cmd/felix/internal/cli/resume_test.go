@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// simCommand is a command line that runs on a host of a simulated network.
+type simCommand struct {
+	args      string
+	out, err  syncBuffer
+	interrupt context.CancelFunc
+	status    chan int
+}
+
+func startSimCommand(t *testing.T, c *simcluster.Cluster, host, args string) *simCommand {
+	n := c.Nodes()[0]
+	env := map[string]string{
+		settings.EnvAddr: n.Config.Listen, settings.EnvAdmin: n.Config.Admin.Listen,
+		settings.EnvTenant: simcluster.Tenant, settings.EnvToken: c.Token, settings.EnvCAFile: c.CAFile,
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cmd := &simCommand{args: args, interrupt: cancel, status: make(chan int, 1)}
+	go func() {
+		cmd.status <- Run(ctx, Env{
+			Stdin: io.MultiReader(), Stdout: &cmd.out, Stderr: &cmd.err,
+			Sources: settings.Sources{Getenv: func(name string) string { return env[name] }, Network: c.Net.Host(host)},
+		}, strings.Fields(args))
+	}()
+	return cmd
+}
+
+// expect waits for the command, and checks that standard error contains each notice exactly once.
+func (c *simCommand) expect(t *testing.T, within time.Duration, status int, stdout string, notices ...string) {
+	t.Helper()
+	select {
+	case got := <-c.status:
+		if got != status || c.out.String() != stdout {
+			t.Errorf("felix %s: status %d and output %q, want %d and %q\n%s", c.args, got, c.out.String(), status, stdout, c.err.String())
+		}
+	case <-time.After(within):
+		t.Errorf("felix %s did not exit within %v\n%s", c.args, within, c.err.String())
+	}
+	for _, notice := range notices {
+		if n := strings.Count(c.err.String(), notice); n != 1 {
+			t.Errorf("felix %s printed %q %d times\n%s", c.args, notice, n, c.err.String())
+		}
+	}
+}
+
+func TestCommandsOutlastOutage(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.New(t, testkit.Seed(t))
+		c.AddStandalone("n1").Start()
+		onDevice := func(args string) *simCommand { return startSimCommand(t, c, "device", args) }
+		run := func(args string) {
+			if cmd := startSimCommand(t, c, simcluster.ClientHost, args); <-cmd.status != 0 {
+				t.Fatalf("felix %s: %s", args, cmd.err.String())
+			}
+		}
+		run("stream create s")
+		run("cache create c")
+		plain, forever, device := onDevice("sub s"), onDevice("sub s -n 1 --resume-timeout forever"), onDevice("sub s -n 1 --device")
+		group, watch := onDevice("sub s -n 1 --group g"), onDevice("cache watch c --count 1 --device")
+		shortWatch := onDevice("cache watch c --resume-timeout 1m")
+		stopped := []*simCommand{onDevice("sub s --device"), onDevice("sub s --group h --device"), onDevice("cache watch c --device")}
+		time.Sleep(time.Second)
+		c.Net.Isolate("device")
+		late, lateWatch := onDevice("sub s -n 1 --from earliest --device"), onDevice("cache watch c --snapshot --count 1 --device")
+		limited, noResume := onDevice("sub s --device --timeout 10s"), onDevice("sub s --device --no-resume")
+		stopped = append(stopped, onDevice("sub s --device"), onDevice("cache watch c --device"))
+		time.Sleep(4 * time.Minute)
+
+		plain.expect(t, time.Second, 1, "", "--resume-timeout forever", "use --from 0")
+		shortWatch.expect(t, time.Second, 1, "", "--resume-timeout forever")
+		limited.expect(t, time.Second, 1, "", "no connection within 10")
+		noResume.expect(t, time.Second, 1, "", "no broker can be reached")
+		for _, cmd := range stopped {
+			cmd.interrupt()
+			cmd.expect(t, time.Second, 0, "")
+		}
+		run("pub s hello")
+		run("cache put c k v")
+		c.Net.Rejoin("device")
+		const unreachable = "# retrying: no broker can be reached"
+		for _, cmd := range []*simCommand{forever, device} {
+			cmd.expect(t, 2*time.Minute, 0, "hello\n", "# subscription interrupted", unreachable, "# resumed at offset 0")
+		}
+		group.expect(t, 2*time.Minute, 0, "hello\n", "# resumed")
+		if n := strings.Count(group.err.String(), "# retrying"); n < 1 || n > 3 {
+			t.Errorf("the group printed %d retry notices", n)
+		}
+		watch.expect(t, 2*time.Minute, 0, "put k v\n", "# watch interrupted", unreachable, "# resumed")
+		late.expect(t, 2*time.Minute, 0, "hello\n", unreachable, "# connected after")
+		lateWatch.expect(t, 2*time.Minute, 0, "put k v\n", unreachable, "# connected after")
+		onDevice("sub nope --device").expect(t, time.Second, 1, "", "not_found")
+
+		// At the start, the command waits for a token file to be renewed, but not for a static token.
+		key, err := auth.GenerateKey(nil)
+		testkit.Must(t, err)
+		expired, err := auth.Mint(key, auth.Claims{
+			Subject: "device", Tenant: simcluster.Tenant, IssuedAt: time.Now().Add(-2 * time.Hour), Expires: time.Now().Add(-time.Hour),
+			Permissions: []string{"stream.subscribe:stream:" + simcluster.Tenant + "/*"},
+		})
+		testkit.Must(t, err)
+		file := filepath.Join(t.TempDir(), "token")
+		testkit.Must(t, os.WriteFile(file, []byte(expired), 0o600))
+		renewed := onDevice("sub s -n 1 --from earliest --device --token-file " + file)
+		onDevice("sub s --device --token "+expired).expect(t, time.Second, 1, "", "expired 1h")
+		time.Sleep(time.Second)
+		testkit.Must(t, os.WriteFile(file, []byte(c.Token), 0o600))
+		renewed.expect(t, time.Minute, 0, "hello\n", "# retrying", "# connected after")
+	})
+}
+
+func TestResumeFlagErrors(t *testing.T) {
+	for args, want := range map[string]string{
+		"sub s --resume-timeout soon":           `--resume-timeout "soon": expected a positive duration such as 10m, or "forever"`,
+		"sub s --resume-timeout 0":              "expected a positive duration",
+		"cache watch c --resume-timeout -1s":    "expected a positive duration",
+		"sub s --resume-timeout 1m --no-resume": "cannot be combined with --no-resume",
+		"sub s --resume-timeout 1m --group g":   "must be forever with --group",
+		"sub s --device=maybe":                  `--device "maybe": expected true or false`,
+	} {
+		var stderr strings.Builder
+		env := Env{Stdout: io.Discard, Stderr: &stderr, Sources: settings.Sources{Getenv: func(string) string { return "" }}}
+		if status := Run(t.Context(), env, strings.Fields(args)); status != exitUsage || !strings.Contains(stderr.String(), want) {
+			t.Errorf("felix %s: status %d, %s", args, status, stderr.String())
+		}
+	}
+}
+
+func FuzzResumeTimeoutFlag(f *testing.F) {
+	for _, text := range []string{"Forever", "2d", "0", "-1s", client.ResumeForever.String()} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var first, second resumeTimeoutFlag
+		if first.Set(text) != nil {
+			return
+		}
+		if err := second.Set(first.String()); err != nil || first != second || first <= 0 {
+			t.Errorf("%q is %d, and %d after printing it: %v", text, first, second, err)
+		}
+	})
+}
