@@ -19,8 +19,9 @@ type Client struct {
 	tls    *tlsSource
 	tokens *tokencache.Cache
 
-	dialer *dialer.Dialer
-	pool   *pool.Pool[*conn]
+	liveness pool.Liveness
+	dialer   *dialer.Dialer
+	pool     *pool.Pool[*conn]
 	// lifetime is cancelled by Close. It is independent of any caller's context.
 	lifetime context.Context
 	cancel   context.CancelFunc
@@ -45,6 +46,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	liveness := cfg.liveness()
 	cfg = cfg.withDefaults()
 	trust, err := newTLSSource(&cfg)
 	if err != nil {
@@ -56,7 +58,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c := &Client{
 		cfg: cfg, log: cfg.Log, tls: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
-		routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
+		liveness: liveness, routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.pool = c.newPool()

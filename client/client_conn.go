@@ -40,7 +40,7 @@ func (c *Client) newPool() *pool.Pool[*conn] {
 	cfg := &c.cfg
 	return pool.New(c.lifetime, pool.Config[*conn]{
 		Addrs: cfg.Addrs, MaxSubscriptionsPerConn: cfg.MaxSubscriptionsPerConn, Network: cfg.Network, Log: cfg.Log,
-		DialTimeout: cfg.DialTimeout, DialStagger: cfg.DialStagger, SilenceTimeout: cfg.SilenceTimeout, NoResolve: cfg.Peers != nil,
+		DialTimeout: cfg.DialTimeout, DialStagger: cfg.DialStagger, Liveness: c.liveness, NoResolve: cfg.Peers != nil,
 		Go: c.running.Go, Open: c.newConn, Serve: c.serveConn, IsFinal: isFinalDialError, ErrClosed: ErrClosed,
 		ConnectError: func(errs []error) error { return &ConnectError{Errs: errs} },
 	})
@@ -76,6 +76,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	cn.flags, cn.features = wire.BaseFlags, 0
 	if ok != nil {
 		cn.flags, cn.features = ok.ServerFlags, ok.ServerFeatures
+		cn.SetProbeInterval(time.Duration(ok.ProbeIntervalMS)*time.Millisecond, 0)
 		if cn.features.Has(wire.FeatureExtended) {
 			cn.featuresHi = ok.ServerFeaturesHi
 		}
@@ -108,15 +109,26 @@ func (cn *conn) acceptEvents() {
 }
 
 // deliverEventStream reads the subscription ID from an event stream and passes the stream to that subscription. It
-// cancels the stream if no subscription accepts it within RequestTimeout.
+// cancels the stream if no subscription accepts it within RequestTimeout. A stream may carry a probe interval instead.
 func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	e := &eventstream.Stream{Receiver: s, Frames: framebuf.New(s)}
-	id, err := readHello(e, time.Now().Add(timeout))
-	if err == nil && cn.events.Offer(ctx, id, e) {
+	e := &eventstream.Stream{Receiver: s, Frames: framebuf.New(cn.EventReader(s))}
+	var id uint64
+	m, err := readFirstMessage(e, time.Now().Add(timeout))
+	switch m := m.(type) {
+	case nil:
+	case *wire.EventStreamHello:
+		if id = m.SubscriptionID; cn.events.Offer(ctx, id, e) {
+			return
+		}
+	case *wire.ProbeInterval:
+		cn.SetProbeInterval(time.Duration(m.IntervalMS)*time.Millisecond, s.StreamID())
+		e.Cancel()
 		return
+	default:
+		err = &ProtocolError{Where: whereEvent, Err: fmt.Errorf("unexpected first message %q", m.MessageType())}
 	}
 	e.Cancel()
 	if cn.Alive() {
@@ -125,23 +137,25 @@ func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStrea
 	}
 }
 
-func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
+func readFirstMessage(e *eventstream.Stream, deadline time.Time) (wire.Message, error) {
 	if err := e.Receiver.SetReadDeadline(deadline); err != nil {
-		return 0, err
+		return nil, err
 	}
 	m, err := readMessage(e.Frames)
+	if err == nil {
+		err = e.Receiver.SetReadDeadline(time.Time{})
+	}
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	hello, ok := m.(*wire.EventStreamHello)
-	if !ok {
-		return 0, &ProtocolError{Where: whereEvent, Err: fmt.Errorf("unexpected first message %q", m.MessageType())}
-	}
-	return hello.SubscriptionID, e.Receiver.SetReadDeadline(time.Time{})
+	return m, nil
 }
 
-// topologyRefreshInterval is how often each connection asks for the cluster's brokers. Up to 50% jitter is added.
-const topologyRefreshInterval = time.Minute
+// topologyRefreshInterval returns how often a connection asks for the cluster's brokers, before up to 50% jitter is
+// added. A request costs the broker as much as several probes, so the interval grows with the probe interval.
+func topologyRefreshInterval(probeInterval time.Duration) time.Duration {
+	return max(time.Minute, 24*probeInterval)
+}
 
 // followTopology periodically adds the cluster's brokers to the pool's address list, until cn closes.
 func (c *Client) followTopology(cn *conn) {
@@ -158,8 +172,9 @@ func (c *Client) followTopology(cn *conn) {
 		default:
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
+		interval := topologyRefreshInterval(cn.ProbeInterval())
 		select {
-		case <-time.After(topologyRefreshInterval + rand.N(topologyRefreshInterval/2)): //nolint:gosec // jitter
+		case <-time.After(interval + rand.N(interval/2)): //nolint:gosec // jitter
 		case <-ctx.Done():
 			return
 		}

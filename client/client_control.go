@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
+	"felix.dev/felix/client/internal/pool"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -25,6 +26,23 @@ const (
 type controlStream struct {
 	stream transport.Stream
 	frames *framebuf.Buffer
+}
+
+func (cn *conn) newControlStream(ctx context.Context) (*controlStream, error) {
+	raw, err := cn.Link.OpenStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &pool.Stream{Stream: raw, Conn: &cn.Conn}
+	return &controlStream{stream: s, frames: framebuf.New(s)}, nil
+}
+
+// markLongLived makes the connection probe more often for a while after each write to the stream.
+func (st *controlStream) markLongLived() *controlStream {
+	if s, ok := st.stream.(*pool.Stream); ok {
+		s.LongLived = true
+	}
+	return st
 }
 
 // expiredDeadline interrupts blocked reads and writes when it is set as their deadline.
@@ -47,13 +65,11 @@ func (st *controlStream) cancel() {
 // openAuthenticated opens a stream and authenticates it. The AuthOK is nil if the broker does not negotiate features.
 func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *wire.AuthOK, err error) {
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.Link.OpenStream(ctx)
-		if err != nil {
+		if st, err = cn.newControlStream(ctx); err != nil {
 			return err
 		}
-		st = &controlStream{stream: s, frames: framebuf.New(s)}
 		stop := st.interruptWith(ctx)
-		_, writeErr := s.Write(auth)
+		_, writeErr := st.stream.Write(auth)
 		ok, err = st.readAuth(writeErr)
 		if !stop() && err == nil {
 			err = context.Cause(ctx)
@@ -73,7 +89,10 @@ func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *w
 // or file, withToken retries once with a new token.
 func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) error {
 	c := cn.client
-	flags := offeredFlags
+	flags, wanted := offeredFlags, c.liveness.ProbeInterval
+	if cn.acceptedToken.Load() != nil {
+		wanted = 0 // only the first stream asks for a probe interval
+	}
 	for canRetry := true; ; canRetry = false {
 		token, err := c.tokens.Get(ctx)
 		if err != nil {
@@ -81,6 +100,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 		}
 		err = use(wire.AppendMessage(nil, &wire.Auth{
 			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures, ClientFeaturesHi: offeredFeaturesHi,
+			ProbeIntervalMS: uint32(wanted.Milliseconds()),
 		}))
 		if err == nil {
 			cn.acceptedToken.Store(&token)
@@ -116,7 +136,7 @@ func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 
 func (cn *conn) openControlStream(ctx context.Context) (*controlStream, error) {
 	if st := cn.takeInitialStream(); st != nil {
-		return st, nil
+		return st.markLongLived(), nil
 	}
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
@@ -124,7 +144,7 @@ func (cn *conn) openControlStream(ctx context.Context) (*controlStream, error) {
 	if err != nil {
 		return nil, cn.requestError(ctx, err)
 	}
-	return st, nil
+	return st.markLongLived(), nil
 }
 
 func (cn *conn) takeInitialStream() *controlStream {
@@ -147,11 +167,10 @@ func (cn *conn) request(ctx context.Context, request wire.Message) (response wir
 		}
 	}
 	err = cn.withToken(ctx, func(auth []byte) error {
-		s, err := cn.Link.OpenStream(ctx)
+		st, err := cn.newControlStream(ctx)
 		if err != nil {
 			return err
 		}
-		st := &controlStream{stream: s, frames: framebuf.New(s)}
 		response, err = st.exchange(ctx, wire.AppendMessage(auth, request), true)
 		return err
 	})

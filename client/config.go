@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/dialer"
+	"felix.dev/felix/client/internal/pool"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -30,6 +32,17 @@ const (
 	DefaultName                    = "localhost"
 )
 
+const (
+	// tcpResponseTimeout replaces DefaultIdleTimeout for a probe over TCP. The kernel doubles the delay between
+	// retransmissions, so the response may arrive more than 6 s after the start of a 3 s outage.
+	tcpResponseTimeout = 7 * time.Second
+
+	// The defaults with Config.Device.
+	deviceDialTimeout     = 15 * time.Second
+	deviceSilenceTimeout  = 8 * time.Second
+	deviceResponseTimeout = 20 * time.Second
+)
+
 // Config configures a Client. Addrs, Tenant and one of Token, TokenSource and TokenFile are required.
 type Config struct {
 	// Addrs lists the bootstrap brokers as "host:port", in dial order. A host is a DNS name, an IPv4 address or an IPv6
@@ -37,8 +50,14 @@ type Config struct {
 	Addrs []string
 	// Transport selects QUIC, TCP, or one of them with a fallback to the other. Defaults to TransportQUIC.
 	Transport Transport
-	// Device selects defaults for a program on a mobile or unreliable network: subscriptions resume indefinitely.
-	// Explicit settings take precedence.
+	// Device selects defaults for a program on a mobile or unreliable network. Explicit settings take precedence.
+	//
+	//   - Subscriptions and cache watches resume indefinitely.
+	//   - Transport is TransportAuto.
+	//   - An idle connection sends a probe only every 20 to 25s, and is closed after 20s without a response.
+	//   - DialTimeout is 15s and SilenceTimeout is 8s.
+	//
+	// A device therefore takes up to 45s to notice that an idle connection has failed.
 	Device bool
 	// NoDirectPublish makes publishers send all records through the broker that the client is connected to. By default,
 	// a publisher with acknowledgements connects to each shard's leader if that leader is reachable.
@@ -93,15 +112,21 @@ type Config struct {
 	// to 30s.
 	PublishTimeout time.Duration
 	// KeepAlive is the interval between keep-alives on an idle connection. It must not exceed half of IdleTimeout.
-	// Defaults to 1.3s.
+	//
+	// If neither KeepAlive nor IdleTimeout is set, the broker assigns the interval: 1.3s for up to 130 connections,
+	// rising to 25s. The connection is then closed after 4s without a response over QUIC, or 7s over TCP. If only
+	// IdleTimeout is set, KeepAlive defaults to 1.3s.
 	KeepAlive time.Duration
 	// IdleTimeout closes a connection that has received no packets for this long. Over QUIC it also applies on the
 	// broker's side, and detection takes up to 2.5 times as long if only the broker's packets get through.
-	// Defaults to 4s.
+	// Defaults to 4s if KeepAlive is set.
 	IdleTimeout time.Duration
 
 	// SilenceTimeout closes a connection whose broker has not acknowledged any packet for this long, or for eight round
 	// trips if that is longer. It applies only if the client knows another broker to fail over to. Defaults to 1s.
+	//
+	// If none of SilenceTimeout, KeepAlive and IdleTimeout is set, it applies only if a new connection to any broker
+	// succeeds meanwhile, so that connections survive a short outage of the client's own link.
 	SilenceTimeout time.Duration
 
 	// Log receives background events, such as lost connections and reconnects. If nil, nothing is logged.
@@ -165,6 +190,20 @@ func (c *Config) Validate() error {
 
 func (c *Config) withDefaults() Config {
 	f := *c
+	if f.Device {
+		setDefault(&f.Transport, TransportAuto)
+		setDefault(&f.DialTimeout, deviceDialTimeout)
+		setDefault(&f.SilenceTimeout, deviceSilenceTimeout)
+	}
+	switch {
+	case f.probes(): // KeepAlive and IdleTimeout stay 0
+	case f.Device:
+		setDefault(&f.IdleTimeout, 2*f.KeepAlive+deviceResponseTimeout)
+		setDefault(&f.KeepAlive, min(wire.MaxProbeInterval, f.IdleTimeout/3))
+	default:
+		setDefault(&f.KeepAlive, DefaultKeepAlive)
+		setDefault(&f.IdleTimeout, DefaultIdleTimeout)
+	}
 	setDefault(&f.Transport, TransportQUIC)
 	setDefault(&f.StreamWindow, DefaultStreamWindow)
 	setDefault(&f.MaxSubscriptionsPerConn, DefaultMaxSubscriptionsPerConn)
@@ -172,13 +211,28 @@ func (c *Config) withDefaults() Config {
 	setDefault(&f.DialStagger, DefaultDialStagger)
 	setDefault(&f.RequestTimeout, DefaultRequestTimeout)
 	setDefault(&f.PublishTimeout, DefaultPublishTimeout)
-	setDefault(&f.KeepAlive, DefaultKeepAlive)
-	setDefault(&f.IdleTimeout, DefaultIdleTimeout)
 	setDefault(&f.SilenceTimeout, DefaultSilenceTimeout)
 	if f.Log == nil {
 		f.Log = slog.New(slog.DiscardHandler)
 	}
 	return f
+}
+
+// probes reports whether the client probes at the interval that the broker assigns, instead of sending keep-alives.
+func (c *Config) probes() bool { return c.KeepAlive == 0 && c.IdleTimeout == 0 && c.Peers == nil }
+
+// liveness returns the settings for failure detection. c must not have the defaults applied.
+func (c *Config) liveness() pool.Liveness {
+	f := c.withDefaults()
+	l := pool.Liveness{SilenceTimeout: f.SilenceTimeout, QUICTimeout: cmp.Or(f.IdleTimeout, DefaultIdleTimeout), TCPTimeout: tcpResponseTimeout}
+	if !c.probes() {
+		return l
+	}
+	l.ProbeInterval, l.Confirm = DefaultKeepAlive, c.SilenceTimeout == 0
+	if c.Device {
+		l.ProbeInterval, l.QUICTimeout, l.TCPTimeout = wire.MaxProbeInterval, deviceResponseTimeout, deviceResponseTimeout
+	}
+	return l
 }
 
 func (c *Config) dialerConfig() *dialer.Config {

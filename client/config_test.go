@@ -52,7 +52,7 @@ func TestConfigValidate(t *testing.T) {
 // Detecting a one-way partition takes up to 2.5 idle timeouts: the broker's keep-alive is half a timeout, and then each
 // side times out in turn. The caller must receive an error within 10 s.
 func TestKeepAliveIsBelowHalfOfTheIdleTimeout(t *testing.T) {
-	cfg := (&Config{}).withDefaults()
+	cfg := (&Config{KeepAlive: DefaultKeepAlive}).withDefaults()
 	q := dialer.QUICConfig(cfg.dialerConfig())
 	if q.KeepAlivePeriod > q.MaxIdleTimeout/2 || q.MaxIdleTimeout*5/2 > 10*time.Second {
 		t.Errorf("keep-alive %v, idle timeout %v", q.KeepAlivePeriod, q.MaxIdleTimeout)
@@ -111,6 +111,7 @@ func TestTransportSelection(t *testing.T) {
 	for _, served := range []Transport{TransportQUIC, TransportTCP} {
 		for configured, connects := range map[Transport]bool{
 			"": served == TransportQUIC, TransportQUIC: served == TransportQUIC, TransportTCP: served == TransportTCP, TransportAuto: true,
+			TransportPreferTCP: true,
 		} {
 			t.Run(fmt.Sprintf("%q to %s", configured, served), func(t *testing.T) {
 				t.Parallel()

@@ -74,7 +74,10 @@ type Description struct {
 
 // Describe is for relays only. It is like [Client.Shards], but also returns the stream's settings. The via parameter
 // lists the relays that the request has passed through, including the caller.
+//
+// A relay's own clients depend on its connections, so from then on they probe at the shortest interval.
 func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Description, error) {
+	c.pool.ProbeOften()
 	return c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via})
 }
 

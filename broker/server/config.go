@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -104,8 +105,9 @@ type Config struct {
 	// AuthTimeout is the time after which a connection is closed if none of its streams has authenticated. Defaults to
 	// 10 s. While over three quarters of the connection slots are in use, new connections get a tenth of this time.
 	AuthTimeout time.Duration
-	// IdleTimeout is the time after which a connection that receives nothing is closed. Defaults to 30 s. The server
-	// sends keep-alives after a third of this time.
+	// IdleTimeout is the time after which a connection that receives nothing is closed. The server sends keep-alives
+	// after a third of this time, and assigns probe intervals below that. If it is unset, it is 30 s, but up to 78 s
+	// for QUIC connections and for TCP connections with a long probe interval.
 	IdleTimeout time.Duration
 	// EventStreamWait is how long a subscribe request waits to open an event stream and write its first frame, before
 	// the request fails. Defaults to 5 s.
@@ -150,6 +152,9 @@ type Config struct {
 	Log *slog.Logger
 
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
+	// longIdleTimeout is the idle timeout that allows for the longest probe interval.
+	longIdleTimeout time.Duration
+	probes          *probeSchedule
 }
 
 // Validate reports all problems of the configuration.
@@ -238,6 +243,8 @@ func (c *Config) setDefaults() {
 	setDefault(&c.MaxUnauthenticated, 16)
 	setDefault(&c.MaxSubscriptions, 1024)
 	setDefault(&c.AuthTimeout, 10*time.Second)
+	setDefault(&c.longIdleTimeout, cmp.Or(c.IdleTimeout, 3*keepAliveAfter(wire.MaxProbeInterval)))
+	c.probes = newProbeSchedule(c.longIdleTimeout)
 	setDefault(&c.IdleTimeout, 30*time.Second)
 	setDefault(&c.EventStreamWait, 5*time.Second)
 	setDefault(&c.PrepareWait, 8*time.Second)

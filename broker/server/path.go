@@ -9,7 +9,7 @@ import (
 )
 
 // watchPaths closes QUIC connections whose clients still send packets but no longer receive any, so that those clients
-// reconnect. It runs until the server closes.
+// reconnect. It also checks clients' probes, and runs until the server closes.
 func (s *Server) watchPaths() {
 	tick := time.NewTicker(udp.PathWatchInterval)
 	defer tick.Stop()
@@ -18,6 +18,7 @@ func (s *Server) watchPaths() {
 		case <-s.closing:
 			return
 		case now := <-tick.C:
+			s.checkProbes()
 			for _, c := range s.connections() {
 				if q, ok := c.Conn.(transport.QUIC); ok && c.path.Dead(now, q.ConnectionStats()) {
 					s.cfg.Log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",

@@ -14,8 +14,9 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 	return &quic.Config{
 		InitialPacketSize:              udp.InitialPacketSize,
 		HandshakeIdleTimeout:           handshakeTimeout(cfg),
-		MaxIdleTimeout:                 cfg.IdleTimeout,
-		KeepAlivePeriod:                cfg.IdleTimeout / 3,
+		MaxIdleTimeout:                 cfg.longIdleTimeout,
+		KeepAlivePeriod:                cfg.longIdleTimeout / 3,
+		EnableDatagrams:                true, // for clients' probes, which need only an acknowledgement and are never read
 		InitialStreamReceiveWindow:     uint64(min(initialStreamWindow, cfg.StreamWindow)),
 		MaxStreamReceiveWindow:         uint64(cfg.StreamWindow),
 		InitialConnectionReceiveWindow: uint64(min(initialConnectionWindow, cfg.ConnectionWindow)),
@@ -37,7 +38,7 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		MaxUniStreams:       int64(cfg.MaxUniStreams),
 		KeepAlive:           cfg.IdleTimeout / 3,
 		IdleTimeout:         cfg.IdleTimeout,
-		Heartbeat:           cfg.IdleTimeout / 4,
+		Heartbeat:           cfg.longIdleTimeout / 4,
 		HandshakeTimeout:    handshakeTimeout(cfg),
 		OnAcceptError: func(err error) {
 			cfg.Log.Warn("failed to accept a TCP connection; retrying", slog.Any("error", err))

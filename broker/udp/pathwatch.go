@@ -32,6 +32,9 @@ type PathWatch struct {
 	hasBaseline      bool             // whether receivedBaseline has been recorded
 }
 
+// AckDue reports whether the last call to Dead found unacknowledged data.
+func (w *PathWatch) AckDue() bool { return w.hasBaseline }
+
 // Dead reports whether the connection's statistics show a failed path. Call it about every PathWatchInterval.
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}

@@ -19,8 +19,9 @@ const (
 // messages contains every message type with all fields set. TestEveryMessage fails if a type is missing.
 var messages = map[string]Message{
 	"auth": &Auth{
-		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1,
+		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1, ProbeIntervalMS: 1300,
 	},
+	"probe_interval": &ProbeInterval{IntervalMS: 25000},
 	"ok":             &OK{},
 	"stream_deleted": &StreamDeleted{SubscriptionID: bigID},
 	"publish_width":  &PublishWidth{TenantID: "t1", Namespace: "n", Stream: "s", Shards: 2},

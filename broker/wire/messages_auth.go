@@ -9,6 +9,8 @@ type Auth struct {
 	ClientFlags      *Flags     `json:"client_flags,omitempty"`
 	ClientFeatures   Features   `json:"client_features,omitempty"`
 	ClientFeaturesHi FeaturesHi `json:"client_features_hi,omitempty"`
+	// ProbeIntervalMS asks the broker to assign the connection a probe interval, preferably no shorter than this.
+	ProbeIntervalMS uint32 `json:"probe_interval_ms,omitempty"`
 }
 
 // MessageType returns "auth".
@@ -40,6 +42,8 @@ type AuthOK struct {
 	ServerFeaturesHi FeaturesHi `json:"server_features_hi,omitempty"` // only bits that the client offered; requires FeatureExtended
 	ListenerPorts    []uint16   `json:"listener_ports,omitempty"`
 	PublishWindow    *uint32    `json:"publish_window,omitempty"`
+	// ProbeIntervalMS responds to Auth.ProbeIntervalMS. The client must send a probe after this long without traffic.
+	ProbeIntervalMS uint32 `json:"probe_interval_ms,omitempty"`
 }
 
 // MessageType returns "auth_ok".

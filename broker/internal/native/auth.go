@@ -1,12 +1,20 @@
 package native
 
 import (
+	"time"
+
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
 )
 
 // metadataFlags are the optional event fields that the broker serves.
 const metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
+
+// ProbeScheduler is a Link that tells its client how often to probe an idle connection.
+type ProbeScheduler interface {
+	// AssignProbeInterval returns the connection's interval, given the shortest one that the client wants.
+	AssignProbeInterval(wanted time.Duration) time.Duration
+}
 
 // authenticate serves the first frame of a stream.
 func (s *session) authenticate(m *wire.Auth) error {
@@ -35,6 +43,9 @@ func (s *session) authenticate(m *wire.Auth) error {
 		ok.ServerFeatures |= wire.FeatureExtended
 	}
 	ok.PublishWindow = s.grantWindow()
+	if link, schedules := s.conn.Link.(ProbeScheduler); schedules && m.ProbeIntervalMS > 0 {
+		ok.ProbeIntervalMS = uint32(link.AssignProbeInterval(time.Duration(m.ProbeIntervalMS) * time.Millisecond).Milliseconds())
+	}
 	return s.respond(ok, nil)
 }
 

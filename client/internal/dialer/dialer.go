@@ -1,6 +1,7 @@
 package dialer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -23,6 +25,9 @@ const (
 	// uniStreamMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
 	uniStreamMargin = 64
+	// probedIdleTimeout is the idle timeout of a connection that the caller probes and times out itself. It is long,
+	// because a QUIC broker sends keep-alives after half of it at the latest.
+	probedIdleTimeout = 2 * time.Minute
 )
 
 // The values of Config.Transport.
@@ -33,7 +38,8 @@ const (
 	transportPreferTCP = "prefer-tcp"
 )
 
-// Config configures a Dialer. The fields are those of client.Config, with the defaults applied.
+// Config configures a Dialer. The fields are those of client.Config, with the defaults applied. If KeepAlive and
+// IdleTimeout are 0, the caller must probe the connections.
 type Config struct {
 	Transport                                           string
 	StreamWindow                                        uint64
@@ -177,9 +183,9 @@ func tcpConfig(cfg *Config) *tcpmux.Config {
 		StreamWindow:  int64(cfg.StreamWindow),
 		ConnWindow:    int64(connectionWindow(cfg)),
 		MaxUniStreams: int64(cfg.MaxSubscriptionsPerConn) + uniStreamMargin,
-		KeepAlive:     cfg.KeepAlive,
-		IdleTimeout:   cfg.IdleTimeout,
-		Heartbeat:     min(cfg.KeepAlive, cfg.SilenceTimeout/3),
+		KeepAlive:     cmp.Or(cfg.KeepAlive, probedIdleTimeout/2),
+		IdleTimeout:   cmp.Or(cfg.IdleTimeout, probedIdleTimeout),
+		Heartbeat:     min(cmp.Or(cfg.KeepAlive, wire.MinProbeInterval), cfg.SilenceTimeout/3),
 	}
 }
 
@@ -198,7 +204,7 @@ func QUICConfig(cfg *Config) *quic.Config {
 		InitialPacketSize:              udp.InitialPacketSize,
 		Versions:                       []quic.Version{quic.Version1},
 		HandshakeIdleTimeout:           cfg.DialTimeout,
-		MaxIdleTimeout:                 cfg.IdleTimeout,
+		MaxIdleTimeout:                 cmp.Or(cfg.IdleTimeout, probedIdleTimeout),
 		KeepAlivePeriod:                cfg.KeepAlive,
 		InitialStreamReceiveWindow:     cfg.StreamWindow,
 		MaxStreamReceiveWindow:         cfg.StreamWindow,

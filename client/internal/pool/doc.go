@@ -4,8 +4,8 @@
 // dial. The address list starts with the configured brokers and grows through [Pool.Learn]. An address moves to the end
 // of the list when its broker fails. The pool also records which brokers are unreachable, so that callers can use a proxy.
 //
-// One goroutine monitors each connection. It closes the connection if the network path is lost, or if the broker stops
-// responding and another broker is known.
+// One goroutine monitors each connection. It probes an idle broker at the interval that the broker assigns, and closes
+// the connection if the network path is lost or the broker stops responding. See [Liveness].
 //
 // The pool sends no protocol messages. Its user supplies authentication and error types through [Config].
 package pool

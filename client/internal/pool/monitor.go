@@ -1,6 +1,9 @@
 package pool
 
 import (
+	"cmp"
+	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -11,161 +14,244 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// monitor closes a connection on which requests would otherwise hang. It does so if the broker's packets arrive but the
-// client's packets are lost, or if the broker is unresponsive and another broker is known.
-func (p *Pool[C]) monitor(cn *Conn) {
-	var path udp.PathWatch
-	p.monitorPathOnly(cn, &path)
-	var silence silenceDetector
-	var pause pauseDetector
-	var lastPathCheck time.Time
-	tick := time.NewTicker(silenceInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-cn.Link.Context().Done():
-			return
-		case now := <-tick.C:
-			var stats quic.ConnectionStats
-			switch link := cn.Link.(type) {
-			case *tcpmux.Conn:
-				stats = link.Probe()
-			case transport.QUIC:
-				stats = link.ConnectionStats()
-				if now.Sub(lastPathCheck) >= udp.PathWatchInterval {
-					lastPathCheck = now
-					if path.Dead(now, stats) {
-						cn.Close(reasonPathLost)
-					}
-				}
-			}
-			if silence.sampleUnresponsive(now, stats, p.cfg.SilenceTimeout) && !p.OnlyBroker(cn.Addr) {
-				cn.Close("broker is unresponsive")
-			}
-			link, isQUIC := cn.Link.(transport.QUIC)
-			if isQUIC && silence.shouldCheckPort(stats) && !p.OnlyBroker(cn.Addr) &&
-				dialer.PortClosed(link.Context(), p.cfg.Network, link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
-				cn.Close("broker's port is closed")
-			}
-			if isQUIC && pause.shouldProbe(stats.PacketsReceived) && p.canMoveSubscribers(cn) && sendProbe(link) {
-				silence.awaitingAck = true
-			}
-		}
-	}
+// Liveness configures how a Pool detects failed connections.
+type Liveness struct {
+	// ProbeInterval is the interval between probes until the broker assigns one. If it is 0, the transport sends
+	// keep-alives and applies an idle timeout, and only SilenceTimeout is used.
+	ProbeInterval time.Duration
+	// QUICTimeout and TCPTimeout close a connection whose probe or data has had no response for this long.
+	QUICTimeout, TCPTimeout time.Duration
+	// SilenceTimeout closes such a connection earlier if the client has an alternative.
+	SilenceTimeout time.Duration
+	// Confirm requires a successful dial as proof of an alternative. Otherwise, another known broker suffices.
+	Confirm bool
 }
-
-// monitorPathOnly checks only the network path, until another broker is known or the connection closes. Detecting an
-// unresponsive broker takes ten wake-ups a second, and is useless without another broker to fail over to.
-func (p *Pool[C]) monitorPathOnly(cn *Conn, path *udp.PathWatch) {
-	if !p.OnlyBroker(cn.Addr) {
-		return
-	}
-	var ticks <-chan time.Time
-	link, isQUIC := cn.Link.(transport.QUIC)
-	if isQUIC {
-		tick := time.NewTicker(udp.PathWatchInterval)
-		defer tick.Stop()
-		ticks = tick.C
-	}
-	for {
-		select {
-		case <-cn.Link.Context().Done():
-			return
-		case <-p.multipleBrokers:
-			return
-		case now := <-ticks:
-			if path.Dead(now, link.ConnectionStats()) {
-				cn.Close(reasonPathLost)
-			}
-		}
-	}
-}
-
-const reasonPathLost = "network path to the broker lost"
 
 const (
-	// silenceInterval is how often a connection's counters are sampled.
-	silenceInterval = 100 * time.Millisecond
-	// ackTail is the time after a received packet in which sent packets are assumed to be only acknowledgements. Packets
-	// sent later require an acknowledgement from the broker.
-	ackTail = 50 * time.Millisecond
-	// minSilenceRTTs is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
-	minSilenceRTTs = 8
-	// minUnackedPackets is how many packets must be unacknowledged before a broker counts as unresponsive.
-	minUnackedPackets = 3
-	// maxSilenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
-	// and the broker's packets may be waiting in the socket.
-	maxSilenceStep = 3 * silenceInterval
+	// maxRepeats limits the QUIC probes of one silence. quic-go queues 32 datagrams before it blocks the sender.
+	maxRepeats = 14
+	// resetProbeBytes makes a repeated probe large enough for a restarted broker to respond with a stateless reset.
+	// The first probe is empty, because the broker retains the last 128 datagrams.
+	resetProbeBytes = 32
+	// slowUploadTime is how long after a large write the link may still be busy with it.
+	slowUploadTime = 10 * time.Second
 )
 
-// silenceDetector detects a broker that no longer acknowledges packets. It is much faster than the idle timeout,
-// because a live broker acknowledges within a round trip even under load. It serves one connection and is not safe for
-// concurrent use. The zero value is ready to use.
-type silenceDetector struct {
-	received      uint64        // PacketsReceived at the last sample
-	lastReceived  time.Time     // when received last changed
-	sent          uint64        // PacketsSent up to ackTail after lastReceived
-	awaitingAck   bool          // a packet that needs an acknowledgement was sent after ackTail
-	lastSample    time.Time     // the time of the last sample
-	waited        time.Duration // time spent with awaitingAck set
-	waitedAtCheck time.Duration // the value of waited at the last port check
+// monitor closes a connection on which requests would otherwise hang. It samples the connection's counters while a
+// response is due, and otherwise sleeps until the next probe or write. One goroutine runs it.
+type monitor[C Member] struct {
+	Liveness
+	pool *Pool[C]
+	conn *Conn
+	quic *quic.Conn   // nil over TCP
+	tcp  *tcpmux.Conn // nil over QUIC
+	wake chan struct{}
+
+	sampling      bool // false if the monitor has slept since the last sample
+	lastSample    time.Time
+	received      uint64
+	probed        bool // a probe has had no response yet
+	plan          probePlan
+	silence       silenceDetector
+	path          udp.PathWatch
+	lastPathCheck time.Time
+	alternative   alternativeCheck
 }
 
-// shouldCheckPort reports whether to check the broker's port. Call it after sampleUnresponsive.
-func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
-	// Require two packets: a single one may be a delayed acknowledgement, which needs no response, whereas QUIC
-	// retransmits an unacknowledged packet.
-	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.waitedAtCheck) { // ticks can be early
-		return false
+func (p *Pool[C]) monitor(cn *Conn) {
+	m := &monitor[C]{Liveness: p.cfg.Liveness, pool: p, conn: cn, wake: make(chan struct{}, 1), lastSample: time.Now()}
+	switch link := cn.Link.(type) {
+	case *tcpmux.Conn:
+		m.tcp = link
+	case transport.QUIC:
+		m.quic = link.Conn
 	}
-	w.waitedAtCheck = w.waited
-	return true
+	if m.ProbeInterval > 0 && p.cfg.Network == nil { // a simulation must not share a timer with the process
+		defer suspensions.watch(cn)()
+	}
+	defer m.alternative.reset()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for multipleBrokers := p.multipleBrokers; ; timer.Reset(m.step(time.Now(), multipleBrokers == nil)) {
+		select {
+		case <-cn.Link.Context().Done():
+			return
+		case <-multipleBrokers:
+			multipleBrokers = nil
+		case <-m.alternative.found:
+			m.alternative.found, m.alternative.foundAt = nil, time.Now()
+			m.probe(time.Now(), resetProbeBytes) // the link may have returned just now
+		case <-m.wake:
+		case <-timer.C:
+		}
+	}
 }
 
-// sampleUnresponsive records a sample of the connection's counters and reports whether the broker has timed out.
-func (w *silenceDetector) sampleUnresponsive(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
-	step := min(now.Sub(w.lastSample), maxSilenceStep)
-	w.lastSample = now
+// step samples the connection, acts on the result, and returns the time until the next step.
+func (m *monitor[C]) step(now time.Time, othersKnown bool) time.Duration {
+	u := m.conn.activity.snapshot()
+	stats := m.sample(now, &u)
+	silent := m.silence.sampleUnresponsive(now, stats, m.SilenceTimeout)
+	if silent && othersKnown && !m.Confirm {
+		m.conn.Close(reasonUnresponsive)
+	}
+	if m.quic != nil {
+		m.checkPath(now, stats)
+		if othersKnown && m.silence.shouldCheckPort(stats) && dialer.PortClosed(m.quic.Context(), m.pool.cfg.Network, m.quic.RemoteAddr().String()) &&
+			m.quic.ConnectionStats().PacketsReceived == stats.PacketsReceived {
+			m.conn.Close("broker's port is closed")
+		}
+	}
+	if m.ProbeInterval == 0 {
+		return m.stepWithKeepAlive(now, &u, othersKnown)
+	}
+
+	tick, minPause := maxSilenceStep, minProbeInterval
+	if othersKnown {
+		tick = min(max(silenceInterval, 2*stats.SmoothedRTT), maxSilenceStep)
+		if m.quic != nil && m.ProbeInterval == minProbeInterval {
+			minPause = 0
+		}
+	}
+	interval := cmp.Or(u.interval, m.ProbeInterval)
+	if m.pool.probeOften.Load() {
+		interval = min(interval, minProbeInterval)
+	}
+	m.sampling = true
+	next := m.plan.next(&u, interval, minPause)
 	switch {
-	case w.lastReceived.IsZero() || s.PacketsReceived != w.received:
-		*w = silenceDetector{received: s.PacketsReceived, lastReceived: now, sent: s.PacketsSent, lastSample: now}
-		return false
-	case now.Sub(w.lastReceived) < ackTail:
-		w.sent = s.PacketsSent
-		return false
-	case !w.awaitingAck:
-		w.awaitingAck = s.PacketsSent > w.sent
-		return false
+	case m.probed || m.silence.retransmitting(stats):
+		m.awaitResponse(now, &u, stats, silent, othersKnown)
+		return tick
+	case !now.Before(next):
+		m.silence.expectAck(stats)
+		m.probed = m.probe(now, 0)
+		return tick
+	case now.Sub(u.lastWrite) < minProbeInterval || m.path.AckDue():
+		m.silence.waited = min(m.silence.waited, tick) // the packet sent so far may need no response
+		return min(tick, next.Sub(now))
 	}
-	w.waited += step
-	return w.waited >= max(timeout, minSilenceRTTs*s.SmoothedRTT) && s.PacketsSent >= w.sent+minUnackedPackets
+	m.sampling = false
+	m.conn.activity.sleep(&u, next, minPause, m.wake)
+	return next.Sub(now)
 }
 
-// pauseDetector detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so
-// without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
-// Durations are counted in calls to shouldProbe.
-type pauseDetector struct {
-	received    uint64
-	length      int // length of the current pause
-	usualLength int // decaying maximum of earlier pauses
-}
-
-// shouldProbe records a sample and reports whether to send a probe. It returns true at most once per pause.
-func (w *pauseDetector) shouldProbe(received uint64) bool {
-	if received != w.received {
-		*w = pauseDetector{received: received, usualLength: max(w.length, w.usualLength*3/4)}
-		return false
+// stepWithKeepAlive completes a step if the transport sends the keep-alives. The monitor is not notified of them, so it
+// samples continuously. That is useless without another broker to fail over to.
+func (m *monitor[C]) stepWithKeepAlive(now time.Time, u *usage, othersKnown bool) time.Duration {
+	m.sampling = othersKnown
+	switch {
+	case !othersKnown && m.quic == nil:
+		return time.Hour
+	case !othersKnown:
+		return udp.PathWatchInterval
 	}
-	w.length++
-	return w.length == 2*(w.usualLength+1)
+	if at, ok := m.plan.afterPause(u, 0); ok && m.quic != nil && !now.Before(at) && m.probe(now, 0) {
+		m.silence.awaitingAck = true
+	}
+	return silenceInterval
 }
 
-// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go has no API to send a PING.
-func sendProbe(link transport.QUIC) (sent bool) {
-	s, err := link.Conn.OpenStream()
+// sample returns the connection's counters, and ends the current silence if a packet has arrived.
+func (m *monitor[C]) sample(now time.Time, u *usage) (stats quic.ConnectionStats) {
+	switch {
+	case m.quic != nil:
+		stats = m.quic.ConnectionStats()
+	case m.sampling:
+		stats = m.tcp.Probe()
+	default:
+		stats = m.tcp.Stats()
+	}
+	if !m.sampling {
+		m.silence = silenceDetector{}
+	}
+	if stats.PacketsReceived != m.received {
+		m.received, m.probed = stats.PacketsReceived, false
+		m.plan.heard, m.plan.jitter = m.lastSample, rand.Float64() //nolint:gosec // jitter
+		if u.records.last.After(m.lastSample) {
+			m.plan.heard = u.records.last
+		}
+		m.alternative.reset()
+	}
+	m.lastSample = now
+	return stats
+}
+
+// checkPath closes a QUIC connection if the broker's packets arrive but the client's packets are lost.
+func (m *monitor[C]) checkPath(now time.Time, stats quic.ConnectionStats) {
+	since := now.Sub(m.lastPathCheck)
+	if since < udp.PathWatchInterval {
+		return
+	}
+	if since > 2*udp.PathWatchInterval {
+		m.path = udp.PathWatch{} // the monitor has slept
+	}
+	m.lastPathCheck = now
+	if m.path.Dead(now, stats) {
+		m.conn.Close("network path to the broker lost")
+	}
+}
+
+const reasonUnresponsive = "broker is unresponsive"
+
+// awaitResponse acts on a broker that has not responded yet.
+func (m *monitor[C]) awaitResponse(now time.Time, u *usage, stats quic.ConnectionStats, silent, othersKnown bool) {
+	rtt, waited, timeout := stats.SmoothedRTT, m.silence.waited, m.QUICTimeout
+	silenceTimeout := max(m.SilenceTimeout, minSilenceRTTs*rtt)
+	// A lone broker with many clients is more likely to be busy than unreachable, and a dial would add to its load.
+	mayDial := m.Confirm && (othersKnown || u.interval <= m.ProbeInterval)
+	if m.tcp != nil {
+		timeout = m.TCPTimeout
+		if !othersKnown {
+			mayDial = mayDial && now.Sub(u.lastLargeWrite) > slowUploadTime
+			// If the link returned just before the dial, the kernel retransmits within about twice the time waited.
+			silent = silent && waited >= silenceTimeout*5/2
+		}
+	}
+	switch {
+	case waited >= max(timeout, minSilenceRTTs*rtt):
+		m.timeOut()
+	case silent && !m.alternative.foundAt.IsZero() && now.Sub(m.alternative.foundAt) >= max(2*rtt, silenceInterval):
+		m.conn.Close(reasonUnresponsive)
+	case mayDial && m.alternative.cancel == nil && waited >= silenceTimeout-max(2*silenceInterval, 4*rtt):
+		// The dial starts early enough to end with the silence timeout. It is not repeated, because a later success
+		// would most likely mean that the client's own link has returned.
+		ctx, cancel := context.WithTimeout(m.conn.Link.Context(), silenceTimeout)
+		m.alternative = alternativeCheck{cancel: cancel, found: m.pool.findAlternative(ctx, m.conn.Addr, rtt)}
+	case m.quic != nil && now.Sub(m.plan.lastProbe) >= max(timeout/maxRepeats, 2*rtt):
+		m.probe(now, resetProbeBytes) // quic-go's retransmissions back off, and would be late after an outage
+	}
+}
+
+func (m *monitor[C]) timeOut() {
+	m.conn.timedOut.Store(true)
+	m.conn.Close("no response from the broker")
+}
+
+// probe makes the broker acknowledge a packet, and reports whether it sent one. quic-go has no API to send a PING, so
+// over QUIC the probe is a datagram of the given size. A broker without datagrams receives an empty stream.
+func (m *monitor[C]) probe(now time.Time, size int) (sent bool) {
+	m.plan.lastProbe = now
+	if m.tcp != nil {
+		m.tcp.Ping()
+		return true
+	}
+	blocked := time.AfterFunc(m.QUICTimeout, m.timeOut)
+	defer blocked.Stop()
+	if m.quic.SendDatagram(make([]byte, size)) == nil {
+		return true
+	}
+	s, err := m.quic.OpenStream()
 	if err != nil {
 		return false
 	}
 	s.CancelRead(0)
 	return s.Close() == nil
+}
+
+// ProbeOften makes all connections probe at the shortest interval from now on, whatever their brokers assign.
+func (p *Pool[C]) ProbeOften() {
+	if !p.probeOften.Swap(true) {
+		p.Each(func(c C, _ int) { c.base().activity.update(func(*usage) {}) })
+	}
 }

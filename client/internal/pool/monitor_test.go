@@ -94,13 +94,19 @@ func TestSilenceDetectionStartsWithSecondBroker(t *testing.T) {
 func TestPauseWatch(t *testing.T) {
 	// Each character is a tick: x received packets, and ! expects a probe.
 	for _, ticks := range []string{"xxxx.!......", "x.x.x.x.x...!", "x.!..x....x....x....x", "x.!.......xxxxxxxx.!"} {
-		var w pauseDetector
-		var received uint64
+		var u usage
+		var plan probePlan
 		for i, c := range ticks {
+			now := time.Unix(1000, 0).Add(time.Duration(i) * silenceInterval)
 			if c == 'x' {
-				received++
+				u.records.record(now, minProbeInterval)
 			}
-			if got := w.shouldProbe(received); got != (c == '!') {
+			at, ok := plan.afterPause(&u, 0)
+			got := ok && !now.Before(at)
+			if got {
+				plan.lastProbe = now
+			}
+			if got != (c == '!') {
 				t.Errorf("%s: tick %d: got %v", ticks, i, got)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/client/internal/dialer"
@@ -23,6 +24,9 @@ type Conn struct {
 	Link transport.Conn
 	// CanProxy reports whether the broker can proxy this client's requests to other brokers.
 	CanProxy bool
+
+	activity activity
+	timedOut atomic.Bool // the monitor closed the connection for lack of a response
 
 	// The remaining fields are guarded by Pool.mu.
 	subscriptions int  // subscription slots in use
@@ -41,7 +45,7 @@ func (cn *Conn) base() *Conn { return cn }
 func (cn *Conn) Alive() bool { return cn.Link.Context().Err() == nil }
 
 // Err returns the reason why the connection closed.
-func (cn *Conn) Err() error { return context.Cause(cn.Link.Context()) }
+func (cn *Conn) Err() error { return cn.explain(context.Cause(cn.Link.Context())) }
 
 // Close closes the connection. It is idempotent.
 func (cn *Conn) Close(reason string) {
@@ -50,11 +54,12 @@ func (cn *Conn) Close(reason string) {
 
 // Config configures a Pool. Fields without a comment are those of client.Config, with the defaults applied.
 type Config[C Member] struct {
-	Addrs                                    []string
-	MaxSubscriptionsPerConn                  int
-	DialTimeout, DialStagger, SilenceTimeout time.Duration
-	Network                                  network.Host
-	Log                                      *slog.Logger
+	Addrs                    []string
+	MaxSubscriptionsPerConn  int
+	DialTimeout, DialStagger time.Duration
+	Liveness                 Liveness
+	Network                  network.Host
+	Log                      *slog.Logger
 	// NoResolve passes addresses to Open without a DNS lookup.
 	NoResolve bool
 
@@ -78,6 +83,7 @@ type Pool[C Member] struct {
 	lifetime context.Context // cancels dials when the client closes
 	// multipleBrokers is closed once more than one broker address is known.
 	multipleBrokers chan struct{}
+	probeOften      atomic.Bool
 
 	mu sync.Mutex
 	// All guarded by mu.
@@ -299,7 +305,7 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.addresses.isLearned(a)) - btoi(p.addresses.isLearned(b)) })
 	}
 	p.cfg.Go(func() {
-		c, err := p.connect(addrs)
+		c, err := p.connect(p.lifetime, addrs)
 		var cn *Conn
 		if err == nil {
 			cn = c.base()
@@ -327,8 +333,8 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 }
 
 // connect races addrs and, for each of them, the IP addresses that it resolves to.
-func (p *Pool[C]) connect(addrs []string) (C, error) {
-	cn, err := p.race(p.lifetime, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
+func (p *Pool[C]) connect(ctx context.Context, addrs []string) (C, error) {
+	cn, err := p.race(ctx, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
 		p.mu.Lock()
 		learned := p.addresses.isLearned(addr)
 		p.mu.Unlock()
@@ -412,11 +418,4 @@ func (p *Pool[C]) Close() {
 	for _, c := range conns {
 		c.base().Close("client closed")
 	}
-}
-
-// canMoveSubscribers reports whether cn has subscriptions and another broker is known.
-func (p *Pool[C]) canMoveSubscribers(cn *Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return cn.subscriptions > 0 && p.addresses.firstExcept(cn.Addr) != ""
 }

@@ -1,27 +1,43 @@
 package tcpmux
 
 import (
+	"time"
+
 	"github.com/quic-go/quic-go"
 )
 
 // checkIdle pings a peer that has sent nothing for KeepAlive, and closes the connection after IdleTimeout. TCP
 // keep-alive does not suffice, because a proxy or the kernel of a frozen process responds to keep-alive probes.
 func (c *Conn) checkIdle() {
+	c.mu.Lock()
+	keepAlive, timeout := c.cfg.KeepAlive, c.cfg.IdleTimeout
+	c.mu.Unlock()
 	idle := c.socket.since(&c.socket.lastRead)
-	if idle >= c.cfg.IdleTimeout {
+	if idle >= timeout {
 		c.fail(&quic.IdleTimeoutError{}, nil)
 		c.socket.expireAfter(0)
 		return
 	}
-	next := c.cfg.KeepAlive - idle
+	next := keepAlive - idle
 	if next <= 0 {
 		c.sendLiveness(framePing)
-		next = c.cfg.KeepAlive
+		next = keepAlive
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.idleTimer.Reset(min(next, c.cfg.IdleTimeout-idle))
+		c.idleTimer.Reset(min(next, timeout-idle))
+	}
+}
+
+// SetIdleTimeout replaces Config.KeepAlive and Config.IdleTimeout for this connection, from its next idle check on.
+func (c *Conn) SetIdleTimeout(keepAlive, timeout time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if keepAlive != c.cfg.KeepAlive || timeout != c.cfg.IdleTimeout {
+		own := *c.cfg // other connections share the original
+		own.KeepAlive, own.IdleTimeout = keepAlive, timeout
+		c.cfg = &own
 	}
 }
 
@@ -34,13 +50,22 @@ func (c *Conn) sendLiveness(typ frameType) {
 	}
 }
 
-// Probe pings the peer if nothing has arrived since the last write, or if there is a backlog. It returns the counters
-// that detect an unresponsive peer: PacketsSent counts these pings, and PacketsReceived counts socket reads.
+// Ping asks the peer for a response.
+func (c *Conn) Ping() {
+	c.pings.Add(1)
+	c.sendLiveness(framePing)
+}
+
+// Probe calls Ping if nothing has arrived since the last write, or if there is a backlog. It returns Stats.
 func (c *Conn) Probe() quic.ConnectionStats {
-	s := c.socket
-	if s.lastWrite.Load() > s.lastRead.Load() || s.congested.Load() {
-		c.pings.Add(1)
-		c.sendLiveness(framePing)
+	if s := c.socket; s.lastWrite.Load() > s.lastRead.Load() || s.congested.Load() {
+		c.Ping()
 	}
-	return quic.ConnectionStats{PacketsSent: c.pings.Load(), PacketsReceived: s.reads.Load(), SmoothedRTT: c.rtt}
+	return c.Stats()
+}
+
+// Stats returns the counters that detect an unresponsive peer: PacketsSent counts the calls of Ping, and
+// PacketsReceived counts socket reads.
+func (c *Conn) Stats() quic.ConnectionStats {
+	return quic.ConnectionStats{PacketsSent: c.pings.Load(), PacketsReceived: c.socket.reads.Load(), SmoothedRTT: c.rtt}
 }

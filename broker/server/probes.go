@@ -1,0 +1,176 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/tcpmux"
+)
+
+const (
+	// probeBudget is the number of probes per second that all idle clients together should send.
+	probeBudget = 100
+	// maxAnnouncements limits the connections that one sweep notifies of a new interval.
+	maxAnnouncements = 500
+	// closeUnresponsive is the code with which the server closes a connection whose probes have stopped.
+	closeUnresponsive = 5
+)
+
+// probeInterval returns the interval at which conns connections stay within probeBudget. It changes in doubling steps,
+// and falls below current only with a quarter of the budget to spare, because each change is sent to every client.
+func probeInterval(conns int, current time.Duration) time.Duration {
+	step := func(needed time.Duration) time.Duration {
+		d := wire.MinProbeInterval
+		for d < min(needed, wire.MaxProbeInterval) {
+			d *= 2
+		}
+		return min(d, wire.MaxProbeInterval)
+	}
+	needed := time.Duration(conns) * time.Second / probeBudget
+	return min(max(current, step(needed)), step(needed*4/3))
+}
+
+// keepAliveAfter returns the time after which the server pings a client that should have sent a probe.
+func keepAliveAfter(interval time.Duration) time.Duration { return interval * 26 / 25 }
+
+// missedProbesTimeout returns how long a client may be silent: three probes and a margin, which is 5 s at the least.
+func missedProbesTimeout(interval time.Duration) time.Duration {
+	return 3*max(interval, wire.MinProbeInterval) + 1100*time.Millisecond
+}
+
+// probeSchedule assigns probe intervals to the connections whose clients ask for one.
+type probeSchedule struct {
+	longest time.Duration // the longest interval that precedes the server's own keep-alive
+
+	mu       sync.Mutex // guards the fields below and those of each probeState
+	interval time.Duration
+	conns    map[*connection]*probeState
+}
+
+type probeState struct {
+	wanted, assigned time.Duration
+	announcing       bool
+	received         uint64        // the packets received at the last sweep; QUIC only
+	silentFor        time.Duration // counted in sweeps, so that a pause of this process closes no connection
+}
+
+func newProbeSchedule(idleTimeout time.Duration) *probeSchedule {
+	return &probeSchedule{longest: idleTimeout / 3 * 25 / 26, conns: map[*connection]*probeState{}}
+}
+
+// intervalFor returns the interval that a connection should use now. The caller holds mu.
+func (p *probeSchedule) intervalFor(st *probeState) time.Duration {
+	return max(min(max(p.interval, st.wanted), p.longest, wire.MaxProbeInterval), time.Millisecond)
+}
+
+// AssignProbeInterval implements native.ProbeScheduler. Only a connection's first call changes its interval.
+func (c *connection) AssignProbeInterval(wanted time.Duration) time.Duration {
+	p := c.srv.cfg.probes
+	p.mu.Lock()
+	st := p.conns[c]
+	if st == nil {
+		st = &probeState{wanted: wanted}
+		p.conns[c] = st
+		p.interval = probeInterval(len(p.conns), p.interval)
+		st.assigned = p.intervalFor(st)
+	}
+	assigned := st.assigned
+	p.mu.Unlock()
+	c.expectProbes(assigned)
+	return assigned
+}
+
+// expectProbes postpones a TCP connection's keep-alive until the client's probe is overdue. quic-go fixes the keep-alive
+// at the handshake, so quicConfig allows for the longest interval.
+func (c *connection) expectProbes(interval time.Duration) {
+	if link, ok := c.Conn.(*tcpmux.Conn); ok {
+		idle := max(c.srv.cfg.IdleTimeout, 3*keepAliveAfter(interval))
+		link.SetIdleTimeout(idle/3, idle)
+	}
+}
+
+// sweep returns the QUIC connections whose probes have stopped, and the connections that need a new interval. Call it
+// every udp.PathWatchInterval.
+func (p *probeSchedule) sweep() (silent, outdated []*connection) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.interval = probeInterval(len(p.conns), p.interval)
+	for c, st := range p.conns {
+		if c.Context().Err() != nil {
+			delete(p.conns, c)
+			continue
+		}
+		if q, ok := c.Conn.(transport.QUIC); ok {
+			st.silentFor += udp.PathWatchInterval
+			if n := q.ConnectionStats().PacketsReceived; n != st.received {
+				st.received, st.silentFor = n, 0
+			}
+		}
+		switch {
+		case st.silentFor >= missedProbesTimeout(st.assigned):
+			silent = append(silent, c)
+		case !st.announcing && len(outdated) < maxAnnouncements && st.assigned != p.intervalFor(st):
+			st.announcing = true
+			outdated = append(outdated, c)
+		}
+	}
+	return silent, outdated
+}
+
+// checkProbes closes the connections whose probes have stopped, and announces a changed interval.
+func (s *Server) checkProbes() {
+	silent, outdated := s.cfg.probes.sweep()
+	for _, c := range silent {
+		s.cfg.Log.Debug("connection closed: the client's probes have stopped", slog.String("remote", c.RemoteAddr().String()))
+		c.close(closeUnresponsive, "no probe received")
+	}
+	for _, c := range outdated {
+		s.tasks.Go(c.announceProbeInterval)
+	}
+}
+
+// announceProbeInterval sends the current interval to the client. After a failure, a later sweep tries again.
+func (c *connection) announceProbeInterval() {
+	p := c.srv.cfg.probes
+	p.mu.Lock()
+	st := p.conns[c]
+	if st == nil {
+		p.mu.Unlock()
+		return
+	}
+	interval := p.intervalFor(st)
+	p.mu.Unlock()
+
+	sent := c.sendOnNewStream(&wire.ProbeInterval{IntervalMS: uint32(interval.Milliseconds())}) == nil
+	if sent {
+		c.expectProbes(interval)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	st.announcing = false
+	if sent {
+		st.assigned, st.silentFor = interval, 0
+	}
+}
+
+func (c *connection) sendOnNewStream(m wire.Message) error {
+	deadline := time.Now().Add(c.srv.cfg.EventStreamWait)
+	ctx, cancel := context.WithDeadline(c.Context(), deadline)
+	defer cancel()
+	out, err := c.OpenUniStream(ctx)
+	if err != nil {
+		return err
+	}
+	_ = out.SetWriteDeadline(deadline) // SetWriteDeadline never fails on either transport
+	if _, err := out.Write(wire.AppendMessage(nil, m)); err != nil {
+		out.CancelWrite(0)
+		return err
+	}
+	_ = out.Close() // fails if the client has already read the message and cancelled the stream
+	return nil
+}
