@@ -18,6 +18,8 @@ type Client struct {
 	log    *slog.Logger
 	tls    *tlsSource
 	tokens *tokencache.Cache
+	// tokenReplaced wakes renewTokens when a broker has accepted a token that renewTokens may not know.
+	tokenReplaced chan struct{}
 
 	liveness pool.Liveness
 	dialer   *dialer.Dialer
@@ -46,19 +48,16 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	liveness := cfg.liveness()
+	liveness, d := cfg.liveness(), dialer.New(cfg.dialerConfig())
 	cfg = cfg.withDefaults()
 	trust, err := newTLSSource(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	d, err := dialer.New(ctx, cfg.dialerConfig())
-	if err != nil {
-		return nil, err
-	}
 	c := &Client{
 		cfg: cfg, log: cfg.Log, tls: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
-		liveness: liveness, routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
+		liveness: liveness, tokenReplaced: make(chan struct{}, 1),
+		routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.pool = c.newPool()
@@ -95,7 +94,8 @@ func (c *Client) Close() error {
 	c.cancel()
 	c.pool.Close()
 	c.running.Wait()
-	return errors.Join(append(errs, c.dialer.Close())...)
+	c.dialer.Wait()
+	return errors.Join(errs...)
 }
 
 // track adds v to set (c.subs or c.publishers), so that Client.Close closes v. It returns false if c is already closed.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -86,8 +87,9 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	return cn, nil
 }
 
+// causeOf returns ctx's cause if ctx has ended, unless err explains more.
 func causeOf(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !isA[*tls.CertificateVerificationError](err) {
 		return context.Cause(ctx)
 	}
 	return err
@@ -181,19 +183,20 @@ func (c *Client) followTopology(cn *conn) {
 	}
 }
 
-// tokenRenewInterval is how often the client checks for a new token to present to its brokers.
-const tokenRenewInterval = time.Second
+// The client checks for a new token to present to its brokers when a renewal is due, within these limits.
+const minTokenCheckInterval, maxTokenCheckInterval = time.Second, time.Minute
 
 // renewTokens replaces the token before it expires and authenticates each connection with the new one. The broker then
 // moves the connection's publishers and subscriptions to that token. It runs until the client is closed.
 func (c *Client) renewTokens() {
-	tick := time.NewTicker(tokenRenewInterval)
-	defer tick.Stop()
+	timer := time.NewTimer(minTokenCheckInterval)
+	defer timer.Stop()
 	for {
 		select {
 		case <-c.lifetime.Done():
 			return
-		case <-tick.C:
+		case <-c.tokenReplaced:
+		case <-timer.C:
 		}
 		ctx, cancel := context.WithTimeout(c.lifetime, c.cfg.RequestTimeout)
 		token, err := c.tokens.Refresh(ctx)
@@ -201,13 +204,19 @@ func (c *Client) renewTokens() {
 		if err != nil && c.lifetime.Err() == nil {
 			c.log.Warn("failed to renew the token; using the previous one", "error", err)
 		}
+		wait := maxTokenCheckInterval
+		if due := c.tokens.NextRefresh(); !due.IsZero() {
+			wait = min(wait, time.Until(due))
+		}
 		var presenting sync.WaitGroup
 		c.pool.Each(func(cn *conn, _ int) {
 			if last := cn.acceptedToken.Load(); token != "" && (last == nil || *last != token) {
 				presenting.Go(cn.presentToken)
+				wait = 0
 			}
 		})
 		presenting.Wait()
+		timer.Reset(max(wait, minTokenCheckInterval))
 	}
 }
 

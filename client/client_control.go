@@ -103,7 +103,9 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			ProbeIntervalMS: uint32(wanted.Milliseconds()),
 		}))
 		if err == nil {
-			cn.acceptedToken.Store(&token)
+			if last := cn.acceptedToken.Swap(&token); last == nil || *last != token {
+				signal(c.tokenReplaced)
+			}
 		}
 		refused, ok := errors.AsType[*Error](err)
 		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !canRetry {

@@ -33,6 +33,9 @@ const (
 )
 
 const (
+	// maxStreamWindow is the size to which a subscription's window may grow if Config.StreamWindow is unset.
+	maxStreamWindow = 4 << 20
+
 	// tcpResponseTimeout replaces DefaultIdleTimeout for a probe over TCP. The kernel doubles the delay between
 	// retransmissions, so the response may arrive more than 6 s after the start of a 3 s outage.
 	tcpResponseTimeout = 7 * time.Second
@@ -91,12 +94,13 @@ type Config struct {
 	// GetClientCertificate takes precedence over CertFile and KeyFile. See [tls.Config].
 	GetClientCertificate func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 
-	// StreamWindow is a subscription's fixed receive window: the number of bytes that the broker may send ahead of the
-	// subscriber. Defaults to 512 KiB.
+	// StreamWindow fixes a subscription's receive window: the number of bytes that the broker may send ahead of the
+	// subscriber. If it is unset, the window starts at 512 KiB, and grows up to 4 MiB while it limits a subscriber on a
+	// long link.
 	StreamWindow uint64
 	// MaxSubscriptionsPerConn is the number of subscriptions that share a connection before the client opens another.
-	// The connection's receive window is 4/3 x (MaxSubscriptionsPerConn+1) x StreamWindow, so stalled subscriptions
-	// cannot block the others. Defaults to 127.
+	// The connection's receive window is 4/3 x (MaxSubscriptionsPerConn+1) x the largest stream window, so stalled
+	// subscriptions cannot block the others. Defaults to 127.
 	MaxSubscriptionsPerConn int
 
 	// DialTimeout limits one connection attempt, including the handshake and authentication. Defaults to 3s.
@@ -235,11 +239,14 @@ func (c *Config) liveness() pool.Liveness {
 	return l
 }
 
+// dialerConfig returns the settings of the transports. c must not have the defaults applied.
 func (c *Config) dialerConfig() *dialer.Config {
+	f := c.withDefaults()
 	return &dialer.Config{
-		Transport: string(c.Transport), StreamWindow: c.StreamWindow, MaxSubscriptionsPerConn: c.MaxSubscriptionsPerConn,
-		DialTimeout: c.DialTimeout, KeepAlive: c.KeepAlive, IdleTimeout: c.IdleTimeout, SilenceTimeout: c.SilenceTimeout,
-		Peers: c.Peers, Network: c.Network, Log: c.Log,
+		Transport: string(f.Transport), MaxSubscriptionsPerConn: f.MaxSubscriptionsPerConn,
+		StreamWindow: f.StreamWindow, MaxStreamWindow: cmp.Or(c.StreamWindow, maxStreamWindow),
+		DialTimeout: f.DialTimeout, KeepAlive: f.KeepAlive, IdleTimeout: f.IdleTimeout, SilenceTimeout: f.SilenceTimeout,
+		Peers: f.Peers, Network: f.Network, Log: f.Log,
 	}
 }
 

@@ -63,6 +63,30 @@ func TestKeepAliveIsBelowHalfOfTheIdleTimeout(t *testing.T) {
 	}
 }
 
+func TestOnlyAnUnsetStreamWindowGrows(t *testing.T) {
+	for configured, largest := range map[uint64]uint64{0: maxStreamWindow, DefaultStreamWindow: DefaultStreamWindow} {
+		q := dialer.QUICConfig((&Config{StreamWindow: configured}).dialerConfig())
+		if q.InitialStreamReceiveWindow != DefaultStreamWindow || q.MaxStreamReceiveWindow != largest {
+			t.Errorf("StreamWindow %d: window %d..%d", configured, q.InitialStreamReceiveWindow, q.MaxStreamReceiveWindow)
+		}
+		if stalled := (DefaultMaxSubscriptionsPerConn + 1) * largest; q.InitialConnectionReceiveWindow*3/4 < stalled {
+			t.Errorf("StreamWindow %d: connection window %d does not cover %d bytes", configured, q.InitialConnectionReceiveWindow, stalled)
+		}
+	}
+}
+
+func TestDeviceDefaults(t *testing.T) {
+	device := Config{Device: true}
+	if f, l := device.withDefaults(), device.liveness(); f.Transport != TransportAuto || f.DialTimeout != deviceDialTimeout || l.ProbeInterval != 25*time.Second {
+		t.Errorf("transport %s, dial timeout %v, %+v", f.Transport, f.DialTimeout, l)
+	}
+	explicit := Config{Device: true, Transport: TransportTCP, KeepAlive: time.Minute, SilenceTimeout: time.Second}
+	f, l := explicit.withDefaults(), explicit.liveness()
+	if f.Transport != TransportTCP || f.KeepAlive != time.Minute || f.IdleTimeout < 2*time.Minute || l.ProbeInterval != 0 || l.SilenceTimeout != time.Second {
+		t.Errorf("transport %s, keep-alive %v, idle timeout %v, %+v", f.Transport, f.KeepAlive, f.IdleTimeout, l)
+	}
+}
+
 func TestPublisherConfigValidate(t *testing.T) {
 	tests := []struct {
 		name string

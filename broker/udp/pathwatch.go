@@ -15,6 +15,8 @@ const (
 	// minUnackedBytes is how much must be sent before PathWatch expects an ACK: two full packets. A smaller amount may
 	// consist of ACK-only packets, which the peer does not acknowledge.
 	minUnackedBytes = 2 * 1280
+	// outageChecks is the number of consecutive checks without a received packet that suggests an outage in both directions.
+	outageChecks = 2
 )
 
 // PathWatch detects a path that drops a connection's outgoing packets while incoming packets still arrive. That happens
@@ -30,6 +32,9 @@ type PathWatch struct {
 	ackDueSince      time.Time        // time of the last check at which no acknowledgement was due
 	receivedBaseline uint64           // packets received when an acknowledgement first became due
 	hasBaseline      bool             // whether receivedBaseline has been recorded
+	received         uint64           // packets received at the last check
+	quietChecks      int              // consecutive checks without a received packet
+	restarted        bool             // whether the timeout has been restarted after an outage
 }
 
 // AckDue reports whether the last call to Dead found unacknowledged data.
@@ -39,12 +44,20 @@ func (w *PathWatch) AckDue() bool { return w.hasBaseline }
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}
 	if !w.started || rtt != w.rtt {
-		*w = PathWatch{started: true, rtt: rtt, ackDueSince: now, sentAtLastAck: s.BytesSent}
+		*w = PathWatch{started: true, rtt: rtt, ackDueSince: now, sentAtLastAck: s.BytesSent, received: s.PacketsReceived}
 		return false
+	}
+	outageEnded := w.quietChecks >= outageChecks && s.PacketsReceived != w.received
+	if w.quietChecks++; s.PacketsReceived != w.received {
+		w.received, w.quietChecks = s.PacketsReceived, 0
 	}
 	if s.BytesSent < w.sentAtLastAck+minUnackedBytes { // no ACK is due yet, so restart the timeout
 		w.ackDueSince = now
 		return false
+	}
+	if outageEnded && !w.restarted {
+		// Retransmissions have backed off during the outage, so the next one may be as far away as the outage was long.
+		w.restarted, w.ackDueSince = true, now.Add(PathWatchInterval)
 	}
 	if !w.hasBaseline {
 		// On a working path, any packet that the peer sends from now on acknowledges the earlier data.

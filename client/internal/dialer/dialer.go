@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -42,7 +43,7 @@ const (
 // IdleTimeout are 0, the caller must probe the connections.
 type Config struct {
 	Transport                                           string
-	StreamWindow                                        uint64
+	StreamWindow, MaxStreamWindow                       uint64
 	MaxSubscriptionsPerConn                             int
 	DialTimeout, KeepAlive, IdleTimeout, SilenceTimeout time.Duration
 	Peers                                               *transport.PeerDialer
@@ -55,39 +56,30 @@ type Dialer struct {
 	transport string
 	quic      *quic.Config
 	tcp       *tcpmux.Config
-	endpoint  *quic.Transport // nil if the transport is TCP
 	peers     *transport.PeerDialer
 	network   network.Host
-	tcpConns  sync.WaitGroup
+	log       *slog.Logger
+	reported  atomic.Bool    // whether a UDP socket has had its limitations logged
+	sockets   sync.WaitGroup // counts the connections whose sockets are open
 }
 
-// New returns a Dialer. Unless the transport is TCP, it opens the UDP socket that all QUIC connections share.
-func New(ctx context.Context, cfg *Config) (*Dialer, error) {
-	d := &Dialer{transport: cfg.Transport, quic: QUICConfig(cfg), tcp: tcpConfig(cfg), peers: cfg.Peers, network: cfg.Network}
-	if d.transport == transportTCP {
-		return d, nil
-	}
-	socket, err := listenUDP(ctx, cfg)
-	switch {
-	case err != nil && d.transport != transportQUIC:
-		cfg.Log.Warn("failed to open a UDP socket; using TCP", "error", err)
-		d.transport = transportTCP
-		return d, nil
-	case err != nil:
-		return nil, err
-	}
-	d.endpoint = &quic.Transport{Conn: socket}
-	return d, nil
+// New returns a Dialer.
+func New(cfg *Config) *Dialer {
+	return &Dialer{transport: cfg.Transport, quic: QUICConfig(cfg), tcp: tcpConfig(cfg), peers: cfg.Peers, network: cfg.Network, log: cfg.Log}
 }
 
 // listenUDP opens a wildcard socket, which is dual-stack, or IPv4 on a host without IPv6.
-func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
-	if cfg.Network != nil {
-		return cfg.Network.ListenPacket(":0")
+func (d *Dialer) listenUDP(ctx context.Context) (net.PacketConn, error) {
+	if d.network != nil {
+		return d.network.ListenPacket(":0")
 	}
-	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: cfg.Log})
+	log := d.log
+	if d.reported.Swap(true) {
+		log = slog.New(slog.DiscardHandler)
+	}
+	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: log})
 	if err == nil && !report.GSO {
-		cfg.Log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
+		log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
 	}
 	return socket, err
 }
@@ -95,6 +87,7 @@ func listenUDP(ctx context.Context, cfg *Config) (net.PacketConn, error) {
 // Dial connects to a resolved address. If checkPort is set, a QUIC handshake fails as soon as the port is found closed.
 func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
 	order := dialOrder(d.transport)
+	var tcpErr error
 	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
 		conf := conf
 		if name != order[0] {
@@ -102,7 +95,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkP
 			conf.ClientSessionCache = nil // the cache has one session per server name, so reserve it for the preferred transport
 		}
 		if name == transportTCP {
-			return d.dialTCP(ctx, addr, conf)
+			var link transport.Conn
+			link, tcpErr = d.dialTCP(ctx, addr, conf)
+			return link, tcpErr
 		}
 		if checkPort {
 			var stop func()
@@ -123,6 +118,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkP
 	if failed, ok := errors.AsType[*AllFailedError](err); ok {
 		return nil, errors.Join(failed.Errs...)
 	}
+	if err != nil && errors.As(tcpErr, new(*tls.CertificateVerificationError)) {
+		return nil, errors.Join(tcpErr, err) // QUIC's timeout alone would hide the likely cause
+	}
 	return link, err
 }
 
@@ -137,15 +135,34 @@ func dialOrder(setting string) []string {
 	return []string{setting}
 }
 
+// dialQUIC connects from a socket of its own. A new source port gets past a NAT that has stopped forwarding the old one.
 func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {
 	to, err := udpAddr(addr)
 	if err != nil {
 		return nil, err
 	}
-	c, err := d.endpoint.Dial(ctx, to, conf, d.quic)
+	socket, err := d.listenUDP(ctx)
 	if err != nil {
 		return nil, err
 	}
+	endpoint := &quic.Transport{Conn: socket}
+	closeSocket := func() { _, _ = endpoint.Close(), socket.Close() } // no data is pending, so an error is irrelevant
+	settings := d.quic
+	if d.network == nil && to.IP.IsLoopback() {
+		// quic-go would mistake the queueing on a busy host for a long link.
+		settings = settings.Clone()
+		settings.MaxStreamReceiveWindow = settings.InitialStreamReceiveWindow
+	}
+	c, err := endpoint.Dial(ctx, to, conf, settings)
+	if err != nil {
+		closeSocket()
+		return nil, err
+	}
+	d.sockets.Add(1)
+	context.AfterFunc(c.Context(), func() {
+		defer d.sockets.Done()
+		closeSocket()
+	})
 	return transport.QUIC{Conn: c}, nil
 }
 
@@ -154,7 +171,7 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 	if err != nil {
 		return nil, err
 	}
-	d.tcpConns.Go(func() { <-c.Done() })
+	d.sockets.Go(func() { <-c.Done() })
 	return c, nil
 }
 
@@ -169,35 +186,30 @@ func (d *Dialer) dialMux(ctx context.Context, addr string, conf *tls.Config) (*t
 	return tcpmux.Client(ctx, secured, d.tcp)
 }
 
-// Close waits for the TCP connections to end and closes the UDP socket. The caller must have closed all connections.
-func (d *Dialer) Close() error {
-	d.tcpConns.Wait()
-	if d.endpoint == nil {
-		return nil
-	}
-	return errors.Join(d.endpoint.Close(), d.endpoint.Conn.Close())
-}
+// Wait waits until the sockets of all connections are closed. The caller must have closed the connections.
+func (d *Dialer) Wait() { d.sockets.Wait() }
 
 func tcpConfig(cfg *Config) *tcpmux.Config {
 	return &tcpmux.Config{
-		StreamWindow:  int64(cfg.StreamWindow),
-		ConnWindow:    int64(connectionWindow(cfg)),
-		MaxUniStreams: int64(cfg.MaxSubscriptionsPerConn) + uniStreamMargin,
-		KeepAlive:     cmp.Or(cfg.KeepAlive, probedIdleTimeout/2),
-		IdleTimeout:   cmp.Or(cfg.IdleTimeout, probedIdleTimeout),
-		Heartbeat:     min(cmp.Or(cfg.KeepAlive, wire.MinProbeInterval), cfg.SilenceTimeout/3),
+		StreamWindow:    int64(cfg.StreamWindow),
+		MaxStreamWindow: int64(cfg.MaxStreamWindow),
+		ConnWindow:      int64(connectionWindow(cfg)),
+		MaxUniStreams:   int64(cfg.MaxSubscriptionsPerConn) + uniStreamMargin,
+		KeepAlive:       cmp.Or(cfg.KeepAlive, probedIdleTimeout/2),
+		IdleTimeout:     cmp.Or(cfg.IdleTimeout, probedIdleTimeout),
+		Heartbeat:       min(cmp.Or(cfg.KeepAlive, wire.MinProbeInterval), cfg.SilenceTimeout/3),
 	}
 }
 
 // connectionWindow returns a receive window large enough that stalled subscribers cannot block the others. Unread bytes
-// count against the connection, so the window must cover all streams at once. A further quarter must stay free, because
+// count against the connection, so the window must cover all streams at their largest. A further quarter must stay free, because
 // quic-go grants new credit only after a quarter of the window has been read.
 func connectionWindow(cfg *Config) uint64 {
-	streams := uint64(cfg.MaxSubscriptionsPerConn+1) * cfg.StreamWindow
+	streams := uint64(cfg.MaxSubscriptionsPerConn+1) * cfg.MaxStreamWindow
 	return (streams*4 + 2) / 3
 }
 
-// QUICConfig returns the QUIC settings. The receive windows are fixed, which disables auto-tuning.
+// QUICConfig returns the QUIC settings. quic-go doubles a stream's window if it is read within four round trips.
 func QUICConfig(cfg *Config) *quic.Config {
 	connWindow := connectionWindow(cfg)
 	return &quic.Config{
@@ -207,7 +219,7 @@ func QUICConfig(cfg *Config) *quic.Config {
 		MaxIdleTimeout:                 cmp.Or(cfg.IdleTimeout, probedIdleTimeout),
 		KeepAlivePeriod:                cfg.KeepAlive,
 		InitialStreamReceiveWindow:     cfg.StreamWindow,
-		MaxStreamReceiveWindow:         cfg.StreamWindow,
+		MaxStreamReceiveWindow:         cfg.MaxStreamWindow,
 		InitialConnectionReceiveWindow: connWindow,
 		MaxConnectionReceiveWindow:     connWindow,
 		MaxIncomingStreams:             -1,

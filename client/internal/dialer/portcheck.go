@@ -23,7 +23,7 @@ const (
 var errPortClosed = fmt.Errorf("no broker listens on the UDP port: %w", syscall.ECONNREFUSED)
 
 // PortClosed reports whether a host rejects datagrams to addr, as it does once a broker's process has died. This gives
-// QUIC the equivalent of a TCP reset. The check opens its own socket, because the client's shared socket is unconnected
+// QUIC the equivalent of a TCP reset. The check opens its own socket, because a connection's socket is unconnected
 // and receives no ICMP errors. ICMP errors can be forged, so callers check only a broker that is already unresponsive.
 func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, portCheckWait)

@@ -11,8 +11,11 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// windowBytes is the number of unread bytes at which a TCP write blocks.
+// windowBytes is the default number of unread bytes at which a TCP write blocks.
 const windowBytes = 512 << 10
+
+// SetTCPWindow sets the number of unread bytes, including those in flight, at which a TCP write blocks.
+func (n *Network) SetTCPWindow(size int) { n.applyChange(func() { n.windowBytes = size }) }
 
 // segment is the data of one write. A segment with nil data marks the end of the connection.
 type segment struct {
@@ -26,11 +29,12 @@ type conn struct {
 	addr *net.TCPAddr
 	peer *conn
 
-	in       []segment
-	inBytes  int
-	err      error     // non-nil once this end has closed or failed
-	endedAt  time.Time // time at which the peer sees that this end has closed
-	stranded bool
+	in         []segment
+	inBytes    int
+	err        error     // non-nil once this end has closed or failed
+	endedAt    time.Time // time at which the peer sees that this end has closed
+	stranded   bool
+	wasBlocked bool // the result of blocked at the last change of the rules
 
 	readDeadline, writeDeadline time.Time
 	readable, writable          signal
@@ -96,14 +100,14 @@ func (c *conn) Write(p []byte) (written int, _ error) {
 		if c.peer.err != nil && !c.peer.blocked() {
 			reset = c.peer.endedAt
 		}
-		switch free := windowBytes - c.peer.inBytes; {
+		switch free := n.windowBytes - c.peer.inBytes; {
 		case c.err != nil:
 			return written, opError("write", "tcp", c.err)
 		case expired(c.writeDeadline):
 			return written, opError("write", "tcp", os.ErrDeadlineExceeded)
 		case expired(reset):
 			return written, opError("write", "tcp", syscall.EPIPE)
-		case free == 0:
+		case free <= 0:
 			n.wait(&c.writable, reset, c.writeDeadline)
 		default:
 			data := bytes.Clone(p[written:min(len(p), written+free)])

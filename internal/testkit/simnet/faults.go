@@ -106,6 +106,7 @@ func (n *Network) applyRules() {
 	n.changed.notify()
 	for c := range n.conns {
 		c.updateUserTimeout()
+		c.updateBackoff()
 		c.wake()
 	}
 }
@@ -118,6 +119,7 @@ func (n *Network) isCut(l link) bool {
 
 // transit returns the delay of one write, and whether it is lost. The caller holds mu.
 func (n *Network) transit(l link) (delay time.Duration, lost bool) {
+	n.writes[l.from]++
 	r := n.links[l]
 	delay = Latency + r.delay
 	if r.jitter > 0 {

@@ -112,13 +112,14 @@ func (h *Host) DialContext(ctx context.Context, protocol, addr string) (net.Conn
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var connected time.Time
+	began := time.Now()
 	for ctx.Err() == nil {
 		there, back := link{h.name, n.owners[port]}, link{n.owners[port], h.name}
 		switch {
 		case h.dead, n.isCut(there), n.isCut(back):
 			connected = time.Time{}
 		case connected.IsZero():
-			connected = time.Now().Add(2*Latency + n.links[there].delay + n.links[back].delay)
+			connected = n.nextTransmission(began, synRTO).Add(2*Latency + n.links[there].delay + n.links[back].delay)
 		case expired(connected) && n.listeners[port] == nil:
 			return nil, opError("dial", protocol, syscall.ECONNREFUSED)
 		case expired(connected):

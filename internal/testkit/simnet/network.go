@@ -32,6 +32,9 @@ type Network struct {
 	conns          map[*conn]struct{}
 	probeMTU       bool
 	oversizedCount int
+	backoff        bool
+	windowBytes    int
+	writes         map[string]int // by host name
 }
 
 // New returns a network without faults. The seed determines jitter and losses.
@@ -40,7 +43,15 @@ func New(seed uint64) *Network {
 		rand:  rand.New(rand.NewPCG(seed, 0)), //nolint:gosec // it must be repeatable
 		hosts: map[string]*Host{}, links: map[link]rule{}, isolated: map[string]bool{}, lastPort: firstPort, owners: map[int]string{},
 		listeners: map[int]*listener{}, sockets: map[int]*packetConn{}, conns: map[*conn]struct{}{},
+		windowBytes: windowBytes, writes: map[string]int{},
 	}
+}
+
+// Writes returns the number of datagrams and TCP writes that a host has sent.
+func (n *Network) Writes(name string) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.writes[name]
 }
 
 func (n *Network) allocatePort(owner string) int {

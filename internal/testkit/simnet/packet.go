@@ -23,6 +23,8 @@ type datagram struct {
 type packetConn struct {
 	host     *Host
 	addr     *net.UDPAddr
+	public   *net.UDPAddr // the address that peers see
+	cutFrom  []string     // the hosts that DropFlows has cut this socket off from
 	remote   *net.UDPAddr // the peer of a connected socket; otherwise nil
 	in       []datagram   // received datagrams, ordered by arrival time
 	inBytes  int
@@ -56,7 +58,7 @@ func (h *Host) listenPacket(addr string, remote *net.UDPAddr) (*packetConn, erro
 		return nil, err
 	}
 	c := &packetConn{host: h, addr: &net.UDPAddr{IP: loopback, Port: port}, remote: remote}
-	h.n.sockets[port] = c
+	c.public, h.n.sockets[port] = c.addr, c
 	return c, nil
 }
 
@@ -102,8 +104,9 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 	delay += delayNoise()
 	switch receiver := n.sockets[addr.Port]; {
 	case lost || n.isCut(there) || n.dropOversized(there, len(p)):
+	case slices.Contains(c.cutFrom, there.to), receiver != nil && slices.Contains(receiver.cutFrom, there.from):
 	case receiver != nil:
-		receiver.receive(datagram{bytes.Clone(p), c.addr, time.Now().Add(delay)})
+		receiver.receive(datagram{bytes.Clone(p), c.public, time.Now().Add(delay)})
 	case c.remote != nil && !n.isCut(link{there.to, there.from}):
 		c.receive(datagram{at: time.Now().Add(2 * delay)})
 	}
@@ -148,7 +151,7 @@ func (c *packetConn) Close() error {
 func (c *packetConn) close() {
 	if !c.closed {
 		c.closed = true
-		delete(c.host.n.sockets, c.addr.Port)
+		delete(c.host.n.sockets, c.public.Port)
 		c.readable.notify()
 	}
 }

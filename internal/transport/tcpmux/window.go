@@ -8,6 +8,9 @@ import (
 // slowReaderThreshold is the time since the last credit grant after which creditDue treats a reader as slow.
 const slowReaderThreshold = 100 * time.Millisecond
 
+// minLongLinkRTT is the round-trip time from which a client's stream windows may grow.
+const minLongLinkRTT = 5 * time.Millisecond
+
 // window is the receiver's flow-control state for a stream or a connection. credit + unread <= size.
 type window struct {
 	size   int64
@@ -52,15 +55,21 @@ func (c *Conn) updateWindow(streamWindow int64) {
 	}
 }
 
-// returnCredit frees the credit of n bytes that were read or discarded. If two grants fall within two round trips, the
-// stream's window is limiting throughput, so it doubles, up to MaxStreamWindow. The caller holds mu.
+// limitsThroughput reports whether a stream's window is too small, which is the case if two grants fall within two round
+// trips. A client buffers for many subscriptions, so it also requires a long link and a reader that keeps up.
+func (w *window) limitsThroughput(side uint32, sinceGrant, rtt time.Duration) bool {
+	return sinceGrant < 2*rtt && (side == serverSide || rtt >= minLongLinkRTT && w.unread < w.size/4)
+}
+
+// returnCredit frees the credit of n bytes that were read or discarded. A window that limits throughput doubles, up to
+// MaxStreamWindow. The caller holds mu.
 func (s *stream) returnCredit(n int64) {
 	c, w := s.conn, &s.window
 	w.unread -= n
 	c.window.unread -= n
 	if s.creditDue() {
 		now := c.socket.age()
-		if now-s.lastGrant < 2*c.rtt {
+		if w.limitsThroughput(c.side, now-s.lastGrant, c.rtt) {
 			w.size = max(w.size, min(2*w.size, c.cfg.MaxStreamWindow, c.window.size))
 		}
 		s.lastGrant = now

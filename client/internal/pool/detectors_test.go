@@ -1,0 +1,67 @@
+package pool
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestProbePlan(t *testing.T) {
+	heard := time.Unix(1000, 0)
+	for name, tt := range map[string]struct {
+		usage    usage
+		interval time.Duration
+		jitter   float64
+		want     time.Duration
+	}{
+		"idle":                      {usage{}, maxProbeInterval, 0, 25 * time.Second},
+		"jitter":                    {usage{}, maxProbeInterval, 1, 20 * time.Second},
+		"no jitter at the minimum":  {usage{}, minProbeInterval, 1, minProbeInterval},
+		"just published":            {usage{lastPublish: heard}, maxProbeInterval, 0, minProbeInterval},
+		"published a while ago":     {usage{lastPublish: heard.Add(-5 * time.Second)}, maxProbeInterval, 0, 5 * time.Second},
+		"records have stopped":      {usage{records: pauseDetector{last: heard}}, maxProbeInterval, 0, 2 * silenceInterval},
+		"the pause has had a probe": {usage{records: pauseDetector{last: heard.Add(-time.Hour)}}, maxProbeInterval, 0, 25 * time.Second},
+	} {
+		plan := probePlan{heard: heard, lastProbe: heard.Add(-time.Minute), jitter: tt.jitter}
+		if got := plan.next(&tt.usage, tt.interval, 0).Sub(heard); got != tt.want {
+			t.Errorf("%s: probe after %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestLatestProbeIntervalApplies(t *testing.T) {
+	var cn Conn
+	cn.SetProbeInterval(5*time.Second, 7)
+	cn.SetProbeInterval(10*time.Second, 3)
+	if got := cn.ProbeInterval(); got != 5*time.Second {
+		t.Errorf("got %v after a reordered message", got)
+	}
+	cn.SetProbeInterval(time.Hour, 11)
+	if got := cn.ProbeInterval(); got != maxProbeInterval {
+		t.Errorf("got %v, want the limit", got)
+	}
+}
+
+func TestSuspensionCausesProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		suspendedAt := time.Now().Add(11 * time.Second)
+		w := &suspendWatch{wallClock: func() time.Time {
+			if time.Now().After(suspendedAt) {
+				return time.Now().Add(time.Hour)
+			}
+			return time.Now()
+		}}
+		var cn Conn
+		defer w.watch(&cn)()
+		wake := make(chan struct{}, 1)
+		cn.activity.sleep(&usage{}, time.Now().Add(maxProbeInterval), 0, wake)
+		<-wake
+		if late := time.Since(suspendedAt); late < 0 || late > suspendCheckInterval {
+			t.Errorf("the monitor woke %v after the suspension", late)
+		}
+		u, plan := cn.activity.snapshot(), probePlan{heard: suspendedAt}
+		if at := plan.next(&u, maxProbeInterval, 0); at.After(time.Now()) {
+			t.Errorf("the probe is due in %v", time.Until(at))
+		}
+	})
+}
