@@ -28,5 +28,8 @@ func (r *Reader) Init(conn net.Conn) { r.conn = conn }
 
 func (r *Reader) Read(p []byte) (int, error) { return r.conn.Read(p) }
 
-// Await does nothing, because Read never returns ErrWouldBlock.
-func (*Reader) Await() {}
+// Park returns false.
+func (*Reader) Park(func()) bool { return false }
+
+// Interrupt does nothing.
+func (*Reader) Interrupt() {}

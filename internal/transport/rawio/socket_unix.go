@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -56,6 +57,11 @@ type Reader struct {
 	p       []byte
 	n       int
 	err     error
+
+	resume      func()
+	fd          int32 // the key of a parked reader; guarded by the poller's mutex
+	interrupted atomic.Bool
+
 	// NoWait makes Read return ErrWouldBlock instead of waiting. It has no effect without a file descriptor.
 	NoWait bool
 }
@@ -91,10 +97,20 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return r.n, nil
 }
 
-// Await blocks until Read has data or an error to return. It fits the smallest goroutine stack. Call it only after Read
-// has returned ErrWouldBlock.
-func (r *Reader) Await() {
-	_ = r.raw.Read(sysReadable) // Read reports a closed socket or an expired deadline too
+// Park calls resume on a new goroutine when the socket is readable or Interrupt is called. No goroutine waits in the
+// meantime. If the socket cannot be parked, Park returns false and the caller must wait in Read. Call Park only after
+// Read has returned ErrWouldBlock.
+func (r *Reader) Park(resume func()) bool {
+	r.resume = resume
+	return parked.add(r)
+}
+
+// Interrupt resumes a parked reader and makes later calls of Park fail. A parked reader does not notice a deadline or
+// the closing of its socket, so the owner must also call Interrupt. It may be called from any goroutine.
+func (r *Reader) Interrupt() {
+	if !r.interrupted.Swap(true) && r.raw != nil {
+		parked.interrupt(r)
+	}
 }
 
 func rawSocket(conn net.Conn) syscall.RawConn {

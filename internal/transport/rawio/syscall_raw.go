@@ -14,13 +14,6 @@ import (
 func sysRead(fd uintptr, p []byte) (int, error)  { return rawCall(unix.SYS_RECVFROM, fd, p) }
 func sysWrite(fd uintptr, p []byte) (int, error) { return rawCall(unix.SYS_SENDTO, fd, p) }
 
-// sysReadable reports whether a read would return data or an error.
-func sysReadable(fd uintptr) bool {
-	poll, timeout := unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}, unix.Timespec{}
-	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, uintptr(unsafe.Pointer(&timeout)), 0, 0, 0) //nolint:gosec // system call arguments
-	return n != 0
-}
-
 // rawCall makes a system call without notifying the Go scheduler, which is safe on a non-blocking socket. An ordinary
 // call wakes the runtime's sysmon thread, which hands the processor to another thread during a long write.
 func rawCall(trap, fd uintptr, p []byte) (int, error) {

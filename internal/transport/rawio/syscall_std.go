@@ -2,20 +2,10 @@
 
 package rawio
 
-import (
-	"syscall"
-
-	"golang.org/x/sys/unix"
-)
+import "syscall"
 
 // These are ordinary system calls. macOS has no raw system calls, and the race detector needs ordinary ones to see that
 // a write happens before the peer's read.
 
 func sysRead(fd uintptr, p []byte) (int, error)  { return syscall.Read(int(fd), p) }
 func sysWrite(fd uintptr, p []byte) (int, error) { return syscall.Write(int(fd), p) }
-
-// sysReadable reports whether a read would return data or an error.
-func sysReadable(fd uintptr) bool {
-	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-	return n != 0
-}

@@ -73,7 +73,7 @@ func (c *Conn) start(peer settings, closed func()) {
 	}
 	c.idleTimer = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
 	c.onClosed = closed
-	go c.readLoop()
+	go c.readLoop(false)
 }
 
 // release frees the socket and reports the end of the connection. The read loop calls it last.

@@ -11,6 +11,6 @@
 //   - No mutex is held while waiting for the network.
 //   - Data is copied only once it has credit and the socket has no backlog. A stalled stream therefore holds no send
 //     buffer, and a stalled connection holds one write plus control frames.
-//   - An idle connection has one goroutine and no pooled buffer. If the peer has no stream to send on, that goroutine
-//     has a stack of the initial size, and the TLS read buffers are freed.
+//   - An idle connection has at most one goroutine and no pooled buffer. If a client has no stream to send on, the
+//     server frees its TLS read buffers, and on Linux it has no goroutine.
 package tcpmux

@@ -22,49 +22,57 @@ func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
 
 func (c *Conn) lostErr(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
 
-// readLoop reads until the connection ends or becomes quiet. A quiet connection waits on a new goroutine, because the
-// runtime never shrinks a used stack back to its initial size.
-func (c *Conn) readLoop() {
-	err := c.readFrames()
-	if errors.Is(err, rawio.ErrWouldBlock) {
-		releaseReadBuffers(c.secure)
-		go c.awaitFrames()
-		return
+// errParked ends the goroutine of the read loop while the connection stays open.
+var errParked = errors.New("the connection is parked")
+
+// readLoop reads until the connection ends or is parked.
+func (c *Conn) readLoop(quiet bool) {
+	if err := c.readFrames(quiet); !errors.Is(err, errParked) {
+		c.fail(err, nil)
+		c.release()
 	}
-	c.fail(err, nil)
-	c.release()
 }
 
-func (c *Conn) awaitFrames() {
-	c.socket.reader.Await()
-	c.readLoop()
+// isQuiet reports whether the frame after h is likely to be a long way off. That is so for a client that has no stream
+// to send data on, such as a subscriber, unless it is returning credit for a high rate of records.
+func (c *Conn) isQuiet(h header) bool {
+	return c.side == serverSide && c.receiving.Load() == 0 && h.typ != frameStreamCredit && h.typ != frameConnCredit
 }
 
-// readHeader reads the next frame header. It returns rawio.ErrWouldBlock if the connection is quiet: no byte of the
-// header has arrived, and the peer has no stream to send data on.
-func (c *Conn) readHeader(buf *[headerLen]byte) error {
-	c.socket.reader.NoWait = c.receiving.Load() == 0
+// readHeader reads the next frame header. If none has arrived on a quiet connection, it parks the connection and
+// returns errParked. The read loop then continues on a new goroutine.
+func (c *Conn) readHeader(buf *[headerLen]byte, quiet bool) error {
+	reader := &c.socket.reader
+	reader.NoWait = quiet
 	n, err := c.secure.Read(buf[:])
-	c.socket.reader.NoWait = false
-	if n > 0 || err == nil {
+	reader.NoWait = false
+	wouldBlock := errors.Is(err, rawio.ErrWouldBlock)
+	if n == 0 && wouldBlock {
+		releaseReadBuffers(c.secure)
+		if reader.Park(func() { c.readLoop(true) }) {
+			return errParked
+		}
+	}
+	if n > 0 || err == nil || wouldBlock {
 		_, err = io.ReadFull(c.secure, buf[n:])
 	}
-	if err != nil && !errors.Is(err, rawio.ErrWouldBlock) {
+	if err != nil {
 		return c.lostErr(err)
 	}
-	return err
+	return nil
 }
 
 // readFrames dispatches frames until the socket fails, the peer closes the connection or violates the protocol, or the
-// connection is quiet. After a local close, it discards the frames.
-func (c *Conn) readFrames() error {
+// connection is parked. After a local close, it discards the frames.
+func (c *Conn) readFrames(quiet bool) error {
 	var buf [headerLen]byte
 	for {
-		err := c.readHeader(&buf)
+		err := c.readHeader(&buf, quiet)
 		if err != nil {
 			return err
 		}
-		switch h := parseHeader(&buf); h.typ {
+		h := parseHeader(&buf)
+		switch h.typ {
 		case frameData:
 			err = c.readData(h)
 		case frameClose:
@@ -81,6 +89,7 @@ func (c *Conn) readFrames() error {
 		if err != nil {
 			return err
 		}
+		quiet = c.isQuiet(h)
 	}
 }
 

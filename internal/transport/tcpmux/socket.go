@@ -140,6 +140,7 @@ func (s *socket) fail(err error) {
 // expireAfter makes reads and writes fail after d.
 func (s *socket) expireAfter(d time.Duration) {
 	_ = s.SetDeadline(time.Now().Add(d)) // SetDeadline fails only if the socket is already closed
+	s.reader.Interrupt()
 }
 
 func (s *socket) writeError() error {

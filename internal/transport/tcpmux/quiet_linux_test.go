@@ -1,5 +1,3 @@
-//go:build linux || darwin
-
 package tcpmux
 
 import (
@@ -10,6 +8,7 @@ import (
 	"io"
 	"net"
 	"reflect"
+	"regexp"
 	"runtime"
 	"testing"
 
@@ -19,12 +18,21 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// awaitQuiet waits until n read loops are blocked on a new goroutine.
-func awaitQuiet(t *testing.T, n int) {
+// awaitReadLoops waits until exactly n goroutines run a read loop, and all of them are blocked.
+func awaitReadLoops(t *testing.T, n int) {
 	t.Helper()
+	readLoop := regexp.MustCompile(`\(\*Conn\)\.(readLoop|start)|\(\*poller\)\.resume`) // also matches "created by"
 	stacks := make([]byte, 1<<20)
-	testkit.Eventually(t, "the connections are quiet", func() bool {
-		return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("rawio.(*Reader).Await(")) == n
+	testkit.Eventually(t, "the read loops are blocked or parked", func() bool {
+		left := n
+		for stack := range bytes.SplitSeq(stacks[:runtime.Stack(stacks, true)], []byte("\n\n")) {
+			if readLoop.Match(stack) {
+				if left--; !bytes.Contains(stack, []byte("[IO wait")) {
+					return false
+				}
+			}
+		}
+		return left == 0
 	})
 }
 
@@ -39,7 +47,7 @@ func TestQuietConnectionFreesTLSBuffersAndResumes(t *testing.T) {
 		transfer(t, opened, accepted, 2*testWindow)
 		end(opened)
 		end(accepted)
-		awaitQuiet(t, 2)
+		awaitReadLoops(t, 1) // only the client's
 	}
 	server.socket.expireAfter(0)
 	if err := closeReason(server); !errors.Is(err, net.ErrClosed) {
@@ -83,27 +91,44 @@ func TestQuietConnectionKeepsPartialRecord(t *testing.T) {
 	testkit.Must(t, err)
 	server := closeAtEnd(t, accepted.(*Conn))
 
-	held.hold = true
-	_, err = client.Write(header{framePing, 0, 0}.append(nil))
-	testkit.Must(t, err)
+	for _, held.hold = range []bool{false, true} {
+		_, err = client.Write(header{framePing, 0, 0}.append(nil))
+		testkit.Must(t, err)
+	}
 	for _, part := range [][]byte{held.held[:2], held.held[2:9], held.held[9:]} {
-		awaitQuiet(t, 1)
+		awaitReadLoops(t, 0)
 		reads := server.socket.reads.Load()
 		_, err = raw.Write(part)
 		testkit.Must(t, err)
 		testkit.Eventually(t, "the part has been read", func() bool { return server.socket.reads.Load() > reads })
 	}
 	var buf [headerLen]byte
-	_, err = io.ReadFull(client, buf[:])
-	testkit.Must(t, err)
-	if h := parseHeader(&buf); h.typ != framePong {
-		t.Errorf("got frame type %d, want PONG", h.typ)
+	for range 2 {
+		_, err = io.ReadFull(client, buf[:])
+		testkit.Must(t, err)
+		if h := parseHeader(&buf); h.typ != framePong {
+			t.Errorf("got frame type %d, want PONG", h.typ)
+		}
 	}
+}
+
+func TestConnectionThatReturnsCreditIsNotParked(t *testing.T) {
+	client, server := tcpPair(t, testConfig())
+	out, err := server.OpenUniStream(t.Context())
+	testkit.Must(t, err)
+	server.flush()
+	in, err := client.AcceptUniStream(t.Context())
+	testkit.Must(t, err)
+	client.sendLiveness(framePing)
+	awaitReadLoops(t, 1)
+	transfer(t, out, in, 2*testWindow)
+	awaitReadLoops(t, 2)
 }
 
 func TestHandleStreamsReportsEarlierClose(t *testing.T) {
 	client, server := tcpPair(t, testConfig())
-	awaitQuiet(t, 2)
+	client.sendLiveness(framePing)
+	awaitReadLoops(t, 1)
 	testkit.Must(t, client.CloseWithError(7, ""))
 	if e, ok := errors.AsType[*quic.ApplicationError](closeReason(server)); !ok || e.ErrorCode != 7 {
 		t.Errorf("the quiet connection ended with %v", context.Cause(server.Context()))
