@@ -102,11 +102,15 @@ func (w *pauseDetector) probeAt(minPause time.Duration) time.Time {
 	return w.last.Add(max(2*(w.usual+silenceInterval), minPause))
 }
 
+// probeSlot is the spacing of the wall-clock times at which long intervals end. Waking an idle broker costs several times
+// as much as a probe, so the probes of a slot share one wake-up, as far as the clients' clocks agree.
+const probeSlot = 250 * time.Millisecond
+
 // probePlan decides when an idle connection needs a probe.
 type probePlan struct {
 	heard     time.Time // the earliest time at which the broker's last packet can have arrived
 	lastProbe time.Time
-	// jitter, from 0 to 1, shortens a long interval by up to a fifth, so that clients do not probe in step.
+	// jitter, from 0 to 1, shortens a long interval by up to a fifth, which spreads clients over the slots.
 	jitter float64
 }
 
@@ -120,6 +124,9 @@ func (p *probePlan) next(u *usage, interval, minPause time.Duration) time.Time {
 		wait = min(wait, p.heard.Sub(u.lastPublish))
 	}
 	at := p.heard.Add(max(wait, min(interval, minProbeInterval)))
+	if wait >= minProbeInterval+probeSlot {
+		at = at.Add(-time.Duration(at.UnixNano()) % probeSlot) // Truncate would drop the monotonic reading
+	}
 	if paused, ok := p.afterPause(u, minPause); ok && paused.Before(at) {
 		return paused
 	}

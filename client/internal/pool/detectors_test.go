@@ -16,6 +16,7 @@ func TestProbePlan(t *testing.T) {
 	}{
 		"idle":                      {usage{}, maxProbeInterval, 0, 25 * time.Second},
 		"jitter":                    {usage{}, maxProbeInterval, 1, 20 * time.Second},
+		"slot":                      {usage{}, maxProbeInterval, 0.01, 24750 * time.Millisecond},
 		"no jitter at the minimum":  {usage{}, minProbeInterval, 1, minProbeInterval},
 		"just published":            {usage{lastPublish: heard}, maxProbeInterval, 0, minProbeInterval},
 		"published a while ago":     {usage{lastPublish: heard.Add(-5 * time.Second)}, maxProbeInterval, 0, 5 * time.Second},
