@@ -23,14 +23,19 @@ func (p *pool) resetIfReadOnly(err error) bool {
 // resetIfRoleChanged replaces the pool's connections if a new one reaches a primary and the previous one reached a
 // standby, or the reverse. In a pool with both, a read could miss a record that a write has just committed.
 func (p *pool) resetIfRoleChanged(ctx context.Context, conn *pgx.Conn) error {
-	var standby bool
-	if err := conn.QueryRow(ctx, "SELECT pg_catalog.pg_is_in_recovery()", pgx.QueryExecModeExec).Scan(&standby); err != nil {
+	standby, err := isStandby(ctx, conn)
+	if err != nil {
 		return err
 	}
 	if previous := p.onStandby.Swap(&standby); previous != nil && *previous != standby {
 		p.Reset()
 	}
 	return nil
+}
+
+func isStandby(ctx context.Context, conn *pgx.Conn) (standby bool, err error) {
+	err = conn.QueryRow(ctx, "SELECT pg_catalog.pg_is_in_recovery()", pgx.QueryExecModeExec).Scan(&standby)
+	return standby, err
 }
 
 // recordWrite marks the database as read-only or writable, based on a write's result. It ignores other errors.

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // proxy forwards between a broker and its database, and can withhold responses.
@@ -15,9 +14,6 @@ type proxy struct {
 	l    net.Listener
 	to   atomic.Pointer[string] // target of new connections
 	wait sync.WaitGroup
-	// stalled is a target whose connections pass no statements, or nil.
-	stalled    atomic.Pointer[string]
-	hasStalled atomic.Bool // whether a statement has waited for that reason
 
 	mu    sync.Mutex
 	keeps bool
@@ -37,7 +33,6 @@ func startProxy(t *testing.T, to string) *proxy {
 	p.wait.Go(p.run)
 	t.Cleanup(func() {
 		_ = l.Close()
-		p.stalled.Store(nil)
 		p.cut()
 		p.wait.Wait()
 	})
@@ -50,8 +45,7 @@ func (p *proxy) run() {
 		if err != nil {
 			return
 		}
-		to := p.to.Load()
-		s, err := net.Dial("tcp", *to)
+		s, err := net.Dial("tcp", *p.to.Load())
 		if err != nil {
 			_ = c.Close()
 			continue
@@ -62,10 +56,6 @@ func (p *proxy) run() {
 		lost := new(atomic.Bool)
 		p.wait.Go(func() {
 			pass(s, c, func(b []byte) bool {
-				for p.stalled.Load() == to {
-					p.hasStalled.Store(true)
-					time.Sleep(time.Millisecond)
-				}
 				if p.isLost(b) {
 					lost.Store(true)
 				}
