@@ -49,9 +49,14 @@ type relation uint8
 const (
 	atLeast relation = iota
 	atMost
+	// alwaysAtMost is like atMost, but applies to every round instead of the median.
+	alwaysAtMost
 	// reportOnly marks a result that is printed but has no threshold.
 	reportOnly
 )
+
+// lowerIsBetter reports whether the threshold is an upper limit.
+func (r relation) lowerIsBetter() bool { return r == atMost || r == alwaysAtMost }
 
 // cell defines a row of the results table. The product field selects Felix's result. The limit field is the threshold
 // for the ratio of that result to the reference, or for the result itself if there is no reference.
@@ -63,6 +68,8 @@ type cell struct {
 	reference *metricRef
 	relation  relation
 	limit     float64
+	// unplotted omits the row from the plot, because its reference is not another system.
+	unplotted bool
 }
 
 const (
@@ -88,16 +95,16 @@ func (p *plan) addGroup(name string, cs ...command) {
 }
 
 func (p *plan) addRatioCell(group, name, unit string, product, reference metricRef, r relation, limit float64) {
-	p.cells = append(p.cells, cell{group, name, unit, product, &reference, r, limit})
+	p.cells = append(p.cells, cell{group, name, unit, product, &reference, r, limit, false})
 }
 
 func (p *plan) addThresholdCell(group, name, unit string, product metricRef, r relation, limit float64) {
-	p.cells = append(p.cells, cell{group, name, unit, product, nil, r, limit})
+	p.cells = append(p.cells, cell{group, name, unit, product, nil, r, limit, false})
 }
 
 // addReportCell adds a cell without a threshold. reference may be nil.
 func (p *plan) addReportCell(group, name, unit string, product metricRef, reference *metricRef) {
-	p.cells = append(p.cells, cell{group, name, unit, product, reference, reportOnly, 0})
+	p.cells = append(p.cells, cell{group, name, unit, product, reference, reportOnly, 0, false})
 }
 
 type settings struct {

@@ -15,7 +15,7 @@
 // A cell is one row of the table and compares the two sides' medians. With -raw, the output
 // of every run is saved as a JSON line.
 //
-// The failover, reconnect, idle cluster and streams groups take many samples and run only in the first round.
+// The failover, idle connections, idle cluster and streams groups take many samples and run only in the first round.
 //
 // A run that cannot account for every record fails its cell, regardless of its rate.
 package main

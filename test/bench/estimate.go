@@ -6,12 +6,18 @@ import "math"
 const (
 	usableCores = 2
 	usableBytes = 4 << 30
-	relaysKey   = "relays_per_million"
+)
+
+// The keys of the metrics that estimateRelays adds.
+const (
+	relaysKey     = "relays_per_million"
+	rssPerConnKey = "broker_rss_bytes_per_connection"
 )
 
 // estimateRelays adds to m the number of relays needed for a million subscribers, by linear extrapolation.
 func (w workload) estimateRelays(m metrics) {
 	cores := m[efficiency.key] * float64(w.rate) // CPU seconds per million deliveries, times millions of deliveries per second
-	memory := m[residentSet.key] / float64(w.subscribers) * 1e6
+	m[rssPerConnKey] = m[residentSet.key] / float64(w.subscribers)
+	memory := m[rssPerConnKey] * 1e6
 	m[relaysKey] = math.Ceil(max(cores/usableCores, memory/usableBytes))
 }

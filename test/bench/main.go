@@ -34,7 +34,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	n := f.Int("n", 5, "number of rounds")
 	f.DurationVar(&s.duration, "duration", time.Second, "publishing time of a run")
 	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
-	f.IntVar(&s.idleSubscribers, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest fan-out and the reconnect case")
+	f.IntVar(&s.idleSubscribers, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest fan-out and reconnect cases; smaller cases scale with it")
 	f.IntVar(&s.manySubscribers, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced fan-out")
 	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")

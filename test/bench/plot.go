@@ -9,7 +9,7 @@ import (
 
 // advantage returns the factor by which Felix is better than the reference.
 func (r *row) advantage() float64 {
-	if r.relation == atMost {
+	if r.relation.lowerIsBetter() {
 		return 1 / r.outcome
 	}
 	return r.outcome
@@ -19,7 +19,7 @@ func (r *row) advantage() float64 {
 func plot(rows []row) []byte {
 	const left, span, top, pitch = 480, 360, 36, 22
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-		return !r.measured() || r.relation == reportOnly || r.product <= 0 || r.reference <= 0
+		return !r.measured() || r.relation == reportOnly || r.unplotted || r.product <= 0 || r.reference <= 0
 	})
 	largest := 1.0
 	for _, r := range rows {

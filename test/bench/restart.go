@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -12,19 +13,45 @@ var _ = addCases(func(s settings, p *plan) {
 	p.addGroup(replay, append(s.overEachTransport(load...), s.peerCommand(jetStreamDefault, load...))...)
 	p.addPeerCells(replay, "replay of 64 MiB from disk, 1 KiB", jetStreamDefault, target{metricSpec: throughput})
 
-	const reconnect = comparePrefix + "reconnect"
-	n := strconv.Itoa(s.idleSubscribers)
-	p.groups = append(p.groups, group{name: reconnect, firstRoundOnly: true, commands: append(
-		s.overEachTransport("reconnect", "--fanout", n, "--config", connectionsConfig), s.peerCommand(nats, "reconnect", "--fanout", n))})
-	p.addPeerCells(reconnect, n+" clients reconnect at once", nats,
-		target{metricSpec: metricSpec{"time until all have a record", "s", "elapsed_s", false, atMost}},
-		target{metricSpec: metricSpec{"server CPU", "s", "broker_cpu_s", false, atMost}})
+	s.reconnectCases(p)
 
 	const failover, kills = comparePrefix + "failover", 5
 	s.duration = 4 * time.Second // allows a second of steady traffic before each kill
 	p.groups = append(p.groups, group{name: failover, firstRoundOnly: true, commands: s.overEachTransport("failover", "--kills", strconv.Itoa(kills))})
-	for i, t := range transports {
+	for _, t := range transports {
 		p.addThresholdCell(failover, fmt.Sprintf("leader kill to next record at felix sub: median of %d, %s", kills, t), "ms",
-			metricRef{command: t, key: "failover.median_ms"}, atMost, factors{1000, 1500}[i])
+			metricRef{command: t, key: "failover.median_ms"}, atMost, 1000)
 	}
 })
+
+// reconnectCases compares the time in which all clients resume with that of NATS, and with that of a tenth as many.
+func (s settings) reconnectCases(p *plan) {
+	const name, elapsed = comparePrefix + "reconnect", "elapsed_s"
+	few, most := s.idleSubscribers/10, s.idleSubscribers
+	run := func(program string, clients int) string { return fmt.Sprintf("%s, %d clients", program, clients) }
+	var commands []command
+	for _, n := range []int{few, s.quietSubscribers(), most} {
+		load := []string{"reconnect", "--fanout", strconv.Itoa(n)}
+		for _, c := range slices.Insert(s.overEachTransport(append(load, "--config", connectionsConfig)...), 1, s.peerCommand(nats, load...)) {
+			c.name = run(c.name, n)
+			commands = append(commands, c)
+		}
+		for i, t := range transports {
+			label := fmt.Sprintf("%d clients reconnect at once: time until all have a record, %s", n, t)
+			product, reference := metricRef{command: run(t, n), key: elapsed}, metricRef{command: run(nats, n), key: elapsed}
+			if n == few {
+				p.addReportCell(name, label, "s", product, &reference)
+			} else {
+				p.addRatioCell(name, label, "s", product, reference, alwaysAtMost, factors{1, 1.5}[i])
+			}
+		}
+	}
+	p.addGroup(name, commands...)
+	for _, t := range transports {
+		p.cells = append(p.cells, cell{
+			group: name, name: fmt.Sprintf("time for %d clients to reconnect, relative to %d, %s", most, few, t), unit: "s",
+			product: metricRef{command: run(t, most), key: elapsed}, reference: &metricRef{command: run(t, few), key: elapsed},
+			relation: alwaysAtMost, limit: 12, unplotted: true,
+		})
+	}
+}

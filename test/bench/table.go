@@ -78,7 +78,8 @@ func evaluateCell(c cell, results []result) row {
 	if r.verdict = "met"; c.relation == reportOnly {
 		r.verdict = "told"
 	}
-	if c.relation == atLeast && r.outcome < c.limit || c.relation == atMost && r.outcome > c.limit {
+	if c.relation == atLeast && r.outcome < c.limit || c.relation == atMost && r.outcome > c.limit ||
+		c.relation == alwaysAtMost && r.high > c.limit {
 		r.verdict, r.failed = "missed", true
 	}
 	return r
@@ -170,7 +171,7 @@ func checkThresholds(rows []row) error {
 
 func (r *row) thresholdText() string {
 	sign := "≥"
-	if r.relation == atMost {
+	if r.relation.lowerIsBetter() {
 		sign = "≤"
 	}
 	if r.cell.reference == nil {

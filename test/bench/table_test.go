@@ -144,3 +144,17 @@ func TestQuantity(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitForEveryRound(t *testing.T) {
+	var results []result
+	for _, seconds := range []float64{1, 1, 3} {
+		results = append(results,
+			result{Group: "g", Command: "a", Metrics: metrics{"s": seconds}}, result{Group: "g", Command: "b", Metrics: metrics{"s": 1}})
+	}
+	for r, want := range map[relation]string{atMost: "met", alwaysAtMost: "missed"} {
+		c := cell{group: "g", product: metricRef{command: "a", key: "s"}, reference: &metricRef{command: "b", key: "s"}, relation: r, limit: 2}
+		if got := evaluateCell(c, results).verdict; got != want {
+			t.Errorf("relation %d: got %q, want %q", r, got, want)
+		}
+	}
+}

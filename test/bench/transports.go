@@ -19,6 +19,10 @@ const (
 	// several records to be sent, and let both servers settle after the handshakes.
 	pacedDuration = 3 * time.Second
 	pacedWarmup   = 3 * time.Second
+	// Idle clients need the warm-up to learn the broker's probe interval. The duration covers two of the longest
+	// intervals.
+	idleWarmup   = 30 * time.Second
+	idleDuration = 50 * time.Second
 )
 
 var transports = [...]string{"tcp", "quic"}
@@ -57,14 +61,31 @@ func (s settings) transportCases(p *plan) {
 	p.addNATSFanout(s, workload{4 << 10, 100, 0}, target{efficiency, [...]float64{2, 0.8}})
 	p.addNATSFanout(s, workload{64 << 10, 10, 0}, target{efficiency, [...]float64{1.2, 0.45}})
 	p.addNATSFanout(s, workload{256, s.manySubscribers, 10}, target{efficiency, [...]float64{1.2, 0.7}}, memory)
+	p.addNATSFanout(s, workload{256, s.quietSubscribers(), 1}, target{efficiency, [...]float64{1.4, 0.6}})
 	p.addNATSFanout(s, workload{256, s.idleSubscribers, 1}, target{metricSpec: efficiency}, memory)
 	p.addNATSFanout(s, workload{256, 1, 500}, target{medianLatency, [...]float64{1, 0.7}})
+	s.idleSubscriberCases(p)
 
 	const name = comparePrefix + "half stalled"
 	p.addGroup(name, s.overEachTransport("slow", "--fanout", "100", "--stalled", "50", "--conns", "1")...)
 	for _, t := range transports {
 		p.addThresholdCell(name, "50 of 100 subscriptions stalled on one connection: share of rate kept, "+t, "",
 			metricRef{command: t, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
+	}
+}
+
+// quietSubscribers returns the number of connections in the medium fan-out and reconnect cases.
+func (s settings) quietSubscribers() int { return s.idleSubscribers * 4 / 10 }
+
+// idleSubscriberCases adds the broker's CPU usage for subscribers that receive nothing.
+func (s settings) idleSubscriberCases(p *plan) {
+	const name = comparePrefix + "idle connections"
+	n := strconv.Itoa(s.idleSubscribers * 3 / 10)
+	s.warmup, s.duration = idleWarmup, idleDuration
+	p.groups = append(p.groups, group{name: name, firstRoundOnly: true, commands: s.overEachTransport("idle", "--fanout", n, "--conns", n)})
+	for _, t := range transports {
+		p.addThresholdCell(name, fmt.Sprintf("%s idle subscribers: broker CPU as a share of one core, %s", n, t), "%",
+			metricRef{command: t, key: "idle.broker_cpu_percent"}, atMost, 2)
 	}
 }
 
@@ -89,6 +110,10 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 			commands[i].derive = w.estimateRelays
 			p.addReportCell(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
 				metricRef{command: t, key: relaysKey}, nil)
+			if w.subscribers == s.idleSubscribers {
+				p.addThresholdCell(name, fmt.Sprintf("%s: broker RSS per connection, %s", label, t), "bytes",
+					metricRef{command: t, key: rssPerConnKey}, atMost, factors{20 << 10, 60 << 10}[i])
+			}
 		}
 	}
 	p.addGroup(name, slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, load...)...))...)

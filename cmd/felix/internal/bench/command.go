@@ -55,7 +55,7 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 				Size: 256, Durability: durabilityQuorum, Streams: 1000,
 				Duration: seconds(20 * time.Second), Warmup: seconds(10 * time.Second),
 			}),
-		scenarioCommand(scenarioIdle, "Measure the memory usage of idle subscriptions",
+		scenarioCommand(scenarioIdle, "Measure the memory and CPU usage of idle subscriptions",
 			params{Size: 256, Fanout: 10000, Duration: seconds(time.Second)}),
 		scenarioCommand(scenarioStreams, "Measure the cost of creating many streams and keeping them idle",
 			params{Size: 256, Durability: durabilityDurable, Streams: 1000, Duration: seconds(10 * time.Second), Warmup: seconds(40 * time.Second)}),

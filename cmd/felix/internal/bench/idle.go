@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// idleReport describes the broker memory used by subscriptions that receive no records.
+// idleReport describes the broker's memory and CPU usage for subscriptions that receive no records.
 type idleReport struct {
 	Subscriptions int   `json:"subscriptions"`
 	Before        int64 `json:"broker_rss_before_bytes"`
 	After         int64 `json:"broker_rss_after_bytes"`
+	// CPU is a percentage of one core, averaged over the configured duration.
+	CPU float64 `json:"broker_cpu_percent"`
 	// The remaining fields are growth per subscription. Each is the RSS growth. Trimmed is the RSS growth after the
 	// broker has returned free memory to the operating system, which an idle broker eventually does automatically.
 	Each       float64 `json:"broker_rss_bytes_per_subscription"`
@@ -20,8 +22,8 @@ type idleReport struct {
 	Goroutines float64 `json:"broker_goroutines_per_subscription"`
 }
 
-// runIdle compares the broker's memory before and after opening the subscriptions. It collects garbage but does
-// not force the release of free memory. It then publishes one record per stream to verify the subscriptions.
+// runIdle opens the subscriptions, measures the broker's CPU usage after the warm-up, and compares its memory with that
+// before. It then publishes one record per stream to verify the subscriptions.
 func (b *bench) runIdle(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)
@@ -62,8 +64,8 @@ func (s *session) measureIdleSubscriptions(ctx context.Context) (*idleReport, er
 	if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 		return nil, err
 	}
-	// Let acknowledgements, timers and path MTU discovery finish.
-	if err := sleep(ctx, time.Second); err != nil {
+	cpu, err := s.measureIdleCPU(ctx)
+	if err != nil {
 		return nil, err
 	}
 	after, err := s.target.usage(ctx, sampleAfterGC)
@@ -74,18 +76,24 @@ func (s *session) measureIdleSubscriptions(ctx context.Context) (*idleReport, er
 	if err != nil {
 		return nil, err
 	}
-	// The sampleEnd command makes the broker write its heap profile, if one was requested.
-	if _, err := s.target.usage(ctx, sampleEnd); err != nil {
-		return nil, err
-	}
 	n := float64(s.p.subscriptions())
 	return &idleReport{
 		Subscriptions: s.p.subscriptions(),
-		Before:        before.RSS, After: after.RSS,
+		Before:        before.RSS, After: after.RSS, CPU: cpu,
 		Each:       float64(after.RSS-before.RSS) / n,
 		Trimmed:    float64(trimmed.RSS-before.RSS) / n,
 		Heap:       (float64(after.Heap) - float64(before.Heap)) / n,
 		Stacks:     (float64(after.Stacks) - float64(before.Stacks)) / n,
 		Goroutines: float64(after.Goroutines-before.Goroutines) / n,
 	}, nil
+}
+
+// measureIdleCPU waits for the warm-up, and returns the broker's CPU usage over the configured duration as a percentage
+// of one core.
+func (s *session) measureIdleCPU(ctx context.Context) (float64, error) {
+	m, err := s.measure(ctx, func(ctx context.Context, d time.Duration, _ uint64) error { return sleep(ctx, d) })
+	if err != nil {
+		return 0, err
+	}
+	return 100 * (m.end.CPU - m.begin.CPU) / m.elapsed.Seconds(), nil
 }

@@ -23,6 +23,7 @@ func (r *report) writeSummary(w io.Writer) {
 			i.Subscriptions, formatMiB(i.Before), formatMiB(i.After), i.Each/1024, i.Goroutines)
 		line("", "%.1f KiB after releasing free memory; %.1f KiB of heap and %.1f KiB of stacks in use",
 			i.Trimmed/1024, i.Heap/1024, i.Stacks/1024)
+		line("", "%.2f %% of one core", i.CPU)
 	} else {
 		unit := "deliveries"
 		if p.usesCache() && r.Scenario != scenarioCacheWatch {
