@@ -111,7 +111,7 @@ func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Co
 }
 
 func (b *Broker) readiness(context.Context) []admin.Check {
-	serving := admin.Check{Name: "serving", Ready: b.serving.Load()}
+	serving := admin.Check{Name: "serving", Ready: b.ready()}
 	if !b.checksInitialized.Load() {
 		serving.Message = "starting: recovering data from disk"
 		return []admin.Check{serving}
@@ -135,7 +135,7 @@ func (b *Broker) readiness(context.Context) []admin.Check {
 func (b *Broker) metricsState() metrics.State {
 	server, egress, clock := b.server.Stats(), b.engine.Stats(), b.clock.Reading()
 	st := metrics.State{
-		Ready: b.serving.Load(), Connections: server.Connections, StreamsOpen: server.Streams, IngressBytes: server.IngressBytes,
+		Ready: b.ready(), Connections: server.Connections, StreamsOpen: server.Streams, IngressBytes: server.IngressBytes,
 		Egress: metrics.EgressTotals{
 			Bytes: egress.Bytes, Records: egress.Records, Writes: egress.Writes, Wakeups: egress.Wakeups,
 		},
@@ -151,7 +151,7 @@ func (b *Broker) metricsState() metrics.State {
 
 // sampleNodeInfo returns the broker's current readiness, certificates, disk usage and shard health.
 func (b *Broker) sampleNodeInfo() admin.BrokerFacts {
-	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
+	out := admin.BrokerFacts{Ready: b.ready(), Certificates: b.certificates()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.clusterCheck().Ready
 		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)

@@ -72,6 +72,7 @@ type Broker struct {
 	streamsLoaded     atomic.Bool // set once the catalog's streams have been loaded
 	checksInitialized atomic.Bool // set once the components that the readiness method inspects exist
 	serving           atomic.Bool
+	leaving           atomic.Bool // set when the shutdown begins; serving stays set while subscribers are moved
 	shutdownOnce      iolock.Once
 	shutdownErr       error         // guarded by shutdownOnce
 	stopped           chan struct{} // closed when Shutdown has stopped all components
@@ -182,6 +183,8 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 // stop stops all components in order. It skips those that a failed start-up did not create.
 func (b *Broker) stop(ctx context.Context) error {
 	var errs []error
+	b.leaving.Store(true)
+	b.moveSubscribers(ctx)
 	b.serving.Store(false)
 	if b.stopDiskWatch != nil {
 		b.stopDiskWatch()

@@ -11,7 +11,8 @@
 //
 // # Shutdown
 //
-//  1. The broker reports not ready, so that it receives no new traffic.
+//  1. The broker reports not ready, so that it receives no new traffic. If many subscribers can use another
+//     broker, it stops accepting connections, transfers its leaderships and moves those subscribers gradually.
 //  2. The server drains. It rejects new connections, streams, publishes and subscriptions,
 //     and responds to every accepted publish.
 //  3. Unreplicated shards close. Their subscriptions receive the committed records and are

@@ -34,6 +34,7 @@ type Cluster struct {
 	commitSignal        wakeup                    // wakes pushCommits after this broker commits a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
+	resigned            atomic.Bool               // set by Resign
 
 	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc

@@ -127,6 +127,11 @@ func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipVi
 	if g.Leader == c.cfg.Self.Node && g.Term == st.Term {
 		v.reported = quorumMembers(g.Members) // A new leader or term leaves reported nil, which forces a report.
 	}
+	for node, last := range c.peers.lastReports() {
+		if own := last.report.group(r.id); own != nil && own.Crowded {
+			v.crowded = append(v.crowded, node)
+		}
+	}
 	if r.id == catalog.MetadataGroup {
 		for _, b := range cat.Brokers() {
 			if !slices.Contains(g.Target, b.NodeID) {

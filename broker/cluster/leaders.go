@@ -83,14 +83,14 @@ func (c *Cluster) leadAndClockCheck() func(group uint32, node string) bool {
 }
 
 // leadCheck returns a function that reports whether a broker can lead a group. The broker must be reachable, not
-// draining, and have a working, caught-up replica. To lead a data group, it also needs free disk space.
+// draining or shutting down, and have a working, caught-up replica. To lead a data group, it also needs free disk space.
 func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 	st := c.State()
 	lastReports := c.peers.lastReports()
 	lastReports[c.cfg.Self.Node] = lastReport{report: c.buildReport(), receivedAt: time.Now()}
 	return func(group uint32, node string) bool {
 		b, ok := st.Broker(node)
-		if !ok || b.Draining || !c.peers.isUp(serverOf(b)) {
+		if !ok || b.Draining || lastReports[node].report.Resigned || !c.peers.isUp(serverOf(b)) {
 			return false
 		}
 		own := lastReports[node].report.group(group)

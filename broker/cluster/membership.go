@@ -27,6 +27,8 @@ type membershipView struct {
 	up func(node string) bool
 	// caughtUp reports whether a server is close to the end of the leader's log, and the server's lag in entries.
 	caughtUp func(quorum.Server) (bool, uint64)
+	// crowded lists the other nodes whose replicas still deliver records to many subscribers.
+	crowded []string
 }
 
 type stepKind int
@@ -153,6 +155,9 @@ func planRemove(v membershipView) step {
 	}
 	if alive, need := countVotersWithout(v, candidate); alive < need {
 		return step{stepWait, candidate, fmt.Sprintf("without %s there would be no majority: %d of %d required voters are reachable", candidate.Node, alive, need)}
+	}
+	if slices.Contains(v.crowded, candidate.Node) && v.up(candidate.Node) {
+		return step{stepWait, candidate, candidate.Node + " is still redirecting its subscribers"}
 	}
 	if slices.Contains(v.desired.learners, candidate.Node) {
 		return step{stepDemote, candidate, "other brokers replace it as a voter"}

@@ -73,6 +73,7 @@ type report struct {
 	Facts     json.RawMessage            `json:"facts,omitempty"` // from Config.Facts
 
 	DiskFull    bool                `json:"disk_full,omitempty"`
+	Resigned    bool                `json:"resigned,omitempty"` // the broker is shutting down and must not lead
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
 	Clock       *wallclock.Reading  `json:"clock,omitempty"` // the broker's clock; nil if clock checks are off
 }
@@ -87,6 +88,7 @@ type groupReport struct {
 	Last      uint64         `json:"last"`
 	Stuck     string         `json:"stuck,omitempty"`     // why the replica cannot make progress
 	Restoring bool           `json:"restoring,omitempty"` // a snapshot is being installed
+	Crowded   bool           `json:"crowded,omitempty"`   // the replica has too many subscribers to redirect at once
 	Next      string         `json:"next,omitempty"`      // the pending membership step; set only by the leader
 	Members   []memberReport `json:"members,omitempty"`   // set only by the leader
 }

@@ -22,7 +22,7 @@ func (r report) supported() capability.Version { return max(r.Supported, capabil
 func (c *Cluster) buildReport() report {
 	out := c.versionReport()
 	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()
-	out.DiskFull = c.diskFull()
+	out.DiskFull, out.Resigned = c.diskFull(), c.resigned.Load()
 	if !c.cfg.Clock.Trusted() {
 		out.Clock = new(c.cfg.Clock.Reading())
 	}
@@ -39,6 +39,9 @@ func (c *Cluster) buildReport() report {
 		}
 		if st.Stuck != nil {
 			g.Stuck = stuckText(st.Stuck, r.machine)
+		}
+		if m, ok := r.machine.(interface{ Crowded() bool }); ok {
+			g.Crowded = m.Crowded()
 		}
 		if next := r.status.Load(); next != nil && st.Leading {
 			g.Next = *next

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/quorum"
@@ -23,6 +24,22 @@ func withCloseGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 		stop()
 		cancel()
 	}
+}
+
+// Resign transfers this broker's leaderships ahead of Close, and asks the other brokers not to transfer any back. The
+// broker stays a follower. Close repeats a transfer that failed.
+func (c *Cluster) Resign(ctx context.Context) {
+	c.resigned.Store(true)
+	c.peers.broadcast()
+	var wg sync.WaitGroup
+	for _, r := range c.replicas.list() {
+		wg.Go(func() {
+			if err := r.group.Transfer(ctx, quorum.Server{}); err != nil && !errors.Is(err, quorum.ErrNotLeader) {
+				c.cfg.Log.Info("failed to transfer leadership before the shutdown", "group", r.id, "error", err)
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // closeGroup closes a group. It tries to transfer the group's leadership until ctx ends, and waits for the group to

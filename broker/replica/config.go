@@ -69,6 +69,7 @@ type Config struct {
 	QueueBytes      int           // total size of the queued publishes above which a publish fails as overloaded [64 MiB]
 	TrimEvery       time.Duration // interval between retention checks [5 s]
 	HandOver        time.Duration // how long a former leader waits to learn its successor before it ends subscriptions [1 s]
+	RedirectTime    time.Duration // longest time over which a former leader redirects its subscribers [5 s]
 	FetchBytes      int           // size of a page requested from another broker [1 MiB]
 
 	Metrics Metrics
@@ -90,7 +91,7 @@ func (c *Config) Validate() error {
 	if c.OpenLog == nil || c.RemoveLog == nil || c.Shard == nil || c.Settings == nil {
 		errs = append(errs, errors.New("replica: config: OpenLog, RemoveLog, Shard and Settings are required"))
 	}
-	for _, v := range []int{c.EntryBytes, c.InflightEntries, c.InflightBytes, c.QueueBytes, c.FetchBytes, int(c.TrimEvery), int(c.HandOver)} {
+	for _, v := range []int{c.EntryBytes, c.InflightEntries, c.InflightBytes, c.QueueBytes, c.FetchBytes, int(c.TrimEvery), int(c.HandOver), int(c.RedirectTime)} {
 		if v < 0 {
 			errs = append(errs, fmt.Errorf("replica: config: %d is out of range", v))
 		}
@@ -112,6 +113,7 @@ func (c *Config) setDefaults() {
 	setDefault(&c.QueueBytes, 64<<20)
 	setDefault(&c.TrimEvery, 5*time.Second)
 	setDefault(&c.HandOver, time.Second)
+	setDefault(&c.RedirectTime, 5*time.Second)
 	setDefault(&c.FetchBytes, 1<<20)
 	if c.Peers == nil {
 		c.Peers = func() []string { return nil }

@@ -135,7 +135,9 @@ func (g *Group) stepDown(ctx context.Context) {
 			return // the leadership changed again, and this broker may be the leader
 		}
 	}
-	g.redirectSubscribers()
+	if g.redirectGradually(ctx) {
+		g.redirectSubscribers()
+	}
 }
 
 func (g *Group) hasSubscribers() bool {

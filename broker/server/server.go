@@ -27,6 +27,8 @@ type Server struct {
 	socket          *socket
 	peerConnections atomic.Int64
 
+	stoppedAccepting atomic.Bool // set before the listeners are closed on purpose
+
 	tasks     sync.WaitGroup // the accept loops and watchPaths
 	closing   chan struct{}  // closed by Close
 	closeOnce iolock.Once
@@ -110,7 +112,7 @@ func (s *Server) acceptLoop(l transport.Listener) {
 }
 
 func (s *Server) acceptFailed(err error) {
-	if !s.svc.Draining() {
+	if !s.stoppedAccepting.Load() {
 		s.failOnce.Do(func() {
 			s.failure = fmt.Errorf("server: stopped accepting connections: %w", err)
 			close(s.failed)
@@ -135,7 +137,7 @@ func (s *Server) Stats() Stats {
 // clients to read the acknowledgements. Subscriptions continue until their shards are closed.
 func (s *Server) Drain(ctx context.Context) error {
 	s.svc.BeginShutdown()
-	s.socket.stopAccepting()
+	s.StopAccepting()
 	return s.svc.Drain(ctx)
 }
 
@@ -145,7 +147,7 @@ func (s *Server) Drain(ctx context.Context) error {
 func (s *Server) Close(ctx context.Context) {
 	s.closeOnce.Do(func() {
 		s.svc.BeginShutdown()
-		s.socket.stopAccepting()
+		s.StopAccepting()
 		s.svc.Disconnect(ctx)
 		s.closeHTTP(ctx)
 		close(s.closing)

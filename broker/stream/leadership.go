@@ -34,12 +34,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	mark := s.mark.Load()
 	all := make([]*Subscription, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {
-		until := mark
-		if next := sub.next.Load(); next < sub.liveOffset || State(sub.state.Load()) == Behind {
-			until = next
-		}
-		sub.endOffset.Store(min(until, sub.endOffset.Load()))
-		sub.moved.Store(to[len(all)%len(to)])
+		sub.prepareRedirect(mark, to[len(all)%len(to)])
 		all = append(all, sub)
 	}
 	// Stop filling the ring only after setting endOffset. Otherwise a subscription at the end of the ring would treat

@@ -134,6 +134,9 @@ func (s *Shard) Restore(st ReplicaState) error {
 			return err
 		}
 	}
+	if r.serving.Load() && !s.Leads() { // a former leader's subscribers would skip the records that bypass the ring
+		s.Unlead(EndDeposed, nil)
+	}
 	r.first = st.First
 	r.firstReadable.Store(max(st.Oldest, st.First))
 	r.term = st.Term

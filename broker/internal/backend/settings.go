@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
@@ -27,6 +28,8 @@ type Env struct {
 	// LeadsMetadata reports whether this broker leads the metadata group. It is nil on a standalone broker.
 	LeadsMetadata func() bool
 	Reserve       *datadir.Reserve
+	// RedirectTime is the longest time over which a former leader redirects its subscribers.
+	RedirectTime time.Duration
 
 	// Defaults for streams that do not override them.
 	Shard        stream.Config

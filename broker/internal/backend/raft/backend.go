@@ -86,7 +86,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	var err error
 	g.Group, err = replica.New(replica.Config{
 		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir,
-		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect,
+		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect, RedirectTime: b.cfg.RedirectTime,
 		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
 		Admit:          func(key replica.ShardKey) error { return b.admitPublish(id, key) },
 		Deleted:        func(key replica.ShardKey) bool { return b.cfg.Store.State().Buried(key.Incarnation) },

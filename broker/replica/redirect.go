@@ -1,0 +1,54 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/broker/stream"
+)
+
+// redirectGradually redirects a former leader's subscribers in batches, and leaves the last batch to the caller. The
+// waiting subscribers receive the records that this replica applies as a follower, so it returns early if the replica
+// stops following. It returns false if ctx ends.
+func (g *Group) redirectGradually(ctx context.Context) bool {
+	byConn := map[string][]*stream.Subscription{}
+	for _, s := range g.shardsBySlot() {
+		s.GroupByConn(byConn)
+	}
+	waiting := slices.Collect(maps.Values(byConn))
+	for deadline := time.Now().Add(g.cfg.RedirectTime); ; {
+		n, st := stream.RedirectBatch(len(waiting), time.Until(deadline)), g.State()
+		if n == len(waiting) || !isFollowing(&st, g.Status(), g.cfg.HandOver) {
+			return true
+		}
+		to := g.cfg.Moved(st.Leader.Node, st.Term)
+		if to == nil {
+			return true
+		}
+		for _, sub := range slices.Concat(waiting[:n]...) {
+			sub.Redirect(to)
+		}
+		waiting = waiting[n:]
+		if !sleep(ctx, stream.RedirectInterval) {
+			return false
+		}
+	}
+}
+
+// isFollowing reports whether a replica applies the entries of another leader, which contacted it within maxSilence.
+func isFollowing(st *quorum.State, own Status, maxSilence time.Duration) bool {
+	return st.LeaderKnown && !st.Leading && st.Voter && time.Since(st.LastContact) < maxSilence &&
+		!st.Restoring && !st.Unverified && st.Stuck == nil && own.Stuck == nil && own.Repairing == 0
+}
+
+// Crowded reports whether the replica has more subscriptions than it would redirect in one batch.
+func (g *Group) Crowded() bool {
+	n := 0
+	for _, s := range g.shardsBySlot() {
+		n += s.SubscriptionCount()
+	}
+	return n > stream.MinRedirectBatch
+}
