@@ -40,6 +40,8 @@ type Sessions struct {
 	Rejected Counters[RejectReason]
 	Auth     Counters[AuthResult]
 
+	HandshakesDeferred prometheus.Counter
+
 	CredentialsEnded prometheus.Counter
 	TenantRejected   Counters[TenantLimit]
 	TenantThrottled  prometheus.Counter
@@ -54,6 +56,8 @@ func newSessions(b *builder) Sessions {
 				RejectConnections, RejectAddress, RejectHandshake, RejectAuthTimeout,
 				RejectAuth, RejectDraining, RejectProtocol,
 			}),
+		HandshakesDeferred: b.counter("felix_handshakes_deferred_total", "TLS handshakes that waited for other handshakes."),
+
 		Auth:             newCounters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
 		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired or its key was removed."),
 		TenantRejected: newCounters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",

@@ -3,13 +3,16 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
 
-	"github.com/quic-go/quic-go"
+	"golang.org/x/time/rate"
 
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -17,17 +20,23 @@ import (
 // connections. Validation costs a round trip.
 const verifyHandshakes = 256
 
+// refusalsPerSecond is how many clients per second are told which connection limit they exceed. Each costs a handshake.
+const refusalsPerSecond = 8
+
 var (
-	errConnections = errors.New("server: too many connections")
-	errAddress     = errors.New("server: too many connections from this address")
+	errConnections = errors.New("too many connections")
+	errAddress     = errors.New("too many connections from this address")
+	errDescriptors = errors.New("too many TCP connections")
 )
 
-// connLimiter counts connections from their first packet until they close. A connection
-// over the limit is rejected before any handshake work is done.
+// connLimiter counts connections from their first packet until they close. Except for refusalsPerSecond, a connection
+// over a limit is rejected before any handshake work is done.
 type connLimiter struct {
 	max, perAddr int
 	maxTCP       int // TCP connection limit: 5/8 of the file descriptors, leaving 2/8 for shard logs and 1/8 for the rest
 	rejected     metrics.Counters[metrics.RejectReason]
+	refusals     *rate.Limiter
+	log          *slog.Logger
 
 	mu          sync.Mutex
 	total       int // connections, handshakes included
@@ -40,6 +49,7 @@ func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.Reje
 	return &connLimiter{
 		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 8 * 5,
 		rejected: rejected, byAddr: make(map[netip.Addr]int),
+		refusals: rate.NewLimiter(refusalsPerSecond, refusalsPerSecond), log: slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -52,16 +62,16 @@ type connSlot struct {
 	established bool
 }
 
-// connContext implements quic.Transport.ConnContext.
-func (l *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-	return l.admit(ctx, info.RemoteAddr)
-}
-
-// admit takes a connection slot and releases it when ctx ends, even during the handshake.
+// admit takes a connection slot and releases it when ctx ends, even during the handshake. If the client should
+// receive the error, it is a *transport.Refusal.
 func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
 	slot := &connSlot{addr: addrOf(remote), isTCP: remote.Network() == "tcp"}
 	if err := l.acquire(slot); err != nil {
-		return nil, err
+		if !l.refusals.Allow() {
+			return nil, err
+		}
+		l.log.Warn("rejected a connection at a connection limit", slog.String("remote", remote.String()), slog.Any("error", err))
+		return nil, &transport.Refusal{Err: err}
 	}
 	context.AfterFunc(ctx, func() { l.release(slot) })
 	return context.WithValue(ctx, connSlotKey{}, slot), nil
@@ -78,12 +88,15 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.total >= l.max, slot.isTCP && l.tcp >= l.maxTCP:
+	case l.total >= l.max:
 		l.rejected.With(metrics.RejectConnections).Inc()
-		return errConnections
+		return fmt.Errorf("%w: limits.connections is %d", errConnections, l.max)
+	case slot.isTCP && l.tcp >= l.maxTCP:
+		l.rejected.With(metrics.RejectConnections).Inc()
+		return fmt.Errorf("%w: the broker's open-file limit (ulimit -n) allows %d", errDescriptors, l.maxTCP)
 	case l.byAddr[slot.addr] >= l.perAddr:
 		l.rejected.With(metrics.RejectAddress).Inc()
-		return errAddress
+		return fmt.Errorf("%w: limits.connections_per_address is %d", errAddress, l.perAddr)
 	}
 	l.total++
 	if slot.isTCP {

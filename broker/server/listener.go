@@ -21,41 +21,36 @@ import (
 // ALPN is the TLS application protocol name of the native protocol.
 const ALPN = "felix/1"
 
-// tlsConfig selects ALPN for clients that offer protocols, and also accepts those that offer none, as the published
-// clients do by default. That needs two configurations, because a server that lists protocols must reject a client that
-// lists none (RFC 9001, 8.1).
-func tlsConfig(cfg *Config) *tls.Config {
-	withALPN := &tls.Config{
+// tlsConfig returns the TLS configuration of a native listener whose handshakes wait in the given line.
+func tlsConfig(cfg *Config, line *handshakeLine) *tls.Config {
+	tickets := &ticketConfig{secret: cfg.SessionSecret, base: &tls.Config{
 		MinVersion:     tls.VersionTLS13,
 		GetCertificate: cfg.Certificate,
 		NextProtos:     []string{ALPN},
 		ClientAuth:     cfg.ClientAuth.tls(),
 		// A resumed session would not be checked against the current CAs.
 		SessionTicketsDisabled: cfg.ClientAuth != ClientAuthNone,
-	}
-	withoutALPN := withALPN.Clone()
-	withoutALPN.NextProtos = nil
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13,
-		NextProtos: []string{ALPN},
-		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			c := withALPN
-			if len(hello.SupportedProtos) == 0 && !cfg.RequireALPN {
-				c = withoutALPN
-			}
-			if cfg.ClientAuth == ClientAuthNone {
-				return c, nil
-			}
-			c = c.Clone()
+	}}
+	return line.admit(&tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ALPN}}, func(hello *tls.ClientHelloInfo) *tls.Config {
+		c := tickets.at(time.Now()).Clone()
+		// The published clients offer no protocol by default, and a server that lists protocols must reject such a
+		// client (RFC 9001, 8.1).
+		if len(hello.SupportedProtos) == 0 && !cfg.RequireALPN {
+			c.NextProtos = nil
+		}
+		if cfg.ClientAuth != ClientAuthNone {
 			c.ClientCAs = cfg.ClientCAs()
-			return c, nil
-		},
-	}
+		}
+		return c
+	})
 }
 
-// handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised:
-// concurrent handshakes share the CPU, so in a large burst all of them could time out together and start again.
+// handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
+
+// handshakeWait returns how long a handshake may wait for its turn. The default of 2.5 s is below the dial timeout of
+// Go clients, so that the server does not compute handshakes that their clients have abandoned.
+func handshakeWait(cfg *Config) time.Duration { return handshakeTimeout(cfg) / 2 }
 
 // socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener. It also owns the HTTP
 // listener.
@@ -66,6 +61,8 @@ type socket struct {
 	http      *httpapi.Listener // nil without Config.HTTP
 	listeners []transport.Listener
 	network   Network
+
+	handshakes *handshakeQueue
 }
 
 // disableBufferWarning stops quic-go from printing its own warning about small socket buffers, which the broker already
@@ -101,26 +98,35 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		GSO: report.GSO, GRO: report.GRO, TCP: tcp != nil,
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
+	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
+	limiter.log = cfg.Log
 	if tcp != nil {
-		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg), tcpConfig(cfg, w), limiter.admit)
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(handshakeWait(cfg))), tcpConfig(cfg, w), limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)
 	}
+	line := s.handshakes.newLine(handshakeWait(cfg))
 	s.transport = &quic.Transport{
-		Conn:                conn,
-		StatelessResetKey:   cfg.StatelessResetKey,
-		ConnContext:         limiter.connContext,
+		Conn:              conn,
+		StatelessResetKey: cfg.StatelessResetKey,
+		// Blocking here delays only new connections, which have no state yet. quic-go queues 1,024 of their packets and
+		// drops further ones, which clients retransmit.
+		ConnContext: func(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
+			line.awaitEmpty(ctx)
+			return limiter.connContext(ctx, info)
+		},
 		VerifySourceAddress: limiter.verifyAddress,
 	}
-	listener, err := s.transport.Listen(tlsConfig(cfg), quicConfig(cfg, w))
+	listener, err := s.transport.Listen(tlsConfig(cfg, line), quicConfig(cfg, w))
 	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("server: listen on %s: %w", cfg.Addr, err)
 	}
-	s.listeners = append(s.listeners, transport.QUICListener{Listener: listener})
+	s.listeners = append(s.listeners, refusingListener{transport.QUICListener{Listener: listener}})
 	return s, nil
 }
 
 func (s *socket) stopAccepting() {
+	s.handshakes.close() // first, because closing the QUIC listener waits for its handshakes
 	if s.http != nil {
 		s.http.StopAccepting()
 	}
@@ -131,6 +137,7 @@ func (s *socket) stopAccepting() {
 
 // close releases the sockets. The caller has closed the accepted connections.
 func (s *socket) close() {
+	s.handshakes.close()
 	if s.tcp != nil {
 		_ = s.tcp.Close() // fails only if the listener is already closed
 		s.tcp.Wait()

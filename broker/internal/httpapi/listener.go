@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -18,6 +20,9 @@ const (
 	maxHeaderBytes = 96 << 10 // large enough for the longest allowed token
 	// maxRequests limits the concurrent requests of an HTTP/2 connection. Further streams are refused.
 	maxRequests = 250
+	// refusalTimeout is how long a connection over a limit may stay open to receive its error.
+	refusalTimeout        = 5 * time.Second
+	reasonConnectionLimit = "connection_limit"
 )
 
 // ListenerConfig configures a Listener.
@@ -29,6 +34,7 @@ type ListenerConfig struct {
 	TLS            *tls.Config
 	AllowedOrigins []string
 	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.
+	// After a *transport.Refusal, the connection first receives the error as a response.
 	Admit func(context.Context, net.Addr) error
 	// Crowded reports whether connection slots are scarce. A connection must then authenticate within HeaderTimeout.
 	Crowded                    func() bool
@@ -55,7 +61,7 @@ func Listen(ctx context.Context, cfg *ListenerConfig) (*Listener, error) {
 		socket = tls.NewListener(socket, cfg.TLS)
 	}
 	return &Listener{socket: socket, server: &http.Server{
-		Handler:           allowOrigins(cfg.AllowedOrigins, cfg.Handler),
+		Handler:           allowOrigins(cfg.AllowedOrigins, reportRefusals(cfg.Handler)),
 		ReadHeaderTimeout: cfg.HeaderTimeout, IdleTimeout: cfg.IdleTimeout,
 		ReadTimeout: transferTimeout, WriteTimeout: transferTimeout,
 		MaxHeaderBytes: maxHeaderBytes,
@@ -107,12 +113,32 @@ func (l admittingListener) Accept() (net.Conn, error) {
 		}
 		ctx, release := context.WithCancel(context.Background())
 		conn := &admittedConn{PushConn: tcpmux.PushConn{Conn: raw}, release: release}
-		if l.cfg.Admit(ctx, raw.RemoteAddr()) == nil {
+		switch err := l.cfg.Admit(ctx, raw.RemoteAddr()); {
+		case err == nil:
 			l.evictUnauthenticated(ctx, conn)
+			return conn, nil
+		case errors.As(err, &conn.refusal):
+			limit := time.AfterFunc(refusalTimeout, func() { _ = conn.Close() }) // fails only if the connection is already closed
+			context.AfterFunc(ctx, func() { limit.Stop() })
 			return conn, nil
 		}
 		_ = conn.Close() // the connection is rejected, so a close error is irrelevant
 	}
+}
+
+// reportRefusals responds to the requests of refused connections, and passes all other requests to next.
+func reportRefusals(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, ok := r.Context().Value(connKey{}).(*admittedConn)
+		if !ok || c.refusal == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		e := newError(wire.CodeLimitExceeded, reasonConnectionLimit, "%v", c.refusal)
+		e.Retry, e.RetryAfter = wire.RetryAfter, time.Second
+		w.Header().Set("Connection", "close")
+		WriteError(w, e)
+	})
 }
 
 // evictUnauthenticated checks c every HeaderTimeout until it authenticates, and closes it if connection slots are
@@ -132,7 +158,8 @@ func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admitted
 type admittedConn struct {
 	tcpmux.PushConn
 	release       context.CancelFunc
-	authenticated atomic.Bool // whether any request on the connection has been authorized
+	refusal       *transport.Refusal // nil unless the connection is over a limit
+	authenticated atomic.Bool        // whether any request on the connection has been authorized
 }
 
 func (c *admittedConn) Close() error {

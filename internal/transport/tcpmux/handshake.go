@@ -26,7 +26,17 @@ func Dial(ctx context.Context, from network.Host, addr string, tlsConf *tls.Conf
 		return nil, err
 	}
 	c.start(peer, func() {})
+	if peer.streams == [2]int64{} {
+		return nil, c.awaitRefusal(ctx)
+	}
 	return c, nil
+}
+
+// awaitRefusal returns the reason with which a server that allows no streams closes the connection. See Listener.refuse.
+func (c *Conn) awaitRefusal(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() { _ = c.CloseWithError(0, "the server allows no streams") })() // CloseWithError never fails
+	<-c.Done()
+	return context.Cause(c.Context())
 }
 
 // Client multiplexes a connection that is already encrypted and authenticated, and takes ownership of it. ctx limits only
@@ -90,7 +100,7 @@ func (c *Conn) handshake(ctx context.Context, secure io.ReadWriter) (settings, e
 	return peer, nil
 }
 
-var errRefused = errors.New("the peer closed the connection; it may be shutting down or at its connection limit")
+var errRefused = errors.New("the peer closed the connection; it may be shutting down, busy with other handshakes or at a connection limit")
 
 func exchangeSettings(ctx context.Context, secure io.ReadWriter, own settings) (settings, error) {
 	if t, ok := secure.(*tls.Conn); ok {

@@ -19,7 +19,8 @@ const (
 )
 
 // AdmitFunc accepts or rejects a connection before its handshake. ctx ends when the socket is closed. The returned
-// context must be derived from ctx, and becomes the parent of the connection's context.
+// context must be derived from ctx, and becomes the parent of the connection's context. If the error is a
+// *transport.Refusal, the client's Dial fails with its text.
 type AdmitFunc func(ctx context.Context, remote net.Addr) (context.Context, error)
 
 // Listener implements transport.Listener. Handshakes run concurrently.
@@ -68,18 +69,40 @@ func (l *Listener) admitConn(raw net.Conn) {
 	if l.admit != nil {
 		var err error
 		if ctx, err = l.admit(ctx, raw.RemoteAddr()); err != nil {
-			_ = raw.Close() // nothing was written, so a close error is harmless
 			release()
+			if refusal, ok := errors.AsType[*transport.Refusal](err); ok {
+				l.tasks.Go(func() { l.refuse(raw, refusal) })
+			} else {
+				_ = raw.Close() // nothing was written, so a close error is harmless
+			}
 			return
 		}
 	}
 	l.tasks.Go(func() { l.establish(newConn(ctx, raw, serverSide, l.cfg), release) })
 }
 
-func (l *Listener) establish(c *Conn, release func()) {
+func (l *Listener) handshake(c *Conn) (settings, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, cmp.Or(l.cfg.HandshakeTimeout, handshakeTimeout))
 	defer cancel()
-	peer, err := c.handshake(ctx, tls.Server(c.socket, l.tls))
+	return c.handshake(ctx, tls.Server(c.socket, l.tls))
+}
+
+// refuse completes the handshake with settings that allow no streams, and then closes the connection with the reason.
+func (l *Listener) refuse(raw net.Conn, refusal *transport.Refusal) {
+	cfg := *l.cfg
+	cfg.MaxStreams, cfg.MaxUniStreams = 0, 0
+	c := newConn(context.Background(), raw, serverSide, &cfg)
+	peer, err := l.handshake(c)
+	if err != nil {
+		return
+	}
+	c.start(peer, func() {})
+	_ = c.CloseWithError(transport.CloseConnectionLimit, refusal.Error()) // CloseWithError never fails
+	<-c.Done()
+}
+
+func (l *Listener) establish(c *Conn, release func()) {
+	peer, err := l.handshake(c)
 	if err != nil {
 		release()
 		return

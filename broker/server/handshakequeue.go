@@ -1,0 +1,118 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// maxHandshakeTurn limits how long a handshake holds a turn. A turn normally ends sooner, when the server has computed
+// its response. The limit applies if the server first needs more from the peer, such as a client certificate.
+const maxHandshakeTurn = 2 * time.Millisecond
+
+var errHandshakeWait = errors.New("server: too many handshakes are waiting")
+
+// handshakeQueue limits how many TLS handshakes compute at once, so that a burst of new connections leaves CPU for
+// established connections and for handshakes that have already started. A handshake joins the queue only with a
+// complete ClientHello, so a silent peer holds no turn.
+type handshakeQueue struct {
+	turns    chan struct{} // semaphore
+	closed   chan struct{}
+	close    func() // fails all waits; idempotent
+	deferred prometheus.Counter
+}
+
+func newHandshakeQueue(turns int, deferred prometheus.Counter) *handshakeQueue {
+	q := &handshakeQueue{turns: make(chan struct{}, turns), closed: make(chan struct{}), deferred: deferred}
+	q.close = sync.OnceFunc(func() { close(q.closed) })
+	return q
+}
+
+// handshakeTurns returns the number of concurrent turns, which is half of the cores.
+func handshakeTurns() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+
+// handshakeLine contains the waiting handshakes of one listener, in order of arrival. Only the first of each line
+// competes for a turn, so a burst on one transport does not starve the others.
+type handshakeLine struct {
+	queue   *handshakeQueue
+	first   chan struct{} // semaphore with one slot
+	maxWait time.Duration
+}
+
+// newLine returns a line whose handshakes fail after waiting for maxWait. The connection limits bound its length.
+func (q *handshakeQueue) newLine(maxWait time.Duration) *handshakeLine {
+	return &handshakeLine{queue: q, first: make(chan struct{}, 1), maxWait: maxWait}
+}
+
+// admit makes the handshakes of outer wait in the line, and returns outer. The configure callback runs during the turn
+// and must return a new configuration.
+func (l *handshakeLine) admit(outer *tls.Config, configure func(*tls.ClientHelloInfo) *tls.Config) *tls.Config {
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		done, err := l.awaitTurn(hello.Context())
+		if err != nil {
+			if hello.Conn != nil && hello.Conn.LocalAddr().Network() == "tcp" {
+				_ = hello.Conn.Close() // prevents a misleading "internal error" alert; the handshake fails either way
+			}
+			return nil, err
+		}
+		c := configure(hello)
+		// Unless it has requested a client certificate, crypto/tls calls this function before it waits for the peer.
+		c.VerifyConnection = func(tls.ConnectionState) error {
+			done()
+			return nil
+		}
+		return c, nil
+	}
+	return outer
+}
+
+// awaitTurn blocks until the caller may compute a handshake. The turn ends when the caller calls done, or after
+// maxHandshakeTurn.
+func (l *handshakeLine) awaitTurn(ctx context.Context) (done func(), err error) {
+	q := l.queue
+	select {
+	case q.turns <- struct{}{}:
+	default:
+		q.deferred.Inc()
+		ctx, cancel := context.WithTimeout(ctx, l.maxWait)
+		defer cancel()
+		if !q.acquire(ctx, l.first) {
+			return nil, errHandshakeWait
+		}
+		ok := q.acquire(ctx, q.turns)
+		<-l.first
+		if !ok {
+			return nil, errHandshakeWait
+		}
+		// The scheduler runs a woken goroutine next, so without a yield the waiting handshakes would overtake other work.
+		runtime.Gosched()
+	}
+	release := sync.OnceFunc(func() { <-q.turns })
+	limit := time.AfterFunc(maxHandshakeTurn, release)
+	return func() {
+		limit.Stop()
+		release()
+	}, nil
+}
+
+// awaitEmpty blocks until the handshakes that are now in the line have left it.
+func (l *handshakeLine) awaitEmpty(ctx context.Context) {
+	if l.queue.acquire(ctx, l.first) {
+		<-l.first
+	}
+}
+
+func (q *handshakeQueue) acquire(ctx context.Context, semaphore chan<- struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	case <-ctx.Done():
+	case <-q.closed:
+	}
+	return false
+}

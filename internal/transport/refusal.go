@@ -1,0 +1,16 @@
+package transport
+
+import "github.com/quic-go/quic-go"
+
+// CloseConnectionLimit is the code with which a server closes a connection that exceeds a connection limit. The close
+// reason names the limit.
+const CloseConnectionLimit quic.ApplicationErrorCode = 5
+
+// Refusal is an admission error that the client should receive. A listener completes the handshake only to report it,
+// whereas it drops the connection after any other admission error. The source of a Refusal limits their rate.
+type Refusal struct{ Err error }
+
+func (r *Refusal) Error() string { return r.Err.Error() }
+
+// Unwrap returns the cause.
+func (r *Refusal) Unwrap() error { return r.Err }
