@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/tls"
 	"encoding/base64"
@@ -24,6 +25,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport"
 )
 
 // metricsTracker records which series have changed, across several brokers.
@@ -112,6 +114,7 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 	for _, s := range []string{
 		`felix_shard_problems{problem="database"}`, `felix_publish_requests_total{result="quorum_timeout"}`, `felix_publish_requests_total{result="leadership_lost"}`,
 		`felix_publish_requests_total{result="unacknowledged"}`, `felix_publish_shed_total{reason="partial_frames"}`,
+		"felix_handshakes_deferred_total", // TestWaitForAHandshakeTurnIsLimited in package server checks it
 		`felix_subscriptions_ended_total{reason="moved"}`, `felix_subscriptions_ended_total{reason="deposed"}`,
 	} {
 		w.moved[s] = true
@@ -258,7 +261,12 @@ func limits(t *testing.T, w *metricsTracker) {
 	} {
 		n := w.start(t, limit)
 		n.peer()
-		if _, err := n.tryPeer("felix/1"); (err == nil) != (reason == "auth_timeout") {
+		second, err := n.tryPeer("felix/1")
+		if err == nil && reason != "auth_timeout" {
+			<-second.conn.Context().Done()
+			err = context.Cause(second.conn.Context())
+		}
+		if reason == "auth_timeout" && err != nil || reason != "auth_timeout" && !transport.IsConnectionLimit(err) {
 			t.Errorf("%s: second connection: %v", reason, err)
 		}
 		s := `felix_sessions_rejected_total{reason="` + reason + `"}`

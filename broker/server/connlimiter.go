@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"golang.org/x/time/rate"
 
@@ -20,7 +21,7 @@ import (
 // connections. Validation costs a round trip.
 const verifyHandshakes = 256
 
-// refusalsPerSecond is how many clients per second are told which connection limit they exceed. Each costs a handshake.
+// refusalsPerSecond is how many clients per second learn which connection limit they exceed. Each costs a handshake.
 const refusalsPerSecond = 8
 
 var (
@@ -37,6 +38,7 @@ type connLimiter struct {
 	rejected     metrics.Counters[metrics.RejectReason]
 	refusals     *rate.Limiter
 	log          *slog.Logger
+	warnings     map[error]*rate.Sometimes // limits the log to one line a minute for each limit; read-only
 
 	mu          sync.Mutex
 	total       int // connections, handshakes included
@@ -50,6 +52,9 @@ func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.Reje
 		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 8 * 5,
 		rejected: rejected, byAddr: make(map[netip.Addr]int),
 		refusals: rate.NewLimiter(refusalsPerSecond, refusalsPerSecond), log: slog.New(slog.DiscardHandler),
+		warnings: map[error]*rate.Sometimes{
+			errConnections: {Interval: time.Minute}, errAddress: {Interval: time.Minute}, errDescriptors: {Interval: time.Minute},
+		},
 	}
 }
 
@@ -67,10 +72,12 @@ type connSlot struct {
 func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
 	slot := &connSlot{addr: addrOf(remote), isTCP: remote.Network() == "tcp"}
 	if err := l.acquire(slot); err != nil {
+		l.warnings[errors.Unwrap(err)].Do(func() {
+			l.log.Warn("rejecting connections at a connection limit", slog.String("remote", remote.String()), slog.Any("error", err))
+		})
 		if !l.refusals.Allow() {
 			return nil, err
 		}
-		l.log.Warn("rejected a connection at a connection limit", slog.String("remote", remote.String()), slog.Any("error", err))
 		return nil, &transport.Refusal{Err: err}
 	}
 	context.AfterFunc(ctx, func() { l.release(slot) })
@@ -84,6 +91,7 @@ func (l *connLimiter) verifyAddress(net.Addr) bool {
 	return l.total-l.established >= verifyHandshakes
 }
 
+// acquire counts the slot, or returns an error that wraps one of the keys of l.warnings.
 func (l *connLimiter) acquire(slot *connSlot) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

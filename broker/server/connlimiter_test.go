@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport"
 )
 
 func TestConnLimiter(t *testing.T) {
@@ -22,7 +25,7 @@ func TestConnLimiter(t *testing.T) {
 	g := newConnLimiter(3, 2, m.Sessions.Rejected)
 	from := func(ip string) (context.CancelFunc, context.Context, error) {
 		ctx, cancel := context.WithCancel(t.Context())
-		out, err := g.connContext(ctx, &quic.ClientInfo{RemoteAddr: &net.UDPAddr{IP: net.ParseIP(ip), Port: 1}})
+		out, err := g.admit(ctx, &net.UDPAddr{IP: net.ParseIP(ip), Port: 1})
 		return cancel, out, err
 	}
 	leaveA, ctxA, err := from("10.0.0.1")
@@ -63,25 +66,72 @@ func TestConnLimiter(t *testing.T) {
 	}
 }
 
-// Connections over the cap are refused during the handshake.
+// The first connections over a limit receive its name. Further ones are refused during the handshake.
 func TestConnectionCap(t *testing.T) {
-	h := start(t, func(c *Config) { c.MaxConnections = 2 }) // one for each address
-	first := h.dial()
-	first.authed()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	_, err := quic.DialAddr(ctx, h.server.Addr().String(), clientTLS(), nil)
-	refused, ok := errors.AsType[*quic.TransportError](err)
-	if !ok || refused.ErrorCode != quic.ConnectionRefused {
-		t.Fatalf("got %v, want CONNECTION_REFUSED", err)
-	}
-	_ = first.conn.CloseWithError(0, "")
-	testkit.Eventually(t, "another one fits", func() bool {
-		conn, err := quic.DialAddr(ctx, h.server.Addr().String(), clientTLS(), nil)
-		if err == nil {
-			_ = conn.CloseWithError(0, "")
+	eachTransport(t, func(t *testing.T, name string) {
+		h := start(t, func(c *Config) { c.MaxConnections = 2 }) // one for each address
+		first, err := h.connect(name, clientTLS())
+		testkit.Must(t, err)
+		const attempts = refusalsPerSecond + 3
+		errs := make(chan error, attempts)
+		for range attempts {
+			go func() {
+				link, err := h.connect(name, clientTLS())
+				if err == nil {
+					<-link.Context().Done()
+					err = context.Cause(link.Context())
+				}
+				errs <- err
+			}()
 		}
-		return err == nil
+		named := 0
+		for range attempts {
+			switch err := <-errs; {
+			case transport.IsConnectionLimit(err) && strings.Contains(err.Error(), "limits.connections_per_address is 1"):
+				named++
+			case name == "quic" && !transport.IsRefused(err):
+				t.Errorf("got %v, want CONNECTION_REFUSED", err)
+			case errors.As(err, new(*quic.ApplicationError)):
+				t.Errorf("got %v, want a failed handshake", err)
+			}
+		}
+		if named != refusalsPerSecond {
+			t.Errorf("%d clients received the limit, want %d", named, refusalsPerSecond)
+		}
+		testkit.Must(t, first.CloseWithError(0, ""))
+		time.Sleep(time.Second)
+		link, err := h.connect(name, clientTLS())
+		testkit.Must(t, err)
+		time.Sleep(time.Second)
+		testkit.Must(t, context.Cause(link.Context()))
+	})
+}
+
+func TestEachConnectionLimitIsLoggedOnceAMinute(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		m, err := metrics.New(nil)
+		testkit.Must(t, err)
+		var log strings.Builder
+		g := newConnLimiter(2, 1, m.Sessions.Rejected)
+		g.maxTCP, g.log = 0, slog.New(slog.NewTextHandler(&log, nil))
+		for _, round := range []struct {
+			after time.Duration
+			lines int
+		}{{0, 1}, {59 * time.Second, 1}, {2 * time.Second, 2}} {
+			time.Sleep(round.after)
+			ctx, cancel := context.WithCancel(t.Context())
+			for _, remote := range []net.Addr{&net.TCPAddr{}, &net.UDPAddr{IP: net.IPv4(10, 0, 0, 1)}, &net.UDPAddr{IP: net.IPv4(10, 0, 0, 2)}} {
+				for range 20 {
+					_, _ = g.admit(ctx, remote)
+				}
+			}
+			cancel()
+			for _, limit := range []string{"ulimit -n", "limits.connections_per_address is 1", "limits.connections is 2"} {
+				if n := strings.Count(log.String(), limit); n != round.lines {
+					t.Errorf("%q is logged %d times, want %d", limit, n, round.lines)
+				}
+			}
+		}
 	})
 }
 

@@ -315,6 +315,9 @@ func TestHTTPAppliesConnectionPolicies(t *testing.T) {
 	limited.memory("s", 1, nil)
 	first := limited.events("", "0")
 	mutual := startHTTPFixture(t, "tls", egress.Config{}, func(c *Config) { c.ClientAuth, c.ClientCAs = ClientAuthRequired, x509.NewCertPool })
+	limited.check("GET s/records", nil, 429, "limits.connections is 1")
+	limited.check("GET s/records", nil, 429, "connection_limit")
+	limited.server.connLimiter.refusals.SetBurst(0) // as after refusalsPerSecond connections
 	for name, f := range map[string]*httpFixture{"connection limit": limited, "client certificate": mutual} {
 		if status, _, err := f.send("GET s/records", nil); err == nil {
 			t.Errorf("%s: got status %d", name, status)

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/internal/filecache"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -58,8 +59,8 @@ func TestTCPConnectionLimits(t *testing.T) {
 			first, err := h.dialTCP(t)
 			testkit.Must(t, err)
 			h.dial().authed()
-			if _, err := h.dialTCP(t); err == nil {
-				t.Fatal("a connection over the limit was accepted")
+			if _, err := h.dialTCP(t); !transport.IsConnectionLimit(err) {
+				t.Fatalf("a connection over the limit: got %v, want the limit", err)
 			}
 			testkit.Must(t, first.CloseWithError(0, ""))
 			testkit.Eventually(t, "the slot is released", func() bool {

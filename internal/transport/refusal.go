@@ -1,6 +1,10 @@
 package transport
 
-import "github.com/quic-go/quic-go"
+import (
+	"errors"
+
+	"github.com/quic-go/quic-go"
+)
 
 // CloseConnectionLimit is the code with which a server closes a connection that exceeds a connection limit. The close
 // reason names the limit.
@@ -14,3 +18,13 @@ func (r *Refusal) Error() string { return r.Err.Error() }
 
 // Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.Err }
+
+// IsConnectionLimit reports whether err contains a server's close with CloseConnectionLimit.
+func IsConnectionLimit(err error) bool {
+	return errors.Is(err, &quic.ApplicationError{Remote: true, ErrorCode: CloseConnectionLimit})
+}
+
+// IsRefused reports whether err contains QUIC's CONNECTION_REFUSED, which has no reason.
+func IsRefused(err error) bool {
+	return errors.Is(err, &quic.TransportError{Remote: true, ErrorCode: quic.ConnectionRefused})
+}

@@ -21,6 +21,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/bench"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -169,6 +170,10 @@ func remedy(err error) string {
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):
 		// This case precedes ConnectError, because any response from a broker shows that the address is correct.
 		return retry
+	case transport.IsConnectionLimit(err):
+		return "close other connections or raise that limit on the broker"
+	case transport.IsRefused(err):
+		return "the broker may be at a connection limit or shutting down, so check its log or " + retry
 	case errors.As(err, new(*client.ConnectError)):
 		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):

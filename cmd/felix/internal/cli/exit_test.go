@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quic-go/quic-go"
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
@@ -19,6 +20,7 @@ import (
 )
 
 func TestReport(t *testing.T) {
+	refused := &client.ConnectError{Errs: []error{&quic.TransportError{Remote: true, ErrorCode: quic.ConnectionRefused}}}
 	for _, c := range []struct {
 		name   string
 		err    error
@@ -29,6 +31,10 @@ func TestReport(t *testing.T) {
 		{name: "usage", err: usagef("no stream"), status: 2, want: "felix: no stream; see 'felix pub --help'\n"},
 		{name: "wrapped usage", err: fmt.Errorf("pub: %w", usagef("no stream")), status: 2, want: "felix: pub: no stream; see 'felix pub --help'\n"},
 		{name: "own status", err: &statusError{exitRefused}, status: 4},
+		{
+			name: "connection refused without a reason", err: refused, status: 1,
+			want: "felix: " + oneLine(refused) + "; the broker may be at a connection limit or shutting down, so check its log or try again later\n",
+		},
 		{name: "other", err: errors.New("odd"), status: 1, want: "felix: odd\n"},
 		{
 			name: "several", err: errors.Join(errors.New("felix: one"), fmt.Errorf("two%s", "\n")), status: 1,
