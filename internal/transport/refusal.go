@@ -8,7 +8,7 @@ import (
 
 // CloseConnectionLimit is the code with which a server closes a connection that exceeds a connection limit. The close
 // reason names the limit.
-const CloseConnectionLimit quic.ApplicationErrorCode = 5
+const CloseConnectionLimit quic.ApplicationErrorCode = 6
 
 // Refusal is an admission error that the client should receive. A listener completes the handshake only to report it,
 // whereas it drops the connection after any other admission error. The source of a Refusal limits their rate.
