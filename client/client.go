@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/dialer"
@@ -20,6 +21,11 @@ type Client struct {
 	tokens *tokencache.Cache
 	// tokenReplaced wakes renewTokens when a broker has accepted a token that renewTokens may not know.
 	tokenReplaced chan struct{}
+
+	// extendsDials is set if the dial timeout is a default. lostProbeInterval is then the probe interval of the last
+	// connection that closed, or 0 once another has opened.
+	extendsDials      bool
+	lostProbeInterval atomic.Int64
 
 	liveness pool.Liveness
 	dialer   *dialer.Dialer
@@ -48,7 +54,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	liveness, d := cfg.liveness(), dialer.New(cfg.dialerConfig())
+	liveness, d, extendsDials := cfg.liveness(), dialer.New(cfg.dialerConfig()), cfg.DialTimeout == 0 && !cfg.Device
 	cfg = cfg.withDefaults()
 	trust, err := newTLSSource(&cfg)
 	if err != nil {
@@ -56,7 +62,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c := &Client{
 		cfg: cfg, log: cfg.Log, tls: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
-		liveness: liveness, tokenReplaced: make(chan struct{}, 1),
+		liveness: liveness, extendsDials: extendsDials, tokenReplaced: make(chan struct{}, 1),
 		routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.lifetime, c.cancel = context.WithCancel(context.Background())

@@ -54,14 +54,24 @@ func (c *Client) serveConn(cn *conn) {
 	if cn.features.Has(wire.FeatureTopology) {
 		c.running.Go(func() { c.followTopology(cn) })
 	}
+	c.lostProbeInterval.Store(0)
 	cn.acceptEvents()
+	if c.extendsDials {
+		c.lostProbeInterval.Store(int64(cn.ProbeInterval()))
+	}
+}
+
+// dialTimeout returns the time limit of a dial. A long probe interval shows that the lost connection's broker had many
+// clients, which may all be dialing now. With a short limit, they would keep abandoning handshakes that are in progress.
+func (c *Client) dialTimeout() time.Duration {
+	return max(c.cfg.DialTimeout, time.Duration(c.lostProbeInterval.Load()))
 }
 
 // newConn connects to ip, the resolved form of addr, and authenticates. The learned flag is set if addr came from the
 // cluster instead of Config.Addrs.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
-		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
+	timeout := c.dialTimeout()
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v", timeout))
 	defer cancel()
 	link, err := c.dialer.Dial(ctx, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.FailsFast(addr))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync/atomic"
 
 	"felix.dev/felix/internal/reload"
 )
@@ -63,7 +64,25 @@ func tlsConfig(roots *x509.CertPool) *tls.Config {
 		NextProtos: []string{alpn},
 		RootCAs:    roots,
 		// Resumption avoids certificate verification when many connections reconnect at once.
-		ClientSessionCache: tls.NewLRUClientSessionCache(0),
+		ClientSessionCache: &sessionCache{ClientSessionCache: tls.NewLRUClientSessionCache(0)},
+	}
+}
+
+// maxTicketFailures is the number of consecutive failed handshakes at which a session ticket is discarded.
+const maxTicketFailures = 8
+
+// sessionCache retains a ticket across failed handshakes. crypto/tls discards it after any failure, so a client whose
+// dial timed out would need a full handshake just when the broker is overloaded.
+type sessionCache struct {
+	tls.ClientSessionCache
+	failures atomic.Int32
+}
+
+// Put implements tls.ClientSessionCache. A nil session requests a removal.
+func (c *sessionCache) Put(key string, session *tls.ClientSessionState) {
+	if session != nil || c.failures.Add(1) >= maxTicketFailures {
+		c.failures.Store(0)
+		c.ClientSessionCache.Put(key, session)
 	}
 }
 

@@ -103,7 +103,8 @@ type Config struct {
 	// subscriptions cannot block the others. Defaults to 127.
 	MaxSubscriptionsPerConn int
 
-	// DialTimeout limits one connection attempt, including the handshake and authentication. Defaults to 3s.
+	// DialTimeout limits one connection attempt, including the handshake and authentication. Defaults to 3s. After
+	// the loss of a connection, the default is that connection's probe interval if that is longer.
 	DialTimeout time.Duration
 	// DialStagger is the delay before the next address is dialed in parallel. It also limits the wait for the target of
 	// a redirect when other brokers are known. If a name has both IPv4 and IPv6 addresses, the second family is dialed

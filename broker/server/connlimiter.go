@@ -17,9 +17,9 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// verifyHandshakes is the number of concurrent handshakes at which QUIC starts to validate the source addresses of new
-// connections. Validation costs a round trip.
-const verifyHandshakes = 256
+// QUIC validates the source addresses of new connections once handshakes occupy 1/verifyShare of the connection slots,
+// and at least minVerifyHandshakes. Validation costs a round trip, and quic-go drops its Retry packets in a burst.
+const verifyShare, minVerifyHandshakes = 8, 256
 
 // refusalsPerSecond is how many clients per second learn which connection limit they exceed. Each costs a handshake.
 const refusalsPerSecond = 8
@@ -84,11 +84,11 @@ func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Conte
 	return context.WithValue(ctx, connSlotKey{}, slot), nil
 }
 
-// verifyAddress implements quic.Transport.VerifySourceAddress. See verifyHandshakes.
+// verifyAddress implements quic.Transport.VerifySourceAddress. See verifyShare.
 func (l *connLimiter) verifyAddress(net.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.total-l.established >= verifyHandshakes
+	return l.total-l.established >= max(minVerifyHandshakes, l.max/verifyShare)
 }
 
 // acquire counts the slot, or returns an error that wraps one of the keys of l.warnings.

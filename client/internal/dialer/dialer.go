@@ -147,10 +147,12 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 	}
 	endpoint := &quic.Transport{Conn: socket}
 	closeSocket := func() { _, _ = endpoint.Close(), socket.Close() } // no data is pending, so an error is irrelevant
-	settings := d.quic
+	settings := d.quic.Clone()
+	if deadline, ok := ctx.Deadline(); ok {
+		settings.HandshakeIdleTimeout = max(settings.HandshakeIdleTimeout, time.Until(deadline))
+	}
 	if d.network == nil && to.IP.IsLoopback() {
 		// quic-go would mistake the queueing on a busy host for a long link.
-		settings = settings.Clone()
 		settings.MaxStreamReceiveWindow = settings.InitialStreamReceiveWindow
 	}
 	c, err := endpoint.Dial(ctx, to, conf, settings)
