@@ -17,6 +17,8 @@ const (
 	probeBudget = 100
 	// maxAnnouncements limits the connections that one sweep notifies of a new interval.
 	maxAnnouncements = 500
+	// minSilenceRTTs is the least silence, in round trips, after which a client counts as unresponsive.
+	minSilenceRTTs = 8
 	// closeUnresponsive is the code with which the server closes a connection whose probes have stopped.
 	closeUnresponsive = 5
 )
@@ -105,14 +107,17 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 			delete(p.conns, c)
 			continue
 		}
+		timeout := missedProbesTimeout(st.assigned)
 		if q, ok := c.Conn.(transport.QUIC); ok {
+			stats := q.ConnectionStats()
+			timeout = max(timeout, minSilenceRTTs*stats.SmoothedRTT)
 			st.silentFor += udp.PathWatchInterval
-			if n := q.ConnectionStats().PacketsReceived; n != st.received {
-				st.received, st.silentFor = n, 0
+			if stats.PacketsReceived != st.received {
+				st.received, st.silentFor = stats.PacketsReceived, 0
 			}
 		}
 		switch {
-		case st.silentFor >= missedProbesTimeout(st.assigned):
+		case st.silentFor >= timeout:
 			silent = append(silent, c)
 		case !st.announcing && len(outdated) < maxAnnouncements && st.assigned != p.intervalFor(st):
 			st.announcing = true

@@ -38,7 +38,7 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		MaxUniStreams:       int64(cfg.MaxUniStreams),
 		KeepAlive:           cfg.IdleTimeout / 3,
 		IdleTimeout:         cfg.IdleTimeout,
-		Heartbeat:           cfg.longIdleTimeout / 4,
+		Heartbeat:           min(cfg.longIdleTimeout/4, cfg.IdleTimeout/3),
 		HandshakeTimeout:    handshakeTimeout(cfg),
 		OnAcceptError: func(err error) {
 			cfg.Log.Warn("failed to accept a TCP connection; retrying", slog.Any("error", err))

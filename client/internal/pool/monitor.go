@@ -202,11 +202,11 @@ func (m *monitor[C]) awaitResponse(now time.Time, u *usage, stats quic.Connectio
 	mayDial := m.Confirm && (othersKnown || u.interval <= m.ProbeInterval)
 	if m.tcp != nil {
 		timeout = m.TCPTimeout
-		if !othersKnown {
-			mayDial = mayDial && now.Sub(u.lastLargeWrite) > slowUploadTime
-			// If the link returned just before the dial, the kernel retransmits within about twice the time waited.
-			silent = silent && waited >= silenceTimeout*5/2
-		}
+		mayDial = mayDial && (othersKnown || now.Sub(u.lastLargeWrite) > slowUploadTime)
+	}
+	if !othersKnown {
+		// If the link returned just before the dial, the transport retransmits within about twice the time waited.
+		silent = silent && waited >= silenceTimeout*5/2
 	}
 	switch {
 	case waited >= max(timeout, minSilenceRTTs*rtt):
