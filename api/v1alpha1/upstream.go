@@ -33,6 +33,12 @@ type Upstream struct {
 	// otherwise. Can be changed.
 	// +optional
 	TokenSecretRef *SecretKeyReference `json:"tokenSecretRef,omitempty"`
+
+	// Transport with which the relays dial the upstream: QUIC or TCP. Choose QUIC across a link that loses packets. If
+	// unset, the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
+	// +optional
+	// +kubebuilder:validation:Enum=QUIC;TCP
+	Transport string `json:"transport,omitempty"`
 }
 
 // BrokerReference identifies a FelixBroker in the same namespace.

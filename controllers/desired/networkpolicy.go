@@ -12,7 +12,8 @@ import (
 )
 
 // NetworkPolicy returns the ingress policy of the broker pods. Client ports are open to all sources, because clients may be
-// external. The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs and the operator's
+// external. Without a TCP listener, the TCP client port admits only pods that may be relays.
+// The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs and the operator's
 // namespace. The health port exposes no secrets and is open to all sources, because kubelets are not pods and Prometheus
 // may run in any namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -26,6 +27,7 @@ type (
 		Addrs     []string `json:"addrs"`
 		CAFile    string   `json:"ca_file"`
 		TokenFile string   `json:"token_file"`
+		Transport string   `json:"transport,omitempty"`
 	}
 )
 
@@ -39,6 +41,7 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	u := b.Spec.Upstream
 	c := &configRelay{Upstream: configUpstream{
 		Addrs: []string{u.Address}, CAFile: upstreamDir + "/" + caKey, TokenFile: upstreamDir + "/" + tokenKey,
+		Transport: strings.ToLower(u.Transport),
 	}}
 	if u.BrokerRef != nil {
 		c.Upstream.Addrs = []string{net.JoinHostPort(u.BrokerRef.Name+"."+b.Namespace+".svc", strconv.Itoa(int(f.UpstreamPort)))}

@@ -39,6 +39,12 @@ func TestRelaysAcceptConfiguration(t *testing.T) {
 			Upstream: felix.Upstream{Addrs: []string{"core.shop.svc:5443"}, CAFile: "/etc/felix/upstream/ca.crt", TokenFile: "/etc/felix/upstream/token"},
 			PoolSRV:  "_quic._udp.edge-brokers.shop.svc",
 		}},
+		"with a transport": {relays(func(b *v1alpha1.FelixBroker) { b.Spec.Upstream.Transport = "QUIC" }), relayFacts(), felix.Relay{
+			Upstream: felix.Upstream{
+				Addrs: []string{"core.shop.svc:5443"}, CAFile: "/etc/felix/upstream/ca.crt", TokenFile: "/etc/felix/upstream/token", Transport: "quic",
+			},
+			PoolSRV: "_quic._udp.edge-brokers.shop.svc",
+		}},
 		"of an address": {broker(externalUpstream), facts(), felix.Relay{
 			Upstream: felix.Upstream{Addrs: []string{"felix.example.com:5000"}, CAFile: "/etc/felix/upstream/ca.crt", TokenFile: "/etc/felix/upstream/token"},
 			PoolSRV:  "_quic._udp.events-brokers.shop.svc",
