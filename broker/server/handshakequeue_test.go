@@ -116,13 +116,20 @@ func TestSilentPeersHoldNoHandshakeTurn(t *testing.T) {
 	})
 }
 
+func handshakeWait(cfg *Config, transport string) time.Duration {
+	if transport == "tcp" {
+		return tcpHandshakeWait
+	}
+	return quicHandshakeWait(cfg)
+}
+
 func TestWaitForAHandshakeTurnIsLimited(t *testing.T) {
 	eachTransport(t, func(t *testing.T, name string) {
 		registry := prometheus.NewRegistry()
 		m, err := metrics.New(registry)
 		testkit.Must(t, err)
 		h := start(t, func(c *Config) { c.Metrics = m })
-		release, begun, limit := h.occupyTurns(), time.Now(), handshakeWait(&h.server.cfg)
+		release, begun, limit := h.occupyTurns(), time.Now(), handshakeWait(&h.server.cfg, name)
 		_, err = h.connect(name, clientTLS())
 		if took := time.Since(begun); err == nil || took < limit || took > limit+time.Second/2 {
 			t.Errorf("got %v after %v, want an error after %v", err, took, limit)
@@ -148,7 +155,7 @@ func TestShutdownEndsWaitsForAHandshakeTurn(t *testing.T) {
 	eachTransport(t, func(t *testing.T, name string) {
 		h := start(t, nil)
 		h.occupyTurns()
-		begun, limit := time.Now(), handshakeWait(&h.server.cfg)
+		begun, limit := time.Now(), handshakeWait(&h.server.cfg, name)
 		failed := make(chan error)
 		go func() {
 			_, err := h.connect(name, clientTLS())

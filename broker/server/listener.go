@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/internal/httpapi"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -48,9 +49,13 @@ func tlsConfig(cfg *Config, line *handshakeLine) *tls.Config {
 // handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
 
-// handshakeWait returns how long a handshake may wait for its turn. The default of 2.5 s is below the dial timeout of
-// Go clients, so that the server does not compute handshakes that their clients have abandoned.
-func handshakeWait(cfg *Config) time.Duration { return handshakeTimeout(cfg) / 2 }
+// tcpHandshakeWait is how long a TCP handshake may wait for its turn. It equals the longest default dial timeout of Go
+// clients, because a client that is dropped earlier repeats its work and joins the end of the line.
+const tcpHandshakeWait = wire.MaxProbeInterval
+
+// quicHandshakeWait is the same for QUIC, whose clients mostly wait before their handshakes begin. It stays below the
+// handshake timeout, which quic-go cannot suspend.
+func quicHandshakeWait(cfg *Config) time.Duration { return handshakeTimeout(cfg) / 2 }
 
 // socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener. It also owns the HTTP
 // listener.
@@ -101,10 +106,10 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
 	limiter.log = cfg.Log
 	if tcp != nil {
-		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(handshakeWait(cfg))), tcpConfig(cfg, w), limiter.admit)
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(tcpHandshakeWait)), tcpConfig(cfg, w), limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)
 	}
-	line := s.handshakes.newLine(handshakeWait(cfg))
+	line := s.handshakes.newLine(quicHandshakeWait(cfg))
 	s.transport = &quic.Transport{
 		Conn:              conn,
 		StatelessResetKey: cfg.StatelessResetKey,

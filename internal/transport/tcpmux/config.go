@@ -30,8 +30,8 @@ type Config struct {
 	// link, where a ping would be queued behind the data.
 	Heartbeat time.Duration
 
-	// HandshakeTimeout is the time after which a Listener closes a socket whose handshake is incomplete. Defaults to
-	// 5s.
+	// HandshakeTimeout is the time after which a Listener closes a socket whose handshake is incomplete. It starts again
+	// when the TLS configuration's GetConfigForClient returns, which must limit its own wait. Defaults to 5s.
 	HandshakeTimeout time.Duration
 	// OnAcceptError, if set, is called at most once a minute with an accept error. The Listener keeps accepting.
 	OnAcceptError func(error)

@@ -71,6 +71,7 @@ func withProtocol(base *tls.Config) *tls.Config {
 	conf.DynamicRecordSizingDisabled = true
 	if forClient := base.GetConfigForClient; forClient != nil {
 		conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			defer suspendHandshakeLimit(hello.Context())()
 			chosen, err := forClient(hello)
 			if chosen != nil {
 				chosen = withProtocol(chosen)

@@ -82,9 +82,30 @@ func (l *Listener) admitConn(raw net.Conn) {
 }
 
 func (l *Listener) handshake(c *Conn) (settings, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, cmp.Or(l.cfg.HandshakeTimeout, handshakeTimeout))
+	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
-	return c.handshake(ctx, tls.Server(c.socket, l.tls))
+	timeout := cmp.Or(l.cfg.HandshakeTimeout, handshakeTimeout)
+	limit := handshakeLimit{time.AfterFunc(timeout, cancel), timeout}
+	defer limit.timer.Stop()
+	return c.handshake(context.WithValue(ctx, handshakeLimitKey{}, limit), tls.Server(c.socket, l.tls))
+}
+
+// handshakeLimit ends a handshake whose client is too slow. The handshake's context carries it.
+type handshakeLimit struct {
+	timer   *time.Timer
+	timeout time.Duration
+}
+
+type handshakeLimitKey struct{}
+
+// suspendHandshakeLimit stops the time limit of ctx's handshake while the server itself delays it. The returned function
+// starts the limit again.
+func suspendHandshakeLimit(ctx context.Context) (restart func()) {
+	limit, ok := ctx.Value(handshakeLimitKey{}).(handshakeLimit)
+	if !ok || !limit.timer.Stop() {
+		return func() {}
+	}
+	return func() { limit.timer.Reset(limit.timeout) }
 }
 
 // refuse completes the handshake with settings that allow no streams, and then closes the connection with the reason.
