@@ -1829,6 +1829,14 @@ spec:
                     required:
                     - name
                     type: object
+                  transport:
+                    description: |-
+                      Transport with which the relays dial the upstream: QUIC or TCP. Choose QUIC across a link that loses packets. If
+                      unset, the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
+                    enum:
+                    - QUIC
+                    - TCP
+                    type: string
                 type: object
                 x-kubernetes-validations:
                 - message: upstream must set either brokerRef or address, but not
