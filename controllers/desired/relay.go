@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
