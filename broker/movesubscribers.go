@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -38,7 +39,10 @@ func (b *Broker) moveSubscribers(ctx context.Context) {
 	if b.member != nil {
 		transfer, cancel := context.WithDeadline(ctx, deadline)
 		b.member.cluster.Resign(transfer)
-		cancel()
+		var resigning sync.WaitGroup
+		resigning.Go(func() { b.member.cluster.StayResigned(transfer) }) // a leader with closed listeners serves no new client
+		defer resigning.Wait()
+		defer cancel()
 	}
 	b.server.MoveSubscribers(ctx, time.Until(deadline), to)
 }

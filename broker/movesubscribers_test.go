@@ -234,6 +234,22 @@ func TestLeadershipDoesNotReturnAfterResigning(t *testing.T) {
 	})
 }
 
+func TestResignedBrokerGivesUpALeadershipThatReturns(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startCluster(t)
+		time.Sleep(30 * time.Second) // the groups move to their preferred leaders
+		node, _, _ := c.Node("a").Broker().Cluster().Leader(1)
+		leading := c.Node(node).Broker().Cluster() // as if the group had returned to it
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		leading.StayResigned(ctx)
+		if leader, _, ok := leading.Leader(1); !ok || leader == node {
+			t.Errorf("group 1 has the leader %q, want a broker other than %s", leader, node)
+		}
+	})
+}
+
 // A shutdown does not wait if its subscribers are few, or if no other broker can serve them.
 func TestShutdownMovesNoSubscribersInVain(t *testing.T) {
 	t.Parallel()

@@ -42,6 +42,23 @@ func (c *Cluster) Resign(ctx context.Context) {
 	wg.Wait()
 }
 
+// resignInterval is how often StayResigned checks for a leadership that has returned.
+const resignInterval = 100 * time.Millisecond
+
+// StayResigned transfers any leadership that this broker wins or receives after Resign, until ctx ends.
+func (c *Cluster) StayResigned(ctx context.Context) {
+	tick := time.NewTicker(resignInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			c.transferAway(ctx, c.State().Groups(), c.leadCheck())
+		}
+	}
+}
+
 // closeGroup closes a group. It tries to transfer the group's leadership until ctx ends, and waits for the group to
 // stop until graceCtx ends.
 func closeGroup(ctx, graceCtx context.Context, g *quorum.Group) error {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"hash/maphash"
+	"net"
 	"runtime"
 	"sync"
 	"time"
@@ -15,7 +17,10 @@ import (
 // its response. The limit applies if the server first needs more from the peer, such as a client certificate.
 const maxHandshakeTurn = 2 * time.Millisecond
 
-var errHandshakeWait = errors.New("server: too many handshakes are waiting")
+var (
+	errHandshakeWait = errors.New("server: too many handshakes are waiting")
+	errAbandoned     = errors.New("server: the client left while its handshake waited")
+)
 
 // handshakeQueue limits how many TLS handshakes compute at once, so that a burst of new connections leaves CPU for
 // established connections and for handshakes that have already started. A handshake joins the queue only with a
@@ -42,6 +47,26 @@ type handshakeLine struct {
 	queue   *handshakeQueue
 	first   chan struct{} // semaphore with one slot
 	maxWait time.Duration
+	// byAddress, if set, has semaphores with one slot, to which addresses are hashed. Only one handshake of each competes
+	// for the first place, so a burst from one address does not starve the others.
+	byAddress []chan struct{}
+	seed      maphash.Seed
+}
+
+// addressLines is the length of handshakeLine.byAddress.
+const addressLines = 256
+
+// alternateAddresses makes the handshakes of different addresses take turns, and returns l.
+func (l *handshakeLine) alternateAddresses() *handshakeLine {
+	l.byAddress, l.seed = make([]chan struct{}, addressLines), maphash.MakeSeed()
+	for i := range l.byAddress {
+		l.byAddress[i] = make(chan struct{}, 1)
+	}
+	return l
+}
+
+func (l *handshakeLine) semaphoreOf(remote net.Addr) chan struct{} {
+	return l.byAddress[maphash.Comparable(l.seed, addrOf(remote))%addressLines]
 }
 
 // newLine returns a line whose handshakes fail after waiting for maxWait. The connection limits bound its length.
@@ -53,7 +78,11 @@ func (q *handshakeQueue) newLine(maxWait time.Duration) *handshakeLine {
 // and must return a new configuration.
 func (l *handshakeLine) admit(outer *tls.Config, configure func(*tls.ClientHelloInfo) *tls.Config) *tls.Config {
 	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		done, err := l.awaitTurn(hello.Context())
+		done, err := l.awaitTurn(hello.Context(), hello.Conn)
+		if c, ok := hello.Conn.(interface{ PeerClosed() bool }); ok && err == nil && c.PeerClosed() {
+			done()
+			err = errAbandoned
+		}
 		if err != nil {
 			if hello.Conn != nil && hello.Conn.LocalAddr().Network() == "tcp" {
 				_ = hello.Conn.Close() // prevents a misleading "internal error" alert; the handshake fails either way
@@ -73,7 +102,7 @@ func (l *handshakeLine) admit(outer *tls.Config, configure func(*tls.ClientHello
 
 // awaitTurn blocks until the caller may compute a handshake. The turn ends when the caller calls done, or after
 // maxHandshakeTurn.
-func (l *handshakeLine) awaitTurn(ctx context.Context) (done func(), err error) {
+func (l *handshakeLine) awaitTurn(ctx context.Context, peer interface{ RemoteAddr() net.Addr }) (done func(), err error) {
 	q := l.queue
 	select {
 	case q.turns <- struct{}{}:
@@ -81,6 +110,13 @@ func (l *handshakeLine) awaitTurn(ctx context.Context) (done func(), err error) 
 		q.deferred.Inc()
 		ctx, cancel := context.WithTimeout(ctx, l.maxWait)
 		defer cancel()
+		if l.byAddress != nil {
+			own := l.semaphoreOf(peer.RemoteAddr())
+			if !q.acquire(ctx, own) {
+				return nil, errHandshakeWait
+			}
+			defer func() { <-own }()
+		}
 		if !q.acquire(ctx, l.first) {
 			return nil, errHandshakeWait
 		}

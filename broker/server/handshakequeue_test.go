@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/tls"
 	"errors"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -165,6 +166,31 @@ func TestShutdownEndsWaitsForAHandshakeTurn(t *testing.T) {
 		h.stop()
 		if err, took := <-failed, time.Since(begun); err == nil || took >= limit {
 			t.Errorf("got %v after %v, want an error before %v", err, took, limit)
+		}
+	})
+}
+
+type peerAt struct{ last byte }
+
+func (p peerAt) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, p.last)} }
+
+func TestAddressesAlternateInTheHandshakeLine(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		line := newHandshakeQueue(1, prometheus.NewCounter(prometheus.CounterOpts{Name: "deferred"})).newLine(time.Minute).alternateAddresses()
+		burst, other := peerAt{1}, peerAt{2}
+		for line.semaphoreOf(other.RemoteAddr()) == line.semaphoreOf(burst.RemoteAddr()) {
+			other.last++
+		}
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		for range 100 {
+			waiting.Go(func() { _, _ = line.awaitTurn(t.Context(), burst) }) // each holds its turn for maxHandshakeTurn
+		}
+		time.Sleep(maxHandshakeTurn / 2)
+		begun := time.Now()
+		_, err := line.awaitTurn(t.Context(), other)
+		if took := time.Since(begun); err != nil || took > 3*maxHandshakeTurn {
+			t.Errorf("another address got %v after %v", err, took)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
 	limiter.log = cfg.Log
 	if tcp != nil {
-		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(tcpHandshakeWait)), tcpConfig(cfg, w), limiter.admit)
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(tcpHandshakeWait).alternateAddresses()), tcpConfig(cfg, w), limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)
 	}
 	line := s.handshakes.newLine(quicHandshakeWait(cfg))
@@ -116,8 +116,11 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		// Blocking here delays only new connections, which have no state yet. quic-go queues 1,024 of their packets and
 		// drops further ones, which clients retransmit.
 		ConnContext: func(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-			line.awaitEmpty(ctx)
-			return limiter.connContext(ctx, info)
+			admitted, err := limiter.connContext(ctx, info)
+			if err == nil {
+				line.awaitEmpty(ctx)
+			}
+			return admitted, err
 		},
 		VerifySourceAddress: limiter.verifyAddress,
 	}

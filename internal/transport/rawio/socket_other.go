@@ -28,6 +28,9 @@ func (r *Reader) Init(conn net.Conn) { r.conn = conn }
 
 func (r *Reader) Read(p []byte) (int, error) { return r.conn.Read(p) }
 
+// PeerClosed returns false.
+func (*Reader) PeerClosed() bool { return false }
+
 // Park returns false.
 func (*Reader) Park(func()) bool { return false }
 

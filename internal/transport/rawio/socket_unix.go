@@ -97,6 +97,17 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return r.n, nil
 }
 
+// PeerClosed reports whether the peer has closed the connection and no data is left to read. It does not block.
+func (r *Reader) PeerClosed() (closed bool) {
+	if r.raw != nil {
+		_ = r.raw.Control(func(fd uintptr) { // fails only if the socket is closed locally
+			n, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK)
+			closed = err == nil && n == 0 || errors.Is(err, unix.ECONNRESET)
+		})
+	}
+	return closed
+}
+
 // Park calls resume on a new goroutine when the socket is readable or Interrupt is called. No goroutine waits in the
 // meantime. If the socket cannot be parked, Park returns false and the caller must wait in Read. Call Park only after
 // Read has returned ErrWouldBlock.

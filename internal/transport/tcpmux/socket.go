@@ -65,6 +65,9 @@ func (s *socket) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// PeerClosed lets a server's GetConfigForClient skip a handshake that its client has abandoned.
+func (s *socket) PeerClosed() bool { return s.reader.PeerClosed() }
+
 func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
