@@ -151,12 +151,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		for ; known < shards.Count; known++ {
 			start(known)
 		}
-		// The waits fail only if ctx has ended.
-		if known == 0 {
-			_ = r.Wait(ctx, max(shardPollInterval, retryAfterOf(err)))
-		} else {
-			_ = c.awaitShardPoll(ctx, r, err)
-		}
+		_ = awaitShardPoll(ctx, r, err) // fails only if ctx has ended
 	}
 }
 

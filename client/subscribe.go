@@ -192,26 +192,20 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	return sub, err
 }
 
-// The intervals at which a stream's shard count is checked. A device checks rarely, so that its link can stay idle.
-const (
-	shardPollInterval       = time.Second
-	deviceShardPollInterval = time.Minute
-)
+// shardPollInterval is how often a stream's shard count is checked. It also applies to a device, because retention or a
+// deletion can remove a new shard's records before a later check.
+const shardPollInterval = time.Second
 
 // awaitShardPoll waits until the next check of a shard count is due. It backs off if the last check failed.
-func (c *Client) awaitShardPoll(ctx context.Context, r *backoff.Backoff, lastErr error) error {
-	interval := shardPollInterval
-	if c.cfg.Device {
-		interval = deviceShardPollInterval
-	}
+func awaitShardPoll(ctx context.Context, r *backoff.Backoff, lastErr error) error {
 	if lastErr == nil {
 		r.Reset()
 	}
-	return r.Wait(ctx, max(interval, retryAfterOf(lastErr)))
+	return r.Wait(ctx, max(shardPollInterval, retryAfterOf(lastErr)))
 }
 
-// FollowShards yields a subscription to each shard that is added to a stream, within about a second, or a minute if
-// Config.Device is set. The known parameter is the number of shards that the caller already reads. The config function
+// FollowShards yields a subscription to each shard that is added to a stream, within about a second.
+// The known parameter is the number of shards that the caller already reads. The config function
 // returns a shard's configuration, but its Shard and Start are ignored: each subscription starts at its shard's oldest
 // retained record. The caller must close the subscriptions.
 //
@@ -227,7 +221,7 @@ func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, confi
 		var shards Shards
 		var err error
 		for next := known; ; {
-			if c.awaitShardPoll(ctx, r, err) != nil {
+			if awaitShardPoll(ctx, r, err) != nil {
 				yield(nil, ctx.Err())
 				return
 			}
