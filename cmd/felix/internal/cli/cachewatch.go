@@ -82,14 +82,14 @@ func (a *app) watchCache(ctx context.Context, name client.Stream, cfg client.Wat
 
 	var c *client.Client
 	var err error
-	dial := func() (err error) {
+	dial := func(ctx context.Context) (err error) {
 		c, err = a.dial(ctx)
 		return err
 	}
 	if a.resumesForever(cfg.ResumeTimeout) {
 		err = a.awaitBroker(ctx, 0, retries, dial)
 	} else {
-		err = dial()
+		err = dial(ctx)
 	}
 	if err != nil {
 		return err

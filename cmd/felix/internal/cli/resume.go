@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,24 +74,31 @@ func (a *app) resumesForever(timeout time.Duration) bool {
 // maxConnectDelay limits the mean delay between the attempts of awaitBroker.
 const maxConnectDelay = 15 * time.Second
 
-// awaitBroker calls connect until it succeeds or fails permanently. It starts no attempt after the timeout, unless that
-// is 0, and then returns the last failure.
-func (a *app) awaitBroker(ctx context.Context, timeout time.Duration, notices *retryNotices, connect func() error) error {
+// awaitBroker calls connect until it succeeds or fails permanently. After the timeout, unless that is 0, it
+// returns the last failure.
+func (a *app) awaitBroker(ctx context.Context, timeout time.Duration, notices *retryNotices, connect func(context.Context) error) error {
 	delays := backoff.ExponentialBackOff{InitialInterval: 250 * time.Millisecond, RandomizationFactor: 1, Multiplier: 2, MaxInterval: maxConnectDelay}
 	began := time.Now()
-	var expired <-chan time.Time
+	attempts := ctx
 	if timeout > 0 {
-		expired = time.After(timeout)
+		var cancel context.CancelFunc
+		attempts, cancel = context.WithTimeoutCause(ctx, timeout, errors.New("the broker did not respond"))
+		defer cancel()
 	}
-	for {
+	var last error
+	for attempts.Err() == nil {
 		expiredToken := a.tokenFileExpired()
-		err := connect()
+		err := connect(attempts)
+		if err != nil && attempts.Err() != nil {
+			break
+		}
 		if err == nil {
 			notices.recovered("connected after %s", term.Duration(time.Since(began)))
 		}
-		if err == nil || ctx.Err() != nil || !mayConnectLater(err, expiredToken) {
+		if err == nil || !mayConnectLater(err, expiredToken) {
 			return err
 		}
+		last = err
 		notices.failed(err)
 		delay := delays.NextBackOff()
 		if e, ok := errors.AsType[*client.Error](err); ok {
@@ -98,12 +106,13 @@ func (a *app) awaitBroker(ctx context.Context, timeout time.Duration, notices *r
 		}
 		select {
 		case <-time.After(delay):
-		case <-expired:
-			return fmt.Errorf("no connection within %s: %w", term.Duration(timeout), err)
-		case <-ctx.Done():
-			return ctx.Err()
+		case <-attempts.Done():
 		}
 	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("no connection within %s: %w", term.Duration(timeout), cmp.Or(last, context.Cause(attempts)))
 }
 
 // mayConnectLater reports whether a failure at the start of a command may pass without a change to the command line.

@@ -164,7 +164,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 
 // connect returns a client and the shards to read. If the wait flag is set, it retries for up to --timeout.
 func (r *subRun) connect(ctx context.Context, wait bool) (c *client.Client, shards []uint32, err error) {
-	attempt := func() (err error) {
+	attempt := func(ctx context.Context) (err error) {
 		if c == nil {
 			if c, err = r.app.dial(ctx); err != nil {
 				return err
@@ -176,7 +176,7 @@ func (r *subRun) connect(ctx context.Context, wait bool) (c *client.Client, shar
 	if wait {
 		err = r.app.awaitBroker(ctx, r.opts.timeout, &r.retries, attempt)
 	} else {
-		err = attempt()
+		err = attempt(ctx)
 	}
 	if err != nil && c != nil {
 		_ = c.Close() // the request has failed, so a close error is harmless
