@@ -33,7 +33,7 @@ func (b *Broker) moveSubscribers(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/moveTimeDivisor)
 	}
-	b.log.Info("moving subscribers before the shutdown", slog.Int("connections", n), slog.Duration("limit", limit.Round(time.Millisecond)))
+	b.log.Info("moving subscribers before the shutdown", slog.Int("connections", n), slog.String("limit", limit.Round(time.Millisecond).String()))
 	deadline := time.Now().Add(limit)
 	b.server.StopAccepting()
 	if b.member != nil {

@@ -46,14 +46,14 @@ func serveRole(conn net.Conn, inRecovery string) {
 func TestConnectionToPrimaryReplacesThoseToStandby(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
-	var inRecovery atomic.Value
-	inRecovery.Store("t")
+	var inRecovery atomic.Pointer[string]
+	inRecovery.Store(new("t"))
 	var servers sync.WaitGroup
 	defer servers.Wait()
 	defer l.Close()
 	servers.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			role := inRecovery.Load().(string)
+			role := *inRecovery.Load()
 			servers.Go(func() { serveRole(conn, role) })
 		}
 	})
@@ -85,7 +85,7 @@ func TestConnectionToPrimaryReplacesThoseToStandby(t *testing.T) {
 	if n := standbysAmong(2); n != 2 {
 		t.Fatalf("before the failover, %d of 2 connections reach the standby", n)
 	}
-	inRecovery.Store("f")
+	inRecovery.Store(new("f"))
 	if n := standbysAmong(3); n != 2 {
 		t.Fatalf("%d connections reach the standby, want the 2 that were open", n)
 	}

@@ -89,7 +89,11 @@ func TestQuietConnectionKeepsPartialRecord(t *testing.T) {
 	testkit.Must(t, err)
 	accepted, err := l.Accept()
 	testkit.Must(t, err)
-	server := closeAtEnd(t, accepted.(*Conn))
+	server, ok := accepted.(*Conn)
+	if !ok {
+		t.Fatalf("accepted a %T", accepted)
+	}
+	closeAtEnd(t, server)
 
 	for _, held.hold = range []bool{false, true} {
 		_, err = client.Write(header{framePing, 0, 0}.append(nil))

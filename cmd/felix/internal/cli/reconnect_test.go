@@ -44,7 +44,8 @@ func TestSessionResumesAfterBrokerRestart(t *testing.T) {
 		defer conn.Close()
 		_, _ = conn.Write(make([]byte, 256)) // invalid settings, so the broker ends the read below
 		_, _ = conn.Read(make([]byte, 1))    // processes the ticket
-		return conn.(*tls.Conn).ConnectionState().DidResume
+		secure, ok := conn.(*tls.Conn)
+		return ok && secure.ConnectionState().DidResume
 	}
 	if resumes() {
 		t.Error("the first connection resumed a session")
