@@ -35,6 +35,7 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
+	began := time.Now()
 	if r.opts.timeout > 0 {
 		r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
 		defer r.idleTimer.Stop()
@@ -48,6 +49,13 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	cfg.OnResumed = func(uint32) { r.retries.recovered("resumed") }
 	var ready atomic.Int64 // number of shards that have been polled successfully
 	cfg.OnReady = func(uint32) {
+		r.mu.Lock()
+		expired := r.opts.timeout > 0 && r.received == 0 && time.Since(began) >= r.opts.timeout
+		r.mu.Unlock()
+		if expired { // the timer's callback may not have run yet
+			end(errIdle)
+			return
+		}
 		ready.Add(1)
 		r.setLastRetried(nil)
 		r.retries.recovered("resumed")
