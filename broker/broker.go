@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/internal/oidc"
 	"felix.dev/felix/broker/internal/registry"
@@ -33,6 +34,7 @@ type Broker struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics.Metrics
+	memory  *memory.Budget
 
 	lock       *datadir.Lock // nil without a data directory
 	reserve    *datadir.Reserve

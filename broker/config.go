@@ -171,6 +171,10 @@ type Limits struct {
 	// MaxStreams limits the streams and caches in the catalog, or those open on a relay. At the limit, requests to
 	// create or open another one fail. Defaults to 10000.
 	MaxStreams int `json:"streams,omitempty"`
+	// MemoryBytes is the memory that the broker may use. Its memory budget and the defaults of its buffers derive from
+	// it. Defaults to the smallest of the cgroup's limit, GOMEMLIMIT / 0.85 and the host's memory. Set it for each
+	// broker if several share a process or a cgroup.
+	MemoryBytes int64 `json:"memory_bytes,omitempty"`
 }
 
 // StreamDefaults apply to streams that do not override them. stream.Config and seglog.Config describe each field.
@@ -318,6 +322,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 || c.Limits.MaxStreams < 0 {
 		fail("streams.fsync_every, streams.segment_bytes, shutdown_timeout and limits.streams must not be negative")
+	}
+	if n := c.Limits.MemoryBytes; n != 0 && n < minMemoryBytes {
+		fail("limits.memory_bytes %d: must be at least 16MiB", n)
 	}
 	if c.DiskReserveBytes > 0 && c.DiskReserveBytes < minReserve {
 		fail("disk_reserve_bytes %d: must be at least 1MiB, or -1 to disable the reserve", c.DiskReserveBytes)

@@ -23,7 +23,7 @@ func (c Config) Effective() Config {
 		IngressBytes: server.IngressBytes, ConnectionIngressBytes: server.ConnectionIngressBytes,
 		ShardIngressBytes: server.ShardIngressBytes, PublishIngressWait: Duration(server.PublishIngressWait),
 		MaxRecordBytes: server.MaxRecordBytes, MaxBatchBytes: server.MaxBatchBytes, PartialFrameBytes: server.PartialFrameBytes,
-		MaxStreams: cmp.Or(c.Limits.MaxStreams, catalog.DefaultMaxStreams),
+		MaxStreams: cmp.Or(c.Limits.MaxStreams, catalog.DefaultMaxStreams), MemoryBytes: c.memoryLimit().Bytes,
 	}
 
 	shard, s := c.shardConfig(), &c.Streams

@@ -56,7 +56,7 @@ func (b *Broker) openEnv(context.Context) error {
 		DataDir: b.cfg.DataDir, Volume: b.cfg.Volume, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), Capabilities: b.capabilities,
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
-		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Metrics: b.metrics, Log: b.log,
+		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics, Log: b.log,
 	}
 	return nil
 }

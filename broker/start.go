@@ -54,7 +54,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{cfg: cfg, log: cfg.Log, stopped: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
-		b.openDataDir, b.openClock, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
+		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
 		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
@@ -181,7 +181,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	if err := b.openClientAuth(cfg); err != nil {
 		return err
 	}
-	cfg.Metrics = b.metrics
+	cfg.Metrics, cfg.Memory = b.metrics, b.memory
 	if b.cfg.DataDir != "" {
 		if cfg.StatelessResetKey, err = datadir.ResetKey(b.cfg.Volume, b.cfg.path(datadir.ResetKeyFile)); err != nil {
 			return err

@@ -73,6 +73,9 @@ func allMetrics(t *testing.T) map[string]metricDesc {
 	if err := m.CollectConsumerGroups(func() []ConsumerGroupState { return []ConsumerGroupState{{}} }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.CollectMemory(1, func() []MemoryUse { return []MemoryUse{{Purpose: "rings"}} }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.CollectOIDC(func() int { return 0 }); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -146,6 +147,8 @@ type Config struct {
 	// KeepExpiredSessions keeps streams and subscriptions open after their token expires or its key is removed.
 	KeepExpiredSessions bool
 
+	// Memory is the broker's memory budget. If it is nil, only the limits above apply.
+	Memory *memory.Budget
 	// Metrics receives the server's metrics. If it is nil, they are not exported.
 	Metrics *metrics.Metrics
 	// Log receives the server's log messages. If it is nil, they are discarded.
@@ -276,7 +279,7 @@ func (c Config) WithDefaults() Config {
 func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
 		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
-		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Metrics: c.Metrics, Log: c.Log,
+		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
 		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,

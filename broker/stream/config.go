@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -46,6 +47,8 @@ type Config struct {
 	Reserve func(upTo uint64) (mark uint64, err error)
 	// StateEnabled reports whether a shard that has no state yet may accept commands. If nil, commands are accepted.
 	StateEnabled func() bool
+	// Memory is the broker's memory budget. If it is nil, only the limits above apply.
+	Memory *memory.Budget
 
 	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock

@@ -30,6 +30,20 @@ const ReasonSubscriberBlocking = "subscriber_blocking"
 // ReasonStreamFull is the Reason of a publish that would exceed Config.MaxBytes.
 const ReasonStreamFull = "stream_full"
 
+// ReasonMemoryFull is the Reason of a request that the broker's memory budget does not admit.
+const ReasonMemoryFull = "memory_full"
+
+// memoryRetryAfter is the retry delay of a request that the memory budget does not admit.
+const memoryRetryAfter = time.Second
+
+// NoMemory returns the error to send to a client whose request the memory budget refused with cause.
+func NoMemory(cause error) *Error {
+	return &Error{
+		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: memoryRetryAfter, Reason: ReasonMemoryFull,
+		Message: cause.Error() + "; nothing was written", Err: cause,
+	}
+}
+
 // Error is a rejection with the code and retry class to send to the client.
 type Error struct {
 	Code       wire.Code

@@ -28,6 +28,7 @@ var layers = map[string]int{
 
 	"broker/internal/commitdelay": 0,
 	"broker/internal/capability":  0,
+	"broker/internal/memory":      0,
 
 	"internal/buildinfo": 0,
 	"internal/clusterid": 0,

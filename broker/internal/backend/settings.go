@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
@@ -28,6 +29,7 @@ type Env struct {
 	// LeadsMetadata reports whether this broker leads the metadata group. It is nil on a standalone broker.
 	LeadsMetadata func() bool
 	Reserve       *datadir.Reserve
+	Memory        *memory.Budget
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
 	RedirectTime time.Duration
 
@@ -52,7 +54,7 @@ func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
 func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
-	cfg.Name, cfg.Shard, cfg.Clock = stream.Name(spec.Name), uint32(shard), env.Clock
+	cfg.Name, cfg.Shard, cfg.Clock, cfg.Memory = stream.Name(spec.Name), uint32(shard), env.Clock, env.Memory
 	if !spec.Name.IsCache() { // a cache needs no check, because creating it already required this format version
 		cfg.StateEnabled = func() bool { return env.Capabilities.Require(capability.ShardState) == nil }
 	}

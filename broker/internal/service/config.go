@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -39,6 +40,7 @@ type Config struct {
 	MetadataEnabled func() bool
 	Capabilities    *capability.Gate
 	Egress          *egress.Engine
+	Memory          *memory.Budget
 	Metrics         *metrics.Metrics
 	Log             *slog.Logger
 

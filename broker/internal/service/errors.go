@@ -6,6 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -34,6 +35,9 @@ func DrainingError() *stream.Error { return Errorf(wire.CodeDraining, "the broke
 func AsError(err error) *stream.Error {
 	if e, ok := errors.AsType[*stream.Error](err); ok {
 		return e
+	}
+	if e, ok := errors.AsType[*memory.Error](err); ok {
+		return stream.NoMemory(e)
 	}
 	return &stream.Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "internal error", Err: err}
 }

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -76,6 +78,9 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 			if c.Zone, err = nodezone.Lookup(cmd.Context(), filepath.Dir(o.config), nodezone.TokenFile, cfg.Log); err != nil {
 				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
 			}
+		}
+		if limit, ok := cfg.GoMemoryLimit(); ok && os.Getenv("GOMEMLIMIT") == "" {
+			defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
 		}
 		stopTuning := gctune.Start()
 		defer stopTuning()

@@ -1,0 +1,74 @@
+package memory
+
+// Purpose is a use of memory.
+type Purpose uint8
+
+// The purposes. Rings and Shapes can be reclaimed. State, Shards and Retained are stored data.
+const (
+	Rings         Purpose = iota // tail rings and their indexes
+	Shapes                       // records encoded for subscribers
+	State                        // caches, commit state and consumer groups
+	Shards                       // the fixed cost of open shards
+	Retained                     // records of Memory streams that must not be evicted
+	Connections                  // the fixed cost of client connections
+	Subscriptions                // the fixed cost of subscriptions
+	Ingress                      // requests that are being received or committed, and receive windows
+	Egress                       // history pages, large frames and responses
+	Replication                  // Raft and write-ahead log buffers
+
+	// NumPurposes is the number of purposes, for use with range.
+	NumPurposes
+)
+
+var purposeNames = [NumPurposes]string{
+	"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication",
+}
+
+// String returns the name used in metrics and errors.
+func (p Purpose) String() string { return purposeNames[p] }
+
+// Percentages of the budget.
+const (
+	// storedPercent limits stored data.
+	storedPercent = 40
+	// lastingPercent limits stored data, connections and subscriptions together. The rest is for requests and rings.
+	lastingPercent = 65
+	// guaranteedPercent is available to each purpose except State and Retained, whatever the others use.
+	guaranteedPercent = 5
+)
+
+// Usage is the number of bytes charged for each purpose.
+type Usage [NumPurposes]int64
+
+// Total returns the sum over all purposes.
+func (u *Usage) Total() (total int64) {
+	for _, n := range u {
+		total += n
+	}
+	return total
+}
+
+// Stored returns the bytes that only deletion or expiry frees.
+func (u *Usage) Stored() int64 { return u[State] + u[Shards] + u[Retained] }
+
+// limitFor returns the most that p may use of a budget, given the usage of the other purposes. It assumes that
+// reclaimable memory is free.
+func (u *Usage) limitFor(p Purpose, budget int64) int64 {
+	stored := u.Stored()
+	lasting := stored + u[Connections] + u[Subscriptions]
+	free := budget - (u.Total() - u[Rings] - u[Shapes])
+	switch p {
+	case State, Retained:
+		return max(0, u[p]+min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting))
+	case Shards:
+		free = min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting)
+	case Connections, Subscriptions:
+		free = percent(budget, lastingPercent) - lasting
+	case Rings, Shapes:
+		free = budget - u.Total()
+	default:
+	}
+	return max(u[p]+free, percent(budget, guaranteedPercent))
+}
+
+func percent(n, p int64) int64 { return n / 100 * p }

@@ -1,0 +1,70 @@
+package memory
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// reclaimSlack makes a pass free 1/reclaimSlack of the budget more than necessary, so that passes are infrequent.
+const reclaimSlack = 32
+
+// A Reclaimer tries to free at least the given number of bytes, and releases them from the budget.
+//
+// It runs on the goroutine of any caller of Charge or Reserve, which may hold locks. It must therefore not block, and
+// must use TryLock for any lock that is held while memory is charged.
+type Reclaimer func(bytes int64)
+
+type reclaimers struct {
+	running atomic.Bool
+	// stuckAt is the total after the last pass if that pass ended above the limit, and otherwise 0.
+	stuckAt atomic.Int64
+
+	mu   sync.Mutex
+	list []*registration // sorted by purpose, descending; replaced, never modified
+}
+
+type registration struct {
+	purpose Purpose
+	reclaim Reclaimer
+}
+
+// Register adds a reclaimer of memory charged for p. The reclaimers of Rings run last, because rings can hold the only
+// copy of a record. A pass that has already begun may still call the reclaimer after remove has returned.
+func (b *Budget) Register(p Purpose, reclaim Reclaimer) (remove func()) {
+	if b == nil {
+		return func() {}
+	}
+	r, added := &b.reclaimers, &registration{p, reclaim}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = append(slices.Clone(r.list), added)
+	slices.SortStableFunc(r.list, func(x, y *registration) int { return int(y.purpose) - int(x.purpose) })
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.list = slices.DeleteFunc(slices.Clone(r.list), func(x *registration) bool { return x == added })
+	}
+}
+
+// reclaim runs the reclaimers until the total is below the limit. It returns at once if another pass is running, or if
+// the last pass failed and the total has hardly changed since.
+func (b *Budget) reclaim(total int64) {
+	r, slack := &b.reclaimers, b.limit/reclaimSlack
+	if stuck := r.stuckAt.Load(); stuck != 0 && max(total-stuck, stuck-total) < slack || !r.running.CompareAndSwap(false, true) {
+		return
+	}
+	defer r.running.Store(false)
+	r.mu.Lock()
+	list := r.list
+	r.mu.Unlock()
+	for _, x := range list {
+		if excess := b.total.Load() - (b.limit - slack); excess > 0 {
+			x.reclaim(excess)
+		}
+	}
+	if total = b.total.Load(); total <= b.limit {
+		total = 0
+	}
+	r.stuckAt.Store(total)
+}
