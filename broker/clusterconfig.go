@@ -64,7 +64,7 @@ const (
 	defaultGroups   = 8
 	defaultReplicas = 3
 	defaultVoters   = 5
-	maxGroups       = 64
+	maxGroups       = 256
 	// minTimeout is the lower limit of Heartbeat and Election. Below it, elections may not complete on a busy host.
 	minTimeout = Duration(100 * time.Millisecond)
 	// minLease is the lower limit of Lease. Package quorum rejects a shorter lease.

@@ -64,7 +64,7 @@ func TestBlankOIDCGroupIsRejected(t *testing.T) {
 }
 
 func TestClusterSettingBoundaries(t *testing.T) {
-	for field, limit := range map[string]int{"groups": 64, "replicas": 7, "voters": 5} {
+	for field, limit := range map[string]int{"groups": 256, "replicas": 7, "voters": 5} {
 		for n := limit; n <= limit+2; n++ {
 			setting := fmt.Sprintf("%s: %d", field, n)
 			c := readConfigText(t, "cluster: {"+setting+"}")

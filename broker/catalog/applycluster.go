@@ -86,7 +86,7 @@ func (SetSettings) kind() Kind { return "set_settings" }
 func (c SetSettings) apply(t *transition) error {
 	want, s := t.old.settings, c.Settings
 	if s.Groups != 0 && s.Groups != want.Groups {
-		return fmt.Errorf("catalog: change settings: %d groups: the group count is fixed at %d", s.Groups, want.Groups)
+		return fmt.Errorf("catalog: change settings: %d groups: the group count is %d and changes only by adding groups", s.Groups, want.Groups)
 	}
 	if s.Replicas != 0 {
 		want.Replicas = s.Replicas

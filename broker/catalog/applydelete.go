@@ -25,7 +25,7 @@ func (c SealStream) apply(t *transition) error {
 	for i := range e.Places {
 		if e.Places[i].Moving != "" {
 			e.Places = slices.Clone(e.Places)
-			e.Places[i].Moving = ""
+			e.Places[i] = e.Places[i].withoutMove()
 		}
 	}
 	t.setEntry(&e)

@@ -21,9 +21,7 @@ func (c SetTargets) apply(t *transition) error {
 				return fmt.Errorf("catalog: set targets of group %d: %w: broker %q is unknown or listed twice", target.ID, ErrPlacement, node)
 			}
 		}
-		if !slices.Equal(existing.Target, target.Nodes) {
-			g := *existing
-			g.Target = slices.Clone(target.Nodes)
+		if g := existing.withTarget(target.Nodes); !existing.Pending && !slices.Equal(existing.Target, g.Target) {
 			t.setGroup(g)
 		}
 	}
@@ -47,7 +45,11 @@ func (c ReportGroup) apply(t *transition) error {
 			return fmt.Errorf("catalog: report group %d: invalid member %.80q, instance %.80q", c.ID, m.Node, m.Instance)
 		}
 	}
+	if err := t.checkReporter(existing, c); err != nil {
+		return err
+	}
 	g := *existing
+	g.Pending = false
 	g.Term, g.Leader, g.Members = c.Term, c.Leader, slices.Clone(c.Members)
 	if g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
 		t.setGroup(g)

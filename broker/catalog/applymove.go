@@ -23,13 +23,18 @@ func (c BeginMove) apply(t *transition) error {
 		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: the broker is being drained", ErrPlacement)}
 	case p.Epoch != c.Epoch:
 		return c.staleError(p)
+	case !slices.Contains([]MoveCause{CauseDrain, CauseRebalance, CauseManual}, c.Cause):
+		return &InvalidError{Name: c.Name, Err: fmt.Errorf("unknown cause of a move: %.40q", c.Cause)}
+	case p.Moving == c.To && c.Cause == CauseManual && (p.Cause != CauseManual || !p.Pinned):
 	case p.Moving == c.To || p.Owner == c.To && p.Instance == b.Instance:
 		t.setResultEntry(e)
 		return nil
 	case p.Moving != "":
 		return c.staleError(p)
+	case c.Cause == CauseRebalance && (p.Pinned || !t.old.rebalancing.Allows(t.at)):
+		return fmt.Errorf("catalog: move shard %d of stream %s: %w: the shard is pinned or rebalancing has stopped", c.Shard, c.Name, ErrStale)
 	}
-	p.Moving = c.To
+	p.Moving, p.Cause, p.Pinned = c.To, c.Cause, p.Pinned || c.Cause == CauseManual
 	t.setAssignment(e, c.Shard, p)
 	return nil
 }
@@ -51,7 +56,7 @@ func (c FinishMove) apply(t *transition) error {
 	case p.Epoch != c.Epoch || p.Moving != c.To:
 		return c.staleError(p)
 	}
-	t.setAssignment(e, c.Shard, ShardPlace{Owner: c.To, Instance: b.Instance, Epoch: p.Epoch + 1})
+	t.setAssignment(e, c.Shard, ShardPlace{Owner: c.To, Instance: b.Instance, Epoch: p.Epoch + 1, Pinned: p.Pinned && p.Cause == CauseManual})
 	return nil
 }
 
@@ -71,10 +76,7 @@ func (c CancelMove) apply(t *transition) error {
 		t.setResultEntry(e)
 		return nil
 	}
-	// Increment the epoch so that a delayed FinishMove is rejected. Otherwise the shard would move to a destination
-	// that lacks the records which the owner accepts from now on.
-	p.Moving, p.Epoch = "", p.Epoch+1
-	t.setAssignment(e, c.Shard, p)
+	t.setAssignment(e, c.Shard, p.cancelled())
 	return nil
 }
 

@@ -32,7 +32,7 @@ func (c RecoverCluster) apply(t *transition) error {
 	case c.Cluster == "" || len(c.Cluster) > maxTextBytes:
 		return fmt.Errorf("catalog: recover cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxTextBytes)
 	}
-	t.next.cluster = c.Cluster
+	t.next.cluster, t.next.rebalancing = c.Cluster, t.old.rebalancing.ended(t.at, true)
 	for _, b := range t.old.Brokers() {
 		if b.NodeID != c.Survivor {
 			t.markRemoved(b.NodeID, b.Instance)
@@ -74,8 +74,9 @@ func (c RecoverCluster) recoverEntry(e Entry, survivor *Broker) *Entry {
 		switch {
 		case e.Spec.Durability == Memory:
 			e.Places[i] = ShardPlace{Owner: survivor.NodeID, Instance: survivor.Instance, Epoch: p.Epoch + 1}
+			e.Places[i].Pinned = p.Owner == survivor.NodeID && p.withoutMove().Pinned
 		case p.Moving != "":
-			e.Places[i] = ShardPlace{Owner: p.Owner, Instance: p.Instance, Epoch: p.Epoch + 1}
+			e.Places[i] = p.cancelled()
 		}
 	}
 	return &e

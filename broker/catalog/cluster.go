@@ -15,7 +15,7 @@ const MetadataGroup = 0
 // Limits on a cluster's brokers, data groups and replicas per group. A command that exceeds one is rejected.
 const (
 	MaxBrokers   = 128
-	MaxGroups    = 64
+	MaxGroups    = 256
 	MaxReplicas  = 7
 	maxTextBytes = 255 // maximum length of an address, zone, version or id
 )
@@ -23,7 +23,7 @@ const (
 // Settings are the cluster-wide settings. They are replicated, because the effect of a command depends on
 // them. FoundCluster replaces zero fields with their defaults.
 type Settings struct {
-	Groups       uint32 `json:"groups"`        // number of data groups; default 8; immutable
+	Groups       uint32 `json:"groups"`        // number of data groups; default 8; raised by AddGroups
 	Replicas     int    `json:"replicas"`      // desired replicas per group; default 3
 	MaxStreams   int    `json:"max_streams"`   // limit on streams and caches; default DefaultMaxStreams
 	MaxGraves    int    `json:"max_graves"`    // tombstones retained before the oldest is evicted; default 10000
@@ -115,6 +115,11 @@ type Group struct {
 	Members []Member `json:"members,omitempty"`
 	Leader  string   `json:"leader,omitempty"` // node id
 	Term    uint64   `json:"term,omitempty"`
+	// Pin is the node id of the pinned leader, or empty. A pinned leader is always Target[0].
+	Pin string `json:"pin,omitempty"`
+	// Pending is set from AddGroups until the group's first report. A pending group accepts no shards, and SetTargets
+	// ignores it.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // Member is a server in a group's Raft configuration.
@@ -138,6 +143,34 @@ type ShardPlace struct {
 	Instance string `json:"instance,omitempty"`
 	Epoch    uint64 `json:"epoch,omitempty"`  // ownership epoch; incremented by each reassignment and cancelled move
 	Moving   string `json:"moving,omitempty"` // destination node of a migration in progress
+	// Cause is the reason for the migration in progress.
+	Cause MoveCause `json:"cause,omitempty"`
+	// Pinned excludes the shard from rebalancing. A drain or the removal of the owner moves the shard and removes the pin.
+	Pinned bool `json:"pinned,omitempty"`
+}
+
+// MoveCause is the reason for a shard's migration. Any value except CauseDrain requires command version 7.
+type MoveCause string
+
+// The causes of a migration.
+const (
+	CauseDrain     MoveCause = ""          // the owner is being drained or was removed
+	CauseRebalance MoveCause = "rebalance" // an automatic or requested rebalance
+	CauseManual    MoveCause = "manual"    // an administrator chose the destination; the shard is pinned there
+)
+
+// withoutMove returns p without its migration. A pin that was set for the migration's destination is removed.
+func (p ShardPlace) withoutMove() ShardPlace {
+	p.Pinned = p.Pinned && p.Cause != CauseManual
+	p.Moving, p.Cause = "", CauseDrain
+	return p
+}
+
+// cancelled returns p without its migration, under a new epoch so that a delayed FinishMove is rejected. Otherwise the
+// shard would move to a destination that lacks the records which the owner accepts from now on.
+func (p ShardPlace) cancelled() ShardPlace {
+	p.Epoch++
+	return p.withoutMove()
 }
 
 // ShardEnd is a sealed shard's final offset, which is the offset that its next record would have had.

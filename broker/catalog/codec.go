@@ -82,6 +82,13 @@ var commandDecoders = indexDecoders(
 	decodeAs[CancelMove],
 	decodeAs[RecoverCluster],
 	decodeAs[Finalize],
+	decodeAs[AddGroups],
+	decodeAs[PinShard],
+	decodeAs[PinLeader],
+	decodeAs[SetAutoRebalance],
+	decodeAs[StartRebalance],
+	decodeAs[FinishRebalance],
+	decodeAs[CancelRebalance],
 )
 
 func decodeAs[C Command](raw json.RawMessage) (Command, error) {

@@ -57,6 +57,7 @@ func TestCommandsGolden(t *testing.T) {
 	seen := golden(t, "testdata/commands-v1.jsonl", 1, everyCommand())
 	maps.Copy(seen, golden(t, "testdata/commands-recover-v1.jsonl", 1, []Command{RecoverCluster{Cluster: "c1-r1-00", Survivor: "n2", Resume: 9}}))
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v1.jsonl", 1, []Command{Finalize{Version: 7}}))
+	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	if len(seen) != len(commandDecoders) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commandDecoders))
 	}
@@ -65,8 +66,26 @@ func TestCommandsGolden(t *testing.T) {
 // Exactly the commands that use version 2 features are encoded in version 2.
 func TestCommandsGoldenOfVersion2(t *testing.T) {
 	seen := golden(t, "testdata/commands-v2.jsonl", 2, everyLaterCommand())
+	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	if len(seen) != len(latestVersions) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(latestVersions))
+	}
+}
+
+func everyRebalancingCommand() []Command {
+	move := MoveShard{Name: name("s"), Incarnation: incarnation(1), Shard: 2, Epoch: 3, To: "n2", Cause: CauseRebalance}
+	return []Command{
+		FoundCluster{Cluster: "c1", Settings: Settings{Groups: 65}, Founder: member(1)},
+		AddGroups{Groups: 16, Seeds: []string{"n1", "n2"}},
+		PinShard{Name: name("s"), Incarnation: incarnation(1), Shard: 2, Owner: "n1"},
+		PinLeader{Group: 1, Node: "n2"},
+		SetAutoRebalance{Enabled: true},
+		StartRebalance{},
+		FinishRebalance{ID: 1},
+		CancelRebalance{},
+		BeginMove{move},
+		FinishMove{move},
+		CancelMove{move},
 	}
 }
 
@@ -169,7 +188,7 @@ func TestCommandsAreBounded(t *testing.T) {
 }
 
 func FuzzDecodeCommand(f *testing.F) {
-	for _, cmd := range everyCommand() {
+	for _, cmd := range append(everyCommand(), everyRebalancingCommand()...) {
 		data, err := EncodeCommand(cmd, epoch)
 		if err != nil {
 			f.Fatal(err)

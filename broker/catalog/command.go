@@ -123,8 +123,8 @@ type RemoveBroker struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// SetSettings changes the cluster's settings. Zero fields are left unchanged. The number of groups cannot
-// change.
+// SetSettings changes the cluster's settings. Zero fields are left unchanged. Only AddGroups changes the number of
+// groups.
 type SetSettings struct {
 	Settings Settings `json:"settings"`
 }
@@ -150,9 +150,13 @@ type MoveShard struct {
 	Shard       uint32 `json:"shard"`
 	Epoch       uint64 `json:"epoch"`
 	To          string `json:"to"` // destination node id
+	// Cause is read only by BeginMove.
+	Cause MoveCause `json:"cause,omitempty"`
 }
 
-// BeginMove starts a shard's migration. The current owner serves the shard until the cutover.
+// BeginMove starts a shard's migration. The current owner serves the shard until the cutover. A move with
+// CauseRebalance fails with ErrStale if the shard is pinned or Rebalancing.Allows is false. A move with CauseManual pins
+// the shard, and takes over a migration in progress to the same broker.
 type BeginMove struct{ MoveShard }
 
 // FinishMove makes the migration's destination the shard's owner.

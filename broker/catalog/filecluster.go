@@ -16,6 +16,8 @@ type fileCluster struct {
 	Removed   []instanceID `json:"removed,omitempty"` // oldest first
 	Groups    []Group      `json:"groups"`            // ordered by id
 	Deleted   []string     `json:"buried,omitempty"`  // incarnations of deleted streams, oldest first
+
+	Rebalancing Rebalancing `json:"rebalancing,omitzero"` // added in file version 8
 }
 
 // clusterToFile returns the cluster part of a state, or nil for a standalone broker.
@@ -26,6 +28,7 @@ func clusterToFile(s *State) *fileCluster {
 	return &fileCluster{
 		ID: s.cluster, Index: s.index, Version: s.version, Importing: s.importing, Settings: s.settings,
 		Brokers: s.Brokers(), Removed: s.removedInstances, Groups: s.Groups(), Deleted: s.deletedIncarnations.list(),
+		Rebalancing: s.rebalancing,
 	}
 }
 
@@ -38,7 +41,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		return err
 	}
 	s.cluster, s.index, s.version, s.importing, s.settings = f.ID, f.Index, f.Version, f.Importing, f.Settings
-	s.removedInstances = f.Removed
+	s.removedInstances, s.rebalancing = f.Removed, f.Rebalancing
 	for _, incarnation := range f.Deleted {
 		s.deletedIncarnations = s.deletedIncarnations.push(incarnation, incarnation)
 	}
@@ -57,6 +60,9 @@ func clusterFromFile(f *fileCluster, s *State) error {
 	for _, g := range f.Groups {
 		if g.ID > f.Settings.Groups || s.groups[g.ID] != nil {
 			return fmt.Errorf("group %d is listed twice or out of range for %d groups", g.ID, f.Settings.Groups)
+		}
+		if g.Pending && len(g.Target) != 1 || g.Pin != "" && slices.Index(g.Target, g.Pin) != 0 {
+			return fmt.Errorf("group %d has the invalid target %q", g.ID, g.Target)
 		}
 		if s.groups == nil {
 			s.groups = make(map[uint32]*Group)

@@ -18,7 +18,7 @@ func TestCommandsGoldenOfVersion4(t *testing.T) {
 	})
 	fourth := 0
 	for kind, latest := range latestVersions {
-		if latest >= 4 {
+		if latest >= 4 && latest < VersionRebalancing { // the commands of that version have no retention
 			fourth++
 			if !seen[kind] {
 				t.Errorf("%s is not in the golden file", kind)

@@ -29,6 +29,7 @@ type State struct {
 	brokers             map[string]*Broker // by node id
 	removedInstances    []instanceID       // instances that cannot rejoin, oldest first
 	groups              map[uint32]*Group
+	rebalancing         Rebalancing
 	deletedIncarnations fifo[string] // incarnations of deleted streams, oldest first
 }
 

@@ -13,16 +13,28 @@ import (
 // those features, per-shard state and record metadata.
 const VersionShardState = 6
 
+// VersionRebalancing is the version of commands that pin, rebalance or add groups, and the format version that added
+// those features.
+const VersionRebalancing = 7
+
+// maxGroupsBeforeRebalancing is the limit of data groups in releases that do not support VersionRebalancing.
+const maxGroupsBeforeRebalancing = 64
+
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
-	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 6,
+	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 6,
 	CreateStream{}.kind(): 6, UpdateStream{}.kind(): 6, SealStream{}.kind(): 2,
+	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
+	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
+	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7,
 }
 
 // CommandVersion returns the version in which a command is encoded. See Requires for the capability that must be
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
+	case usesRebalancing(cmd):
+		return VersionRebalancing
 	case usesCacheOrCompression(cmd):
 		return VersionShardState
 	case usesRestore(cmd):
@@ -79,6 +91,22 @@ func usesRejectNew(cmd Command) bool {
 		return c.Spec.Retention.OnFull == RejectNew
 	case UpdateStream:
 		return c.Change.Retention != nil && c.Change.Retention.OnFull == RejectNew
+	}
+	return false
+}
+
+func usesRebalancing(cmd Command) bool {
+	switch c := cmd.(type) {
+	case AddGroups, PinShard, PinLeader, SetAutoRebalance, StartRebalance, FinishRebalance, CancelRebalance:
+		return true
+	case FoundCluster:
+		return c.Settings.Groups > maxGroupsBeforeRebalancing
+	case BeginMove:
+		return c.Cause != CauseDrain
+	case FinishMove:
+		return c.Cause != CauseDrain
+	case CancelMove:
+		return c.Cause != CauseDrain
 	}
 	return false
 }

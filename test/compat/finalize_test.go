@@ -197,7 +197,8 @@ func TestOldReleaseCannotLowerTheVersion(t *testing.T) {
 	oldest, implicit := releases[0], releases[1]
 	d := newCluster(t, implicit, 3)
 	d.omitPublishers = true
-	d.startAll(t, current)
+	d.startAll(t, implicit)
+	d.roll(t, current)
 	d.felix(t, current, "cache", "create", "sessions", "--durability", "Quorum")
 	last := d.brokers[2]
 	stop(t, syscall.SIGTERM, last)

@@ -2,7 +2,7 @@ package capability
 
 import "strings"
 
-// Version is a format version. Up to 6 it equals the version of the catalog's commands.
+// Version is a format version. Up to 7 it equals the version of the catalog's commands.
 type Version int
 
 const (
@@ -12,7 +12,7 @@ const (
 	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.
-	Latest Version = 6
+	Latest Version = 7
 
 	// testVersion is far above any release, so that no release accepts data that a test build finalized.
 	testVersion Version = 1000
@@ -33,6 +33,7 @@ const (
 	Compression
 	ShardState
 	RecordMetadata
+	Rebalancing
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -51,6 +52,7 @@ var table = [...]struct {
 	Compression:     {"stream compression", 6},
 	ShardState:      {"consumer groups, commits and trims", 6},
 	RecordMetadata:  {"record keys, headers and publishers", 6},
+	Rebalancing:     {"rebalancing, pins and added groups", 7},
 	Test:            {"the test capability", testVersion},
 }
 
