@@ -19,7 +19,7 @@ type Cluster interface {
 	TransferLeader(ctx context.Context, group uint32, to string) error
 	// BalanceLeaders transfers each group to its preferred leader, without the usual delays.
 	BalanceLeaders(ctx context.Context) error
-	// SetCluster sets the replication factor or increases the voter count.
+	// SetCluster changes the cluster's settings.
 	// It returns when the change is committed; ClusterStatus reports progress.
 	SetCluster(ctx context.Context, change ClusterChange) error
 }
@@ -31,6 +31,10 @@ type ClusterChange struct {
 	Replicas int `json:"replicas,omitempty"`
 	// Number of voters in the metadata group (1, 3 or 5). Cannot decrease.
 	Voters int `json:"voters,omitempty"`
+	// Number of data groups, up to 256. Cannot decrease.
+	Groups uint32 `json:"groups,omitempty"`
+	// Whether the cluster rebalances automatically.
+	AutoRebalance *bool `json:"auto_rebalance,omitempty"`
 }
 
 // ClusterStatus is one broker's view of the cluster.
@@ -61,6 +65,10 @@ type ClusterStatus struct {
 	Moves []ClusterMove `json:"moves,omitempty"`
 	// Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.
 	Diverged []DivergedReplica `json:"diverged,omitempty"`
+	// State of rebalancing. Older releases omit it.
+	Rebalancing *Rebalancing `json:"rebalancing,omitempty"`
+	// Shards that rebalancing does not move. At most 1000 are listed.
+	PinnedShards []PinnedShard `json:"pinned_shards,omitempty"`
 }
 
 // ClusterBroker is the state of one cluster member.
@@ -95,6 +103,14 @@ type ClusterBroker struct {
 	Leads int `json:"leads"`
 	// Number of unreplicated shards that the broker owns.
 	Shards int `json:"shards"`
+	// Number of Memory shards among those. A drain discards their records.
+	MemoryShards int `json:"memory_shards,omitempty"`
+	// Streams of the Memory shards. At most 5 are listed.
+	MemoryStreams []string `json:"memory_streams,omitempty"`
+	// Moves of the broker's drain that cannot start, and why. At most 10 are listed.
+	DrainBlocked []string `json:"drain_blocked,omitempty"`
+	// Traffic and storage. Omitted if the broker is down, starting or runs an older release.
+	Usage *BrokerUsage `json:"usage,omitempty"`
 	// Whether the broker votes in the metadata group.
 	Voter bool `json:"voter,omitempty"`
 	// Whether all of the broker's replicas are caught up.
@@ -212,6 +228,10 @@ type ClusterGroup struct {
 	Members []ClusterMember `json:"members"`
 	// Membership change that is pending or in progress.
 	Next string `json:"next,omitempty"`
+	// Node id of the pinned leader, if there is one.
+	Pin string `json:"pin,omitempty"`
+	// Whether the group was added and has not started yet.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // ClusterMember is one replica of a Raft group.

@@ -67,6 +67,7 @@ func newClusterTestServer(t *testing.T) (*testServer, *fakeCluster) {
 	}}
 	return newTestServer(t, func(c *Config) {
 		c.Cluster, c.Consistency, c.Backups, c.Upgrades = f, f, echoBackups{}, &fakeUpgrades{}
+		c.Placement = f
 	}), f
 }
 
@@ -150,7 +151,8 @@ func TestInvalidClusterRequests(t *testing.T) {
 		{http.MethodPut, "/v1/cluster", "", 405},
 		{http.MethodPatch, "/v1/cluster", "", 400},
 		{http.MethodPatch, "/v1/cluster", "{}", 400},
-		{http.MethodPatch, "/v1/cluster", `{"groups":9}`, 400},
+		{http.MethodPatch, "/v1/cluster", `{"groups":-9}`, 400},
+		{http.MethodPatch, "/v1/cluster", `{"shards":9}`, 400},
 		{http.MethodPost, "/v1/cluster/brokers/a", "", 405},
 		{http.MethodPost, "/v1/cluster/brokers/a/explode", "", 404},
 	} {

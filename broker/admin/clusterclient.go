@@ -41,6 +41,7 @@ func (c *Client) MoveReplica(ctx context.Context, group uint32, from, to, reques
 }
 
 // TransferLeader makes the given broker the group's leader. An empty node id selects the preferred leader.
+// The cluster soon returns the group to its preferred leader; PinLeader makes the choice last.
 func (c *Client) TransferLeader(ctx context.Context, group uint32, to, requestID string) error {
 	return c.changeCluster(ctx, groupPath(group)+"/transfer", ClusterRequest{RequestID: requestID, To: to})
 }
@@ -50,7 +51,7 @@ func (c *Client) BalanceLeaders(ctx context.Context, requestID string) error {
 	return c.changeCluster(ctx, "/v1/cluster/balance", ClusterRequest{RequestID: requestID})
 }
 
-// SetCluster sets the replication factor or increases the voter count.
+// SetCluster sets the replication factor, adds voters or groups, or turns automatic rebalancing on or off.
 // It returns when the change is committed; ClusterStatus reports progress.
 func (c *Client) SetCluster(ctx context.Context, change ClusterChange, requestID string) error {
 	req := SetClusterRequest{RequestID: requestID, ClusterChange: change}

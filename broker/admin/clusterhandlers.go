@@ -51,6 +51,7 @@ func (s *Server) clusterRoutes(mux router) {
 	}
 	s.consistencyRoutes(mux)
 	s.upgradeRoutes(mux)
+	s.placementRoutes(mux)
 	c := s.cfg.Cluster
 	mux.Handle("/v1/cluster", s.byMethod(map[string]handler{
 		http.MethodGet: s.authenticated(s.clusterStatus), http.MethodPatch: s.authenticated(s.setCluster),
@@ -58,7 +59,7 @@ func (s *Server) clusterRoutes(mux router) {
 	mux.Handle("/v1/cluster/balance", post(func(r *http.Request, _ *ClusterRequest) error { return c.BalanceLeaders(r.Context()) }))
 	mux.Handle("/v1/cluster/brokers/{node}", s.byMethod(map[string]handler{
 		http.MethodDelete: s.authenticated(s.changeCluster(func(r *http.Request, _ *ClusterRequest) error {
-			force, err := parseForce(r)
+			force, err := parseSwitch(r, "force")
 			if err != nil {
 				return err
 			}
@@ -114,16 +115,23 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 	case len(req.RequestID) > maxRequestIDBytes:
 		return invalidRequest("request_id is longer than %d bytes", maxRequestIDBytes)
 	case req.ClusterChange == (ClusterChange{}):
-		return invalidRequest("at least one of replicas and voters is required")
+		return invalidRequest("at least one of replicas, voters, groups and auto_rebalance is required")
 	}
 	err := s.cfg.Cluster.SetCluster(r.Context(), req.ClusterChange)
 	s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "replicas", req.Replicas, "voters", req.Voters,
-		"request", req.RequestID, "by", p.ID(), "error", err)
+		"groups", req.Groups, "auto_rebalance", switchText(req.AutoRebalance), "request", req.RequestID, "by", p.ID(), "error", err)
 	if err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+func switchText(on *bool) string {
+	if on == nil {
+		return "unchanged"
+	}
+	return strconv.FormatBool(*on)
 }
 
 // changeCluster returns a handler that authorizes, runs and logs a cluster operation. On success it responds with 204.
@@ -200,13 +208,14 @@ func parseGroup(r *http.Request) (uint32, error) {
 	return uint32(n), nil
 }
 
-func parseForce(r *http.Request) (bool, error) {
-	switch text := r.URL.Query().Get("force"); text {
+// parseSwitch returns the value of a boolean query parameter.
+func parseSwitch(r *http.Request, name string) (bool, error) {
+	switch text := r.URL.Query().Get(name); text {
 	case "", "false":
 		return false, nil
 	case "true":
 		return true, nil
 	default:
-		return false, invalidRequest("force %q: want true or false", text)
+		return false, invalidRequest("%s %q: want true or false", name, text)
 	}
 }

@@ -61,7 +61,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 // SetPlace copies the shard's assignment from the catalog. It leaves Leader unchanged, because the catalog does not
 // record Raft leaders.
 func (s *Shard) SetPlace(p catalog.ShardPlace) {
-	s.Group, s.Owner, s.Moving = p.Group, p.Owner, p.Moving
+	s.Group, s.Owner, s.Moving, s.Pinned = p.Group, p.Owner, p.Moving, p.Pinned
 }
 
 // CatalogChange converts c to its catalog form.

@@ -83,6 +83,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[RestoreRequest](), reflect.TypeFor[FinishRestoreRequest](), reflect.TypeFor[ImportResult](),
 	reflect.TypeFor[Stream](), reflect.TypeFor[StreamList](), reflect.TypeFor[SubscriptionList](),
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](), reflect.TypeFor[FormatVersions](),
+	reflect.TypeFor[Rebalance](), reflect.TypeFor[PinRequest](),
 }
 
 func readOpenAPI(t *testing.T) openAPI {

@@ -22,6 +22,8 @@ type Config struct {
 	Authorizer    Authorizer
 	// Cluster is nil for a standalone broker.
 	Cluster Cluster
+	// Placement is nil for a standalone broker.
+	Placement Placement
 	// Upgrades is nil for a relay.
 	Upgrades Upgrades
 	// Backups is nil for a relay.

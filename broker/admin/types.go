@@ -193,6 +193,8 @@ type Shard struct {
 	Owner string `json:"owner,omitempty"`
 	// Node id of the broker that the shard is migrating to.
 	Moving string `json:"moving,omitempty"`
+	// Whether the shard is pinned, so that rebalancing does not move it.
+	Pinned bool `json:"pinned,omitempty"`
 	// Brokers that store the shard. Clusters only.
 	Replicas []string `json:"replicas,omitempty"`
 	// Replicas known to be reachable and caught up.

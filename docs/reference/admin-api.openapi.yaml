@@ -765,6 +765,128 @@ paths:
         '204':
           description: The change was accepted.
         default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/groups/{group}/pin:
+    parameters:
+      - name: group
+        in: path
+        required: true
+        description: Raft group number.
+        schema: {type: integer, format: uint32}
+        example: 1
+    post:
+      operationId: pinLeader
+      summary: Transfer leadership and pin it, by default to the current leader
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {to: broker-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: unpinLeader
+      summary: Unpin a leader
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/shards/{tenant}/{namespace}/{stream}/{shard}/pin:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name, or cache~NAME for a cache.
+        schema: {type: string}
+        example: orders
+      - name: shard
+        in: path
+        required: true
+        description: Shard index.
+        schema: {type: integer, format: uint32}
+        example: 0
+    post:
+      operationId: pinShard
+      summary: Pin a Memory or Durable shard, and move it if necessary
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PinRequest'}
+            example: {to: broker-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: unpinShard
+      summary: Unpin a shard
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/rebalance:
+    get:
+      operationId: getRebalance
+      summary: Get the running and planned moves
+      parameters:
+        - name: dry_run
+          in: query
+          description: Plan as if a rebalance had been requested, even while automatic rebalancing is off.
+          schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: The moves, and the reasons why the cluster cannot be balanced further.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Rebalance'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: startRebalance
+      summary: Start a rebalance
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: cancelRebalance
+      summary: Cancel a rebalance and pause automatic rebalancing for an hour
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
 components:
   securitySchemes:
     bearerToken:
@@ -1213,6 +1335,9 @@ components:
         note:
           description: Warning about a shard that is still usable.
           type: string
+        pinned:
+          description: Whether the shard is pinned, so that rebalancing does not move it.
+          type: boolean
     ConsumerGroupList:
       description: A list of consumer groups.
       type: object
@@ -1406,6 +1531,13 @@ components:
           description: Metadata group voters (1, 3 or 5). Cannot decrease.
           type: integer
           format: int64
+        groups:
+          description: Number of data groups, up to 256. Cannot decrease.
+          type: integer
+          format: uint32
+        auto_rebalance:
+          description: Whether the cluster rebalances automatically.
+          type: boolean
     ClusterStatus:
       description: One broker's view of the cluster.
       type: object
@@ -1457,6 +1589,14 @@ components:
           description: Replicas that diverged from the majority. Each is listed until its quarantined data is deleted.
           type: array
           items: {$ref: '#/components/schemas/DivergedReplica'}
+        rebalancing:
+          description: State of rebalancing. Older releases omit it.
+          $ref: '#/components/schemas/Rebalancing'
+        pinned_shards:
+          description: Shards that rebalancing does not move. At most 1000 are listed.
+          type: array
+          items:
+            $ref: '#/components/schemas/PinnedShard'
     FormatVersions:
       description: The state of an upgrade, which can be rolled back while finalized is below supported.
       type: object
@@ -1594,6 +1734,23 @@ components:
         facts:
           description: Last status report, if the broker has sent one.
           $ref: '#/components/schemas/BrokerFacts'
+        memory_shards:
+          description: Number of Memory shards among those. A drain discards their records.
+          type: integer
+          format: int64
+        drain_blocked:
+          description: Moves of the broker's drain that cannot start, and why. At most 10 are listed.
+          type: array
+          items:
+            type: string
+        memory_streams:
+          description: Streams of the Memory shards. At most 5 are listed.
+          type: array
+          items:
+            type: string
+        usage:
+          description: Traffic and storage. Omitted if the broker is down, starting or runs an older release.
+          $ref: '#/components/schemas/BrokerUsage'
     BrokerFacts:
       description: A broker's report on its process and host.
       type: object
@@ -1744,6 +1901,12 @@ components:
         next:
           description: Membership change that is pending or in progress.
           type: string
+        pin:
+          description: Node id of the pinned leader, if there is one.
+          type: string
+        pending:
+          description: Whether the group was added and has not started yet.
+          type: boolean
     ClusterMember:
       description: One replica of a Raft group.
       type: object
@@ -1799,6 +1962,209 @@ components:
           type: string
         problem:
           description: Error of the last attempt.
+          type: string
+    Rebalancing:
+      description: The cluster-wide state of rebalancing.
+      type: object
+      properties:
+        automatic:
+          description: Whether automatic rebalancing is turned on.
+          type: boolean
+        paused_until:
+          description: End of the pause in automatic rebalancing that follows a cancellation. Omitted if there is no pause.
+          type: string
+          format: date-time
+        request:
+          description: Latest requested rebalance, if there was one.
+          $ref: '#/components/schemas/RebalanceRequest'
+    RebalanceRequest:
+      description: A rebalance that an administrator started.
+      type: object
+      properties:
+        id:
+          description: Number of the request, from 1.
+          type: integer
+          format: uint64
+        started:
+          description: Start time.
+          type: string
+          format: date-time
+        ended:
+          description: End time. Omitted while the request is active.
+          type: string
+          format: date-time
+        active:
+          description: Whether the request is still running.
+          type: boolean
+        cancelled:
+          description: Whether the request was cancelled.
+          type: boolean
+    Rebalance:
+      description: Lists the moves that are running or planned, and explains the imbalance that they cannot remove.
+      type: object
+      properties:
+        automatic:
+          description: Whether automatic rebalancing is turned on.
+          type: boolean
+        paused_until:
+          description: End of the pause in automatic rebalancing that follows a cancellation. Omitted if there is no pause.
+          type: string
+          format: date-time
+        request:
+          description: Latest requested rebalance, if there was one.
+          $ref: '#/components/schemas/RebalanceRequest'
+        settled:
+          description: Whether no move is running, waiting or postponed. Blocked moves may remain.
+          type: boolean
+        ratio:
+          description: Traffic of the busiest broker divided by the mean. Omitted if the traffic is unknown or negligible.
+          type: number
+        planned_ratio:
+          description: Expected ratio after the moves.
+          type: number
+        moves:
+          description: Running moves, then the others in the order in which they will start.
+          type: array
+          items:
+            $ref: '#/components/schemas/RebalanceMove'
+        limits:
+          description: Reasons why the cluster cannot be balanced further.
+          type: array
+          items:
+            $ref: '#/components/schemas/RebalanceLimit'
+    RebalanceMove:
+      description: The move of a shard, a group's replica or a group's leadership.
+      type: object
+      properties:
+        kind:
+          description: What is moved. One of shard, replica, leader.
+          type: string
+        stream:
+          description: Stream of the shard. Set only for a shard.
+          $ref: '#/components/schemas/Name'
+        shard:
+          description: Shard index. 0 unless a shard is moved.
+          type: integer
+          format: uint32
+        group:
+          description: Group number. 0 if a shard is moved.
+          type: integer
+          format: uint32
+        from:
+          description: Node id of the source broker. Omitted for an additional replica.
+          type: string
+        to:
+          description: Node id of the destination broker. Omitted if no broker can receive the move.
+          type: string
+        bytes:
+          description: Estimated bytes to copy.
+          type: integer
+          format: int64
+        copied_bytes:
+          description: Bytes that the destination has stored so far.
+          type: integer
+          format: int64
+        traffic:
+          description: Client traffic that changes brokers, in bytes per second.
+          type: integer
+          format: int64
+        drops_records:
+          description: Whether the move discards records, as it does for a Memory shard.
+          type: boolean
+        reason:
+          description: Why the move is made. One of drain, repair, pin, count, traffic, storage, balance.
+          type: string
+        state:
+          description: One of running, waiting, blocked.
+          type: string
+        problem:
+          description: Why the move is blocked, or the error of its last attempt.
+          type: string
+    RebalanceLimit:
+      description: A reason why a cluster cannot be balanced further.
+      type: object
+      properties:
+        kind:
+          description: One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, disabled.
+          type: string
+        broker:
+          description: Node id of the broker that the limit concerns, if there is one.
+          type: string
+        message:
+          description: Explanation.
+          type: string
+    BrokerUsage:
+      description: A broker's smoothed traffic and its storage, as placement measures them.
+      type: object
+      properties:
+        ingress_rate:
+          description: Bytes per second published to the shards that the broker owns or leads.
+          type: integer
+          format: int64
+        egress_rate:
+          description: Bytes per second delivered from those shards.
+          type: integer
+          format: int64
+        steady:
+          description: Whether the broker has served long enough for the rates to be representative.
+          type: boolean
+        stored_bytes:
+          description: Bytes of shard logs on the broker, including replicas.
+          type: integer
+          format: int64
+        disk_total:
+          description: Capacity of the data volume in bytes. Omitted if it is unknown.
+          type: integer
+          format: int64
+        disk_free:
+          description: Free bytes on the data volume.
+          type: integer
+          format: int64
+    PinnedShard:
+      description: An unreplicated shard that rebalancing does not move.
+      type: object
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a stream.
+          type: string
+        stream:
+          description: Stream name.
+          type: string
+        shard:
+          description: Shard index.
+          type: integer
+          format: uint32
+        node:
+          description: Node id of the broker to which the shard is pinned. The shard may still be moving there.
+          type: string
+    PinRequest:
+      description: A request to pin a shard or a group's leader.
+      type: object
+      properties:
+        request_id:
+          description: Identifier that the broker logs with the request, up to 128 bytes.
+          type: string
+        to:
+          description: Node id of the broker. Defaults to the current owner or leader.
+          type: string
+        drop_records:
+          description: Confirms that the records of a Memory shard are discarded. Required to move such a shard.
+          type: boolean
+    Name:
+      description: The full name of a stream.
+      type: object
+      properties:
+        tenant:
+          description: Tenant name.
+          type: string
+        namespace:
+          description: Namespace within the tenant. Defaults to "default" when creating a stream.
+          type: string
+        stream:
+          description: Stream name.
           type: string
     Check:
       description: The result of one health check.

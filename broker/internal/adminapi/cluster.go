@@ -38,9 +38,19 @@ func (a Cluster) BalanceLeaders(ctx context.Context) error {
 	return clusterError(a.Cluster.Balance(ctx))
 }
 
-// SetCluster changes the replication factor or the number of metadata voters. Zero fields are left unchanged.
+// SetCluster changes the settings that are not zero, one after another. If it fails, the earlier ones may have changed.
 func (a Cluster) SetCluster(ctx context.Context, change admin.ClusterChange) error {
-	return clusterError(a.Cluster.SetSettings(ctx, catalog.Settings{Replicas: change.Replicas, Voters: change.Voters}))
+	var err error
+	if change.Replicas != 0 || change.Voters != 0 {
+		err = a.Cluster.SetSettings(ctx, catalog.Settings{Replicas: change.Replicas, Voters: change.Voters})
+	}
+	if err == nil && change.AutoRebalance != nil {
+		err = a.Cluster.SetAutoRebalance(ctx, *change.AutoRebalance)
+	}
+	if err == nil && change.Groups != 0 {
+		err = a.Cluster.AddGroups(ctx, change.Groups)
+	}
+	return adminError(err)
 }
 
 // ClusterStatus returns the state of all brokers, groups and moves.
