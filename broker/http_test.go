@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
@@ -124,6 +125,35 @@ func TestHTTPOnARelay(t *testing.T) {
 			page, err := io.ReadAll(httpRequest(t, c, relay, "GET", fmt.Sprintf("records?shard=%d&from=%d", shard, offset), "", ""))
 			if !strings.Contains(string(page), fmt.Sprintf(`"payload":"%d"}]`, i)) {
 				t.Fatalf("record %d: got %s, %v", i, page, err)
+			}
+		}
+	})
+}
+
+func TestHTTPReportsRemovedRecordsOfAddedShard(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, withHTTP).Start()
+		_, err := core.Broker().Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		writer, published := core.Client(), 0
+		keyedPublisher(ctx, t, writer, "s", &published)(20)
+		_, err = writer.Trim(ctx, streamOf("s"), client.Trim{Shard: 1, Before: 2})
+		testkit.Must(t, err)
+		for lastEventID, want := range map[string]string{"0": `{"shard":1,"from":0,"to":2}`, "": ""} {
+			events, gaps := ssetest.NewReader(httpRequest(t, c, relay, "GET", "events?from=earliest", "", lastEventID)), ""
+			for unread := published - 2; unread > 0; {
+				e, err := events.Next()
+				testkit.Must(t, err)
+				if e.Type == "gap" {
+					gaps += e.Data
+				} else if e.Type != "start" {
+					unread--
+				}
+			}
+			if gaps != want {
+				t.Errorf("Last-Event-ID %q: got gaps %q, want %q", lastEventID, gaps, want)
 			}
 		}
 	})

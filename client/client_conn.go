@@ -35,6 +35,7 @@ type conn struct {
 	// initialStream is the stream that authenticated the connection. It is reused by the first caller that needs a
 	// stream, and is nil afterwards. Guarded by mu.
 	initialStream *controlStream
+	shardWatches  []*shardWatch // guarded by mu
 }
 
 func (c *Client) newPool() *pool.Pool[*conn] {
@@ -121,7 +122,7 @@ func (cn *conn) acceptEvents() {
 }
 
 // deliverEventStream reads the subscription ID from an event stream and passes the stream to that subscription. It
-// cancels the stream if no subscription accepts it within RequestTimeout. A stream may carry a probe interval instead.
+// cancels the stream if no subscription accepts it within RequestTimeout. A stream may carry a notice instead.
 func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -131,12 +132,17 @@ func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStrea
 	m, err := readFirstMessage(e, time.Now().Add(timeout))
 	switch m := m.(type) {
 	case nil:
+		cn.handleStreamChanged(nil) // the unread message may have been this notice
 	case *wire.EventStreamHello:
 		if id = m.SubscriptionID; cn.events.Offer(ctx, id, e) {
 			return
 		}
 	case *wire.ProbeInterval:
 		cn.SetProbeInterval(time.Duration(m.IntervalMS)*time.Millisecond, s.StreamID())
+		e.Cancel()
+		return
+	case *wire.StreamChanged:
+		cn.handleStreamChanged(m)
 		e.Cancel()
 		return
 	default:

@@ -138,9 +138,10 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 
 // followShards calls start once for each shard, including shards that are added later, until ctx ends.
 func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
-	c, r := k.group.client, backoff.New()
+	watch := k.group.client.newShardWatch(k.group.stream)
+	defer watch.stop()
 	for known := uint32(0); ctx.Err() == nil; {
-		shards, err := c.Shards(ctx, k.group.stream)
+		count, err := watch.next(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil:
 		case !k.transient(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
@@ -148,10 +149,9 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		case known == 0: // after the first success, the shards' poll loops report errors instead
 			k.reportError(err)
 		}
-		for ; known < shards.Count; known++ {
+		for ; known < count; known++ {
 			start(known)
 		}
-		_ = awaitShardPoll(ctx, r, err) // fails only if ctx has ended
 	}
 }
 

@@ -96,9 +96,18 @@ type CursorError struct {
 	Available uint64
 	// TrimHeaders is the Trim.Headers value of the shard's most recent trim. It is set only if Reason is "too_old".
 	TrimHeaders string
+	// Recreated reports that an interrupted subscription found another stream of the same name. Available is then an
+	// offset of the new stream, and the error matches ErrStreamRecreated.
+	Recreated bool
 }
 
+// Is reports whether target is ErrStreamRecreated and the stream was recreated.
+func (e *CursorError) Is(target error) bool { return e.Recreated && target == ErrStreamRecreated }
+
 func (e *CursorError) Error() string {
+	if e.Recreated {
+		return fmt.Sprintf("%v, so reading cannot continue at offset %d (%s)", ErrStreamRecreated, e.Requested, e.Reason)
+	}
 	if e.Reason == wire.CursorInFuture {
 		return fmt.Sprintf("felix: offset %d is past the end of the stream; subscribe at offset %d or earlier", e.Requested, e.Available)
 	}

@@ -71,25 +71,33 @@ func (c *Client) describe(ctx context.Context, request *wire.StreamShards) (Desc
 	if err != nil {
 		return Description{}, err
 	}
-	if !cn.features.Has(wire.FeatureStreamShards) {
-		return Description{}, &UnsupportedError{What: "stream_shards"}
-	}
-	request.TenantID, request.RequestID = c.cfg.Tenant, 1
-	m, err := cn.request(ctx, request)
+	view, err := cn.streamShards(ctx, request)
 	if err != nil {
 		return Description{}, err
 	}
+	return Description{Shards{Count: view.Shards, Routing: view.Routing}, view.Details}, nil
+}
+
+func (cn *conn) streamShards(ctx context.Context, request *wire.StreamShards) (*wire.StreamShardsView, error) {
+	if !cn.features.Has(wire.FeatureStreamShards) {
+		return nil, &UnsupportedError{What: "stream_shards"}
+	}
+	request.TenantID, request.RequestID = cn.client.cfg.Tenant, 1
+	m, err := cn.request(ctx, request)
+	if err != nil {
+		return nil, err
+	}
 	view, ok := m.(*wire.StreamShardsView)
 	if !ok {
-		return Description{}, unexpectedResponse("stream_shards", m)
+		return nil, unexpectedResponse("stream_shards", m)
 	}
 	if view.Shards == 0 {
-		return Description{}, &Error{
+		return nil, &Error{
 			Code: wire.CodeNotFound, Retry: wire.RetryAfter,
-			Message: "stream not found: " + s.String(),
+			Message: "stream not found: " + Stream{Namespace: request.Namespace, Name: request.Stream}.String(),
 		}
 	}
-	return Description{Shards{Count: view.Shards, Routing: view.Routing}, view.Details}, nil
+	return view, nil
 }
 
 // Topology returns the brokers of the cluster. For a standalone broker it returns an *UnsupportedError.

@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
-	"iter"
 	"math"
 	"strconv"
 	"time"
@@ -25,6 +23,10 @@ const (
 // ErrResumeTimeout matches, with errors.Is, a *LostError that was returned because ResumeTimeout passed.
 var ErrResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
+// ErrStreamRecreated matches, with errors.Is, the errors of a subscriber whose stream was replaced by another of the
+// same name. Older brokers do not report this.
+var ErrStreamRecreated = errors.New("felix: the stream was deleted and recreated, or restored from a backup")
+
 // SubscribeConfig configures a Subscription. The zero value reads new records from shard 0 and resumes
 // automatically after an interruption. All callbacks are optional.
 type SubscribeConfig struct {
@@ -42,7 +44,8 @@ type SubscribeConfig struct {
 	// ResumeForever if Config.Device is set.
 	ResumeTimeout time.Duration
 	// SkipLost resumes at the oldest retained record if retention has removed the resume position. Event.Gap reports
-	// the number of records missed. If SkipLost is false, Next returns a *CursorError.
+	// the number of records missed. If SkipLost is false, Next returns a *CursorError. SkipLost also continues in a
+	// stream that was deleted and recreated during an interruption; see OnRecreated.
 	SkipLost bool
 
 	// OnRetry is called with each transient error that Subscribe retries before the subscription opens.
@@ -58,6 +61,9 @@ type SubscribeConfig struct {
 	OnResumed func(r Resumed)
 	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
 	OnGap func(from, to uint64)
+	// OnRecreated is called before the subscription continues in another stream of the same name. That happens with
+	// SkipLost, or if the stream was restored from a backup that contains the subscription's position.
+	OnRecreated func()
 
 	cacheFilter wire.CacheFilter
 }
@@ -96,6 +102,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	lifetime, cancel := context.WithCancel(context.Background())
 	sub := &Subscription{
 		client: c, target: t, cfg: cfg, startOffset: a.startOffset, liveOffset: a.liveOffset, hasOffsets: a.hasOffsets,
+		firstOffset: a.firstOffset, created: a.opened,
 		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
 		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, includeMetadata: cfg.Metadata},
 	}
@@ -105,6 +112,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
+	sub.incarnation.Store(new(a.incarnation))
 	if !track(c, &c.subs, sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
@@ -188,67 +196,6 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld {
 		cfg.Start = Earliest()
 		return c.Subscribe(ctx, s, cfg)
-	}
-	return sub, err
-}
-
-// shardPollInterval is how often a stream's shard count is checked. It also applies to a device, because retention or a
-// deletion can remove a new shard's records before a later check.
-const shardPollInterval = time.Second
-
-// awaitShardPoll waits until the next check of a shard count is due. It backs off if the last check failed.
-func awaitShardPoll(ctx context.Context, r *backoff.Backoff, lastErr error) error {
-	if lastErr == nil {
-		r.Reset()
-	}
-	return r.Wait(ctx, max(shardPollInterval, retryAfterOf(lastErr)))
-}
-
-// FollowShards yields a subscription to each shard that is added to a stream, within about a second.
-// The known parameter is the number of shards that the caller already reads. The config function
-// returns a shard's configuration, but its Shard and Start are ignored: each subscription starts at its shard's oldest
-// retained record. The caller must close the subscriptions.
-//
-// Transient errors are retried. The sequence ends with an error when ctx ends or a request fails permanently. It does
-// not end when the stream is deleted or a renewable token has expired, which the subscriptions report.
-func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, config func(shard uint32) SubscribeConfig) iter.Seq2[*Subscription, error] {
-	return func(yield func(*Subscription, error) bool) {
-		if err := s.validate(); err != nil {
-			yield(nil, err)
-			return
-		}
-		policy, r := c.newRetryPolicy(ResumeForever, 0), backoff.New()
-		var shards Shards
-		var err error
-		for next := known; ; {
-			if awaitShardPoll(ctx, r, err) != nil {
-				yield(nil, ctx.Err())
-				return
-			}
-			if shards, err = c.Shards(ctx, s); err != nil && !policy.transient(err) {
-				yield(nil, err)
-				return
-			}
-			for ; next < shards.Count; next++ {
-				sub, err := c.subscribeAdded(ctx, s, next, config(next))
-				if !yield(sub, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-// subscribeAdded subscribes to a new shard, and retries for up to cfg.ResumeTimeout.
-func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg SubscribeConfig) (*Subscription, error) {
-	cfg.Shard, cfg.Start = shard, Earliest()
-	var sub *Subscription
-	err := c.retryFor(ctx, c.resumeTimeout(cfg.ResumeTimeout), shard, func() (err error) {
-		sub, err = c.Subscribe(ctx, s, cfg)
-		return err
-	})
-	if err != nil && ctx.Err() == nil {
-		return nil, fmt.Errorf("subscribe to added shard %d: %w", shard, err)
 	}
 	return sub, err
 }

@@ -24,13 +24,17 @@ type Subscription struct {
 	cfg         SubscribeConfig
 	startOffset uint64
 	liveOffset  uint64
+	firstOffset uint64
 	hasOffsets  bool
+	created     time.Time
 
 	// lifetime is cancelled by Close. It is independent of any caller's context.
 	lifetime context.Context
 	cancel   context.CancelFunc
 	position atomic.Uint64
 	busy     atomic.Bool // a read call is in progress
+
+	incarnation atomic.Pointer[string]
 
 	mu sync.Mutex
 	// attached is the current event stream, or nil if there is none. Guarded by mu.
@@ -194,6 +198,14 @@ func (s *Subscription) StartOffset() uint64 { return s.startOffset }
 // LiveOffset returns the shard's committed mark (high watermark) at the time of subscribing. Records at lower
 // offsets were published before the subscription started.
 func (s *Subscription) LiveOffset() uint64 { return s.liveOffset }
+
+// Incarnation returns an ID that distinguishes the subscribed stream from others that had the same name. It is empty
+// if the broker is too old to report it.
+func (s *Subscription) Incarnation() string { return *s.incarnation.Load() }
+
+// FirstOffset returns the offset at which the shard began, even if that record was removed. It is valid only if
+// Incarnation is not empty.
+func (s *Subscription) FirstOffset() uint64 { return s.firstOffset }
 
 // HasOffsets reports whether the broker sends offsets for this stream. Without offsets, a subscription has no
 // position and cannot resume.

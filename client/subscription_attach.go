@@ -27,6 +27,8 @@ type subscribeTarget struct {
 	// noProxy disables subscribing through another broker when the leader is unreachable.
 	noProxy         bool
 	includeMetadata bool
+	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
+	incarnation string
 }
 
 // attachment is one event stream of a subscription. Each resume creates a new attachment.
@@ -37,6 +39,8 @@ type attachment struct {
 	hasOffsets  bool
 	startOffset uint64
 	liveOffset  uint64
+	firstOffset uint64
+	incarnation string
 	opened      time.Time
 
 	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
@@ -110,7 +114,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	}
 	switch m := m.(type) {
 	case *wire.Subscribed:
-		a := &attachment{conn: cn, id: m.SubscriptionID, opened: time.Now()}
+		a := &attachment{conn: cn, id: m.SubscriptionID, firstOffset: m.FirstOffset, incarnation: m.Incarnation, opened: time.Now()}
 		if m.StartOffset != nil {
 			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {
@@ -125,7 +129,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	case *wire.NotLeader:
 		return nil, m, nil
 	case *wire.SubscribeCursorError:
-		return nil, nil, cursorErrorOf(m)
+		e := cursorErrorOf(m)
+		e.Recreated = recreated(t.incarnation, m.Incarnation)
+		return nil, nil, e
 	}
 	return nil, nil, unexpectedResponse("subscribe", m)
 }

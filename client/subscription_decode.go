@@ -18,6 +18,8 @@ type decoder struct {
 	// subscription resumes.
 	expected    uint64
 	hasExpected bool
+	// initialGap is added to the Gap of the first event. OnGap has already reported it.
+	initialGap uint64
 
 	// rest contains the remaining records of a partly decoded frame. It aliases either the frame buffer or d.expanded.
 	rest      []byte
@@ -148,6 +150,7 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 			gap(d.expected, d.expected+next.Gap)
 		}
 	}
+	next.Gap, d.initialGap = next.Gap+d.initialGap, 0
 	if hasOffsets {
 		d.hasExpected, d.expected = true, base+uint64(r.Count)
 	}

@@ -147,14 +147,16 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	s.retry.Attempts++
 	addr := s.interruption.addr
 	s.interruption.addr = "" // use the preferred address for this attempt only
-	a, lastAddr, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
+	t := s.target
+	t.incarnation = s.Incarnation()
+	a, lastAddr, err := s.client.attach(ctx, t, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
-		a, lastAddr, err = s.client.attach(ctx, s.target, Earliest(), lastAddr)
+		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 		// If the oldest record precedes the position, a restore lost the records at the position but kept older ones.
 		// Skip forward, so that the older records are not delivered twice.
 		if err == nil && a.hasOffsets && a.startOffset < s.Position() {
 			a.close()
-			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)
+			a, lastAddr, err = s.client.attach(ctx, t, At(cursor.Available), lastAddr)
 		}
 	}
 	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
@@ -194,6 +196,12 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 func (s *Subscription) completeResume() {
 	l := s.interruption
 	s.interruption = nil
+	if before, after := s.Incarnation(), s.current.incarnation; after != "" && after != before {
+		if before != "" && s.cfg.OnRecreated != nil {
+			s.cfg.OnRecreated()
+		}
+		s.incarnation.Store(new(after))
+	}
 	if s.cfg.OnResumed != nil {
 		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.Attempts, Broker: s.current.conn.Addr})
 	}

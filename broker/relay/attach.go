@@ -219,6 +219,9 @@ func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Sub
 	if !sub.HasOffsets() {
 		return nil, errors.Join(&client.UnsupportedError{What: "offsets, which a relay needs"}, sub.Close())
 	}
+	if err := sh.recordIdentity(sub); err != nil {
+		return nil, errors.Join(err, sub.Close())
+	}
 	sh.confirmRetained(sub.StartOffset())
 	return sub, nil
 }

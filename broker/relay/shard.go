@@ -25,6 +25,7 @@ type shard struct {
 	oldest                atomic.Uint64 // upstream's oldest offset, as of the last check
 	liveFrom              atomic.Uint64 // upstream's committed mark when the feed last subscribed
 	retentionConfirmation atomic.Pointer[confirmation]
+	identity              atomic.Pointer[stream.Identity]
 
 	backfill struct { // state of the initial fetch of older records; used only by the feed's goroutine
 		to   uint64 // upstream's committed mark when the feed started

@@ -35,6 +35,8 @@ type Stream struct {
 	lastRefresh atomic.Pointer[refresh]
 
 	incarnation atomic.Pointer[string] // the stream's incarnation, set by the first call of Relay.Mirror
+	// upstreamIncarnation is the incarnation that the stream's first upstream subscription reported.
+	upstreamIncarnation atomic.Pointer[string]
 }
 
 // Places returns the handles of the stream's shards in order.

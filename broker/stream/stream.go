@@ -40,7 +40,9 @@ type Stream struct {
 	// GroupIncarnation identifies the state of the stream's consumer groups. It defaults to Incarnation. Standalone brokers
 	// that serve one Postgres stream share its groups, so they have the same GroupIncarnation but different Incarnations.
 	GroupIncarnation string
-	places           []Place
+	// FirstOffsets contains the offset at which each shard began. It is nil on a relay.
+	FirstOffsets []uint64
+	places       []Place
 }
 
 // NewStream returns a stream with the given shard handles, which are indexed by shard number.

@@ -38,6 +38,8 @@ type StreamShards struct {
 	// these fields.
 	Details bool     `json:"details,omitempty"`
 	Via     []string `json:"via,omitempty"`
+	// Watch requests one StreamChanged when the shard count differs from the response. It requires FeatureHiFollow.
+	Watch bool `json:"watch,omitempty"`
 }
 
 // MessageType returns "stream_shards".
@@ -50,6 +52,8 @@ type StreamShardsView struct {
 	Routing   Routing `json:"routing,omitempty"`
 	// Details is set if it was requested and the stream exists.
 	Details *StreamDetails `json:"details,omitempty"`
+	// Watching confirms StreamShards.Watch. If it is false, the client must poll.
+	Watching bool `json:"watching,omitempty"`
 }
 
 // StreamDetails contains the settings that a relay needs to serve a stream in the same way as the upstream broker.

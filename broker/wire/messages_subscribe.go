@@ -27,6 +27,10 @@ type Subscribed struct {
 	StartOffset    *uint64 `json:"start_offset,omitempty"` // first offset delivered
 	LiveOffset     *uint64 `json:"live_offset,omitempty"`  // committed mark when the subscription started
 	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"`
+	// Incarnation distinguishes the stream from others that had the same name. It requires FeatureHiFollow.
+	Incarnation string `json:"incarnation,omitempty"`
+	// FirstOffset is the offset at which the shard began, even if that record was removed. It is valid if Incarnation is set.
+	FirstOffset uint64 `json:"first_offset,omitempty"`
 }
 
 // MessageType returns "subscribed".
@@ -45,6 +49,8 @@ type SubscribeCursorError struct {
 	Available uint64 `json:"available"`
 	// TrimHeaders contains the headers of the shard's newest trim. It requires FeatureHiHeadTrim.
 	TrimHeaders *[]byte `json:"trim_headers,omitempty"`
+	// Incarnation is as in Subscribed.
+	Incarnation string `json:"incarnation,omitempty"`
 }
 
 // MessageType returns "subscribe_cursor_error".

@@ -29,6 +29,8 @@ type selection struct {
 	from    cursor
 	others  wire.Start // start position of the shards that the cursor above does not list
 	resumed bool       // whether the cursor was taken from the Last-Event-ID header
+	// hasPosition reports whether the request lists offsets, as opposed to "earliest" or "latest".
+	hasPosition bool
 }
 
 func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
@@ -41,6 +43,7 @@ func parseSelection(query url.Values, lastEventID string) (sel selection, err er
 	}
 	sel.resumed = lastEventID != ""
 	sel.from, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
+	sel.hasPosition = len(sel.from) > 0
 	if sel.shard != allShards && len(sel.from) > 1 {
 		return sel, invalid("the position has %d offsets, but the request is for one shard", len(sel.from))
 	}

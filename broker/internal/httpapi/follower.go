@@ -29,6 +29,7 @@ type follower struct {
 	svc           *service.Service
 	request       *request
 	out           eventWriter
+	incarnation   string         // the stream when the response began
 	initialShards int            // shard count when the response began
 	unwatch       func()         // stops watching for added shards; nil if there is no watch
 	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
@@ -41,10 +42,13 @@ func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 // shard, so that the other shards can start. If the unavailable shard must start at the latest offset, the request
 // fails instead, because an event id cannot express that position.
 func (f *follower) subscribeAll() ([]*service.Subscription, error) {
-	shards, err := f.request.shardCount()
-	switch {
-	case err != nil:
+	st, err := f.request.source.Stream()
+	if err != nil {
 		return nil, err
+	}
+	shards := len(st.Places())
+	f.incarnation = st.Incarnation
+	switch {
 	case f.resumed: // accept a cursor with more shards, because the previous broker may have known of added shards
 	case f.shard >= shards || len(f.from) > shards:
 		return nil, noSuchShard(max(f.shard, len(f.from)-1), shards)
@@ -141,10 +145,10 @@ func (f *follower) start(to sink, head []byte, subs []*service.Subscription, kee
 		return
 	}
 	if watch := f.svc.Watch; watch != nil {
-		f.unwatch = watch(f.request.name, func(st *stream.Stream) { f.addShards(len(st.Places())) })
+		f.unwatch = watch(f.request.name, f.addShards)
 	}
-	if shards, err := f.request.shardCount(); err == nil {
-		f.addShards(shards) // shards may have been added before the watch began
+	if st, err := f.request.source.Stream(); err == nil {
+		f.addShards(st) // shards may have been added before the watch began
 	}
 }
 
@@ -160,8 +164,9 @@ func (f *follower) wait() {
 	f.request.close()
 }
 
-func (f *follower) addShards(shards int) {
-	if shards <= f.initialShards {
+func (f *follower) addShards(st *stream.Stream) {
+	shards := len(st.Places())
+	if shards <= f.initialShards || st.Incarnation != f.incarnation {
 		return
 	}
 	f.tasks.Go(func() {
@@ -188,6 +193,9 @@ func (f *follower) resumeShard(i int, from wire.Start) {
 }
 
 func (f *follower) startFeeder(i int, from wire.Start, sub *service.Subscription) {
+	if from == earliest && (f.hasPosition || i >= f.initialShards) { // the shard was added after the client began to read
+		from = f.firstRecord(i)
+	}
 	if from.Kind == wire.StartOffset && from.Offset < sub.StartOffset() {
 		f.out.sendGap(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
 	}
@@ -196,6 +204,16 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *service.Subscription
 		defer f.tasks.Done()
 		f.handleEnd(i, end)
 	})
+}
+
+// firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.
+func (f *follower) firstRecord(i int) wire.Start {
+	if st, err := f.request.source.Stream(); err == nil {
+		if id := st.Identity(f.shardAt(i)); id.Incarnation != "" {
+			return wire.StartAt(id.First)
+		}
+	}
+	return earliest
 }
 
 func (f *follower) handleEnd(i int, end stream.End) {

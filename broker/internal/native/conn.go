@@ -17,6 +17,7 @@ type Protocol struct {
 
 	idleWorkers atomic.Int64
 	fixed       fixedSubscriptions
+	watches     shardWatches
 }
 
 // Link is the listener's side of a connection.
@@ -36,7 +37,8 @@ type Conn struct {
 	Protocol *Protocol
 	Link     Link
 
-	multiplexed atomic.Int32 // number of multiplexed streams
+	multiplexed  atomic.Int32 // number of multiplexed streams
+	shardWatches atomic.Int32 // see maxShardWatches
 }
 
 // Serve reads a stream until it ends. out is nil for a unidirectional stream.

@@ -34,10 +34,14 @@ func (s *session) topology(*wire.Topology) error {
 }
 
 func (s *session) streamShards(m *wire.StreamShards) error {
-	d, e := s.Describe(stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}, m.Via)
+	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
+	d, e := s.Describe(name, m.Via)
 	view := &wire.StreamShardsView{RequestID: m.RequestID, Shards: d.Shards, Routing: d.Routing}
 	if m.Details && d.Shards > 0 {
 		view.Details = &d.Details
+	}
+	if m.Watch && e == nil && d.Shards > 0 && s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) && s.svc.Watch != nil && s.svc.Describe != nil {
+		view.Watching = s.conn.Protocol.watches.add(s.conn, name, d.Shards)
 	}
 	return s.respond(view, e)
 }

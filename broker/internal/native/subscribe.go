@@ -33,7 +33,7 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 	var writer egress.Writer = out
 	var response wire.Message
 	if watch == nil {
-		response = s.subscribedResponse(m, sub.Subscription)
+		response = s.subscribedResponse(m, st, sub.Subscription)
 	} else {
 		writer, response = &watchWriter{out, watch, s.Offer.Features.Has(wire.FeatureShardMoved)}, &watch.Started
 	}
@@ -76,6 +76,7 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		return nil, nil, s.redirect(at.NewLeader())
 	}
 	if cursor := cursorError(err, at.Shard, s.Offer); cursor != nil {
+		cursor.Incarnation = s.identity(st, index).Incarnation
 		return nil, nil, cursor
 	}
 	return nil, nil, s.errorMessage(service.AsError(err))
@@ -105,13 +106,27 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	return o
 }
 
-func (s *session) subscribedResponse(request *wire.Subscribe, sub *stream.Subscription) *wire.Subscribed {
+func (s *session) subscribedResponse(request *wire.Subscribe, st *stream.Stream, sub *stream.Subscription) *wire.Subscribed {
 	m := &wire.Subscribed{SubscriptionID: sub.ID()}
 	if s.Offer.Flags.Has(wire.FlagEventOffsets) {
 		m.StartOffset, m.LiveOffset = new(sub.StartOffset()), new(sub.LiveOffset())
 	}
+	var index uint32
+	if request.Shard != nil {
+		index = *request.Shard
+	}
+	id := s.identity(st, index)
+	m.Incarnation, m.FirstOffset = id.Incarnation, id.First
 	if request.QueueCapacity != nil {
 		m.QueueCapacity = new(uint32(sub.Info().QueueEntries))
 	}
 	return m
+}
+
+// identity returns a shard's identity, or the zero value if the client did not ask for it.
+func (s *session) identity(st *stream.Stream, shard uint32) stream.Identity {
+	if !s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) {
+		return stream.Identity{}
+	}
+	return st.Identity(shard)
 }

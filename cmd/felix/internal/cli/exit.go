@@ -148,6 +148,8 @@ func remedy(err error) string {
 		return "check the host name"
 	case errors.As(err, new(cacheError)) && cacheRemedy(err) != "":
 		return cacheRemedy(err)
+	case errors.Is(err, client.ErrStreamRecreated):
+		return "use --from earliest to read the new stream"
 	case errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/internal/testkit"
@@ -153,5 +154,43 @@ func FuzzResumeTimeoutFlag(f *testing.F) {
 		if err := second.Set(first.String()); err != nil || first != second || first <= 0 {
 			t.Errorf("%q is %d, and %d after printing it: %v", text, first, second, err)
 		}
+	})
+}
+
+func TestSubReportsChangesDuringOutage(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.New(t, testkit.Seed(t))
+		c.AddStandalone("n1").Start()
+		onDevice := func(args string) *simCommand { return startSimCommand(t, c, "device", args) }
+		run := func(commands ...string) {
+			for _, args := range commands {
+				if cmd := startSimCommand(t, c, simcluster.ClientHost, args); <-cmd.status != 0 {
+					t.Fatalf("felix %s: %s", args, cmd.err.String())
+				}
+			}
+		}
+		run("stream create grown", "stream create recreated", "stream create deleted", "stream create trimmed")
+		grown, deleted, trimmed := onDevice("sub grown --device -n 1"), onDevice("sub deleted --device"), onDevice("sub trimmed --device")
+		strict, skipping := onDevice("sub recreated --device"), onDevice("sub recreated --device --skip-lost -q -n 1")
+		time.Sleep(time.Second)
+		c.Net.Isolate("device")
+		time.Sleep(3 * time.Minute)
+		key := "k"
+		for wire.ShardOf([]byte(key), true, 2, wire.RoutingModulo) != 1 {
+			key += "k1"
+		}
+		run("stream update grown --shards 2", "pub grown a b --key "+key, "stream trim grown --shard 1 --before 1")
+		run("stream delete recreated", "stream create recreated --shards 2", "pub recreated new --key "+key)
+		run("stream delete deleted", "pub trimmed a", "stream trim trimmed --before 1")
+		c.Net.Rejoin("device")
+
+		grown.expect(t, 2*time.Minute, 0, "b\n", "offsets 0 to 0 on shard 1 are missing", "1 record missing")
+		strict.expect(t, 2*time.Minute, 1, "", "was deleted and recreated", "use --from earliest")
+		skipping.expect(t, 2*time.Minute, 0, "new\n")
+		if !strings.Contains(skipping.err.String(), "# warning: the stream was deleted and recreated") {
+			t.Errorf("--skip-lost did not report the new stream: %s", skipping.err.String())
+		}
+		deleted.expect(t, 2*time.Minute, 1, "")
+		trimmed.expect(t, 2*time.Minute, 1, "")
 	})
 }

@@ -44,7 +44,8 @@ type subRun struct {
 	endReason string // the reason that reading ended, for error messages
 
 	retries retryNotices
-	sharded atomic.Bool // whether the stream is known to have several shards; if not, notices omit "on shard 0"
+	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
+	gaps    atomic.Uint64 // number of missing records
 
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
 	out              *bufio.Writer
@@ -53,7 +54,6 @@ type subRun struct {
 	historyRemaining uint64 // number of unread records that were already stored when the subscriptions began
 	received         uint64
 	bytes            uint64
-	gaps             uint64
 	// next is the offset after the last printed record, by shard.
 	next        map[uint32]uint64
 	idleTimer   *time.Timer // nil without a timeout
@@ -137,7 +137,7 @@ func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *e
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
 			return nil // the broker does not support sharding, so no shard can be added
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, client.ErrStreamRecreated) {
 			// The open subscriptions may still work. Warn even with --quiet, because records may be missed.
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 			return nil
@@ -207,7 +207,13 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 			r.retries.reset()
 			r.notice("resumed%s at offset %d after %s and %s", of(), g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
 		},
-		OnGap: func(from, to uint64) { r.notice("offsets %d to %d%s are missing", from, to-1, of()) },
+		OnGap: func(from, to uint64) {
+			r.gaps.Add(to - from)
+			r.notice("offsets %d to %d%s are missing", from, to-1, of())
+		},
+		OnRecreated: func() { // printed even with --quiet, because the output now mixes two streams
+			fmt.Fprintf(r.app.env.Stderr, "# warning: %s; continuing with the new stream%s\n", oneLine(client.ErrStreamRecreated), of())
+		},
 	}
 }
 
@@ -275,7 +281,6 @@ func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []clien
 		printed++
 		r.received++
 		r.bytes += uint64(len(e.Payload))
-		r.gaps += e.Gap
 		skipped += e.Skipped
 		if e.HasOffset {
 			r.next[shard] = e.Offset + 1
@@ -320,8 +325,8 @@ func (r *subRun) summary() string {
 			b.WriteString(formatNextOffset(shard, next))
 		}
 	}
-	if r.gaps > 0 {
-		fmt.Fprintf(&b, ", %s missing", term.Plural(r.gaps, "record"))
+	if gaps := r.gaps.Load(); gaps > 0 {
+		fmt.Fprintf(&b, ", %s missing", term.Plural(gaps, "record"))
 	}
 	return b.String()
 }
