@@ -23,6 +23,7 @@ import (
 	"felix.dev/felix/broker/internal/consistency"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/internal/transfer"
 	"felix.dev/felix/broker/peer"
@@ -55,6 +56,7 @@ type member struct {
 
 	quarantinedDirCount atomic.Int64       // number of quarantined directories with records; set by scanQuarantine
 	caughtUp            atomic.Bool        // set once this broker has been in sync; never cleared
+	shardsOpen          atomic.Bool        // set once start has opened the catalog's streams
 	stop                context.CancelFunc // cancels the goroutines in tasks; nil before start
 	tasks               sync.WaitGroup
 }
@@ -107,6 +109,7 @@ func (m *member) open(ctx context.Context) error {
 		Settings: settings, Recover: (*cluster.Recovery)(cfg.Recover), ResumeOffset: resumeOffset,
 		Peer: m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
 		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Clock: b.clock, Log: b.log,
+		Measure:     m.measure,
 		CheckShards: func() error { return raft.CheckReplicas(b.cfg.FS, b.cfg.DataDir) },
 	})
 	if err != nil {
@@ -199,6 +202,8 @@ func (m *member) start(ctx context.Context) error {
 	if err := b.streams.Start(ctx); err != nil {
 		return err
 	}
+	m.shardsOpen.Store(true)
+	m.cluster.MeasureSoon()
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	m.stop = stop
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
@@ -225,6 +230,14 @@ func (m *member) watchCluster(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// measure implements cluster.Config.Measure.
+func (m *member) measure() (cluster.Measurement, bool) {
+	if !m.shardsOpen.Load() {
+		return cluster.Measurement{}, false
+	}
+	return nodeinfo.Measure(m.b.cfg.Volume, m.b.cfg.DataDir, m.b.streams, m.b.memory), true
 }
 
 // tombstoned reports whether a stream incarnation has a tombstone and no open replica, so its directory may be removed.

@@ -1,38 +1,45 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
+	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/placement"
 )
 
-// maxConcurrentMoves limits the Durable shards being migrated in the whole cluster. Further migrations wait.
-const maxConcurrentMoves = 4
-
 // downAfterIntervals is the number of status exchange intervals without a report after which a broker receives no new
 // assignments. The broker retains its existing assignments, because membership does not expire.
 const downAfterIntervals = 3
 
-// applyPlan finishes the deletion of lost shards and proposes the changes in the current placement plan. It does
-// nothing if its inputs are unchanged. It returns true if some changes must wait for a later call.
+// applyPlan finishes the deletion of lost shards and proposes the changes in the current placement plan. It returns
+// true if some changes must wait for a later call.
 func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
-	st := c.State()
-	down := c.downBrokers(st)
-	inputs := placementInputs{version: st.Version(), down: strings.Join(slices.Sorted(maps.Keys(down)), ",")}
-	if inputs == s.lastInputs {
-		return false, nil
+	if st := c.State(); st.Version() != s.lostShardsChecked {
+		if err := c.endLostShards(ctx, st); err != nil {
+			return true, err
+		}
+		s.lostShardsChecked = st.Version()
 	}
-	if err := c.endLostShards(ctx, st); err != nil {
-		return true, err
+	st, plan := s.plan()
+	// Sizes and free space can be an exchange interval old, so measure again before a copy starts. Moves that are
+	// blocked are measured at most once per interval.
+	var measured []string
+	for !plan.Empty() || len(measured) == 0 && time.Since(s.measuredAt) >= c.cfg.Timings.Exchange {
+		stale := slices.DeleteFunc(plan.Measure, func(node string) bool { return slices.Contains(measured, node) })
+		if len(stale) == 0 {
+			break
+		}
+		c.measureBrokers(ctx, stale)
+		measured, s.measuredAt = append(measured, stale...), time.Now()
+		st, plan = s.plan()
 	}
-	plan := placement.Plan(placement.View{State: st, Down: down})
+	more = !plan.Settled && len(plan.Measure) > 0
 	var targets []catalog.GroupTarget
 	for _, t := range plan.Targets {
 		// Only the initially assigned broker may bootstrap a group, so the group's target must not change until the
@@ -52,6 +59,7 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 		}
 	}
 	for _, m := range plan.Cancels {
+		c.cfg.Log.Info("cancelling the move of a shard", "stream", m.Name.String(), "shard", m.Shard, "to", m.To)
 		if err := c.proposeIgnoringStale(ctx, catalog.CancelMove{MoveShard: m}); err != nil {
 			return true, fmt.Errorf("cancel move of shard: %w", err)
 		}
@@ -59,31 +67,41 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 	if err := s.beginMoves(ctx, plan.Moves); err != nil {
 		return true, err
 	}
-	if !more {
-		s.lastInputs = inputs // if the proposals changed the catalog, the next call plans again
+	if request := st.Rebalancing().Request; request.Active && plan.Settled && plan.Empty() {
+		c.cfg.Log.Info("finished the requested rebalance")
+		return more, c.proposeIgnoringStale(ctx, catalog.FinishRebalance{ID: request.ID})
 	}
 	return more, nil
 }
 
-// beginMoves starts migrations of unreplicated shards. Only Durable shards count towards maxConcurrentMoves. A Memory
-// shard has no data to copy and moves at once. Its new owner starts above every offset that the old owner reserved.
+// plan returns the changes to make now, and the catalog on which they are based. Moves by load start only once the
+// imbalance has lasted for imbalanceIntervals, unless a rebalance was requested.
+func (s *placementController) plan() (*catalog.State, placement.Changes) {
+	v := s.observe()
+	v.Postpone = !v.State.Rebalancing().Request.Active &&
+		(s.unbalancedSince.IsZero() || time.Since(s.unbalancedSince) < imbalanceIntervals*s.c.cfg.Timings.Exchange)
+	plan := placement.Plan(v)
+	switch {
+	case !plan.Unbalanced:
+		s.unbalancedSince = time.Time{}
+	case s.unbalancedSince.IsZero():
+		s.unbalancedSince = time.Now()
+	}
+	return v.State, plan
+}
+
+// beginMoves starts migrations of unreplicated shards. A Memory shard has no data to copy and moves at once. Its new
+// owner starts above every offset that the old owner reserved.
 func (s *placementController) beginMoves(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
-	inProgress := countDurableMoves(c.State())
 	for _, m := range moves {
-		e, err := c.State().Get(m.Name)
-		if err != nil {
-			continue // the stream was deleted after planning
-		}
-		memory := e.Spec.Durability == catalog.Memory
-		if !memory && (inProgress >= maxConcurrentMoves || c.cfg.MoveShard == nil) {
+		e := c.State().Lookup(m.Name)
+		if e == nil || e.Spec.Durability != catalog.Memory && c.cfg.MoveShard == nil {
 			continue
 		}
+		c.cfg.Log.Info("moving a shard", "stream", m.Name.String(), "shard", m.Shard, "to", m.To, "cause", cmp.Or(m.Cause, "drain"))
 		if err := c.proposeIgnoringStale(ctx, catalog.BeginMove{MoveShard: m}); err != nil {
 			return fmt.Errorf("begin move of shard %d of %s: %w", m.Shard, m.Name, err)
-		}
-		if !memory {
-			inProgress++
 		}
 	}
 	for _, m := range memoryMoves(c.State()) {
@@ -110,18 +128,6 @@ func (c *Cluster) proposeIgnoringStale(ctx context.Context, cmd catalog.Command)
 	return r.Err
 }
 
-func countDurableMoves(st *catalog.State) int {
-	n := 0
-	for e := range st.Unsettled() {
-		for _, p := range e.Places {
-			if p.Moving != "" && e.Spec.Durability != catalog.Memory {
-				n++
-			}
-		}
-	}
-	return n
-}
-
 func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	var out []catalog.MoveShard
 	for e := range st.Unsettled() {
@@ -134,10 +140,10 @@ func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	return out
 }
 
-// View returns the input for placing new shards: the catalog and the brokers that are currently unreachable.
+// View returns the input for placing new shards: the catalog, the load and the brokers that are currently unreachable.
 func (c *Cluster) View() placement.View {
 	st := c.State()
-	v := placement.View{State: st, Down: make(map[string]bool)}
+	v := placement.View{State: st, Down: make(map[string]bool), Load: c.load(st)}
 	for _, b := range st.Brokers() {
 		if !c.peers.isUp(serverOf(b)) {
 			v.Down[b.NodeID] = true

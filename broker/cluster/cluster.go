@@ -31,6 +31,7 @@ type Cluster struct {
 	replicas            *replicaManager
 	placementController *placementController
 	mover               *shardMover
+	loadMonitor         *loadMonitor
 	commitSignal        wakeup                    // wakes pushCommits after this broker commits a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
@@ -86,6 +87,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.replicas = newReplicaManager(c)
 	c.placementController = newPlacementController(c)
 	c.mover = newShardMover(c)
+	c.loadMonitor = newLoadMonitor(c)
 	c.leaderTable.Store(&map[uint32]leaderReport{})
 	if err := c.checkSurvivor(); err != nil {
 		c.cancel()
@@ -123,6 +125,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.caughtUp.Store(true)
 	c.startClock(ctx)
 	c.replicas.start()
+	c.loadMonitor.start()
 	c.placementController.start()
 	c.mover.start()
 	c.cfg.Log.Info("joined the cluster", "cluster", c.State().Cluster(), "broker", c.cfg.Self.String(), "brokers", len(c.State().Brokers()))
@@ -138,6 +141,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 		defer cancel()
 		c.placementController.stop()
 		c.mover.stop()
+		c.loadMonitor.stop()
 		err := c.replicas.stop(ctx)
 		if meta := c.meta.Load(); meta != nil {
 			err = errors.Join(err, closeGroup(ctx, graceCtx, meta))

@@ -73,6 +73,9 @@ type Config struct {
 	// Facts, if set, returns information about this broker to include in status reports. The content is opaque to this
 	// package. The function must not block.
 	Facts func() json.RawMessage
+	// Measure, if set, samples this broker's disk and shards for load-aware placement. It returns false until the
+	// broker has opened its shards. It may block.
+	Measure func() (Measurement, bool)
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool
 	// Clock is the wall clock to compare with the peers' clocks. The caller must run its background loop. The default

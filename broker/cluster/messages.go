@@ -23,6 +23,7 @@ const (
 	methodBarrier  = "cluster.barrier"  // returns the metadata leader's applied index
 	methodHistory  = "cluster.history"  // returns a group leader's history after a barrier
 	methodSync     = "cluster.sync"     // waits until a broker's catalog reaches an index
+	methodMeasure  = "cluster.measure"  // measures a broker's load and returns its status report
 	methodRemoved  = "cluster.gone"     // notifies a broker of its removal
 )
 
@@ -71,6 +72,7 @@ type report struct {
 	Groups    []groupReport              `json:"groups,omitempty"`
 	Moves     []moveReport               `json:"moves,omitempty"`
 	Facts     json.RawMessage            `json:"facts,omitempty"` // from Config.Facts
+	Load      *loadReport                `json:"load,omitempty"`  // nil if the broker's release does not measure load
 
 	DiskFull    bool                `json:"disk_full,omitempty"`
 	Resigned    bool                `json:"resigned,omitempty"` // the broker is shutting down and must not lead

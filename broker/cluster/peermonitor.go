@@ -180,6 +180,9 @@ func (n *peerMonitor) recordReport(r *report) {
 	n.syncPollers()
 	c.refreshLeaderTable()
 	c.learnFinalized()
+	if r.Load.measured() && !before.report.Load.measured() {
+		c.placementController.wake.signal()
+	}
 	if before.receivedAt.IsZero() || before.failure != "" || before.report.Instance != r.Instance {
 		c.cfg.Log.Info("peer broker is reachable", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
 		c.replicas.wakeAll()

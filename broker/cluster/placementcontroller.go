@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/broker/placement"
 )
 
 // placementController reconciles placement and leadership while this broker leads the metadata group. Otherwise it
@@ -19,14 +21,14 @@ type placementController struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	lastInputs      placementInputs // inputs of the last plan that was fully applied
-	leaderlessSince time.Time       // when the metadata leader was lost; zero while there is a leader
-}
+	// history has the recent moves. It is maintained on every broker, and only the controller's goroutine replaces it.
+	history atomic.Pointer[placement.History]
 
-// placementInputs identifies the inputs of a placement plan, so that planning is skipped while they are unchanged.
-type placementInputs struct {
-	version uint64 // version of the catalog
-	down    string // sorted, comma-separated node ids of the brokers that are down
+	lostShardsChecked uint64    // version of the catalog for which endLostShards last succeeded
+	expedited         uint64    // id of the last rebalance request for which the balancer skipped its delays
+	measuredAt        time.Time // when the controller last requested measurements
+	unbalancedSince   time.Time // since when every plan has had moves by load; zero if the last plan had none
+	leaderlessSince   time.Time // when the metadata leader was lost; zero while there is a leader
 }
 
 func newPlacementController(c *Cluster) *placementController {
@@ -35,6 +37,7 @@ func newPlacementController(c *Cluster) *placementController {
 
 func (s *placementController) start() {
 	ctx, cancel := context.WithCancel(s.c.ctx)
+	s.history.Store(placement.NewHistory(s.c.State(), restIntervals*s.c.cfg.Timings.Exchange))
 	s.cancel, s.done = cancel, make(chan struct{})
 	s.c.wg.Go(func() {
 		defer close(s.done)
@@ -69,6 +72,8 @@ func (s *placementController) run(ctx context.Context) {
 				delay = t.Retry
 			}
 		} else {
+			s.observe()
+			s.unbalancedSince = time.Time{}
 			s.checkMembership(ctx)
 		}
 		timer := time.NewTimer(jittered(delay))
@@ -100,10 +105,10 @@ func (s *placementController) reconcile(ctx context.Context) (unsettled bool, er
 		return true, nil
 	}
 	more, err := s.applyPlan(ctx)
-	if err != nil || more {
+	if err != nil {
 		return true, err
 	}
-	return s.balanceLeaders(ctx), nil
+	return s.balanceLeaders(ctx) || more, nil
 }
 
 // balanceLeaders transfers at most one group to its preferred leader. unsettled is true if any group needed a transfer.
@@ -111,6 +116,10 @@ func (s *placementController) balanceLeaders(ctx context.Context) (unsettled boo
 	c := s.c
 	now := time.Now()
 	if s.rebalanceRequested.Swap(false) {
+		s.balancer.expedite()
+	}
+	if request := c.State().Rebalancing().Request; request.Active && request.ID != s.expedited {
+		s.expedited = request.ID
 		s.balancer.expedite()
 	}
 	groups := c.State().Groups()

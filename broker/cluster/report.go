@@ -23,6 +23,7 @@ func (c *Cluster) buildReport() report {
 	out := c.versionReport()
 	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()
 	out.DiskFull, out.Resigned = c.diskFull(), c.resigned.Load()
+	out.Load = c.loadMonitor.report()
 	if !c.cfg.Clock.Trusted() {
 		out.Clock = new(c.cfg.Clock.Reading())
 	}

@@ -19,6 +19,7 @@ func (c *Cluster) registerHandlers() {
 		methodSync:     c.onSync,
 		methodTransfer: c.onTransfer,
 		methodOperate:  c.onOperate,
+		methodMeasure:  c.onMeasure,
 		methodRemoved:  c.onRemoved,
 	} {
 		c.cfg.Peer.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {

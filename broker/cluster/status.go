@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/placement"
 )
 
 // Status is the cluster as one broker sees it.
@@ -32,6 +33,8 @@ type BrokerStatus struct {
 	Trouble string    // why the broker is unreachable
 	Heard   time.Time // time of the broker's last report; zero if none has arrived since Status.Asked started
 	Holds   Holdings
+	// Load is the broker's last measured disk space and traffic. Load.Measured is false if they are unknown.
+	Load placement.BrokerLoad
 	// Facts is the last reported result of the broker's Config.Facts, or nil.
 	Facts json.RawMessage
 	// InSync is true if the broker is reachable, votes in all of its assigned groups and has no lagging replica. A

@@ -25,6 +25,9 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 		if w.report.Instance == b.Instance {
 			bs.Facts = w.report.Facts
 		}
+		if bs.Up && w.report.Load != nil {
+			bs.Load = brokerLoad(&w.report)
+		}
 		if bs.Up && w.report.Clock != nil {
 			bs.ClockProblem = w.report.Clock.Describe()
 		}

@@ -17,6 +17,9 @@ func balance(nodes []string, load map[string]int, unit int, findGroup func(from,
 		byLoad := slices.Clone(nodes)
 		slices.SortStableFunc(byLoad, func(a, b string) int { return load[b] - load[a] })
 		for _, from := range byLoad {
+			if load[from] <= load[byLoad[len(byLoad)-1]]+unit {
+				break
+			}
 			if path := findPath(nodes, load, unit, from, findGroup); len(path) > 0 && apply(path) {
 				load[from] -= unit
 				load[path[len(path)-1].to] += unit

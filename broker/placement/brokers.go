@@ -14,7 +14,7 @@ type brokers struct {
 	down  map[string]bool
 }
 
-func brokersOf(v View) brokers {
+func brokersOf(v *View) brokers {
 	all := v.State.Brokers()
 	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining })
 	if len(eligible) == 0 {
@@ -44,7 +44,7 @@ func (b *brokers) upNodes() []string {
 }
 
 // minBy returns the node with the lowest measure, breaking ties by ordinal. It returns "" if nodes is empty.
-func minBy(nodes []string, measure func(node string) int) string {
+func minBy[T cmp.Ordered](nodes []string, measure func(node string) T) string {
 	best := ""
 	for _, n := range nodes {
 		if best == "" || cmp.Or(cmp.Compare(measure(n), measure(best)), compareByOrdinal(n, best)) < 0 {

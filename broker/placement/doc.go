@@ -1,21 +1,29 @@
 // Package placement computes cluster assignments: the replicas and preferred leader of each
 // Raft group, the owner of each unreplicated shard, and the group of each Quorum shard.
 //
-// A plan is a pure function of the catalog state and the set of brokers considered down.
-// Package cluster carries it out. This package has no I/O, goroutines or locks.
+// A plan is a pure function of a View: the catalog, the brokers that are down, the measured
+// load and the recent moves. Package cluster carries it out. This package has no I/O,
+// goroutines or locks.
+//
+// # Stages
+//
+//  1. Cancel the moves that cannot finish or are no longer wanted.
+//  2. Drain and repair (groups.go, owners.go).
+//  3. Even out the numbers of replicas and of idle groups' leaders (counts.go).
+//  4. Even out client traffic, then storage (scales.go, equalize.go).
+//  5. Start as many moves as the limit on copies allows (schedule.go).
 //
 // # Invariants
 //
 //   - A group's replicas are on different brokers and are spread across zones as evenly as
-//     possible.
+//     possible. No move weakens the spread.
 //   - A draining broker receives no new assignments and loses its existing ones if another
-//     broker is available.
+//     broker has capacity for them.
+//   - No copy starts unless its destination has capacity for it and for all other copies to
+//     that broker.
 //   - Valid, balanced assignments do not change. A broker that is down retains its
 //     assignments.
-//   - The same view yields the same plan. Planning again after a plan is applied yields no
-//     changes.
-//
-// Balancing moves one replica or leader at a time along a path from a loaded broker to a
-// broker with at least two fewer. Every move reduces the imbalance, so balancing terminates
-// and makes no unnecessary moves.
+//   - The stages do not undo each other. Counts never move the leader of a group with
+//     traffic. Storage moves keep the replica counts and the traffic balanced.
+//   - The same view yields the same plan.
 package placement

@@ -1,10 +1,29 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"felix.dev/felix/broker/catalog"
 )
+
+// groupPlan is a group's assignment while a plan is computed.
+type groupPlan struct {
+	catalog.Group
+
+	unit  Unit
+	usage Usage
+	set   []string // the planned replicas, with the preferred leader first
+	// required is the set after the drains and repairs, and counted is the set before the first change by load.
+	required, counted []string
+	// reason is the reason for the first change after required, and leaderReason for the last change of leader.
+	reason, leaderReason Reason
+	byLoad               bool // the group was changed for traffic or storage
+	// fixed is true if only drains and repairs may change the group.
+	fixed bool
+	// partner is the group with which this group exchanges a replica. Both changes start together.
+	partner *groupPlan
+}
 
 // voterCount returns the number of voters that a group should have. An even count is rounded down, because it tolerates
 // no more failures than the next lower odd count and needs a larger majority. A count of two is kept, because it
@@ -17,92 +36,161 @@ func voterCount(wanted, available int) int {
 	return n
 }
 
-// groupTargets returns a new target (list of assigned brokers) for each group whose assignment must change.
-func groupTargets(v View) []catalog.GroupTarget {
-	b := brokersOf(v)
-	if len(b.nodes) == 0 {
-		return nil
+// votes reports whether a node is a voter in a group's last reported membership.
+func votes(g *catalog.Group, node string) bool {
+	return slices.ContainsFunc(g.Members, func(m catalog.Member) bool { return m.Node == node && m.Voter })
+}
+
+// replicaMoves returns the assigned brokers that are not voters yet, and the voters that are no longer assigned.
+func replicaMoves(g *catalog.Group) (joining, leaving []string) {
+	if len(g.Members) == 0 {
+		return nil, nil
 	}
-	before := v.State.Groups()
-	sets := make([][]string, len(before)) // each group's replicas, with the preferred leader first
-	load := make(map[string]int)
-	for i := range before {
-		for _, n := range before[i].Target {
-			if b.has(n) {
-				sets[i] = append(sets[i], n)
-				if before[i].ID != catalog.MetadataGroup {
-					load[n]++
-				}
+	for _, node := range g.Target {
+		if !votes(g, node) {
+			joining = append(joining, node)
+		}
+	}
+	for _, m := range g.Members {
+		if m.Voter && !slices.Contains(g.Target, m.Node) {
+			leaving = append(leaving, m.Node)
+		}
+	}
+	return joining, leaving
+}
+
+func without(nodes, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(others, n) })
+}
+
+// dataGroups returns the groups other than the metadata group.
+func (p *planner) dataGroups() []*groupPlan { return p.groups[min(1, len(p.groups)):] }
+
+func (p *planner) listGroups() {
+	for _, g := range p.v.State.Groups() {
+		unit := Unit{Group: g.ID}
+		p.groups = append(p.groups, &groupPlan{Group: g, unit: unit, usage: p.load.Units[unit], set: slices.Clone(g.Target)})
+	}
+}
+
+// repairGroups gives every group the desired number of replicas, on non-draining brokers and spread over the zones.
+func (p *planner) repairGroups() {
+	for _, g := range p.groups {
+		p.cancelReplicaMoves(g)
+		for _, n := range g.set {
+			if p.has(n) && g.ID != catalog.MetadataGroup {
+				p.replicas[n]++
 			}
 		}
 	}
-	dataGroups := make([]int, 0, len(before)) // indexes of the data groups
-	for i := range before {
-		if before[i].ID == catalog.MetadataGroup {
-			sets[i] = b.resize(sets[i], voterCount(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
+	largestFirst := slices.Clone(p.groups)
+	slices.SortStableFunc(largestFirst, func(a, b *groupPlan) int { return cmp.Compare(b.usage.Bytes/smallCopy, a.usage.Bytes/smallCopy) })
+	for _, g := range largestFirst {
+		p.repairGroup(g)
+		g.required = g.set
+	}
+}
+
+// cancelReplicaMoves returns a replica to the voter that still stores it, if its move was cancelled or its destination
+// has run out of space.
+func (p *planner) cancelReplicaMoves(g *groupPlan) {
+	joining, leaving := replicaMoves(&g.Group)
+	for _, from := range leaving {
+		if b, known := p.v.State.Broker(from); !known || !slices.Contains(g.Members, catalog.Member{Node: from, Instance: b.Instance, Voter: true}) {
 			continue
 		}
-		dataGroups = append(dataGroups, i)
-		sets[i] = b.resize(sets[i], voterCount(v.State.Settings().Replicas, len(b.nodes)), load)
-	}
-	b.balanceReplicas(sets, dataGroups, load)
-	balanceLeaders(b.nodes, sets, dataGroups)
-	var out []catalog.GroupTarget
-	for i := range before {
-		if !sameTarget(before[i].Target, sets[i]) {
-			slices.SortFunc(sets[i][1:], compareByOrdinal)
-			out = append(out, catalog.GroupTarget{ID: before[i].ID, Nodes: sets[i]})
+		i := slices.IndexFunc(joining, func(to string) bool {
+			return p.v.History.cancelsReplica(g.ID, from) || g.ID != catalog.MetadataGroup && p.capacity.exhausted(to, 0)
+		})
+		if i < 0 {
+			continue
 		}
+		p.capacity.remove(joining[i], g.unit, g.usage)
+		g.set[slices.Index(g.set, joining[i])] = from
+		g.fixed = true
+		joining = slices.Delete(joining, i, i+1)
 	}
-	return out
 }
 
-// sameTarget reports whether two targets have the same preferred leader and the same replicas.
-func sameTarget(a, b []string) bool {
-	if len(a) != len(b) || len(a) > 0 && a[0] != b[0] {
-		return false
+func (p *planner) repairGroup(g *groupPlan) {
+	if g.Pending {
+		g.fixed = true
+		return
 	}
-	return !slices.ContainsFunc(a, func(n string) bool { return !slices.Contains(b, n) })
+	settings := p.v.State.Settings()
+	draining := without(g.set, p.nodes)
+	staying := without(g.set, draining)
+	if g.ID == catalog.MetadataGroup {
+		g.set, _ = p.resize(staying, voterCount(settings.MetadataVoters(), len(p.nodes)), make(map[string]int), setRules{
+			pin: g.Pin, fits: func(string) bool { return true },
+		})
+		return
+	}
+	sized := p.sizeKnown(g)
+	wanted := voterCount(settings.Replicas, len(p.nodes))
+	set, lacking := p.resize(staying, wanted, p.replicas, setRules{pin: g.Pin, fits: func(node string) bool {
+		return votes(&g.Group, node) || sized && p.capacity.fits(node, g.unit, g.usage, false)
+	}})
+	for _, node := range without(set, g.set) {
+		p.capacity.add(node, g.unit, g.usage)
+	}
+	g.fixed = g.fixed || !sized || len(lacking) > 0
+	if len(lacking) == 0 {
+		g.set = set
+		return
+	}
+	// A draining broker keeps its replica until another broker can take it.
+	kept := draining[:min(len(draining), wanted-len(set))]
+	if g.set = slices.Concat(set, kept); len(g.set) == 0 { // every replica was on a broker that has been removed
+		g.set = lacking[:1]
+	}
+	m := Move{Kind: MoveOfReplica, Group: g.ID, Bytes: g.usage.Bytes, Reason: ReasonRepair, State: MoveBlocked}
+	if len(kept) > 0 {
+		m.From, m.Reason = kept[0], ReasonDrain
+	}
+	unknown := !sized
+	if m.Cause = "no replica has reported the group's size"; sized {
+		m.Cause, unknown = p.capacity.explain(lacking, g.unit, g.usage, false)
+	}
+	if unknown {
+		m.State = MoveWaiting
+	}
+	p.measure(lacking...)
+	p.measure(g.Target...)
+	p.moves = append(p.moves, m)
 }
 
-// balanceReplicas equalizes the number of replicas per broker, as far as the zone spread allows.
-func (b *brokers) balanceReplicas(sets [][]string, dataGroups []int, load map[string]int) {
-	swapped := func(set []string, from, to string) []string {
-		i := slices.Index(set, from)
-		if i < 0 || slices.Contains(set, to) {
-			return nil
-		}
-		// Put the new broker last, because it has no data yet and should not be the preferred leader.
-		out := append(slices.Delete(slices.Clone(set), i, i+1), to)
-		if !b.evenlySpread(out) {
-			return nil
-		}
-		return out
+// sizeKnown reports whether a group's usage is based on a measurement.
+func (p *planner) sizeKnown(g *groupPlan) bool {
+	return g.usage.Bytes > 0 || p.v.State.Streams() == 0 || slices.ContainsFunc(g.Members, func(m catalog.Member) bool {
+		return m.Voter && p.load.measured(m.Node)
+	}) || len(g.Members) == 0
+}
+
+// leaderFixed reports whether balancing by count must not change a group's leader. The leaders of groups with traffic
+// are placed by traffic alone, so that the two kinds of balancing cannot undo each other.
+func (p *planner) leaderFixed(g *groupPlan) bool {
+	return g.fixed || g.Pin != "" || p.busy && g.usage.Traffic() >= minGroupTraffic || !p.requested && p.v.History.leaderMoved(g.ID)
+}
+
+// assign changes a data group's planned replicas or leader.
+func (p *planner) assign(g *groupPlan, set []string, reason Reason) {
+	for _, node := range without(set, g.set) {
+		p.replicas[node]++
+		p.capacity.add(node, g.unit, g.usage)
 	}
-	findGroup := func(from, to string) int {
-		if b.down[to] {
-			return -1
+	for _, node := range without(g.set, set) {
+		p.replicas[node]--
+		g.reason = cmp.Or(g.reason, reason)
+		if !slices.Contains(g.Target, node) {
+			p.capacity.remove(node, g.unit, g.usage)
 		}
-		last := -1
-		for _, g := range dataGroups {
-			if swapped(sets[g], from, to) == nil {
-				continue
-			}
-			if sets[g][0] != from { // prefer a group whose preferred leader does not move
-				return g
-			}
-			last = g
-		}
-		return last
 	}
-	balance(b.nodes, load, 1, findGroup, func(path []step) bool {
-		next := slices.Clone(sets)
-		for _, s := range slices.Backward(path) {
-			if next[s.group] = swapped(next[s.group], s.from, s.to); next[s.group] == nil {
-				return false
-			}
-		}
-		copy(sets, next)
-		return true
-	})
+	if set[0] != g.set[0] {
+		g.leaderReason = reason
+	}
+	if !g.byLoad {
+		g.counted = g.set
+	}
+	g.set, g.byLoad = set, g.byLoad || reason != ReasonCount
 }

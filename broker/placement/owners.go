@@ -1,10 +1,40 @@
 package placement
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 
 	"felix.dev/felix/broker/catalog"
 )
+
+// shardPlan is an unreplicated shard's assignment while a plan is computed.
+type shardPlan struct {
+	entry *catalog.Entry
+	place catalog.ShardPlace // after a cancellation, if the plan has one
+	unit  Unit
+	// usage is the expected usage, and most is the highest that it can be.
+	usage, most Usage
+
+	node   string // the planned owner
+	reason Reason // set if the plan begins a move
+	order  int    // position among the moves that the plan begins
+	// cancelled is true if the plan cancels the shard's move.
+	cancelled bool
+}
+
+func (s *shardPlan) volatile() bool { return s.entry.Spec.Durability == catalog.Memory }
+
+func (s *shardPlan) command(to string) catalog.MoveShard {
+	return catalog.MoveShard{Name: s.entry.Spec.Name, Incarnation: s.entry.Incarnation, Shard: s.unit.Shard, Epoch: s.place.Epoch, To: to}
+}
+
+func (s *shardPlan) move(to string, reason Reason, state MoveState) Move {
+	return Move{
+		Kind: MoveOfShard, Stream: s.entry.Spec.Name, Shard: s.unit.Shard, From: s.place.Owner, To: to,
+		Bytes: s.usage.Bytes, Traffic: s.usage.Traffic(), DropsRecords: s.volatile(), Reason: reason, State: state,
+	}
+}
 
 // ownerLoad counts each broker's unreplicated shards. A migrating shard counts for its destination.
 func ownerLoad(s *catalog.State) map[string]int {
@@ -36,56 +66,116 @@ func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 	return s.All()
 }
 
-// ownerMoves returns the migrations to begin for shards that must leave their owner, and the migrations to
-// cancel because their destination is draining or removed.
-func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
-	b := brokersOf(v)
-	load := ownerLoad(v.State)
-	up := b.upNodes()
-	for e := range moveCandidates(v.State, &b) {
-		if e.Deleting {
-			continue
-		}
-		for i, p := range e.Places {
-			if p.Owner == "" {
-				continue
+// listShards collects the shards that are moving, must leave their owner, or are listed in the load.
+func (p *planner) listShards() {
+	for e := range moveCandidates(p.v.State, &p.brokers) {
+		for i, place := range e.Places {
+			if place.Moving != "" || !p.has(place.Owner) {
+				p.addShard(e, uint32(i))
 			}
-			m := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Shard: uint32(i), Epoch: p.Epoch}
-			if p.Moving != "" {
-				if b.has(p.Moving) {
-					continue // the migration is still valid
-				}
-				m.To = p.Moving
-				cancels = append(cancels, m)
-				m.Epoch++ // the cancellation increments the epoch
-				load[p.Moving]--
-				load[p.Owner]++
-			}
-			if !shouldMove(v.State, &b, e, p) {
-				continue
-			}
-			to := minBy(up, func(n string) int { return load[n] })
-			if to == "" || to == p.Owner {
-				continue
-			}
-			load[p.Owner]--
-			load[to]++
-			m.To = to
-			moves = append(moves, m)
 		}
 	}
-	return moves, cancels
+	p.listMeasuredShards()
 }
 
-// shouldMove reports whether a shard's owner is draining or removed and the shard can be moved. A durable shard whose
+func (p *planner) listMeasuredShards() {
+	first := len(p.shards)
+	for unit := range p.load.Units {
+		if e := p.v.State.ByIncarnation(unit.Incarnation); e != nil && int(unit.Shard) < len(e.Places) && p.byUnit[unit] == nil {
+			p.addShard(e, unit.Shard)
+		}
+	}
+	slices.SortFunc(p.shards[first:], func(a, b *shardPlan) int {
+		return cmp.Or(cmp.Compare(a.unit.Incarnation, b.unit.Incarnation), cmp.Compare(a.unit.Shard, b.unit.Shard))
+	})
+}
+
+func (p *planner) addShard(e *catalog.Entry, shard uint32) {
+	place := e.Places[shard]
+	if e.Deleting || place.Owner == "" {
+		return
+	}
+	s := &shardPlan{entry: e, place: place, unit: shardUnit(e, shard), node: cmp.Or(place.Moving, place.Owner)}
+	if s.usage, s.most = p.load.shardUsage(s.unit, place.Owner); s.volatile() {
+		s.usage, s.most = Usage{In: s.usage.In, Out: s.usage.Out}, Usage{}
+	}
+	p.shards, p.byUnit[s.unit] = append(p.shards, s), s
+}
+
+// cancelShardMoves cancels the migrations that cannot finish or are no longer wanted.
+func (p *planner) cancelShardMoves() {
+	for _, s := range p.shards {
+		to := s.place.Moving
+		if to == "" {
+			continue
+		}
+		switch {
+		case !p.has(to), p.v.History.cancelsShard(s.unit, s.place.Epoch):
+		case s.place.Cause == catalog.CauseRebalance && p.down[to]: // the owner may have stopped its writes for the handover
+		case !s.volatile() && p.capacity.exhausted(to, p.capacity.pending[to].Bytes):
+		default:
+			continue
+		}
+		p.changes.Cancels = append(p.changes.Cancels, s.command(to))
+		p.capacity.remove(to, s.unit, s.most)
+		s.place.Moving, s.node, s.cancelled = "", s.place.Owner, true
+		s.place.Epoch++ // the cancellation increments the epoch
+	}
+}
+
+// drainShards plans the moves of the shards whose owner is draining or removed.
+func (p *planner) drainShards() {
+	leaving := slices.DeleteFunc(slices.Clone(p.shards), func(s *shardPlan) bool { return s.place.Moving != "" || !p.mustLeave(s) })
+	if len(leaving) == 0 {
+		return
+	}
+	// Large shards go first, because they are the hardest to fit.
+	slices.SortStableFunc(leaving, func(a, b *shardPlan) int { return cmp.Compare(b.most.Bytes, a.most.Bytes) })
+	up, scores := p.upNodes(), p.ownerScores()
+	for _, s := range leaving {
+		fitting := slices.DeleteFunc(slices.Clone(up), func(n string) bool { return !s.volatile() && !p.capacity.fits(n, s.unit, s.most, false) })
+		blocked, owner := s.move("", ReasonDrain, MoveBlocked), s.place.Owner
+		unknown := false
+		switch {
+		case len(up) == 0:
+			blocked.Cause = "every broker that could receive the shard is down"
+		case !s.volatile() && !p.load.measured(owner):
+			blocked.Cause, unknown = "broker "+owner+" has not reported the shard's size", !p.down[owner]
+			p.measure(owner)
+		case len(fitting) == 0:
+			blocked.Cause, unknown = p.capacity.explain(up, s.unit, s.most, false)
+			p.measure(up...)
+		default:
+			to := minBy(fitting, scores.of)
+			scores.add(to, s.usage)
+			p.moveShard(s, to, ReasonDrain)
+			continue
+		}
+		if unknown {
+			blocked.State = MoveWaiting
+		}
+		p.moves = append(p.moves, blocked)
+	}
+}
+
+// mustLeave reports whether a shard's owner is draining or removed and the shard can be moved. A durable shard whose
 // data is lost cannot be moved, and is left for an administrator to resolve.
-func shouldMove(s *catalog.State, b *brokers, e *catalog.Entry, p catalog.ShardPlace) bool {
-	if b.has(p.Owner) {
+func (p *planner) mustLeave(s *shardPlan) bool {
+	if p.has(s.place.Owner) {
 		return false
 	}
-	if e.Spec.Durability == catalog.Memory {
-		return true
+	owner, known := p.v.State.Broker(s.place.Owner)
+	return s.volatile() || known && owner.Instance == s.place.Instance
+}
+
+// moveShard plans a shard's move.
+func (p *planner) moveShard(s *shardPlan, to string, reason Reason) {
+	p.plannedShards++
+	s.node, s.reason, s.order = to, reason, p.plannedShards
+	// The copies that start now are charged in full. The later ones are checked again when they start.
+	if p.v.MaxCopies == 0 || p.plannedShards <= p.v.MaxCopies {
+		p.capacity.add(to, s.unit, s.most)
+	} else {
+		p.capacity.add(to, s.unit, s.usage)
 	}
-	owner, known := s.Broker(p.Owner)
-	return known && owner.Instance == p.Instance
 }

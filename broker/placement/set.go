@@ -5,29 +5,42 @@ import (
 	"slices"
 )
 
+// setRules restricts the changes to one group's replica set.
+type setRules struct {
+	pin  string                 // the pinned leader, which is removed last
+	fits func(node string) bool // reports whether a broker has capacity for a replica
+}
+
 // resize returns a replica set of n brokers that is spread over the zones as evenly as possible, with the
-// fewest changes to set. It updates load, the number of replicas per broker.
-func (b *brokers) resize(set []string, n int, load map[string]int) []string {
-	out := slices.Clone(set)
+// fewest changes to set. It updates load, the number of replicas per broker. If capacity is lacking, the set is smaller
+// or less evenly spread, and lacking lists the brokers that would otherwise have been chosen.
+func (b *brokers) resize(set []string, n int, load map[string]int, rules setRules) (out, lacking []string) {
+	out = slices.Clone(set)
 	for len(out) > n {
-		out = b.removeReplica(out, b.pickReplicaToRemove(out, load), load)
+		out = b.removeReplica(out, b.pickReplicaToRemove(out, load, rules.pin), load)
 	}
+	up := b.upNodes()
 	for len(out) < n {
-		node := b.pickBrokerToAdd(out, b.upNodes(), load)
-		if node == "" {
-			node = b.pickBrokerToAdd(out, b.nodes, load)
+		candidates := b.inEmptiestZones(out, up)
+		if len(candidates) == 0 {
+			candidates = b.inEmptiestZones(out, b.nodes)
 		}
+		node := pickBrokerToAdd(candidates, load, rules)
 		if node == "" {
-			return out
+			return out, candidates
 		}
 		out = append(out, node)
 		load[node]++
 	}
 	for {
-		from := b.pickReplicaToRemove(out, load)
-		to := b.pickBrokerToAdd(out, b.upNodes(), load)
-		if from == "" || to == "" || b.countInZone(out, b.zone[from]) < b.countInZone(out, b.zone[to])+2 {
-			return out
+		from := b.pickReplicaToRemove(out, load, rules.pin)
+		candidates := b.inEmptiestZones(out, up)
+		if from == "" || len(candidates) == 0 || b.countInZone(out, b.zone[from]) < b.countInZone(out, b.zone[candidates[0]])+2 {
+			return out, nil
+		}
+		to := pickBrokerToAdd(candidates, load, rules)
+		if to == "" {
+			return out, candidates
 		}
 		out = append(b.removeReplica(out, from, load), to)
 		load[to]++
@@ -50,10 +63,18 @@ func (b *brokers) countInZone(set []string, zone string) int {
 }
 
 // pickReplicaToRemove returns the most loaded broker of set in the zone with the most replicas. In a tie, it avoids
-// choosing the preferred leader.
-func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string {
-	worst := 0
-	for i := range set {
+// choosing the preferred leader. It returns the pinned broker only if that is the set's only member.
+func (b *brokers) pickReplicaToRemove(set []string, load map[string]int, pin string) string {
+	if len(set) > 1 && set[0] == pin {
+		return b.pickAmong(set, 1, load)
+	}
+	return b.pickAmong(set, 0, load)
+}
+
+// pickAmong is pickReplicaToRemove for the members from index first.
+func (b *brokers) pickAmong(set []string, first int, load map[string]int) string {
+	worst := first
+	for i := first; i < len(set); i++ {
 		x, y := set[i], set[worst]
 		if cmp.Or(
 			cmp.Compare(b.countInZone(set, b.zone[x]), b.countInZone(set, b.zone[y])),
@@ -70,19 +91,51 @@ func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string 
 	return set[worst]
 }
 
-// pickBrokerToAdd returns the least loaded candidate outside set, in the zone with the fewest replicas, or "".
-func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) string {
-	free := slices.DeleteFunc(slices.Clone(from), func(n string) bool { return slices.Contains(set, n) })
-	best := ""
-	for _, n := range free {
-		if best == "" || cmp.Or(
-			cmp.Compare(b.countInZone(set, b.zone[n]), b.countInZone(set, b.zone[best])),
-			cmp.Compare(load[n], load[best]),
-		) < 0 {
-			best = n
+// inEmptiestZones returns the candidates outside set whose zones have the fewest replicas. Choosing any other candidate
+// would weaken the zone spread.
+func (b *brokers) inEmptiestZones(set, candidates []string) (out []string) {
+	fewest := len(set)
+	for _, n := range candidates {
+		if slices.Contains(set, n) {
+			continue
+		}
+		count := b.countInZone(set, b.zone[n])
+		if count < fewest {
+			fewest, out = count, nil
+		}
+		if count == fewest {
+			out = append(out, n)
 		}
 	}
-	return best
+	return out
+}
+
+// pickBrokerToAdd returns the candidate with the fewest replicas among those with capacity, or "".
+func pickBrokerToAdd(candidates []string, load map[string]int, rules setRules) string {
+	fitting := slices.DeleteFunc(slices.Clone(candidates), func(n string) bool { return !rules.fits(n) })
+	return minBy(fitting, func(n string) int { return load[n] })
+}
+
+// replace returns set with one member replaced, or nil if that is impossible or weakens the zone spread. The new broker
+// is last, because it has no data yet and should not be the preferred leader.
+func (b *brokers) replace(set []string, from, to string) []string {
+	i := slices.Index(set, from)
+	if i < 0 || slices.Contains(set, to) {
+		return nil
+	}
+	out := append(slices.Delete(slices.Clone(set), i, i+1), to)
+	if b.zone[from] != b.zone[to] && (b.countInZone(out, b.zone[to]) > b.countInZone(set, b.zone[from]) || !b.evenlySpread(out)) {
+		return nil
+	}
+	return out
+}
+
+// withLeader returns set with one of its members moved to the front.
+func withLeader(set []string, node string) []string {
+	out := slices.Clone(set)
+	i := slices.Index(out, node)
+	out[0], out[i] = out[i], out[0]
+	return out
 }
 
 // evenlySpread reports whether set is spread evenly over the zones. A set is uneven if one zone has at least two more
@@ -91,6 +144,9 @@ func (b *brokers) evenlySpread(set []string) bool {
 	most := 0
 	for _, n := range set {
 		most = max(most, b.countInZone(set, b.zone[n]))
+	}
+	if most < 2 {
+		return true
 	}
 	for _, n := range b.nodes {
 		if !slices.Contains(set, n) && !b.down[n] && b.countInZone(set, b.zone[n])+2 <= most {

@@ -145,6 +145,7 @@ func (s *Subscription) Advance(p Piece) {
 	s.entries.Add(uint64(p.entries))
 	s.bytes.Add(uint64(p.size))
 	s.deliveredRecords.Add(uint64(p.Records))
+	s.deliveredBytes.Add(uint64(p.size))
 	s.midFrame, s.unreportedSkips = false, 0
 	if len(s.unsent) > 0 {
 		s.unsent = s.unsent[p.size:]

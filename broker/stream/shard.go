@@ -42,6 +42,8 @@ type Shard struct {
 		end   EndReason // why the subscriptions were ended; once set, new ones are rejected
 		// leading is false while a replica or mirror rejects new subscriptions because it is not the leader.
 		leading bool
+		// endedBytes is the total that was delivered to subscriptions that are no longer in byID.
+		endedBytes uint64
 	}
 
 	closing   chan struct{}

@@ -120,6 +120,7 @@ func (s *Shard) unregister(sub *Subscription) {
 	s.subs.mu.Lock()
 	if s.subs.byID[sub.opts.ID] == sub {
 		delete(s.subs.byID, sub.opts.ID)
+		s.subs.endedBytes += sub.deliveredBytes.Load()
 	}
 	s.subs.mu.Unlock()
 	s.blockers.remove(sub)

@@ -48,6 +48,7 @@ type Subscription struct {
 	lagLimited       atomic.Bool // whether the lag limit is enforced yet
 	blockTimedOut    atomic.Bool // set when the subscription has blocked publishers for BlockTimeout
 	deliveredRecords atomic.Uint64
+	deliveredBytes   atomic.Uint64
 	droppedRecords   atomic.Uint64
 	state            atomic.Uint32 // Waiting, Live or Behind
 	writeStarted     atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none

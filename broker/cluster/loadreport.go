@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/placement"
+)
+
+// loadReport is the part of a status report that describes the broker's load. It is immutable once it is published.
+type loadReport struct {
+	Measured   bool  `json:"measured,omitempty"` // false if the broker is starting or its measurement hangs
+	Steady     bool  `json:"steady,omitempty"`
+	DiskTotal  int64 `json:"disk_total,omitempty"`
+	DiskFree   int64 `json:"disk_free,omitempty"`
+	StateLimit int64 `json:"state_limit,omitempty"`
+	StateFree  int64 `json:"state_free,omitempty"`
+
+	Total usageReport  `json:"total,omitzero"`
+	Units []unitReport `json:"units,omitempty"`
+
+	// Unlisted is the sum of the shards that Units omits, and Largest has their highest sizes.
+	Unlisted       usageReport `json:"unlisted,omitzero"`
+	Largest        usageReport `json:"largest,omitzero"`
+	UnlistedShards int         `json:"unlisted_shards,omitempty"`
+}
+
+func (r *loadReport) measured() bool { return r != nil && r.Measured }
+
+// usageReport is the wire form of placement.Usage.
+type usageReport struct {
+	Bytes      int64 `json:"bytes,omitempty"`
+	StateBytes int64 `json:"state,omitempty"`
+	In         int64 `json:"in,omitempty"`
+	Out        int64 `json:"out,omitempty"`
+}
+
+func (u usageReport) plus(v usageReport) usageReport {
+	return usageReport(placement.Usage(u).Plus(placement.Usage(v)))
+}
+
+func (u usageReport) size() int64    { return u.Bytes + u.StateBytes }
+func (u usageReport) traffic() int64 { return u.In + u.Out }
+
+// unitReport is a broker's measurement of a group or an unreplicated shard.
+type unitReport struct {
+	usageReport
+
+	Group       uint32     `json:"group,omitempty"`
+	Incarnation string     `json:"stream,omitempty"`
+	Shard       uint32     `json:"shard,omitempty"`
+	Rates       rateSource `json:"rates,omitempty"`
+	Gone        bool       `json:"gone,omitempty"`     // the broker no longer stores the unit
+	Incoming    bool       `json:"incoming,omitempty"` // Bytes is the size of an incomplete copy
+}
+
+// rateSource ranks a broker's figures for a unit's traffic. After a move, the former broker's average is used until the
+// new broker's is steady, so that the move itself does not look like a change of load.
+type rateSource int
+
+const (
+	ratesNone   rateSource = iota // the broker has not served the unit recently
+	ratesNew                      // it began to serve the unit recently
+	ratesFormer                   // it stopped serving the unit recently
+	ratesSteady
+)
+
+// current returns what the unit adds to the reporting broker's load now.
+func (r *unitReport) current() usageReport {
+	switch {
+	case r.Gone:
+		return usageReport{}
+	case r.Rates == ratesFormer:
+		return usageReport{Bytes: r.Bytes, StateBytes: r.StateBytes}
+	}
+	return r.usageReport
+}
+
+func (r *unitReport) unit() placement.Unit {
+	return placement.Unit{Group: r.Group, Incarnation: r.Incarnation, Shard: r.Shard}
+}
+
+// brokerLoad converts a status report that has a load report.
+func brokerLoad(r *report) placement.BrokerLoad {
+	l := r.Load
+	if !l.Measured {
+		return placement.BrokerLoad{}
+	}
+	out := placement.BrokerLoad{
+		Usage: placement.Usage(l.Total), Measured: true, Steady: l.Steady && !r.Resigned,
+		DiskTotal: l.DiskTotal, DiskFree: l.DiskFree, DiskFull: r.DiskFull, StateLimit: l.StateLimit, StateFree: l.StateFree,
+		Unlisted: placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
+		Copies: make(map[placement.Unit]int64, len(l.Units)),
+	}
+	for i := range l.Units {
+		if u := &l.Units[i]; !u.Gone {
+			out.Copies[u.unit()] = u.Bytes
+		}
+	}
+	return out
+}
+
+// loadOf combines the brokers' last reports. The sizes that an unreachable broker reported earlier are still used.
+func loadOf(st *catalog.State, lastReports map[string]lastReport, isUp func(catalog.Broker) bool) *placement.Load {
+	out := &placement.Load{Brokers: make(map[string]placement.BrokerLoad), Units: make(map[placement.Unit]placement.Usage)}
+	rates := make(map[placement.Unit]rateSource)
+	for _, b := range st.Brokers() {
+		r := lastReports[b.NodeID].report
+		if r.Instance != b.Instance {
+			out.Brokers[b.NodeID] = placement.BrokerLoad{}
+			continue
+		}
+		if r.Load == nil {
+			continue
+		}
+		up := isUp(b)
+		if out.Brokers[b.NodeID] = (placement.BrokerLoad{}); up {
+			out.Brokers[b.NodeID] = brokerLoad(&r)
+		}
+		for i := range r.Load.Units {
+			u := &r.Load.Units[i]
+			key := u.unit()
+			usage := out.Units[key]
+			usage.Bytes, usage.StateBytes = max(usage.Bytes, u.Bytes), max(usage.StateBytes, u.StateBytes)
+			source := u.Rates
+			if !up {
+				source = min(source, ratesFormer)
+			}
+			if source > rates[key] {
+				rates[key], usage.In, usage.Out = source, u.In, u.Out
+			}
+			out.Units[key] = usage
+		}
+	}
+	return out
+}

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/placement"
+)
+
+// maxCopies limits the Durable shards that are copied at a time in the whole cluster, and separately the group replicas.
+const maxCopies = 4
+
+// The periods of balancing by load, in status exchange intervals.
+const (
+	imbalanceIntervals = 4  // how long an imbalance must last before anything moves
+	restIntervals      = 12 // see placement.NewHistory
+)
+
+// planningView returns the input of a placement plan. Its history may lag the catalog slightly.
+func (c *Cluster) planningView() placement.View {
+	st := c.State()
+	return placement.View{
+		State: st, Down: c.downBrokers(st), Load: c.load(st), History: c.placementController.history.Load(), Now: c.cfg.Now(),
+		MaxCopies: maxCopies, Unfinalized: !c.cfg.Capabilities.Enabled(capability.Rebalancing),
+	}
+}
+
+// observe brings the history up to date and returns the input of a placement plan.
+func (s *placementController) observe() placement.View {
+	v := s.c.planningView()
+	v.History = v.History.Observe(v)
+	s.history.Store(v.History)
+	return v
+}
+
+// Rebalance returns the moves that are in progress or planned, and the reasons why the cluster cannot be balanced
+// further. It first obtains new measurements from the brokers that respond in time. If asRequested is true, it plans as
+// if a rebalance had been requested. It changes nothing, and works on any broker.
+func (c *Cluster) Rebalance(ctx context.Context, asRequested bool) (placement.Rebalance, error) {
+	if err := c.Err(); err != nil {
+		return placement.Rebalance{}, err
+	}
+	var nodes []string
+	for _, b := range c.State().Brokers() {
+		nodes = append(nodes, b.NodeID)
+	}
+	c.measureBrokers(ctx, nodes)
+	return c.explain(asRequested), ctx.Err()
+}
+
+// LastRebalance is like Rebalance, but uses the last received reports and sends no requests.
+func (c *Cluster) LastRebalance() placement.Rebalance { return c.explain(false) }
+
+func (c *Cluster) explain(asRequested bool) placement.Rebalance {
+	v := c.planningView()
+	v.Requested = asRequested
+	if v.History != nil {
+		v.History = v.History.Observe(v)
+	}
+	out := placement.Explain(v)
+	lastReports := c.peers.lastReports()
+	lastReports[c.cfg.Self.Node] = lastReport{report: report{Moves: c.mover.failedMoves()}, receivedAt: time.Now()}
+	for i := range out.Moves {
+		m := &out.Moves[i]
+		if m.Kind != placement.MoveOfShard || m.State != placement.MoveRunning || m.Cause != "" {
+			continue
+		}
+		for _, failed := range lastReports[m.To].report.Moves {
+			if failed.Stream == m.Stream.String() && failed.Shard == m.Shard {
+				m.Cause = failed.Error
+			}
+		}
+	}
+	return out
+}
+
+// checkCapacity returns an error if a broker lacks the disk space or memory to receive a shard or a group's replica
+// from another broker.
+func (c *Cluster) checkCapacity(ctx context.Context, unit placement.Unit, from, to string) error {
+	c.measureBrokers(ctx, []string{from, to})
+	if err := placement.CheckCapacity(c.planningView(), unit, to); err != nil {
+		return permanentError(CodeRefused, "%v", err)
+	}
+	return nil
+}
