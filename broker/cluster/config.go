@@ -64,7 +64,8 @@ type Config struct {
 	Stopped func(ctx context.Context, group uint32, removed bool) error
 	// MoveShard migrates an unreplicated durable shard to this broker. It copies the owner's log, stops the
 	// owner's writes, copies the remainder, and returns when this broker can serve the shard. It may be called
-	// again after an error or a restart. If it is nil, durable shards are not migrated.
+	// again after an error or a restart, and concurrently for different shards. Its context ends if the move is
+	// cancelled. If it is nil, durable shards are not migrated.
 	MoveShard func(ctx context.Context, m ShardMove) error
 
 	// Served, if set, waits until this broker can serve every stream in its catalog. A peer's Spread waits for it.
@@ -112,6 +113,8 @@ type ShardMove struct {
 	Shard uint32
 	From  string // node id of the current owner
 	Epoch uint64 // the current owner's epoch
+	// Progress receives the bytes copied so far and the shard's size. It is set in calls of Config.MoveShard.
+	Progress func(copied, total int64)
 }
 
 // Validate returns an error that lists every invalid field.

@@ -1,8 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -11,26 +12,50 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// shardMover migrates unreplicated durable shards to this broker, one at a time. Pending migrations are stored
-// in the catalog, so they resume after a restart.
-type shardMover struct {
-	c *Cluster
+// maxConcurrentCopies limits the shards that this broker copies at a time. Further moves wait.
+const maxConcurrentCopies = 8
 
-	mu         sync.Mutex
-	lastErrors map[shardKey]string // error of each shard's last failed attempt
+// ErrNoSpace is wrapped by the error of Config.MoveShard if the shard does not fit on this broker's disk.
+var ErrNoSpace = errors.New("not enough disk space")
+
+// MoveProgress describes a Durable shard that is moving to this broker.
+type MoveProgress struct {
+	ShardMove
+
+	// Copied and Total are in bytes. Total grows while the shard is written, and is 0 until the copy has begun.
+	Copied, Total int64
+	// Err is the error of the last attempt. It is nil if none has failed, or if the copy has advanced since.
+	Err error
+}
+
+// shardMover migrates unreplicated durable shards to this broker. Pending migrations are stored in the catalog, so they
+// resume after a restart.
+type shardMover struct {
+	c     *Cluster
+	slots chan struct{} // holds a value for each copy in progress
+
+	mu    sync.Mutex
+	moves map[shardKey]*incomingMove
 
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-// shardKey identifies a shard of one stream incarnation.
+// incomingMove is a migration that has a goroutine.
+type incomingMove struct {
+	progress MoveProgress // guarded by shardMover.mu
+	cancel   context.CancelFunc
+}
+
+// shardKey identifies a shard of one stream incarnation in one owner epoch.
 type shardKey struct {
 	incarnation string
 	shard       uint32
+	epoch       uint64
 }
 
 func newShardMover(c *Cluster) *shardMover {
-	return &shardMover{c: c, lastErrors: make(map[shardKey]string)}
+	return &shardMover{c: c, slots: make(chan struct{}, maxConcurrentCopies), moves: make(map[shardKey]*incomingMove)}
 }
 
 func (m *shardMover) start() {
@@ -52,29 +77,31 @@ func (m *shardMover) stop() {
 	}
 }
 
+// run starts a goroutine for each migration to this broker, and cancels it when the catalog no longer lists the migration.
 func (m *shardMover) run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	for {
 		changed := m.c.Changed()
-		failures := 0
-		incoming := m.incomingMoves()
-		for _, move := range incoming {
-			if ctx.Err() != nil {
-				return
-			}
-			if err := m.migrate(ctx, move); err != nil && ctx.Err() == nil {
-				failures++
-				m.c.cfg.Log.Warn("failed to migrate a shard to this broker; retrying", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard,
-					"from", move.From, "error", err)
+		wanted := m.incomingMoves()
+		m.mu.Lock()
+		for key, in := range m.moves {
+			if _, ok := wanted[key]; !ok {
+				in.cancel()
+				delete(m.moves, key)
 			}
 		}
-		m.pruneFailures(incoming)
-		var retry <-chan time.Time
-		if failures > 0 {
-			retry = time.After(jittered(m.c.cfg.Timings.Exchange))
+		for key, move := range wanted {
+			if m.moves[key] == nil {
+				moveCtx, cancel := context.WithCancel(ctx)
+				in := &incomingMove{progress: MoveProgress{ShardMove: move}, cancel: cancel}
+				m.moves[key] = in
+				tasks.Go(func() { m.migrate(moveCtx, move, in) })
+			}
 		}
+		m.mu.Unlock()
 		select {
 		case <-changed:
-		case <-retry:
 		case <-ctx.Done():
 		}
 		if !debounce(ctx) {
@@ -84,69 +111,95 @@ func (m *shardMover) run(ctx context.Context) {
 }
 
 // incomingMoves returns the durable shards that are to be migrated to this broker.
-func (m *shardMover) incomingMoves() []ShardMove {
-	var out []ShardMove
+func (m *shardMover) incomingMoves() map[shardKey]ShardMove {
+	out := make(map[shardKey]ShardMove)
 	for e := range m.c.State().Unsettled() {
 		if e.Spec.Durability == catalog.Memory || e.Deleting {
 			continue
 		}
 		for i, p := range e.Places {
 			if p.Moving == m.c.cfg.Self.Node && p.Owner != p.Moving {
-				out = append(out, ShardMove{Entry: *e, Shard: uint32(i), From: p.Owner, Epoch: p.Epoch})
+				out[shardKey{e.Incarnation, uint32(i), p.Epoch}] = ShardMove{Entry: *e, Shard: uint32(i), From: p.Owner, Epoch: p.Epoch}
 			}
 		}
 	}
 	return out
 }
 
-// migrate copies one shard and makes this broker its owner.
-func (m *shardMover) migrate(ctx context.Context, move ShardMove) error {
-	c := m.c
-	key := shardKey{move.Entry.Incarnation, move.Shard}
-	began := time.Now()
-	c.cfg.Log.Info("migrating a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "from", move.From)
-	err := c.cfg.MoveShard(ctx, move)
-	if err == nil {
-		err = c.proposeIgnoringStale(ctx, catalog.FinishMove{MoveShard: catalog.MoveShard{
-			Name: move.Entry.Spec.Name, Incarnation: move.Entry.Incarnation, Shard: move.Shard, Epoch: move.Epoch, To: c.cfg.Self.Node,
-		}})
+// migrate repeats attempts to move a shard until one succeeds or ctx ends.
+func (m *shardMover) migrate(ctx context.Context, move ShardMove, in *incomingMove) {
+	log := m.c.cfg.Log.With("stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "from", move.From)
+	log.Info("migrating a shard to this broker")
+	move.Progress = func(copied, total int64) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if copied > in.progress.Copied {
+			in.progress.Err = nil
+		}
+		in.progress.Copied, in.progress.Total = copied, total
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err != nil {
-		m.lastErrors[key] = err.Error()
-		return fmt.Errorf("cluster: move shard: %w", err)
-	}
-	delete(m.lastErrors, key)
-	c.cfg.Log.Info("migrated a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "took", time.Since(began))
-	return nil
-}
-
-// pruneFailures discards the recorded errors of shards that are no longer being migrated to this broker.
-func (m *shardMover) pruneFailures(incoming []ShardMove) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for key := range m.lastErrors {
-		if !slices.ContainsFunc(incoming, func(s ShardMove) bool { return key == shardKey{s.Entry.Incarnation, s.Shard} }) {
-			delete(m.lastErrors, key)
+	began, timings := time.Now(), m.c.cfg.Timings
+	for delay := timings.Retry; ; delay = min(2*delay, timings.Exchange) {
+		err := m.attempt(ctx, move)
+		if err != nil && ctx.Err() != nil {
+			return
+		}
+		m.mu.Lock()
+		in.progress.Err = err
+		m.mu.Unlock()
+		if err == nil {
+			log.Info("migrated a shard to this broker", "took", time.Since(began))
+			return
+		}
+		log.Warn("failed to migrate a shard to this broker; retrying", "error", err)
+		select {
+		case <-time.After(jittered(delay)):
+		case <-ctx.Done():
+			return
 		}
 	}
+}
+
+// attempt copies one shard and makes this broker its owner.
+func (m *shardMover) attempt(ctx context.Context, move ShardMove) error {
+	select {
+	case m.slots <- struct{}{}:
+		defer func() { <-m.slots }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if err := m.c.cfg.MoveShard(ctx, move); err != nil {
+		return err
+	}
+	r, err := m.c.Propose(ctx, catalog.FinishMove{MoveShard: catalog.MoveShard{
+		Name: move.Entry.Spec.Name, Incarnation: move.Entry.Incarnation, Shard: move.Shard, Epoch: move.Epoch, To: m.c.cfg.Self.Node,
+	}})
+	return cmp.Or(err, r.Err)
+}
+
+// IncomingMoves returns the Durable shards that are moving to this broker, ordered by stream and shard.
+func (c *Cluster) IncomingMoves() []MoveProgress {
+	m := c.mover
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var out []MoveProgress
+	for _, in := range m.moves {
+		out = append(out, in.progress)
+	}
+	slices.SortFunc(out, func(a, b MoveProgress) int {
+		return cmp.Or(strings.Compare(a.Entry.Spec.Name.String(), b.Entry.Spec.Name.String()), cmp.Compare(a.Shard, b.Shard))
+	})
+	return out
 }
 
 // failedMoves lists the incoming shards whose last migration attempt failed.
 func (m *shardMover) failedMoves() []moveReport {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.lastErrors) == 0 {
-		return nil
-	}
 	var out []moveReport
-	for _, s := range m.incomingMoves() {
-		if reason, ok := m.lastErrors[shardKey{s.Entry.Incarnation, s.Shard}]; ok && len(out) < maxReportedMoves {
-			out = append(out, moveReport{Stream: s.Entry.Spec.Name.String(), Shard: s.Shard, From: s.From, Error: reason})
+	for _, p := range m.c.IncomingMoves() {
+		if p.Err != nil && len(out) < maxReportedMoves {
+			out = append(out, moveReport{Stream: p.Entry.Spec.Name.String(), Shard: p.Shard, From: p.From, Error: p.Err.Error()})
 		}
 	}
-	slices.SortFunc(out, func(a, b moveReport) int { return strings.Compare(a.Stream, b.Stream) })
 	return out
 }
 
