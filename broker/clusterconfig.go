@@ -55,6 +55,9 @@ type Cluster struct {
 	Heartbeat Duration `json:"heartbeat,omitzero"`
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`
+	// MoveBytesPerSecond limits the rate at which this broker copies the existing data of Durable shards that move to
+	// it. Defaults to 64 MiB. -1 removes the limit.
+	MoveBytesPerSecond int64 `json:"move_bytes_per_second,omitempty"`
 
 	// DialNet opens the connections to other brokers, beneath TLS. Tests use it to inject faults. Defaults to TCP.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error) `json:"-"`
@@ -65,6 +68,9 @@ const (
 	defaultReplicas = 3
 	defaultVoters   = 5
 	maxGroups       = 256
+
+	defaultMoveBytesPerSecond = 64 << 20
+	minMoveBytesPerSecond     = 64 << 10
 	// minTimeout is the lower limit of Heartbeat and Election. Below it, elections may not complete on a busy host.
 	minTimeout = Duration(100 * time.Millisecond)
 	// minLease is the lower limit of Lease. Package quorum rejects a shorter lease.
@@ -82,6 +88,7 @@ func (c *Cluster) setDefaults(advertise string) {
 	c.Heartbeat = cmp.Or(c.Heartbeat, Duration(500*time.Millisecond))
 	c.Election = cmp.Or(c.Election, c.Heartbeat)
 	c.Lease = cmp.Or(c.Lease, c.Heartbeat)
+	c.MoveBytesPerSecond = cmp.Or(c.MoveBytesPerSecond, defaultMoveBytesPerSecond)
 	if c.Advertise != "" {
 		return
 	}
@@ -160,6 +167,9 @@ func (c *Cluster) validate(parent *Config) error {
 	if c.Heartbeat < minTimeout || c.Election < minTimeout || c.Lease <= 0 || c.Lease > c.Heartbeat {
 		fail("heartbeat %v, election %v, lease %v: heartbeat and election must be at least %v, and lease must be positive and no longer than heartbeat",
 			time.Duration(c.Heartbeat), time.Duration(c.Election), time.Duration(c.Lease), time.Duration(minTimeout))
+	}
+	if c.MoveBytesPerSecond != -1 && c.MoveBytesPerSecond < minMoveBytesPerSecond {
+		fail("move_bytes_per_second: %d: must be at least %d, or -1 for no limit", c.MoveBytesPerSecond, minMoveBytesPerSecond)
 	}
 	if c.Election < c.Heartbeat {
 		fail("election %v: must be at least heartbeat (%v)", time.Duration(c.Election), time.Duration(c.Heartbeat))

@@ -116,6 +116,7 @@ func (m *member) open(ctx context.Context) error {
 		return err
 	}
 	store.Cluster, b.upgrades = m.cluster, adminapi.Cluster{Cluster: m.cluster}
+	m.transfers.Cluster = m.cluster
 	m.consistency = consistency.New(consistency.Config{
 		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
 		DeleteQuarantined: m.deleteQuarantined,
@@ -162,14 +163,15 @@ func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 		return ok && leader == m.self.Node
 	}
 	m.replicas = raft.New(raft.Config{Env: b.env, Node: m.self.Node, Store: store, Fetches: fetches, Dial: m.dialer(peer.KindFetch)})
+	m.transfers = transfer.New(b.env, m.peers, b.cfg.Cluster.MoveBytesPerSecond)
 	owned := local.New(local.Config{
 		Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: imported,
-		Node: m.self.Node, Instance: m.self.Instance, Tombstoned: m.tombstoned,
+		Node: m.self.Node, Instance: m.self.Instance, Tombstoned: m.tombstoned, Moves: m.transfers,
 	})
 	backends := b.backends(owned)
 	backends[catalog.Quorum] = m.replicas
 	b.openRegistry(registry.Config{Store: store, Backends: backends, Cluster: m, Brokers: m.brokers})
-	m.transfers = &transfer.Service{Env: b.env, Peers: m.peers, Local: owned, Journals: b.journals, Sync: b.streams.Sync}
+	m.transfers.Local, m.transfers.Sync = owned, b.streams.Sync
 	m.transfers.Register(fetches)
 }
 
@@ -208,6 +210,7 @@ func (m *member) start(ctx context.Context) error {
 	m.stop = stop
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
 	m.tasks.Go(func() { m.watchCluster(running) })
+	m.tasks.Go(func() { m.transfers.Run(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return err
 	}

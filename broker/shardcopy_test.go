@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,7 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
-	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -23,7 +22,7 @@ import (
 type moveLog struct {
 	slog.Handler
 
-	snapshotWarnings, oldCopies *atomic.Int32
+	snapshotWarnings *atomic.Int32
 }
 
 func (moveLog) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
@@ -31,22 +30,19 @@ func (h moveLog) WithAttrs([]slog.Attr) slog.Handler             { return h }
 func (h moveLog) WithGroup(string) slog.Handler                  { return h }
 
 func (h moveLog) Handle(_ context.Context, r slog.Record) error {
-	switch {
-	case strings.HasPrefix(r.Message, "state snapshot"):
+	if strings.HasPrefix(r.Message, "state snapshot") {
 		h.snapshotWarnings.Add(1)
-	case strings.HasPrefix(r.Message, "shard has moved to another broker"):
-		h.oldCopies.Add(1)
 	}
 	return nil
 }
 
-// A migrated shard with several segments opens without a warning and keeps its producer state. The former owner keeps
-// its copy, and the shard can still move back after an operator has deleted that copy.
+// A migrated shard with several segments opens without a warning and keeps its producer state. The former owner deletes
+// its copy, and the shard can move back.
 func TestMigratedShardAndItsOldCopy(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
-		logged := moveLog{slog.DiscardHandler, new(atomic.Int32), new(atomic.Int32)}
+		logged := moveLog{slog.DiscardHandler, new(atomic.Int32)}
 		capture := func(cfg *broker.Config) { cfg.Log = slog.New(logged) }
 		from, to := addMember(c, "a", capture).Start(), addMember(c, "b", capture).Start()
 		c.AwaitInSync()
@@ -86,7 +82,7 @@ func TestMigratedShardAndItsOldCopy(t *testing.T) {
 			awaitOwner(n)
 		}
 		moveTo(to, e.Places[0].Epoch)
-		testkit.Eventually(t, "the former owner logs its old copy", func() bool { return logged.oldCopies.Load() == 1 })
+		testkit.Eventually(t, "the former owner deletes its copy", func() bool { return len(glob(from, datadir.StreamsDir, "*/*/s/*/0")) == 0 })
 		to.Stop()
 		to.Start()
 		awaitOwner(to)
@@ -97,13 +93,6 @@ func TestMigratedShardAndItsOldCopy(t *testing.T) {
 			t.Errorf("batch after the move: %+v, want sequence 3", last)
 		}
 
-		cfg, err := from.Broker().Env().LogConfig(e, 0)
-		testkit.Must(t, err)
-		from.Stop()
-		_, err = from.Disk().Stat(filepath.Join(cfg.Dir, "HANDED"))
-		testkit.Must(t, err)
-		testkit.Must(t, vfs.RemoveAll(from.Disk(), cfg.Dir))
-		from.Start()
 		moveTo(from, e.Places[0].Epoch+1)
 		if k := from.Broker().Transfers().Local.Shard(key); k.Oldest() != 0 || k.Mark() != 4 {
 			t.Errorf("offsets after the move back: %d to %d, want 0 to 4", k.Oldest(), k.Mark())

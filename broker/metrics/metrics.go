@@ -14,6 +14,7 @@ type Metrics struct {
 	Forward       Forward
 	Quorum        Quorum
 	Replica       Replica
+	Moves         Moves
 	Egress        Egress
 	Subscriptions Subscriptions
 	Log           Log
@@ -36,6 +37,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 		Forward:       newForward(b),
 		Quorum:        newQuorum(b),
 		Replica:       newReplica(b),
+		Moves:         newMoves(b),
 		Egress:        newEgress(b),
 		Subscriptions: newSubscriptions(b),
 		Log:           newLog(b),

@@ -19,5 +19,6 @@
 // The write-ahead log can hold acknowledged records that are not yet durable in the shard logs.
 //
 // A stream's directory is removed only after the stream's deletion is recorded: by a tombstone in a cluster's catalog,
-// or by [DeletedMarker] on a standalone broker. Other data unknown to the catalog is reported and left in place.
+// or by [DeletedMarker] on a standalone broker. A shard's directory is also removed once the shard has
+// moved to another broker. Other data unknown to the catalog is reported and left in place.
 package datadir

@@ -17,9 +17,9 @@ const (
 	DeletedMarker = "DELETED"
 	// servedMarker records that this broker has served a memory shard.
 	servedMarker = "SERVED"
-	// transferMarkerFile records that a durable shard was transferred. The destination may
-	// become the owner at any moment, so the shard rejects writes, even after a restart, until
-	// the catalog completes or cancels the move.
+	// transferMarkerFile records that a durable shard was transferred. The destination may become the owner at any
+	// moment, so until the catalog completes or cancels the move, the owner rejects writes and the destination does
+	// not modify its copy, even after a restart.
 	transferMarkerFile = "HANDED"
 )
 
@@ -55,15 +55,15 @@ func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	return true, nil
 }
 
-// transferMarker is the content of transferMarkerFile: the owner epoch and the destination broker.
-type transferMarker struct {
+// Transfer is the content of a transfer marker: the owner epoch and the destination broker.
+type Transfer struct {
 	Epoch uint64 `json:"epoch"`
 	To    string `json:"to"`
 }
 
-// MarkTransferred records that the shard in dir was transferred to another broker during an owner epoch.
+// MarkTransferred records that the shard in dir was transferred to the given broker during an owner epoch.
 func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string) error {
-	b, err := json.Marshal(transferMarker{Epoch: epoch, To: to})
+	b, err := json.Marshal(Transfer{Epoch: epoch, To: to})
 	if err == nil {
 		err = vfs.WriteFileAtomic(fsys, filepath.Join(dir, transferMarkerFile), b, 0o640)
 	}
@@ -73,30 +73,44 @@ func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string) error {
 	return nil
 }
 
+// ReadTransfer returns the transfer marker in dir, or the zero Transfer if there is none.
+func ReadTransfer(fsys vfs.FS, dir string) (t Transfer, _ error) {
+	b, err := vfs.ReadFile(fsys, filepath.Join(dir, transferMarkerFile))
+	if err == nil {
+		err = json.Unmarshal(b, &t)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Transfer{}, fmt.Errorf("broker: shard transfer marker: %w", err)
+	}
+	return t, nil
+}
+
 // WasTransferred reports whether the shard was transferred in the move that p describes. It
 // removes the marker of any other move.
 func WasTransferred(fsys vfs.FS, dir string, p *catalog.ShardPlace) (bool, error) {
-	path := filepath.Join(dir, transferMarkerFile)
-	b, err := vfs.ReadFile(fsys, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	t, err := ReadTransfer(fsys, dir)
+	if err != nil || t == (Transfer{}) {
+		return false, err
 	}
-	var h transferMarker
-	if err == nil {
-		err = json.Unmarshal(b, &h)
-	}
-	if err != nil {
-		return false, fmt.Errorf("broker: shard transfer marker: %w", err)
-	}
-	if h.Epoch == p.Epoch && h.To == p.Moving {
+	if t.Epoch == p.Epoch && t.To == p.Moving {
 		return true, nil
 	}
-	return false, RemoveTransferMarker(fsys, dir)
+	return false, removeIfExists(fsys, filepath.Join(dir, transferMarkerFile)) // harmless if it reappears, because its epoch is over
 }
 
-// RemoveTransferMarker removes the transfer marker, if there is one.
+// RemoveTransferMarker durably removes the transfer marker, if there is one.
 func RemoveTransferMarker(fsys vfs.FS, dir string) error {
-	return removeIfExists(fsys, filepath.Join(dir, transferMarkerFile))
+	path := filepath.Join(dir, transferMarkerFile)
+	if err := removeIfExists(fsys, path+vfs.TempSuffix); err != nil { // left by a crash in MarkTransferred
+		return err
+	}
+	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := removeIfExists(fsys, path); err != nil {
+		return err
+	}
+	return syncDir(fsys, dir)
 }
 
 func removeIfExists(fsys vfs.FS, path string) error {

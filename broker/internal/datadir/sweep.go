@@ -74,6 +74,14 @@ func RemoveLog(logs vfs.FS, dir string) error {
 	return nil
 }
 
+// RemoveShard removes the directory of a shard that is not open. It leaves unrelated files in place.
+func RemoveShard(volume, logs vfs.FS, dir string) error {
+	if err := errors.Join(RemoveTransferMarker(volume, dir), removeIfExists(volume, filepath.Join(dir, servedMarker))); err != nil {
+		return err
+	}
+	return RemoveLog(logs, dir)
+}
+
 // RemoveStream removes the directory of a deleted stream. It removes the deletion marker last and needs no free space.
 // Unrelated files are left in place and cause an error.
 func RemoveStream(volume, logs vfs.FS, dir string) error {
@@ -85,11 +93,7 @@ func RemoveStream(volume, logs vfs.FS, dir string) error {
 		if _, err := strconv.ParseUint(e.Name(), 10, 32); err != nil || !e.IsDir() {
 			continue
 		}
-		shard := filepath.Join(dir, e.Name())
-		if err := errors.Join(RemoveTransferMarker(volume, shard), removeIfExists(volume, filepath.Join(shard, servedMarker))); err != nil {
-			return err
-		}
-		if err := RemoveLog(logs, shard); err != nil {
+		if err := RemoveShard(volume, logs, filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}

@@ -11,9 +11,13 @@ const (
 	methodFence = "shard.hand-over"
 	// methodPage returns records as JSON. It is used with earlier releases, whose fetch protocol serves only replicas.
 	methodPage = "shard.page"
+	// methodStatus returns the size of a shard. Earlier releases lack it.
+	methodStatus = "shard.status"
+	// methodChanges returns changes of a shard's key-value state. Earlier releases lack it.
+	methodChanges = "shard.changes"
 )
 
-// pageRequest is the request body of methodFence and methodPage.
+// pageRequest is the request body of all methods.
 type pageRequest struct {
 	Incarnation string `json:"incarnation"`
 	Shard       uint32 `json:"shard"`
@@ -22,6 +26,10 @@ type pageRequest struct {
 	// State is set if the destination's release can store a shard's key-value state. If it is not set, the owner
 	// rejects requests for a shard that has such state.
 	State bool `json:"state,omitempty"`
+	// Producers asks methodStatus for the state of the idempotent producers.
+	Producers bool `json:"producers,omitempty"`
+	// Begin asks methodChanges to start recording changes.
+	Begin bool `json:"begin,omitempty"`
 }
 
 func (r *pageRequest) key() route.Key { return route.Key{Incarnation: r.Incarnation, Shard: r.Shard} }
@@ -32,6 +40,25 @@ type pageResponse struct {
 	Records []movedRecord `json:"records,omitempty"`
 	// State reports that the shard has key-value state, which the destination must also copy.
 	State bool `json:"state,omitempty"`
+}
+
+type statusResponse struct {
+	LogBytes   int64 `json:"log_bytes"` // size of the records from pageRequest.From on
+	StateBytes int64 `json:"state_bytes"`
+	Appended   int64 `json:"appended"` // bytes written since the owner opened the shard
+	// Producers is a snapshot of the idempotent producers that covers the offsets below ProducersAt.
+	Producers   []byte `json:"producers,omitempty"`
+	ProducersAt uint64 `json:"producers_at,omitempty"`
+}
+
+type changesResponse struct {
+	Changes []byte `json:"changes,omitempty"`
+	More    bool   `json:"more,omitempty"`
+	// Lost reports that the owner has not recorded all changes.
+	Lost bool `json:"lost,omitempty"`
+	// Revision and Sum describe the state that results once More is false.
+	Revision uint64 `json:"revision"`
+	Sum      uint64 `json:"sum"`
 }
 
 type movedRecord struct {

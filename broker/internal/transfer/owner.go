@@ -3,11 +3,14 @@ package transfer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
@@ -19,37 +22,101 @@ func (s *Service) Register(fetches *replica.Fetches) {
 	fetches.ServeOwned(s.read)
 	fetches.ServeOwnedState(func(key replica.ShardKey) (*shardstate.State, bool) {
 		if k := s.Local.Shard(route.Key(key)); k != nil {
-			return k.Tables(), true
+			return k.StateToCopy(), true
 		}
 		return nil, false
 	})
-	for _, method := range []string{methodPage, methodFence} {
-		s.Peers.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
-			var req pageRequest
-			if err := json.Unmarshal(body, &req); err != nil {
-				return nil, fmt.Errorf("broker: shard page request: %w", err)
-			}
-			if err := s.Sync(ctx); err != nil {
+	s.handle(methodPage, s.onPage)
+	s.handle(methodFence, s.onFence)
+	s.handle(methodStatus, onStatus)
+	s.handle(methodChanges, onChanges)
+}
+
+// call is a request from another broker about a shard that is open on this broker.
+type call struct {
+	pageRequest
+
+	caller string
+	shard  *local.Shard
+}
+
+func (s *Service) handle(method string, serve func(context.Context, *call) (any, error)) {
+	s.Peers.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
+		c := &call{caller: from}
+		if err := json.Unmarshal(body, &c.pageRequest); err != nil {
+			return nil, fmt.Errorf("broker: %s request: %w", method, err)
+		}
+		ready := func() bool {
+			c.shard = s.Local.Shard(c.key())
+			return c.shard != nil && c.shard.Segments != nil && c.shard.Epoch() == c.Epoch &&
+				(method == methodPage || s.Local.Destination(c.key()) == from)
+		}
+		if !ready() { // the caller may have a newer catalog
+			if err := s.syncCatalog(ctx); err != nil {
 				return nil, err
 			}
-			k := s.Local.Shard(req.key())
-			if k == nil || k.Epoch != req.Epoch || k.Segments == nil {
-				return nil, backend.NotReady("the shard is not on this broker", nil)
-			}
-			if k.Tables().Revision() > 0 && !req.State {
-				return nil, fmt.Errorf("broker: %s runs a release that cannot store the shard's state", from)
-			}
-			if method == methodFence {
-				if err := s.Local.Fence(ctx, req.key(), from); err != nil {
-					return nil, err
-				}
-			}
-			page, err := s.read(replica.ShardKey(req.key()), req.From, pageBytes)
-			response := encodePage(page)
-			response.State = k.Tables().Revision() > 0
-			return response, err
-		})
+		}
+		if !ready() {
+			return nil, backend.NotReady("the shard is not on this broker, or is not moving to "+from, nil)
+		}
+		if c.shard.Tables().Revision() > 0 && !c.State {
+			return nil, errNoStateSupport(from)
+		}
+		return serve(ctx, c)
+	})
+}
+
+func errNoStateSupport(node string) error {
+	return fmt.Errorf("broker: %s runs a release that cannot store the shard's state", node)
+}
+
+func (s *Service) onPage(_ context.Context, c *call) (any, error) {
+	page, err := s.read(replica.ShardKey(c.key()), c.From, pageBytes)
+	response := encodePage(page)
+	response.State = c.shard.Tables().Revision() > 0
+	if response.State && !c.State { // the first state was written just before the fence
+		return nil, errNoStateSupport(c.caller)
 	}
+	return response, err
+}
+
+func (s *Service) onFence(ctx context.Context, c *call) (any, error) {
+	if err := s.Local.Fence(ctx, c.key(), c.caller); err != nil {
+		return nil, err
+	}
+	return s.onPage(ctx, c)
+}
+
+// A producer snapshot is sent only if its records commit within producersTimeout.
+const (
+	producersTimeout = time.Second
+	producersPoll    = time.Millisecond
+)
+
+func onStatus(_ context.Context, c *call) (any, error) {
+	k := c.shard
+	response := statusResponse{
+		LogBytes: k.Segments.BytesAfter(max(c.From, k.Oldest())), StateBytes: k.Tables().Size(), Appended: k.Segments.Stats().AppendedBytes,
+	}
+	if c.Producers {
+		snapshot, at := k.ProducerSnapshot()
+		for began := time.Now(); k.Mark() < at && time.Since(began) < producersTimeout; {
+			time.Sleep(producersPoll)
+		}
+		if k.Mark() >= at {
+			response.Producers, response.ProducersAt = snapshot, at
+		}
+	}
+	return response, nil
+}
+
+func onChanges(_ context.Context, c *call) (any, error) {
+	if c.Begin {
+		c.shard.TrackChanges()
+		return changesResponse{Revision: c.shard.StateToCopy().Revision()}, nil
+	}
+	page, tracking := c.shard.TakeChanges(pageBytes)
+	return changesResponse{Changes: page.Encoded, More: page.More, Lost: !tracking, Revision: page.State.Revision(), Sum: page.State.Sum()}, nil
 }
 
 // read returns committed records of a shard that this broker owns.
@@ -63,6 +130,9 @@ func (s *Service) read(key replica.ShardKey, from uint64, maxBytes int) (replica
 		return page, nil
 	}
 	records, _, err := k.Segments.Records(from, maxBytes, nil)
+	if _, removed := errors.AsType[*seglog.TooOldError](err); removed { // retention has just removed the offset
+		return replica.Page{Oldest: k.Oldest(), Next: k.Mark()}, nil
+	}
 	if err != nil {
 		k.Health.Log.Warn("failed to read records requested by another broker", slog.Uint64("from", from), slog.Any("error", err))
 		return page, err

@@ -17,17 +17,35 @@ type source struct {
 	move     *cluster.ShardMove
 	conn     net.Conn
 	legacy   bool // the owner runs an earlier release, so records are read with methodPage
+	noStatus bool // the owner runs an earlier release without methodStatus and methodChanges
 	hasState bool // the owner's last response reported that the shard has key-value state
 }
 
-func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
+func (s *source) key() replica.ShardKey {
+	return replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard}
+}
+
+func (s *source) request(from uint64) pageRequest {
+	return pageRequest{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard, Epoch: s.move.Epoch, From: from, State: true}
+}
+
+// read returns a page of records. It fails if the owner has restarted since the connection was opened.
+func (s *source) read(ctx context.Context, from uint64, maxBytes int) (replica.Page, error) {
 	if !s.legacy {
-		page, err := replica.FetchOwned(ctx, s.conn, replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard}, from, pageBytes)
+		page, err := replica.FetchOwned(ctx, s.conn, s.key(), from, maxBytes)
 		if s.legacy = errors.Is(err, errors.ErrUnsupported); !s.legacy {
 			return page, err
 		}
 	}
-	return s.call(ctx, methodPage, from)
+	page, err := s.call(ctx, methodPage, from)
+	if err != nil {
+		return page, err
+	}
+	// A call reconnects after a restart, so check that the connection is still open.
+	if _, err := replica.FetchOwned(ctx, s.conn, s.key(), noRecords, 0); !errors.Is(err, errors.ErrUnsupported) {
+		return page, err
+	}
+	return page, nil
 }
 
 // fence stops the owner's writes and returns the offset after the shard's last record.
@@ -37,16 +55,34 @@ func (s *source) fence(ctx context.Context) (uint64, error) {
 }
 
 func (s *source) call(ctx context.Context, method string, from uint64) (replica.Page, error) {
-	m := s.move
 	var response pageResponse
-	err := s.peers.Call(ctx, m.From, method, pageRequest{Incarnation: m.Entry.Incarnation, Shard: m.Shard, Epoch: m.Epoch, From: from, State: true}, &response)
+	err := s.peers.Call(ctx, s.move.From, method, s.request(from), &response)
 	s.hasState = response.State
 	return response.page(), err
 }
 
-func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
-	if !s.hasState {
-		return new(shardstate.State), nil
+// status returns the size of the shard from an offset on. If the owner cannot report it, status sets noStatus.
+func (s *source) status(ctx context.Context, from uint64, producers bool) (response statusResponse, err error) {
+	if s.noStatus {
+		return response, nil
 	}
-	return replica.FetchOwnedState(ctx, s.conn, replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard})
+	req := s.request(from)
+	req.Producers = producers
+	err = s.peers.Call(ctx, s.move.From, methodStatus, req, &response)
+	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+		s.noStatus, err = true, nil
+	}
+	return response, err
+}
+
+// changes returns changes of the shard's state or, if begin is set, makes the owner start recording them.
+func (s *source) changes(ctx context.Context, begin bool) (response changesResponse, err error) {
+	req := s.request(noRecords)
+	req.Begin = begin
+	err = s.peers.Call(ctx, s.move.From, methodChanges, req, &response)
+	return response, err
+}
+
+func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
+	return replica.FetchOwnedState(ctx, s.conn, s.key())
 }

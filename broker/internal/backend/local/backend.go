@@ -1,16 +1,12 @@
 package local
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
-	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/route"
-	"felix.dev/felix/broker/stream"
 )
 
 // Config configures a Backend.
@@ -29,6 +25,8 @@ type Config struct {
 	Node, Instance string
 	// Tombstoned reports whether a deleted incarnation's data may be removed. It is nil on a standalone broker.
 	Tombstoned func(incarnation string) bool
+	// Moves is nil on a standalone broker.
+	Moves MoveObserver
 }
 
 // Backend implements backend.Backend for Memory and Durable streams.
@@ -62,40 +60,22 @@ func (b *Backend) stream(incarnation string) *localStream {
 	return s
 }
 
-// Shard returns a shard that this broker owns and has open, or nil.
-func (b *Backend) Shard(key route.Key) *Shard {
+// slot returns a shard's stream and slot. The slot is nil if there is no such shard.
+func (b *Backend) slot(key route.Key) (*localStream, *slot) {
 	if s := b.stream(key.Incarnation); s != nil {
 		if slots := s.view.Load().slots; int(key.Shard) < len(slots) {
-			return slots[key.Shard].shard.Load()
+			return s, slots[key.Shard]
 		}
 	}
-	return nil
+	return nil, nil
 }
 
-// Fence durably stops writes to a shard that is moving to the given broker. Its log stays readable. Fence fails if the
-// shard is not open here, or if the catalog records no such move.
-func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
-	s := b.stream(key.Incarnation)
-	if s == nil {
-		return fmt.Errorf("broker: incarnation %s: %w", key.Incarnation, catalog.ErrNotFound)
+// Shard returns a shard that this broker owns and has open, or nil.
+func (b *Backend) Shard(key route.Key) *Shard {
+	if _, sl := b.slot(key); sl != nil {
+		return sl.shard.Load()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e, k := s.view.Load().entry, b.Shard(key)
-	if k == nil || e.Places[key.Shard].Moving != to {
-		return fmt.Errorf("broker: shard %d of %s is not being moved to %s", key.Shard, e.Spec.Name, to)
-	}
-	k.fenced.Store(true)
-	b.cfg.Routes.Notify()
-	if err := k.Close(ctx, stream.EndShutdown); err != nil {
-		return err
-	}
-	// An earlier Fence may have timed out with writes still in flight. They are harmless only if the log is poisoned,
-	// because a poisoned log never acknowledges them.
-	if k.Written() > k.Mark() && k.Info().Err == nil {
-		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
-	}
-	return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch, to)
+	return nil
 }
 
 // assignment returns a shard's assignment and whether this broker owns the shard.

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/statelog"
 )
 
 // checkpointConcurrency limits how many logs Relieve flushes at once. It is low because flushes slow down publishes.
@@ -52,6 +53,10 @@ const journalPrefix = "shard/"
 
 func journalKey(e *catalog.Entry, shard int) string {
 	return journalPrefix + e.Incarnation + "/" + strconv.Itoa(shard)
+}
+
+func stateJournalKey(e *catalog.Entry, shard int) string {
+	return journalKey(e, shard) + "/" + statelog.DirName
 }
 
 // attachShard opens a shard's journal in the write-ahead log and registers it for checkpoints. The caller must call
@@ -101,13 +106,25 @@ func (j *Journals) attachedLog(key string) (l *seglog.Log, busy bool) {
 	return u.log, u.log == nil
 }
 
-// Forget discards the journal of a closed shard whose records are about to be replaced.
+// Forget releases the journals of a closed shard that is being deleted. It needs no disk space and is not durable.
 func (j *Journals) Forget(e *catalog.Entry, shard int) error {
-	own, err := j.wal.Journal(journalKey(e, shard))
-	if err == nil {
+	for _, key := range []string{journalKey(e, shard), stateJournalKey(e, shard)} {
+		own, err := j.wal.Journal(key)
+		if err != nil {
+			return err
+		}
 		own.Forget()
 	}
-	return err
+	return nil
+}
+
+// discard durably empties the journal of a closed shard whose records are about to be replaced.
+func (j *Journals) discard(e *catalog.Entry, shard int) error {
+	own, err := j.wal.Journal(journalKey(e, shard))
+	if err != nil {
+		return err
+	}
+	return own.Discard()
 }
 
 // Relieve flushes the segment logs of the journals with the given keys, so that the write-ahead log can remove its

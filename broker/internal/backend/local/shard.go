@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
@@ -22,24 +23,34 @@ type Shard struct {
 
 	// Segments is the shard's log on disk. It is nil for a memory shard.
 	Segments *seglog.Log
-	// Epoch is the owner epoch in which the shard was opened.
-	Epoch uint64
 
 	spec   catalog.StreamSpec // the settings in effect
 	fenced atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
+	epoch  atomic.Uint64
+
+	changes  changeTracker
+	fencedAt atomic.Pointer[time.Time] // nil unless the shard is fenced for a move
 }
 
-// openShard opens shard i of e. reopen is true if this process has opened the shard before.
-func (b *Backend) openShard(e *catalog.Entry, i int, reopen bool) (*Shard, error) {
+// Epoch returns the owner epoch in which the shard is served.
+func (k *Shard) Epoch() uint64 { return k.epoch.Load() }
+
+// openShard opens shard i of e. The caller holds sl.dirMu.
+func (b *Backend) openShard(e *catalog.Entry, i int, sl *slot) (*Shard, error) {
 	p, _ := b.assignment(e, i)
-	k := &Shard{Epoch: p.Epoch, spec: e.Spec}
+	k := &Shard{spec: e.Spec}
+	k.epoch.Store(p.Epoch)
+	copied := sl.copied
+	if sl.copied = nil; copied != nil && copied.epoch != p.Epoch {
+		copied = nil
+	}
 	k.Health = b.cfg.NewHealth(e, i)
 	var err error
 	if e.Spec.Durability == catalog.Memory {
-		err = b.openMemory(k, e, i, reopen)
+		err = b.openMemory(k, e, i, sl.openedBefore)
 	} else {
 		k.Archive = archive{k}
-		err = b.openDurable(k, e, i)
+		err = b.openDurable(k, e, i, copied)
 	}
 	if err != nil {
 		return nil, err
@@ -86,7 +97,7 @@ func (b *Backend) servedBefore(e *catalog.Entry, i int) (bool, error) {
 	return !first || e.Places[i].Epoch != 1, err
 }
 
-func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
+func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedState) error {
 	logCfg, err := b.cfg.LogConfig(e, i)
 	if err != nil {
 		return err
@@ -126,14 +137,14 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 			journal.detach()
 			k.Health.InventoryUpdated(b.cfg.RecordClosed(listed))
 		})
-		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k.Segments)
+		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k, copied)
 	})
 	if err != nil {
 		return err
 	}
 	k.applyRetention(&e.Spec)
 	if transferred { // reject writes, but leave the log open in case the destination fetches it again
-		k.fenced.Store(true)
+		k.beginHandover()
 		return k.Close(context.Background(), stream.EndShutdown)
 	}
 	return nil

@@ -15,6 +15,7 @@ type statefulLog struct {
 	spaceCheckedLog
 	state     *statelog.Log
 	recovered *shardstate.State
+	changes   *changeTracker
 	detach    func()
 }
 
@@ -35,7 +36,7 @@ func (j stateJournal) Append(from, next uint64, data []byte, done func(from, nex
 // stateConfig returns the configuration of a shard's state log. Call detach after the state log is closed.
 func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ statelog.Config, detach func(), _ error) {
 	logCfg, err := b.cfg.LogConfig(e, i)
-	key := journalKey(e, i) + "/" + statelog.DirName
+	key := stateJournalKey(e, i)
 	var journal *attachedJournal
 	detach = func() {
 		if journal != nil {
@@ -64,27 +65,24 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 }
 
 // withState opens the shard's state log and combines it with the record log. If that fails, it closes the record log.
-func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
-	cfg, detach, err := b.stateConfig(e, i, records)
-	l := &statefulLog{spaceCheckedLog: log, detach: detach}
-	if err == nil {
+// If copied is not nil, it is the stored state.
+func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Shard, copied *copiedState) (stream.Log, error) {
+	cfg, detach, err := b.stateConfig(e, i, k.Segments)
+	l := &statefulLog{spaceCheckedLog: log, changes: &k.changes, detach: detach}
+	switch {
+	case err != nil:
+	case copied != nil:
+		l.recovered = copied.state
+		l.state, err = statelog.Resume(cfg)
+	default:
 		l.state, l.recovered, err = statelog.Open(cfg)
 	}
 	if err != nil {
 		detach()
 		return nil, errors.Join(err, log.Close())
 	}
+	l.changes.record(l.recovered, nil)
 	return l, nil
-}
-
-// InstallState replaces the state of a shard that is moving to this broker. The records parameter is its copied log.
-func (b *Backend) InstallState(e *catalog.Entry, shard int, records *seglog.Log, state *shardstate.State) error {
-	cfg, detach, err := b.stateConfig(e, shard, records)
-	if err != nil {
-		return err
-	}
-	defer detach()
-	return statelog.Install(cfg, state)
 }
 
 func (l *statefulLog) TakeState() (state *shardstate.State) {
@@ -98,6 +96,9 @@ func (l *statefulLog) CommitState(state *shardstate.State, changes []shardstate.
 	}
 	err := l.state.Commit(state, changes, records, mark)
 	l.health.Appended(err)
+	if err == nil {
+		l.changes.record(state, changes)
+	}
 	if errors.Is(err, statelog.ErrInDoubt) {
 		return errors.Join(stream.ErrOutcomeUnknown, err)
 	}

@@ -39,6 +39,10 @@ type slot struct {
 	problem      atomic.Pointer[backend.Problem] // reason that the last attempt to open the shard failed, or nil
 	openedBefore bool
 	counts       backend.Counts // totals at the last close, which become Shard.Earlier on reopening
+
+	// dirMu is held while the shard's directory is opened, copied to or deleted.
+	dirMu  iolock.Mutex
+	copied *copiedState // guarded by dirMu
 }
 
 func (s *localStream) eachSlot(f func(i int, sl *slot) error) error {
@@ -74,25 +78,37 @@ func (s *localStream) Configure(ctx context.Context, e *catalog.Entry) error {
 func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i int, sl *slot) error {
 	p, owned := s.assignment(e, i)
 	if k := sl.shard.Load(); k != nil {
-		cancelled := k.fenced.Load() && p.Moving == "" // the move or deletion that fenced the shard was cancelled
+		if p.Moving == "" || p.Epoch != k.Epoch() {
+			k.changes.stop()
+		}
+		// A Durable shard that was never fenced cannot have had another owner, so a cancelled move raised the epoch.
+		if owned && k.Segments != nil && !k.fenced.Load() {
+			k.epoch.Store(p.Epoch)
+		}
+		// The move or deletion that fenced the shard was cancelled.
+		cancelled := k.fenced.Load() && p.Moving == ""
 		switch {
-		case owned && k.Epoch == p.Epoch && e.Deleting:
+		case owned && k.Epoch() == p.Epoch && e.Deleting:
 			return nil
-		case owned && k.Epoch == p.Epoch && !cancelled:
+		case owned && k.Epoch() == p.Epoch && !cancelled:
 			return s.applySettings(k, e, i)
 		}
 		s.closeShard(ctx, sl, k)
 		if !owned && k.Segments != nil {
 			k.Health.InventoryUpdated(s.inventory(e, i).Forget())
-			k.Health.Log.Info("shard has moved to another broker; its old log stays on disk until the stream is deleted",
-				slog.String("owner", p.Owner), slog.String("dir", datadir.ShardDir(s.cfg.DataDir, e, i)))
+			k.Health.Log.Info("shard has moved to another broker", slog.String("owner", p.Owner))
 		}
 	}
 	if !owned {
 		sl.problem.Store(nil)
+		if s.unused(e, i) {
+			s.cfg.Moves.Unused(backend.Key(e, i))
+		}
 		return nil
 	}
-	k, err := s.openShard(e, i, sl.openedBefore)
+	sl.dirMu.Lock()
+	defer sl.dirMu.Unlock()
+	k, err := s.openShard(e, i, sl)
 	if err != nil {
 		if last := sl.problem.Swap(backend.OpenProblem(i, err)); last == nil || last.Err.Error() != err.Error() {
 			s.cfg.Log.Error("shard cannot be served", slog.String("stream", e.Spec.Name.String()), slog.Int("shard", i), slog.Any("error", err))
@@ -102,6 +118,9 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 	k.Earlier, sl.openedBefore = sl.counts, true
 	sl.shard.Store(k)
 	sl.problem.Store(nil)
+	if _, fenced := k.FencedFor(); fenced {
+		s.cfg.Moves.Fenced(backend.Key(e, i))
+	}
 	return nil
 }
 
@@ -187,7 +206,11 @@ func (s *localStream) Delete(ctx context.Context) error {
 	err := s.eachShard(func(k *Shard) error { return k.Release(ctx, stream.EndDeleted) })
 	if remove {
 		// Remove every shard from the inventory, including shards whose directories are missing.
-		err = errors.Join(err, s.eachSlot(func(i int, _ *slot) error { return s.inventory(e, i).Forget() }))
+		err = errors.Join(err, s.eachSlot(func(i int, sl *slot) error {
+			sl.dirMu.Lock() // wait for a cancelled copy to stop; BeginCopy admits no later one
+			defer sl.dirMu.Unlock()
+			return s.inventory(e, i).Forget()
+		}))
 		err = errors.Join(err, datadir.RemoveStream(s.cfg.Volume, s.cfg.FS, datadir.StreamDir(s.cfg.DataDir, e)))
 	}
 	return err

@@ -14,8 +14,7 @@ func (a *app) streamTrim() *cobra.Command {
 		Use:   "trim STREAM --before OFFSET",
 		Short: "Remove a shard's oldest records",
 		Long: `Permanently remove the records below an offset from one shard of a Durable or Quorum stream. The trim itself occupies
-one offset. A shard that holds atomic commits cannot be trimmed. The records remain in backups, and in the old copy on
-a broker that a Durable shard has moved away from.
+one offset. A shard that holds atomic commits cannot be trimmed. The records remain in backups.
 
 The command uses the client port and requires permission stream.trim or stream.manage.`,
 		Example: "  felix stream trim orders --before 1000\n  felix stream trim shop/orders --shard 2 --before 1000 --expected-offset 1500",

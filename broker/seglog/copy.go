@@ -1,0 +1,48 @@
+package seglog
+
+import (
+	"math"
+	"sort"
+)
+
+// BytesAfter returns the size of the records from offset to the end of the log. The result can be too high by
+// Config.IndexEvery, or by the start of one segment if that segment's index is unreadable.
+func (l *Log) BytesAfter(offset uint64) int64 {
+	segs := *l.segs.Load()
+	if offset >= l.Next() || len(segs) == 0 {
+		return 0
+	}
+	total := l.bytesFrom(offset)
+	s := segs[max(sort.Search(len(segs), func(i int) bool { return segs[i].base > offset })-1, 0)]
+	f, ok, err := s.acquire(l.fs)
+	if err != nil || !ok {
+		return total
+	}
+	defer l.releaseSegment(s)
+	if e, err := l.lookup(s, f, offset); err == nil {
+		total -= e.pos - s.first().pos
+	}
+	return max(total, 0)
+}
+
+// SaveState syncs the log and stores the result of Config.SnapshotState at its end, so that the next Open scans only
+// later records. It rolls the active segment unless that segment is empty.
+func (l *Log) SaveState() error {
+	if err := l.Sync(); err != nil {
+		return err
+	}
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	w, err := l.prepareAppend(math.MaxInt64 / 2) // a size that fits in no segment forces the roll
+	if err != nil {
+		return err
+	}
+	// Write the snapshot even after a roll, which does not happen if the segment was already empty.
+	if err := l.writeState(w.seg.base); err != nil {
+		return l.wrapNonFatal("write state snapshot", err)
+	}
+	return l.fs.SyncDir(l.cfg.Dir)
+}

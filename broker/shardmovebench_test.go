@@ -1,0 +1,111 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// BenchmarkShardMove moves a Durable shard between two brokers on loopback, without a throttle, while one publisher
+// waits for each acknowledgement. pause-ms is the duration of the publish that spans the handover. slowest-ms is the
+// longest publish of the whole move, which includes contention for the disk that both brokers share. Both are medians
+// over the moves. The benchmark needs 5 GiB in the temporary directory:
+//
+//	go test -run '^$' -bench ShardMove -benchtime 3x ./broker
+func BenchmarkShardMove(b *testing.B) {
+	for _, mebibytes := range []int{200, 2048} {
+		b.Run(fmt.Sprint(mebibytes, "MiB"), func(b *testing.B) {
+			brokers, c := startRealPair(b)
+			_, _, err := brokers["a"].Admin().CreateStream(b.Context(), admin.StreamSpec{Name: named("s"), Durability: "Durable"}, "")
+			testkit.Must(b, err)
+			p, err := c.NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true, MaxInflightBytes: 16 << 20})
+			testkit.Must(b, err)
+			payload := make([]byte, 256<<10)
+			for range 4 * mebibytes {
+				_, err := p.Publish(b.Context(), client.Message{Payload: payload})
+				testkit.Must(b, err)
+			}
+			testkit.Must(b, p.Flush(b.Context()))
+			var pauses, slowest []time.Duration
+			for b.Loop() {
+				pause, longest := moveWhilePublishing(b, brokers, p)
+				b.Logf("pause %v, slowest publish %v", pause, longest)
+				pauses, slowest = append(pauses, pause), append(slowest, longest)
+			}
+			for unit, all := range map[string][]time.Duration{"pause-ms": pauses, "slowest-ms": slowest} {
+				slices.Sort(all)
+				b.ReportMetric(all[len(all)/2].Seconds()*1000, unit)
+			}
+		})
+	}
+}
+
+// startRealPair starts the brokers a and b with real sockets and disks. It uses simcluster only for their credentials.
+func startRealPair(b *testing.B) (map[string]*broker.Broker, *client.Client) {
+	credentials, brokers := simcluster.New(b, 1), map[string]*broker.Broker{}
+	dial := credentials.ClientConfig()
+	dial.Network, dial.Transport = nil, client.TransportTCP
+	var join []string
+	for _, name := range []string{"a", "b"} {
+		cfg := credentials.Add(name).Config
+		cfg.DataDir, cfg.Listen, cfg.Admin.Listen = b.TempDir(), testkit.FreeAddr(b), testkit.FreeAddr(b)
+		cfg.Advertise, cfg.Streams, cfg.Log = cfg.Listen, broker.StreamDefaults{}, slog.New(slog.DiscardHandler)
+		cfg.Cluster = new(*cfg.Cluster)
+		cfg.Cluster.Listen, cfg.Cluster.Join, cfg.Cluster.Groups, cfg.Cluster.MoveBytesPerSecond = testkit.FreeAddr(b), join, 1, -1
+		started, err := broker.Start(b.Context(), cfg)
+		testkit.Must(b, err)
+		b.Cleanup(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), testWait)
+			defer cancel()
+			testkit.Must(b, started.Shutdown(ctx))
+		})
+		brokers[name], join, dial.Addrs = started, []string{cfg.Cluster.Listen}, append(dial.Addrs, cfg.Listen)
+	}
+	c, err := client.Dial(b.Context(), dial)
+	testkit.Must(b, err)
+	b.Cleanup(func() { _ = c.Close() })
+	return brokers, c
+}
+
+// moveWhilePublishing moves the shard to the other broker, and returns once the former owner has deleted its copy.
+func moveWhilePublishing(b *testing.B, brokers map[string]*broker.Broker, p *client.Publisher) (pause, slowest time.Duration) {
+	ctx := bounded(b)
+	e := &brokers["a"].Cluster().State().List()[0]
+	from, key := e.Places[0].Owner, backend.Key(e, 0)
+	to := map[string]string{"a": "b", "b": "a"}[from]
+	r, err := brokers[to].Cluster().Propose(ctx, catalog.BeginMove{MoveShard: catalog.MoveShard{
+		Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to,
+	}})
+	testkit.Must(b, errors.Join(err, r.Err))
+	for pause == 0 {
+		began := time.Now()
+		pending, err := p.Publish(ctx, client.Message{Payload: make([]byte, 256)})
+		testkit.Must(b, err)
+		receipt, err := pending.Wait(ctx)
+		testkit.Must(b, err)
+		took := time.Since(began)
+		slowest = max(slowest, took)
+		if k := brokers[to].Transfers().Local.Shard(key); k != nil && receipt.Offset >= k.OpenedAt {
+			pause = took
+		}
+	}
+	testkit.Eventually(b, "the former owner has deleted its copy", func() bool {
+		_, err := os.Stat(datadir.ShardDir(brokers[from].Config().DataDir, e, 0))
+		return errors.Is(err, os.ErrNotExist)
+	})
+	return pause, slowest
+}
