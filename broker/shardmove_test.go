@@ -345,6 +345,9 @@ func TestShardMoveIsThrottledAndStaysWritable(t *testing.T) {
 		if p := f.progress(m.to); p.Copied < moveRate/4 || p.Copied > moveRate || p.Total < size || p.Total > 2*size {
 			t.Errorf("progress after half a second: %d of %d bytes", p.Copied, p.Total)
 		}
+		if left := metric(t, m.to, "felix_shard_move_remaining_bytes"); left < size/2 {
+			t.Errorf("%v bytes remain after half a second", left)
+		}
 		f.await("the move finishes", func() bool { return f.place().Owner == m.To })
 		if took := time.Since(began); took < 3*time.Second || took > 6*time.Second {
 			t.Errorf("the move took %v, want about 4s", took)
@@ -354,6 +357,10 @@ func TestShardMoveIsThrottledAndStaysWritable(t *testing.T) {
 		if f.slowest > 200*time.Millisecond {
 			t.Errorf("a publish took %v", f.slowest)
 		}
+		testkit.Eventually(t, "the metrics count the move", func() bool {
+			return metric(t, m.to, "felix_shard_move_copied_bytes_total") > size && metric(t, m.to, "felix_shard_move_remaining_bytes") == 0 &&
+				metric(t, m.to, "felix_shard_move_handover_seconds") == 1 && metric(t, m.from, "felix_shard_move_freed_copies_total") == 1
+		})
 		f.verify(0)
 	})
 }
@@ -384,6 +391,73 @@ func TestShardHandoverDoesNotReadTheWholeShard(t *testing.T) {
 		}
 		stop()
 		f.verify(0)
+	})
+}
+
+// Acknowledgements of a consumer group and writes to a cache are kept in every phase of a move.
+func TestGroupsAndCachesMoveWithTheirShard(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		ctx := bounded(t)
+		moveDuring := func(write func()) {
+			stop := repeat(3*time.Millisecond, write)
+			time.Sleep(100 * time.Millisecond)
+			m := f.begin()
+			f.settle()
+			stop()
+			restart(m.to)
+			f.settle()
+		}
+		f.fill(256 << 10)
+		group, acked := f.client.Group(streamOf("s"), "workers"), map[uint64]bool{}
+		_, _, err := group.Create(ctx, 0, client.Earliest())
+		testkit.Must(t, err)
+		p := f.publisher()
+		consume := func() int {
+			deliveries, _ := group.Poll(ctx, 0, client.PollOptions{}) // a failed poll delivers nothing
+			for _, d := range deliveries {
+				if acked[d.Offset] {
+					t.Errorf("offset %d was delivered after its acknowledgement", d.Offset)
+				}
+				acked[d.Offset] = group.Ack(ctx, d) == nil
+			}
+			return len(deliveries)
+		}
+		moveDuring(func() {
+			if err := f.publish(p, 8); err != nil {
+				t.Errorf("publish: %v", err)
+			}
+			consume()
+		})
+		testkit.Must(t, f.publish(p, 8))
+		testkit.Eventually(t, "the group receives a record after the move", func() bool { return consume() > 0 })
+
+		_, _, err = f.Node("a").Admin().CreateCache(ctx, admin.CacheSpec{CacheName: admin.CacheName{Tenant: tenant, Namespace: "default", Cache: "c"}, Durability: "Durable"}, "")
+		testkit.Must(t, err)
+		for e := range f.Node("a").Broker().Cluster().State().All() {
+			if e.Spec.Name.IsCache() {
+				f.entry = e
+			}
+		}
+		cache, present, n := f.client.Cache("default", "c"), map[string]bool{}, 0
+		moveDuring(func() {
+			n++
+			added, removed := strconv.Itoa(n), strconv.Itoa(n/2)
+			if _, err := cache.Put(ctx, added, make([]byte, 1<<10), 0); err == nil {
+				present[added] = true
+			}
+			delete(present, removed) // unknown unless the deletion is acknowledged
+			if _, _, err := cache.Delete(ctx, removed); err == nil {
+				present[removed] = false
+			}
+		})
+		if len(present) < 10 {
+			t.Errorf("only %d keys were written", len(present))
+		}
+		for key, want := range present {
+			if _, found, err := cache.Get(ctx, key); err != nil || found != want {
+				t.Errorf("key %s: found %v, %v; want %v", key, found, err, want)
+			}
+		}
 	})
 }
 
@@ -434,6 +508,9 @@ func TestShardMoveNeedsDiskSpace(t *testing.T) {
 		f.await("the copy has begun", func() bool { return movePhases[0].reached(f, m) })
 		to.Disk().SetFree(headroom)
 		f.await("the copy is stopped", stopped)
+		if n := metric(t, to, "felix_shard_move_failures_total"); n < 2 {
+			t.Errorf("%v failed attempts were counted, want at least 2", n)
+		}
 		if to.Broker().Reserve().Full() {
 			t.Error("the destination's disk is full")
 		}
