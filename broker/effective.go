@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/server"
@@ -15,7 +16,9 @@ func (c Config) Effective() Config {
 	c.setDefaults()
 	c.DiskReserveBytes = c.diskReserve()
 
-	server := c.serverConfig().WithDefaults()
+	server := c.serverConfig()
+	server.Memory = memory.New(c.memoryLimit().Budget(), nil)
+	*server = server.WithDefaults()
 	c.Limits = Limits{
 		Connections: server.MaxConnections, ConnectionsPerAddress: server.MaxConnectionsPerAddress,
 		StreamsPerConnection: server.MaxStreams, Subscriptions: server.MaxSubscriptions,

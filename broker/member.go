@@ -82,7 +82,7 @@ func (m *member) open(ctx context.Context) error {
 	store := &metadata.Raft{}
 	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
-		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
+		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Memory: b.memory, Log: b.log,
 		State: b.raftStateOpener(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes,
 		Timings: quorum.Timings{
@@ -177,7 +177,7 @@ func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 
 func (m *member) openForwarding() error {
 	b := m.b
-	receiver, err := route.NewReceiver(route.ReceiverConfig{Table: b.streams, Log: b.log})
+	receiver, err := route.NewReceiver(route.ReceiverConfig{Table: b.streams, Memory: b.memory, Log: b.log})
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,7 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 	w := &metricsTracker{moved: map[string]bool{}, fresh: map[string]bool{}}
 	constant := map[string]func(n *node, v float64) bool{
 		"felix_build_info":                      func(_ *node, v float64) bool { return v == 1 },
+		"felix_memory_budget_bytes":             func(_ *node, v float64) bool { return v > 0 },
 		"felix_udp_receive_buffer_bytes":        func(_ *node, v float64) bool { return v > 0 },
 		"felix_udp_receive_buffer_wanted_bytes": func(_ *node, v float64) bool { return v == udp.DefaultBuffer },
 		"felix_udp_send_buffer_bytes":           func(_ *node, v float64) bool { return v > 0 },
@@ -125,7 +126,7 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T, *metricsTracker){
 		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": diskErrors, "no room": ingressLimits, "tenant limits": tenantLimits,
 		"end of the broker": shutdownMetrics, "readers": subscriptionStates, "ends of readers": subscriptionEnds, "bad logs": unreadableLogs, "kubernetes": kubernetes,
-		"consumer groups": consumerGroups,
+		"consumer groups": consumerGroups, "full memory": fullMemory,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, w) })
 	}

@@ -38,7 +38,7 @@ func (m *member) openProxy() (err error) {
 		return m.peers.Dial(ctx, node, peer.KindProxy, proxyProtocol)
 	}}
 	shard := b.cfg.shardConfig()
-	shard.Clock = b.clock
+	shard.Clock, shard.Memory = b.clock, b.memory
 	m.mirrors, err = relay.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) {
 			return client.Config{

@@ -30,7 +30,7 @@ func (r *relayMode) open(ctx context.Context) (err error) {
 	b, cfg := r.b, r.b.cfg.Relay
 	r.id = b.cfg.NodeID + "." + rand.Text()[:8]
 	shard := b.cfg.shardConfig()
-	shard.Clock = b.clock
+	shard.Clock, shard.Memory = b.clock, b.memory
 	r.upstream, err = relaybackend.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.clientConfig(tenant, &b.cfg) },
 		Self:   r.id, Shard: shard,

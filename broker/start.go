@@ -113,7 +113,7 @@ func (b *Broker) openWAL(context.Context) error {
 	}
 	l, recovery, err := wal.Open(wal.Config{
 		FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), FileBytes: b.cfg.Tuning.WALFileBytes, MaxBytes: b.cfg.Tuning.WALMaxBytes,
-		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.observeWALSync, Log: b.log,
+		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.observeWALSync, Memory: b.memory, Log: b.log,
 	})
 	if err != nil {
 		if _, corrupt := errors.AsType[*wal.CorruptionError](err); corrupt {
@@ -165,7 +165,9 @@ func (b *Broker) openDatabases(context.Context) error {
 
 func (b *Broker) openServer(ctx context.Context) error {
 	var err error
-	if b.engine, err = egress.New(b.cfg.Egress.config()); err != nil {
+	out := b.cfg.Egress.config()
+	out.Memory = b.memory
+	if b.engine, err = egress.New(out); err != nil {
 		return err
 	}
 	cfg := b.cfg.serverConfig()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -47,13 +48,15 @@ type Config struct {
 	// PieceBytes is the target size of one write to a subscriber that has a backlog. Defaults to 32 KiB.
 	PieceBytes int
 	// LargeBytes limits the memory for per-subscription copies of frames above 256 KiB. Defaults to 512 MiB. One
-	// connection can use a quarter of it. Subscriptions wait when this budget is exhausted.
+	// connection can use a quarter of it. When it is exhausted, subscriptions wait or take the memory of slower ones.
 	LargeBytes int64
 	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring. Defaults to 64 MiB. With many
 	// subscriptions, each write shrinks to as little as 4 KiB.
 	LaneBytes int64
 	// FlushDelay is how long a busy shard's records may wait to share one write, at most 1 s. Defaults to no delay.
 	FlushDelay time.Duration
+	// Memory is the broker's memory budget, or nil. A small budget lowers the defaults of MaxBytes and LargeBytes.
+	Memory *memory.Budget
 }
 
 const (
@@ -74,13 +77,13 @@ func (c *Config) setDefaults() {
 		c.MaxBytesPerConnection = 256 << 20
 	}
 	if c.MaxBytes == 0 {
-		c.MaxBytes = 1 << 30
+		c.MaxBytes = c.Memory.Scale(1<<30, 8)
 	}
 	if c.PieceBytes == 0 {
 		c.PieceBytes = 32 << 10
 	}
 	if c.LargeBytes == 0 {
-		c.LargeBytes = 512 << 20
+		c.LargeBytes = c.Memory.Scale(512<<20, 6)
 	}
 	if c.LaneBytes == 0 {
 		c.LaneBytes = 64 << 20
@@ -115,14 +118,15 @@ func (c *Config) Validate() error {
 
 // Engine runs the feeders of all subscriptions of a broker.
 type Engine struct {
-	cfg              Config
-	lanes            []*lane
-	nextLane         atomic.Uint64
-	feeders          sync.WaitGroup
-	largeFrameBudget *byteBudget
-	pages            readAheadLimit
-	stats            counters
-	timers           timers
+	cfg            Config
+	lanes          []*lane
+	nextLane       atomic.Uint64
+	feeders        sync.WaitGroup
+	lender         *lender
+	stopReclaiming func()
+	pages          readAheadLimit
+	stats          counters
+	timers         timers
 }
 
 // readAheadLimit is a byte limit that subscriptions share equally.
@@ -144,7 +148,9 @@ func New(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	e := &Engine{cfg: cfg, largeFrameBudget: newByteBudget(cfg.LargeBytes), pages: readAheadLimit{limit: cfg.MaxBytes}}
+	e := &Engine{cfg: cfg, pages: readAheadLimit{limit: cfg.MaxBytes}}
+	e.lender = &lender{limit: cfg.LargeBytes, connLimit: min(cfg.MaxBytesPerConnection, cfg.LargeBytes/largeShare), budget: cfg.Memory}
+	e.stopReclaiming = cfg.Memory.Register(memory.Rings, e.lender.reclaim)
 	for range cfg.Lanes {
 		e.lanes = append(e.lanes, newLane())
 	}
@@ -173,6 +179,7 @@ func (e *Engine) countWrite(bytes, records int) {
 // stopped their subscriptions.
 func (e *Engine) Close() {
 	e.feeders.Wait()
+	e.stopReclaiming()
 	e.timers.close()
 	for _, l := range e.lanes {
 		l.close()
@@ -181,17 +188,17 @@ func (e *Engine) Close() {
 
 // Conn holds the egress budgets and the lane of one connection.
 type Conn struct {
-	id               uint64
-	pages            readAheadLimit
-	enginePages      *readAheadLimit // the read-ahead limit that all connections share
-	largeFrameBudget *byteBudget
-	lane             atomic.Pointer[lane]
+	id          uint64
+	pages       readAheadLimit
+	enginePages *readAheadLimit // the read-ahead limit that all connections share
+	largeBytes  int64           // bytes reserved for large frames; guarded by lender.mu
+	lane        atomic.Pointer[lane]
 }
 
 // NewConn returns the state for a new connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
-	return &Conn{id: id, pages: readAheadLimit{limit: limit}, enginePages: &e.pages, largeFrameBudget: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
+	return &Conn{id: id, pages: readAheadLimit{limit: limit}, enginePages: &e.pages}
 }
 
 // Subscriptions returns the number of running subscriptions on the connection.

@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -26,7 +27,9 @@ type feeder struct {
 
 	state      feederState        // whether the feeder is running, parked or borrowed; guarded by group.mu
 	cancelWait context.CancelFunc // interrupts acquireLarge; guarded by group.mu
-	largeBytes int                // bytes that acquireLarge has reserved for a large frame
+	loan       *loan              // memory of the current large frame, or nil
+	partial    *partialWrite      // a large piece that must be fetched again and completed, or nil
+	largeRate  float64            // bytes per second at which the last large frame was written; 0 before the first
 	deadline   time.Time          // the write deadline of w
 
 	// A record that arrives before busyUntil is held until flushAt. group.mu guards both while the feeder is parked.
@@ -48,11 +51,18 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		if ctx := f.w.Context(); ctx.Err() != nil {
 			return f.interruptedEnd(stream.EndCancelled, context.Cause(ctx)), true
 		}
-		if f.batching() && f.park() {
+		if f.partial == nil && f.batching() && f.park() {
 			return stream.End{}, false
 		}
 		piece := f.pieceBytes()
-		p, status := f.sub.Next(piece, max(f.conn.pageBytes(piece), f.largeBytes))
+		page := piece
+		if !f.engine.cfg.Memory.Exhausted() {
+			page = f.conn.pageBytes(piece)
+		}
+		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))
+		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {
+			return f.interruptedEnd(cmp.Or(f.sub.Removed(), stream.EndSlow), errFrameLost), true // nothing may follow a partial frame
+		}
 		switch status {
 		case stream.Ended:
 			return f.sub.End(), true
@@ -62,20 +72,31 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 				return stream.End{}, false
 			}
 		case stream.Ready:
-			f.planFlush(p)
-			if err := f.write(p.Bytes); err != nil {
+			if err := f.deliver(&p); err != nil && !errors.Is(err, errRevoked) {
 				return f.endFromError(err), true
-			}
-			f.sub.Advance(p)
-			f.engine.countWrite(len(p.Bytes), p.Records)
-			if !f.sub.HoldsLarge() {
-				f.releaseLarge()
 			}
 		case stream.Large:
 			f.releaseLarge() // waiting for more memory while holding a reservation could deadlock
 			f.acquireLarge(f.sub.Need())
 		}
 	}
+}
+
+// deliver writes a piece and advances the cursor past it.
+func (f *feeder) deliver(p *stream.Piece) (err error) {
+	f.planFlush(*p)
+	size := len(p.Bytes)
+	if f.partial != nil || f.sub.MustDetach(p) {
+		err = f.writeLarge(p)
+	} else {
+		f.releaseLarge()
+		err = f.write(p.Bytes)
+	}
+	if err == nil {
+		f.sub.Advance(*p)
+		f.engine.countWrite(size, p.Records)
+	}
+	return err
 }
 
 // close releases the feeder's resources and reports its end.

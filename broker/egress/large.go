@@ -2,35 +2,32 @@ package egress
 
 import (
 	"context"
+	"errors"
+	"hash/crc32"
 
-	"golang.org/x/sync/semaphore"
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/stream"
 )
 
-// largeShare limits each connection to 1/largeShare of Config.LargeBytes.
-const largeShare = 4
+var errFrameLost = errors.New("egress: a partly written frame was freed to reclaim memory and is no longer available")
 
-// byteBudget limits the memory for large frames. A request waits until enough bytes are free. A request larger than the
-// budget acquires the whole budget, so that every frame can eventually be sent.
-type byteBudget struct {
-	size int64
-	free *semaphore.Weighted
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// partialWrite is the progress of a large piece whose memory was revoked before it was completely written.
+type partialWrite struct {
+	next       uint64 // Piece.Next
+	size, sent int
+	sum        uint32 // checksum of the bytes that were sent
 }
 
-func newByteBudget(size int64) *byteBudget {
-	size = max(size, 1)
-	return &byteBudget{size: size, free: semaphore.NewWeighted(size)}
+// continuedBy reports whether p is the piece that was being written.
+func (w *partialWrite) continuedBy(p *stream.Piece) bool {
+	return p.Next == w.next && len(p.Bytes) == w.size && crc32.Checksum(p.Bytes[:w.sent], castagnoli) == w.sum
 }
 
-func (r *byteBudget) acquire(ctx context.Context, n int) error {
-	return r.free.Acquire(ctx, r.clamp(n))
-}
-
-func (r *byteBudget) release(n int) { r.free.Release(r.clamp(n)) }
-
-func (r *byteBudget) clamp(n int) int64 { return min(int64(n), r.size) }
-
-// acquireLarge waits to reserve n bytes for a copy of a large frame. Without this limit, thousands of stalled
-// subscribers could each hold a 16 MiB frame. It reserves nothing if the subscription stops or its client disconnects.
+// acquireLarge waits to reserve n bytes for a copy of a large frame. It reserves nothing if the subscription stops or
+// its client disconnects.
 func (f *feeder) acquireLarge(n int) {
 	ctx, cancel := context.WithCancel(f.w.Context())
 	defer cancel()
@@ -39,23 +36,51 @@ func (f *feeder) acquireLarge(n int) {
 	if f.sub.Removed() != 0 { // Stop may have run before setCancelWait, and then would not cancel the wait
 		return
 	}
-	// Acquire the connection's budget first, so that the feeder holds none of the shared budget while it waits.
-	if f.conn.largeFrameBudget.acquire(ctx, n) != nil {
-		return
+	f.loan = f.engine.lender.acquire(ctx, f.conn, int64(n), f.largeRate)
+}
+
+func (f *feeder) reservedBytes() int {
+	if f.loan == nil {
+		return 0
 	}
-	if f.engine.largeFrameBudget.acquire(ctx, n) != nil {
-		f.conn.largeFrameBudget.release(n)
-		return
-	}
-	f.largeBytes = n
+	return int(f.loan.reserved)
 }
 
 func (f *feeder) releaseLarge() {
-	if f.largeBytes > 0 {
-		f.engine.largeFrameBudget.release(f.largeBytes)
-		f.conn.largeFrameBudget.release(f.largeBytes)
-		f.largeBytes = 0
+	if f.loan != nil {
+		f.engine.lender.release(f.loan)
+		f.loan = nil
 	}
+}
+
+// writeLarge writes a large piece, or the rest of f.partial. It copies each step, so that the lender can free the piece
+// while a write is blocked. In that case writeLarge sets f.partial, and the feeder must fetch the piece again.
+func (f *feeder) writeLarge(p *stream.Piece) error {
+	w := f.partial
+	if w == nil {
+		w = &partialWrite{next: p.Next, size: len(p.Bytes)}
+	}
+	lender, step := f.engine.lender, bufpool.Take(stepBytes)
+	defer step.Give()
+	lender.budget.Charge(memory.Egress, stepBytes)
+	defer lender.budget.Release(memory.Egress, stepBytes)
+	f.loan = lender.begin(f.loan, f.conn, f.sub.Detach(p))
+	defer f.releaseLarge()
+	for f.partial = nil; w.sent < w.size; w.sent += len(step.B) {
+		b, rate := lender.nextStep(f.loan, w.sent)
+		if f.largeRate = rate; b == nil {
+			if w.sent > 0 {
+				f.partial = w
+			}
+			return errRevoked
+		}
+		step.B = append(step.B[:0], b...)
+		w.sum = crc32.Update(w.sum, castagnoli, step.B)
+		if err := f.write(step.B); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *feeder) setCancelWait(stop context.CancelFunc) {

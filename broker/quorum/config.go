@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
@@ -34,6 +35,8 @@ type NodeConfig struct {
 	FS   vfs.FS          // file system for all files except the bolt database, which uses the OS; defaults to vfs.OS
 	WAL  *wal.Log        // stores the groups' entries; the caller closes it after the node
 	Peer *peer.Transport // transport to other brokers; start serving it after NewNode, and close it after the node
+	// Memory is the broker's memory budget, or nil. Queued requests of other servers count against it.
+	Memory *memory.Budget
 
 	// QuarantineDir receives the data of diverged replicas. Defaults to "diverged" next to Dir.
 	QuarantineDir string

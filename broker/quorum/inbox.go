@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/broker/internal/memory"
 )
 
 var (
@@ -31,7 +33,7 @@ type inbox struct {
 
 	mu      sync.Mutex
 	queue   []request
-	bytes   int
+	bytes   memory.Account
 	closed  bool
 	install *install // the latest queued or running install; nil if there is none
 	wake    chan struct{}
@@ -54,7 +56,9 @@ type install struct {
 	waiters     []request
 }
 
-func newInbox(g *Group) *inbox { return &inbox{g: g, wake: make(chan struct{}, 1)} }
+func newInbox(g *Group) *inbox {
+	return &inbox{g: g, wake: make(chan struct{}, 1), bytes: g.n.cfg.Memory.Account(memory.Replication, 16<<10)}
+}
 
 // put queues a request, or attaches a repeated install request to the pending install. It never blocks.
 func (b *inbox) put(c *inbound, f frame) error {
@@ -75,7 +79,7 @@ func (b *inbox) put(c *inbound, f frame) error {
 		}
 		r.install = &install{term: i.Term, index: i.LastLogIndex, from: c.from, waiters: []request{{c: c, f: frame{group: f.group, id: f.id}}}}
 	}
-	if len(b.queue) >= maxInboxRequests || len(b.queue) > 0 && b.bytes+len(f.body) > maxInboxBytes {
+	if len(b.queue) >= maxInboxRequests || len(b.queue) > 0 && b.bytes.Used()+int64(len(f.body)) > maxInboxBytes {
 		return errInboxFull
 	}
 	if r.install != nil {
@@ -83,7 +87,7 @@ func (b *inbox) put(c *inbound, f frame) error {
 		b.rejectSupersededInstalls(c.from)
 	}
 	b.queue = append(b.queue, r)
-	b.bytes += len(f.body)
+	b.bytes.Add(int64(len(f.body)))
 	b.signal()
 	return nil
 }
@@ -101,7 +105,7 @@ func (b *inbox) rejectSupersededInstalls(from Server) {
 		if r.install == nil || r.install.from != from {
 			return false
 		}
-		b.bytes -= len(r.f.body)
+		b.bytes.Add(-int64(len(r.f.body)))
 		for _, waiter := range r.install.waiters {
 			b.g.n.spawn(func() { waiter.c.respondError(waiter.f, errSuperseded) })
 		}
@@ -116,8 +120,9 @@ func (b *inbox) next() (request, bool) {
 		b.mu.Lock()
 		if len(b.queue) > 0 {
 			r := b.queue[0]
+			b.queue[0] = request{} // lets the garbage collector free the body
 			b.queue = b.queue[1:]
-			b.bytes -= len(r.f.body)
+			b.bytes.Add(-int64(len(r.f.body)))
 			b.mu.Unlock()
 			return r, true
 		}
@@ -154,6 +159,7 @@ func (b *inbox) loop() {
 	b.closed = true
 	rest := b.queue
 	b.queue = nil
+	b.bytes.Clear()
 	b.mu.Unlock()
 	for _, r := range rest {
 		r.c.respondError(r.f, errGroupNotOpen)

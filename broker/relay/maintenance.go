@@ -2,11 +2,11 @@ package relay
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -139,23 +139,10 @@ func (r *Relay) trimRings() {
 	if total <= r.cfg.RingBytes {
 		return
 	}
-	limit := fairShare(sizes, r.cfg.RingBytes)
+	limit := memory.FairShare(sizes, r.cfg.RingBytes)
 	for i, m := range mirrors {
 		if sizes[i] > limit {
 			m.TrimRing(limit)
 		}
 	}
-}
-
-// fairShare returns the largest per-item limit such that sizes, each capped at that limit, add up to at most total.
-func fairShare(sizes []int64, total int64) int64 {
-	sorted := slices.Sorted(slices.Values(sizes))
-	for i, n := range sorted {
-		share := total / int64(len(sorted)-i)
-		if n > share {
-			return share
-		}
-		total -= n
-	}
-	return total
 }

@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"felix.dev/felix/broker/internal/memory"
 )
 
 // ReceiverConfig configures a Receiver. A zero value selects the default.
@@ -21,6 +23,8 @@ type ReceiverConfig struct {
 	// AnswerTimeout is the write timeout for responses. If the forwarding broker does not read them in time, the
 	// receiver closes the connection. Defaults to 10 s.
 	AnswerTimeout time.Duration
+	// Memory is the broker's memory budget, or nil. A small budget lowers the default of Bytes.
+	Memory *memory.Budget
 	// Log receives the receiver's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 }
@@ -48,13 +52,15 @@ func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg.Bytes = cmp.Or(cfg.Bytes, 128<<20)
+	cfg.Bytes = cmp.Or(cfg.Bytes, cfg.Memory.Scale(128<<20, 4))
 	cfg.ShardBytes = cmp.Or(cfg.ShardBytes, 32<<20)
 	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Receiver{cfg: cfg, byteBudget: newByteBudget(cfg.Bytes, cfg.ShardBytes)}, nil
+	b := newByteBudget(cfg.Bytes, cfg.ShardBytes)
+	b.account = cfg.Memory.Account(memory.Ingress, 256<<10)
+	return &Receiver{cfg: cfg, byteBudget: b}, nil
 }
 
 // Serve is the peer.Transport handler for peer.KindForward. It serves conn until conn or ctx ends, and then closes
@@ -83,9 +89,10 @@ func (r *Receiver) Bytes() int64 { return r.byteBudget.usedBytes() }
 type byteBudget struct {
 	totalLimit, shardLimit int64
 
-	mu    sync.Mutex
-	used  int64
-	byKey map[Key]int64
+	mu      sync.Mutex
+	used    int64
+	byKey   map[Key]int64
+	account memory.Account
 }
 
 func newByteBudget(total, perShard int64) *byteBudget {
@@ -102,6 +109,7 @@ func (r *byteBudget) tryAcquire(k Key, n int64) bool {
 	}
 	r.byKey[k] = used + n
 	r.used += n
+	r.account.Set(r.used)
 	return true
 }
 
@@ -109,6 +117,7 @@ func (r *byteBudget) release(k Key, n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used -= n
+	r.account.Set(r.used)
 	if left := r.byKey[k] - n; left > 0 {
 		r.byKey[k] = left
 	} else {

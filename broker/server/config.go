@@ -147,7 +147,8 @@ type Config struct {
 	// KeepExpiredSessions keeps streams and subscriptions open after their token expires or its key is removed.
 	KeepExpiredSessions bool
 
-	// Memory is the broker's memory budget. If it is nil, only the limits above apply.
+	// Memory is the broker's memory budget. A small budget lowers the defaults of WindowBudget, IngressBytes and
+	// PartialFrameBytes. If it is nil, only the limits above apply.
 	Memory *memory.Budget
 	// Metrics receives the server's metrics. If it is nil, they are not exported.
 	Metrics *metrics.Metrics
@@ -253,11 +254,11 @@ func (c *Config) setDefaults() {
 	setDefault(&c.PrepareWait, 8*time.Second)
 	setDefault(&c.StreamWindow, 16<<20)
 	setDefault(&c.ConnectionWindow, 48<<20)
-	setDefault(&c.WindowBudget, 1<<30)
-	setDefault(&c.IngressBytes, 64<<20)
+	setDefault(&c.WindowBudget, c.Memory.Scale(1<<30, 8))
 	setDefault(&c.ConnectionIngressBytes, 16<<20)
+	setDefault(&c.IngressBytes, min(64<<20, max(c.Memory.Scale(64<<20, 8), c.ConnectionIngressBytes)))
 	setDefault(&c.ShardIngressBytes, 4<<20)
-	setDefault(&c.PartialFrameBytes, 256<<20)
+	setDefault(&c.PartialFrameBytes, c.Memory.Scale(256<<20, 3))
 	setDefault(&c.PublishIngressWait, 2*time.Second)
 	setDefault(&c.OverloadRetry, 250*time.Millisecond)
 	setDefault(&c.flushInterval, 30*time.Millisecond)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -28,6 +29,7 @@ var (
 	errConnections = errors.New("too many connections")
 	errAddress     = errors.New("too many connections from this address")
 	errDescriptors = errors.New("too many TCP connections")
+	errMemory      = errors.New("too many connections for the broker's memory")
 )
 
 // connLimiter counts connections from their first packet until they close. Except for refusalsPerSecond, a connection
@@ -36,6 +38,7 @@ type connLimiter struct {
 	max, perAddr int
 	maxTCP       int // TCP connection limit: 5/8 of the file descriptors, leaving 2/8 for shard logs and 1/8 for the rest
 	rejected     metrics.Counters[metrics.RejectReason]
+	memory       *memory.Budget
 	refusals     *rate.Limiter
 	log          *slog.Logger
 	warnings     map[error]*rate.Sometimes // limits the log to one line a minute for each limit; read-only
@@ -54,6 +57,7 @@ func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.Reje
 		refusals: rate.NewLimiter(refusalsPerSecond, refusalsPerSecond), log: slog.New(slog.DiscardHandler),
 		warnings: map[error]*rate.Sometimes{
 			errConnections: {Interval: time.Minute}, errAddress: {Interval: time.Minute}, errDescriptors: {Interval: time.Minute},
+			errMemory: {Interval: time.Minute},
 		},
 	}
 }
@@ -65,6 +69,14 @@ type connSlot struct {
 	addr        netip.Addr
 	isTCP       bool
 	established bool
+}
+
+// bytes estimates the memory of an idle connection.
+func (s *connSlot) bytes() int64 {
+	if s.isTCP {
+		return 16 << 10
+	}
+	return 56 << 10
 }
 
 // admit takes a connection slot and releases it when ctx ends, even during the handshake. If the client should
@@ -105,6 +117,9 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 	case l.byAddr[slot.addr] >= l.perAddr:
 		l.rejected.With(metrics.RejectAddress).Inc()
 		return fmt.Errorf("%w: limits.connections_per_address is %d", errAddress, l.perAddr)
+	case l.memory.Reserve(memory.Connections, slot.bytes()) != nil:
+		l.rejected.With(metrics.RejectConnections).Inc()
+		return fmt.Errorf("%w: it holds %d; raise limits.memory_bytes or the container's limit", errMemory, l.total)
 	}
 	l.total++
 	if slot.isTCP {
@@ -132,6 +147,7 @@ func (l *connLimiter) release(slot *connSlot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
+	l.memory.Release(memory.Connections, slot.bytes())
 	if slot.isTCP {
 		l.tcp--
 	}

@@ -53,6 +53,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 		cfg: cfg, windows: newWindows(uint64(cfg.WindowBudget)), failed: make(chan struct{}), closing: make(chan struct{}),
 		connLimiter: newConnLimiter(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, cfg.Metrics.Sessions.Rejected),
 	}
+	s.windows.memory, s.connLimiter.memory = cfg.Memory, cfg.Memory
 	if s.socket, err = listen(ctx, &s.cfg, s.connLimiter, s.windows, cfg.Metrics); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"sync"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -16,7 +17,8 @@ const (
 // Only authenticated connections may grow, within a shared limit. A rejected increase only reduces throughput: frames
 // are read incrementally, so a window smaller than a frame cannot deadlock.
 type windows struct {
-	limit uint64
+	limit  uint64
+	memory *memory.Budget // is charged for the granted growth
 
 	mu      sync.Mutex
 	granted uint64
@@ -40,18 +42,21 @@ func (w *windows) remove(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.granted -= w.byConn[c]
+	w.memory.Release(memory.Connections, int64(w.byConn[c]))
 	delete(w.byConn, c)
 }
 
-// allow reports whether the connection's window may grow by delta, and reserves that amount if so.
+// allow reports whether the connection's window may grow by delta, and reserves that amount if so. Growth
+// leaves half of the memory for connections to new clients.
 func (w *windows) allow(c transport.Conn, delta uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	previous, ok := w.byConn[c]
-	if !ok || w.granted+delta > w.limit {
+	if !ok || w.granted+delta > w.limit || w.memory.Used(memory.Connections)+int64(delta) > w.memory.LimitFor(memory.Connections)/2 {
 		return false
 	}
 	w.granted += delta
+	w.memory.Charge(memory.Connections, int64(delta))
 	w.byConn[c] = previous + delta
 	return true
 }

@@ -49,7 +49,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	if err := r.appendNew(g.records); err != nil {
 		r.producers.discardPending()
 		if ring {
-			s.tail.unstage(before.chunk, before.size)
+			s.tail.unstage(before.position)
 		}
 		r.next, r.staging = from, before
 		return err

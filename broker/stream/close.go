@@ -45,6 +45,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		s.retention.stop()
 		s.tasks.Wait() // the queue is closed and empty, so no new task can start
 		s.endSubscriptions(reason)
+		s.tail.stopAccounting()
 	})
 	return err
 }
@@ -52,22 +53,14 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 // CloseLog closes the shard's log or history. Call it after the subscriptions have ended. If no subscription remains,
 // it also frees the tail ring, because a publisher's session can reference the closed shard until it disconnects.
 func (s *Shard) CloseLog() error {
+	s.tail.stopAccounting()
 	if s.Info().Subscriptions == 0 {
-		s.releaseRing()
+		s.tail.clear()
 	}
 	if h, ok := s.store.history(); ok {
 		return h.Close()
 	}
 	return nil
-}
-
-func (s *Shard) releaseRing() {
-	s.tail.clear()
-	s.queue.mu.Lock()
-	defer s.queue.mu.Unlock()
-	if !s.queue.running { // a running sequencer may still be writing to the ring's newest chunk
-		s.writer.releaseChunk()
-	}
 }
 
 func closedError(reason EndReason) *Error {

@@ -21,7 +21,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	for _, sub := range s.subs.byID {
 		sub.setQueue(cfg.Queue)
 	}
-	s.tail.configure(cfg.TailBytes, retainFrom)
+	s.tail.configure(cfg.TailBytes, retainFrom, retainFrom != nil && cfg.MaxBytes > 0)
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.subs.mu.Unlock()

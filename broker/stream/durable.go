@@ -35,7 +35,7 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 		d.stateLog = l
 		s.state.current.Store(l.TakeState())
 	}
-	return s, nil
+	return s.startAccounting(), nil
 }
 
 func (d *durableShard) oldest() uint64              { return max(d.log.Oldest(), d.shard.trimmedBefore()) }

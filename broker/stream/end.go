@@ -108,7 +108,8 @@ func (s *Subscription) checkEnd() (Status, bool) {
 		if !s.shard.store.isRemote() {
 			return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}
-		s.cursor, s.midFrame = cursor{}, false // leave the ring; the remote history may still have the record
+		s.setCursor(cursor{}) // the remote history may still have the record
+		s.midFrame = false
 	}
 	if s.blockTimedOut.Load() {
 		s.blockTimedOut.Store(false)

@@ -24,14 +24,14 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		if st, ended := s.checkEnd(); ended { // the next record may have expired since the caller's check
 			return st, true
 		}
-		if _, ok := s.shard.tail.oldest(); ok {
+		if oldest, ok := s.shard.tail.oldest(); ok && s.next.Load() < oldest {
 			s.dropBacklog()
-		} else { // the ring was empty after mark was loaded, so the offsets below mark have no records
+		} else { // nothing was evicted after the cursor, so the offsets below mark have no records
 			s.skipTo(mark)
 		}
 		return 0, false
 	}
-	if s.page == nil {
+	if s.page == nil && !s.tail().budget.Exhausted() { // a pooled page can be larger than pageBytes
 		if b, ok := pagePool.Get().(*[]byte); ok {
 			s.page = *b
 		}
@@ -39,7 +39,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	// Reserve memory for a large page and its re-encoded copy together. If the feeder had to wait for a second
 	// reservation, the page would stay allocated meanwhile without counting against any limit.
 	copies := 1
-	if !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() {
+	if !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() || s.syncCompression() {
 		copies = 2
 	}
 	if pageBytes > largeFrameBytes {

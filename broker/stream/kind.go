@@ -18,8 +18,6 @@ type writer interface {
 	pendingEnd() position
 	// confirmLeader returns nil if the local state includes every write that completed before the call.
 	confirmLeader(ctx context.Context) error
-	// releaseChunk drops the writer's reference to the ring's newest chunk.
-	releaseChunk()
 }
 
 // store describes where a shard's records are kept. Each of the four kinds of shard implements it.

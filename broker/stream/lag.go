@@ -85,14 +85,14 @@ func (s *Subscription) armLagLimit(at position) {
 
 // checkLag compares the lag with the limit after a write to the client. The lag only grows during a write, so one check
 // afterwards gives the same result as a check at every commit.
-func (s *Subscription) checkLag() {
+func (s *Subscription) checkLag(fromRing bool) {
 	if s.queue.Load().OnFull == CatchUp || s.overLimit {
 		return
 	}
 	lag := s.shard.tail.position().minus(s.position())
 	if !s.lagLimited.Load() {
 		// A subscriber reads history at its own pace, so the lag limit applies only after the subscriber has caught up.
-		if s.cursor.chunk != nil && s.next.Load() >= s.liveOffset && !s.queue.Load().exceeded(lag) {
+		if fromRing && s.next.Load() >= s.liveOffset && !s.queue.Load().exceeded(lag) {
 			s.armLagLimit(s.position())
 		}
 		return
@@ -127,7 +127,7 @@ func (s *Subscription) dropBacklog() {
 	}
 	// The client does not support the lag notice. It continues at the tail and sees a jump in offsets.
 	s.overLimit, s.midFrame, s.unreportedSkips, s.unsent = false, false, 0, nil
-	s.cursor = cursor{}
+	s.setCursor(cursor{})
 	s.next.Store(mark)
 	s.setPosition(s.shard.tail.position())
 	if s.queue.Load().OnFull == Block {

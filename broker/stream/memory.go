@@ -23,7 +23,7 @@ func openMemory(cfg Config) (*Shard, error) {
 	if err := s.Reconfigure(cfg); err != nil {
 		return nil, err
 	}
-	return s, nil
+	return s.startAccounting(), nil
 }
 
 func (m *memoryShard) history() (History, bool)            { return nil, false }

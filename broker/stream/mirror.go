@@ -105,7 +105,7 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	s.tail.tracksArrivals = true
 	s.setTailMaxAge(cfg.MaxAge)
 	s.Lead()
-	return s, nil
+	return s.startAccounting(), nil
 }
 
 // Feed adds consecutive batches that the source has committed. The first batch starts at offset base. The at parameter

@@ -26,6 +26,15 @@ const largeFrameBytes = 256 << 10
 // Next returns the next frames to write. They total at most maxBytes, unless a single frame is larger. pageBytes limits
 // the size of a read from the log, and of a copy of a frame that exceeds largeFrameBytes.
 func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
+	p, status := s.fetch(maxBytes, pageBytes)
+	if status == Large { // the feeder may have to wait, and must not keep a large chunk in memory meanwhile
+		s.setCursor(cursor{})
+	}
+	s.chargeBuffers()
+	return p, status
+}
+
+func (s *Subscription) fetch(maxBytes, pageBytes int) (Piece, Status) {
 	s.needBytes, s.bufferBudget = 0, max(pageBytes, largeFrameBytes)
 	for {
 		if st, ended := s.checkEnd(); ended {
@@ -88,6 +97,9 @@ func (s *Subscription) nextFromRing(mark uint64, maxBytes int) (Piece, Status, b
 		p, ok := s.nextPiece(c.buf[s.cursor.byteOffset:vis], mark, maxBytes)
 		if ok {
 			s.beginWrite(Live)
+			if p.fromRing = true; s.tail().budget.Exhausted() && (after != nil || c.evicted.Load()) && !s.MustDetach(&p) {
+				s.copyOutOfRing(&p)
+			}
 		}
 		return p, Ready, ok
 	}
@@ -96,9 +108,9 @@ func (s *Subscription) nextFromRing(mark uint64, maxBytes int) (Piece, Status, b
 		s.skipTo(mark)
 		return Piece{}, s.enterIdle(mark), true
 	case after != nil:
-		s.cursor = cursor{after, 0}
+		s.setCursor(cursor{after, 0})
 	case c.evicted.Load():
-		s.cursor = cursor{}
+		s.setCursor(cursor{})
 	default:
 		s.skipTo(mark) // the offsets up to the mark have no deliverable records
 		return Piece{}, s.enterIdle(mark), true
@@ -118,7 +130,8 @@ func (s *Subscription) enterRing() bool {
 	if !ok || s.next.Load() < s.shard.expiredBefore.Load() {
 		return false
 	}
-	s.cursor, s.midFrame = cur, preceding > 0
+	s.setCursor(cur)
+	s.midFrame = preceding > 0
 	s.setPosition(pos)
 	s.releasePage()
 	return true
@@ -153,7 +166,7 @@ func (s *Subscription) Advance(p Piece) {
 		s.cursor.byteOffset += p.size
 	}
 	s.releaseLargeBuffers()
-	s.checkLag()
+	s.checkLag(p.fromRing)
 	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.signal()
 	}

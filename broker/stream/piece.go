@@ -11,8 +11,10 @@ type Piece struct {
 	Next    uint64 // offset after the piece
 	Records int
 
-	size    int // size of the frames as stored, which can differ from len(Bytes)
-	entries int
+	size         int // size of the frames as stored, which can differ from len(Bytes)
+	entries      int
+	fromRing     bool // whether the frames were read from the tail ring
+	sharesSource bool // whether Bytes is part of a chunk or a history page, not a copy
 }
 
 // nextPiece returns the leading frames of b that are below mark, up to maxBytes. b must start at the cursor. If the
@@ -52,7 +54,7 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 		p.Records += int(f.Count)
 		p.Next += uint64(f.Count)
 	}
-	p.Bytes = b[:p.size]
+	p.Bytes, p.sharesSource = b[:p.size], s.opts.Offsets
 	if !s.opts.Offsets {
 		p.Bytes = s.withoutOffsets(p.Bytes)
 	}

@@ -82,7 +82,7 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	if err := s.Restore(r.State); err != nil {
 		return nil, err
 	}
-	return s, nil
+	return s.startAccounting(), nil
 }
 
 func (r *replicaShard) oldest() uint64 {

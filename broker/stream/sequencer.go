@@ -151,15 +151,16 @@ func (w *sequencer) appendTime(clock int64) int64 {
 }
 
 func (w *sequencer) unstage(from uint64, before stagingCursor) {
-	w.shard.tail.unstage(before.chunk, before.size)
+	w.shard.tail.unstage(before.position)
 	w.next, w.staging = from, before
 }
 
-// admitPublishes passes duplicates to ackDuplicate, and rejects publishes that are out of sequence or exceed MaxBytes.
+// admitPublishes passes duplicates to ackDuplicate, and rejects publishes that are out of sequence or do not fit.
 // It assigns offsets to the others, which remain in g, and returns the offset after them.
 func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	free := w.freeBytes(g.publishes, maxBytes)
+	noMemory := w.shard.tail.admit(g.publishes)
 	admitted, next := g.publishes[:0], w.next
 	for _, p := range g.publishes {
 		if p.HasProducer {
@@ -175,6 +176,10 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 		}
 		if p.Room() > free && !p.isControl {
 			p.Done(Result{Err: NoRoom(maxBytes)})
+			continue
+		}
+		if noMemory != nil && !p.isControl {
+			p.Done(Result{Err: noMemory})
 			continue
 		}
 		free -= p.Room()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -16,10 +17,13 @@ const (
 	maxBlockEntries = 256
 	// entryBytes is the approximate memory needed to index one encoding.
 	entryBytes = 96
+	// shapeChargeStep is the granularity at which a cache is charged to the memory budget.
+	shapeChargeStep = 4 << 10
 )
 
 // shapeCaches holds a cache for each shape that a shard's subscriptions use.
 type shapeCaches struct {
+	budget      *memory.Budget
 	bytes       atomic.Int64 // total size of all caches
 	sharedCount atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
 
@@ -32,11 +36,13 @@ type shapeCache struct {
 	parent   *shapeCaches
 	shape    Shape
 	refCount atomic.Int64
+	shrinkTo atomic.Int64 // 1 + the limit of a Shrink that found the cache locked, or 0
 
 	mu     sync.Mutex // guards the fields below and the blocks; held while encoding
 	index  map[span]encoding
 	blocks []*block // oldest first
-	bytes  int64
+	bytes  memory.Account
+	size   atomic.Int64 // bytes.Used, for readers without mu
 }
 
 // span identifies the records [from, to) of an encoding, and the number of skipped offsets reported before them.
@@ -78,8 +84,9 @@ func (cs *shapeCaches) acquire(shape Shape) *shapeCache {
 		if cs.byShape == nil {
 			cs.byShape = make(map[Shape]*shapeCache)
 		}
-		c = &shapeCache{parent: cs, shape: shape, index: make(map[span]encoding)}
+		c = &shapeCache{parent: cs, shape: shape, index: make(map[span]encoding), bytes: cs.budget.Account(memory.Shapes, shapeChargeStep)}
 		cs.byShape[shape] = c
+		cs.budget.Track(memory.Derived, c)
 	}
 	if c.refCount.Add(1) == 2 {
 		cs.sharedCount.Add(1)
@@ -95,6 +102,7 @@ func (cs *shapeCaches) release(c *shapeCache) {
 		cs.sharedCount.Add(-1)
 	case 0:
 		delete(cs.byShape, c.shape)
+		cs.budget.Untrack(memory.Derived, c)
 		c.clear()
 	}
 }
@@ -111,6 +119,22 @@ func (c *shapeCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(c.blocks) > 0 {
+		c.evictOldest()
+	}
+	c.bytes.Clear()
+}
+
+// Size implements memory.Cache.
+func (c *shapeCache) Size() (bytes, written int64) { return c.size.Load(), 0 }
+
+// Shrink implements memory.Cache. A cache that is in use shrinks at its next encoding instead.
+func (c *shapeCache) Shrink(limit int64, all bool) {
+	if !c.mu.TryLock() {
+		c.shrinkTo.Store(limit + 1)
+		return
+	}
+	defer c.mu.Unlock()
+	for c.bytes.Used() > limit && (all || len(c.blocks) > 1) {
 		c.evictOldest()
 	}
 }
@@ -144,7 +168,10 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	if limit /= max(c.parent.sharedCount.Load(), 1); c.refCount.Load() == 1 {
 		limit = 0
 	}
-	for c.bytes > limit && (len(c.blocks) > 1 || cap(b.buf) > maxChunkBytes) {
+	if c.shrinkTo.Load() != 0 {
+		limit = min(limit, c.shrinkTo.Swap(0)-1)
+	}
+	for c.bytes.Used() > limit && (len(c.blocks) > 1 || cap(b.buf) > maxChunkBytes) {
 		c.evictOldest()
 	}
 	return e, nil
@@ -175,6 +202,7 @@ func (c *shapeCache) evictOldest() {
 }
 
 func (c *shapeCache) addBytes(bytes int) {
-	c.bytes += int64(bytes)
+	c.size.Add(int64(bytes))
+	c.bytes.Add(int64(bytes))
 	c.parent.bytes.Add(int64(bytes))
 }

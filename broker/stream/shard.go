@@ -64,7 +64,8 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 }
 
 func newShard(cfg Config) *Shard {
-	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes}}
+	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
+	s.shapes.budget = cfg.Memory
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.queue.idle.L = &s.queue.mu

@@ -7,8 +7,6 @@ import (
 
 // stagingCursor is the end of the ring including staged frames, which subscribers cannot see yet.
 type stagingCursor struct {
-	chunk    *chunk
-	size     int    // bytes staged in chunk
 	end      uint64 // offset after the last staged record
 	position position
 }
@@ -29,8 +27,6 @@ const (
 	toRing destination = 1 << iota
 	toLog
 )
-
-func (a *appender) releaseChunk() { a.staging.chunk = nil }
 
 // stage encodes the publishes of g as frames for the given destinations. now is the append time in Unix microseconds.
 func (a *appender) stage(g *writeGroup, now int64, to destination) {
@@ -93,7 +89,7 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 	if to&toRing == 0 {
 		return j
 	}
-	a.staging = stagingCursor{chunk: target, size: target.stagedBytes, end: a.next, position: a.staging.position.plus(1, size)}
+	a.staging = stagingCursor{end: a.next, position: a.staging.position.plus(1, size)}
 	if n := len(g.frames); n > 0 && g.frames[n-1].chunk == target {
 		g.frames[n-1] = stagedRange{target, target.stagedBytes, g.frames[n-1].entries + 1}
 	} else {

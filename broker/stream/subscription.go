@@ -32,7 +32,8 @@ func (s State) String() string {
 }
 
 // Subscription is a subscriber's cursor in a shard. Only one goroutine at a time, normally the feeder, may call Next,
-// Need, HoldsLarge, Direct, Advance, Changed, End and Close. The other methods are concurrency-safe unless noted.
+// Need, HoldsLarge, MustDetach, Detach, Direct, Advance, Changed, End and Close. The other methods are
+// concurrency-safe unless noted.
 type Subscription struct {
 	shard       *Shard
 	opts        SubscribeOptions
@@ -69,6 +70,7 @@ type Subscription struct {
 	page            []byte // the buffer that backs unsent
 	logReader       Reader // reads the history; nil until the first read
 	scratch         []byte // buffer for converted frames
+	chargedBytes    int64  // size of page and scratch that is charged to the memory budget
 	bufferBudget    int    // maximum combined size of page and scratch, in bytes
 	needBytes       int    // memory that the next frame needs; 0 unless it exceeds bufferBudget
 	midFrame        bool   // whether the next offset is after the first record of its frame
@@ -110,6 +112,9 @@ func (s *Subscription) Close() {
 	s.cancelHistoryRead(EndCancelled) // an earlier Stop with EndDeleted does not cancel history reads
 	s.shard.unregister(s)
 	s.releasePage()
+	s.setCursor(cursor{})
+	s.scratch = nil
+	s.chargeBuffers()
 	if s.encodings != nil {
 		s.shard.shapes.release(s.encodings)
 		s.encodings = nil

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
@@ -42,7 +43,11 @@ type chunk struct {
 	times    seglog.Times // append time of each frame; guarded by tail.mu
 	arrivals []arrival    // when records arrived, if tail.tracksArrivals is set; guarded by tail.mu
 
-	stagedBytes int // bytes written to buf, committed or not; used only by the appender
+	stagedBytes int // bytes written to buf, committed or not; written by the appender under tail.mu
+
+	refs         atomic.Int32 // references of the ring and of subscribers; the chunk is charged while there are any
+	heldByRing   bool         // whether refs includes the ring; guarded by tail.mu
+	chargedBytes int64        // size including the indexes; written under tail.mu, and only while heldByRing is set
 }
 
 // tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender writes frames to
@@ -51,12 +56,22 @@ type chunk struct {
 type tail struct {
 	tracksArrivals bool          // whether chunks record arrival times; constant once the shard is open
 	removedBytes   atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
+	budget         *memory.Budget
+	tier           memory.Tier // constant once the shard is open
+	retains        atomic.Bool // whether retainFrom is set
+	emptied        atomic.Bool // set when the newest chunk is evicted, so that the next poll wakes the idle subscribers on it
 
-	mu             sync.RWMutex // guards the following four fields
-	limit          int64
-	retainFrom     func() position // returns the first position that must not be evicted; may be nil
-	chunks         []*chunk        // oldest first
-	allocatedBytes int64           // total capacity of chunks
+	mu              sync.RWMutex // guards the following group of fields; no memory is charged while it is held
+	limit           int64
+	retainFrom      func() position // returns the first position that must not be evicted; may be nil
+	chunks          []*chunk        // oldest first
+	allocatedBytes  int64           // total capacity of chunks
+	retainsAll      bool            // whether no record may be evicted to free space
+	retainedBytes   int64           // part of allocatedBytes that is charged as memory.Retained
+	checkingBacklog bool            // whether a timer will call updateRetained
+	lastArrival     int64           // when the newest frame arrived, in Unix microseconds
+	evictedEnd      uint64          // offset after the newest record if the budget emptied the ring, and otherwise 0
+	closed          bool            // set by stopAccounting
 
 	committedEnd struct{ entries, bytes atomic.Uint64 } // position after the last committed batch
 }
@@ -69,7 +84,6 @@ func (t *tail) position() position {
 // the newest one and continues its offsets. arrived and appended are the frame's times in Unix microseconds.
 func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int64) (*chunk, []byte) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	var last *chunk
 	if len(t.chunks) > 0 {
 		last = t.chunks[len(t.chunks)-1]
@@ -95,30 +109,33 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 	last.times = last.times.Set(base, appended)
 	b := last.buf[last.stagedBytes : last.stagedBytes : last.stagedBytes+n]
 	last.stagedBytes += n
+	t.lastArrival = arrived
+	grown := t.charge(last)
+	t.mu.Unlock()
+	t.budget.Charge(memory.Rings, grown)
 	return last, b
 }
 
-// unstage discards uncommitted frames. It truncates chunk c to the given size and removes all later chunks.
-func (t *tail) unstage(c *chunk, to int) {
+// unstage discards the uncommitted frames from the given position on.
+func (t *tail) unstage(from position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i, candidate := range slices.Backward(t.chunks) {
-		if candidate == c {
-			candidate.stagedBytes = to
-			if to == 0 && candidate.visible.Load() == 0 {
-				t.removeNewestChunk(i)
-			}
+	for i, c := range slices.Backward(t.chunks) {
+		if c.start.bytes < from.bytes {
+			c.stagedBytes = int(from.bytes - c.start.bytes)
 			return
 		}
-		t.removeNewestChunk(i)
+		t.drop(c)
+		t.chunks = slices.Delete(t.chunks, i, i+1)
 	}
 }
 
-// removeNewestChunk removes the newest chunk, i, which no subscriber has seen. The caller holds mu.
-func (t *tail) removeNewestChunk(i int) {
-	t.allocatedBytes -= int64(len(t.chunks[i].buf))
-	t.chunks[i] = nil
-	t.chunks = t.chunks[:i]
+// drop marks c as evicted. The caller holds mu, and removes c from chunks.
+func (t *tail) drop(c *chunk) {
+	c.evicted.Store(true)
+	c.next.Store(nil)
+	t.allocatedBytes -= int64(len(c.buf))
+	t.uncharge(c)
 }
 
 // makeVisible makes the first n bytes of c readable. entries is the number of frames that become readable.
@@ -160,23 +177,23 @@ func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 		if next := t.chunks[n+1]; next.visible.Load() == 0 || next.start.bytes > retainFrom.bytes {
 			break
 		}
-		old := t.chunks[n]
-		old.evicted.Store(true)
-		old.next.Store(nil)
-		t.allocatedBytes -= int64(len(old.buf))
+		t.drop(t.chunks[n])
 		n++
 	}
 	if n > 0 {
 		t.chunks = append(t.chunks[:0:0], t.chunks[n:]...)
 		t.removedBytes.Store(max(t.removedBytes.Load(), t.chunks[0].start.bytes))
+		t.updateRetained()
 	}
 }
 
-func (t *tail) configure(limit int64, retainFrom func() position) {
+func (t *tail) configure(limit int64, retainFrom func() position, retainsAll bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.limit, t.retainFrom = limit, retainFrom
+	t.limit, t.retainFrom, t.retainsAll = limit, retainFrom, retainsAll
+	t.retains.Store(retainFrom != nil)
 	t.evict(limit, nil, retainFrom)
+	t.updateRetained()
 }
 
 // trim evicts chunks down to limit without changing the ring's own limit.
@@ -204,18 +221,19 @@ func (t *tail) clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.chunks {
-		c.evicted.Store(true)
-		c.next.Store(nil)
+		t.drop(c)
 	}
-	t.chunks, t.allocatedBytes = nil, 0
+	t.chunks, t.evictedEnd = nil, 0
+	t.updateRetained()
 }
 
 // oldest returns the first offset that the ring covers, which may be a skipped offset, or false if the ring is empty.
+// If the budget has evicted every record, it returns the offset after them.
 func (t *tail) oldest() (uint64, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if len(t.chunks) == 0 || t.chunks[0].visible.Load() == 0 {
-		return 0, false
+		return t.evictedEnd, t.evictedEnd != 0
 	}
 	return t.chunks[0].precedingEnd, true
 }

@@ -64,12 +64,13 @@ func (w *watchers) load() []Waker {
 
 func (w *watchers) store(l []Waker) { w.list.Store(&l) }
 
-// pollMark wakes the watchers if the committed mark has changed since the last poll. It runs while there are watchers.
+// pollMark wakes the watchers if the committed mark has changed or the ring was emptied since the last poll. It runs
+// while there are watchers.
 func (s *Shard) pollMark() {
 	list := &s.watchers
 	list.mu.Lock()
 	mark := s.mark.Load()
-	moved := mark != list.polledMark
+	moved := s.tail.emptied.Swap(false) || mark != list.polledMark
 	list.polledMark = mark
 	if list.timer != nil {
 		list.timer.Reset(s.pollDelay())

@@ -1,13 +1,18 @@
 package wal
 
-import "fmt"
+import (
+	"fmt"
+
+	"felix.dev/felix/broker/internal/memory"
+)
 
 // maxRetainedBuf is the largest buffer capacity that is reused for the next batch. A larger buffer is freed.
 const maxRetainedBuf = 8 << 20
 
 // batch accumulates the records that one commit writes.
 type batch struct {
-	buf        []byte // the encoded records, preceded by space for the batch header
+	buf        []byte         // the encoded records, preceded by space for the batch header
+	account    memory.Account // capacity of buf
 	records    uint32
 	waiters    []waiter // appends to notify after the commit, in record order
 	startsFile bool     // whether the log rolls to a new file before writing this batch
@@ -29,8 +34,8 @@ type commitResult struct {
 	pos  int64 // file position of the batch
 }
 
-func newBatch() *batch {
-	b := &batch{}
+func newBatch(budget *memory.Budget) *batch {
+	b := &batch{account: budget.Account(memory.Replication, 0)}
 	b.reset()
 	return b
 }
@@ -40,6 +45,7 @@ func (b *batch) reset() {
 		b.buf = make([]byte, batchHeaderLen, 4<<10)
 	}
 	b.buf = b.buf[:batchHeaderLen]
+	b.account.Set(int64(cap(b.buf)))
 	clear(b.buf)
 	clear(b.waiters)
 	b.waiters, b.records, b.startsFile = b.waiters[:0], 0, false
@@ -96,6 +102,7 @@ func (l *Log) declareLocked(b *batch, s *ownerBase) {
 // endAppend registers a waiter for the records just added to b, releases mu and wakes the committer.
 func (l *Log) endAppend(b *batch, records uint32, w waiter) {
 	b.records += records
+	b.account.Set(int64(cap(b.buf)))
 	b.waiters = append(b.waiters, w)
 	l.mu.Unlock()
 	wake(l.wakeCommitter)

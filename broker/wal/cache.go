@@ -1,14 +1,20 @@
 package wal
 
+import "felix.dev/felix/broker/internal/memory"
+
 // cache stores the newest entries of a store in memory. It is guarded by Entries.mu.
 type cache struct {
 	entries []Entry // a suffix of the store's entries
 	bytes   int64
 	limit   int64
+	account memory.Account
 }
 
 // entryOverhead is the memory in bytes that a cached entry uses in addition to Data and Ext.
 const entryOverhead = 112
+
+// chargeStep is the granularity at which buffers are charged to the memory budget.
+const chargeStep = 16 << 10
 
 func cachedSize(e *Entry) int64 { return entryOverhead + int64(len(e.Data)+len(e.Ext)) }
 
@@ -45,6 +51,7 @@ func (c *cache) drop(n int) {
 	if len(c.entries) == 0 {
 		c.entries = nil
 	}
+	c.account.Set(c.bytes)
 }
 
 func (c *cache) removeFrom(index, last uint64) {
@@ -55,6 +62,7 @@ func (c *cache) removeFrom(index, last uint64) {
 	}
 	clear(c.entries[n:])
 	c.entries = c.entries[:n]
+	c.account.Set(c.bytes)
 }
 
 func (c *cache) removeTo(index, last uint64) {
@@ -78,4 +86,12 @@ func (l *Log) shareCacheLocked() {
 		e.cache.shrink()
 		e.mu.Unlock()
 	}
+}
+
+// dropCache frees the cache of a removed store.
+func (e *Entries) dropCache() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.cache.account.Clear()
+	e.cache = cache{}
 }

@@ -150,7 +150,8 @@ func (l *Log) sync(f *file) error {
 func (l *Log) failBatch(b *batch, err error) {
 	l.mu.Lock()
 	later := l.pending
-	l.pending = newBatch()
+	later.account.Clear()
+	l.pending = newBatch(l.cfg.Memory)
 	l.declareEpoch++ // the discarded batches may have declared owner ids, so declare all ids again
 	l.plannedEnd = l.cfg.FileBytes
 	if l.active != nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/vfs"
 )
 
@@ -55,6 +56,9 @@ type Config struct {
 	// Synced, if set, receives the duration and result of each file sync. It must not block or call the log.
 	Synced func(took time.Duration, err error)
 
+	// Memory is the broker's memory budget, or nil. A small budget lowers the default of CacheBytes.
+	Memory *memory.Budget
+
 	Now func() time.Time // defaults to time.Now
 	Log *slog.Logger     // if nil, nothing is logged
 
@@ -100,7 +104,7 @@ func (c *Config) setDefaults() {
 		c.BatchBytes = defaultBatchBytes
 	}
 	if c.CacheBytes == 0 {
-		c.CacheBytes = defaultCacheBytes
+		c.CacheBytes = c.Memory.Scale(defaultCacheBytes, 16)
 	}
 	if c.Alone == 0 {
 		c.Alone = defaultAloneTimeout

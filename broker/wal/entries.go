@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/internal/iolock"
 )
 
@@ -44,7 +45,7 @@ type entryRef struct {
 }
 
 func newEntries(s ownerBase) *Entries {
-	return &Entries{ownerBase: s, result: make(chan commitResult, 1)}
+	return &Entries{ownerBase: s, result: make(chan commitResult, 1), cache: cache{account: s.l.cfg.Memory.Account(memory.Replication, chargeStep)}}
 }
 
 func (e *Entries) pins(upTo uint64) bool {

@@ -82,7 +82,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l := &Log{
 		cfg: cfg, fs: cfg.FS, log: cfg.Log, start: time.Now(),
 		journals: make(map[string]*Journal), stores: make(map[string]*Entries),
-		pending: newBatch(), freeBatch: newBatch(), declareEpoch: 1,
+		pending: newBatch(cfg.Memory), freeBatch: newBatch(cfg.Memory), declareEpoch: 1,
 		wakeCommitter: make(chan struct{}, 1), wakeCleaner: make(chan struct{}, 1), wakePressure: make(chan struct{}, 1),
 		stopping: make(chan struct{}), committerDone: make(chan struct{}),
 	}

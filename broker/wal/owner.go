@@ -88,6 +88,9 @@ func (l *Log) forgetLocked(o owner) {
 	if s.keySpace == spaceJournal {
 		delete(l.journals, s.key)
 	} else {
+		if e := l.stores[s.key]; e != nil {
+			e.dropCache()
+		}
 		delete(l.stores, s.key)
 		l.shareCacheLocked()
 	}

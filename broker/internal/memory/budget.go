@@ -12,11 +12,13 @@ type Budget struct {
 	limit int64
 	log   *slog.Logger
 
+	_        [64]byte // keeps the counters out of the cache lines of the fields that rarely change
 	total    atomic.Int64
 	used     [NumPurposes]atomic.Int64
 	refusals [NumPurposes]atomic.Uint64
 
 	reclaimers reclaimers
+	tiers      [numTiers]cacheSet
 }
 
 // New returns a budget of limit bytes. Refusals are logged to log, which should limit their rate and may be nil.
@@ -62,6 +64,27 @@ func (b *Budget) Charge(p Purpose, n int64) {
 // Release undoes Charge or Reserve. It runs no reclaimer.
 func (b *Budget) Release(p Purpose, n int64) { b.Charge(p, -n) }
 
+// Move changes the purpose of n charged bytes. n may be negative. It runs no reclaimer.
+func (b *Budget) Move(from, to Purpose, n int64) {
+	if b != nil && n != 0 {
+		b.used[from].Add(-n)
+		b.used[to].Add(n)
+	}
+}
+
+// Exhausted reports whether the budget is exceeded although the reclaimers have freed what they can. Optional buffers
+// should then not grow. Unless the budget was recently exhausted, Exhausted reads no counter that changes.
+func (b *Budget) Exhausted() bool {
+	if b == nil || b.reclaimers.stuckAt.Load() == 0 {
+		return false
+	}
+	if b.total.Load() > b.limit {
+		return true
+	}
+	b.reclaimers.stuckAt.Store(0)
+	return false
+}
+
 // Admit returns an *Error unless p may grow by n bytes. It charges nothing, so concurrent callers can together exceed the
 // limit by the work that they have in flight. A request that adds nothing is always admitted.
 func (b *Budget) Admit(p Purpose, n int64) error {
@@ -95,10 +118,17 @@ func (b *Budget) check(u *Usage, p Purpose, n int64) error {
 	if n <= limit-u[p] {
 		return nil
 	}
-	b.refusals[p].Add(1)
-	b.log.Warn("refusing new work because the memory budget is exhausted", slog.String("purpose", p.String()),
-		slog.Int64("need", n), slog.Int64("used", u[p]), slog.Int64("limit", limit), slog.Int64("budget", b.limit))
-	return &Error{Purpose: p, Need: n, Used: u[p], Limit: limit}
+	return b.Refuse(p, n, u[p], limit)
+}
+
+// Refuse counts, logs and returns an *Error, for a caller that enforces its own part of the budget.
+func (b *Budget) Refuse(p Purpose, need, used, limit int64) error {
+	if b != nil {
+		b.refusals[p].Add(1)
+		b.log.Warn("refusing new work because the memory budget is exhausted", slog.String("purpose", p.String()),
+			slog.Int64("need", need), slog.Int64("used", used), slog.Int64("limit", limit), slog.Int64("budget", b.limit))
+	}
+	return &Error{Purpose: p, Need: need, Used: used, Limit: limit}
 }
 
 // Limit returns the size of the budget.
@@ -143,7 +173,7 @@ func (b *Budget) Usage() (u Usage) {
 	return u
 }
 
-// Refusals returns the number of errors that Admit and Reserve have returned for p.
+// Refusals returns the number of errors that Admit, Reserve and Refuse have returned for p.
 func (b *Budget) Refusals(p Purpose) uint64 {
 	if b == nil {
 		return 0

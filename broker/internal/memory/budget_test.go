@@ -60,7 +60,7 @@ func TestFailedReclaimIsNotRepeatedForEveryCharge(t *testing.T) {
 	for range 250 {
 		b.Charge(Rings, 1)
 	}
-	if passes != 3 {
+	if passes /= int(numTiers) + 1; passes != 3 {
 		t.Fatalf("%d passes, want one at first and one per 100 bytes", passes)
 	}
 }

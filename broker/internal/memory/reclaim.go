@@ -29,8 +29,8 @@ type registration struct {
 	reclaim Reclaimer
 }
 
-// Register adds a reclaimer of memory charged for p. The reclaimers of Rings run last, because rings can hold the only
-// copy of a record. A pass that has already begun may still call the reclaimer after remove has returned.
+// Register adds a reclaimer of memory charged for p. Reclaimers run before caches shrink, in descending order of
+// purpose. A pass that has already begun may still call the reclaimer after remove has returned.
 func (b *Budget) Register(p Purpose, reclaim Reclaimer) (remove func()) {
 	if b == nil {
 		return func() {}
@@ -58,9 +58,17 @@ func (b *Budget) reclaim(total int64) {
 	r.mu.Lock()
 	list := r.list
 	r.mu.Unlock()
-	for _, x := range list {
+	free := func(reclaim Reclaimer) {
 		if excess := b.total.Load() - (b.limit - slack); excess > 0 {
-			x.reclaim(excess)
+			reclaim(excess)
+		}
+	}
+	for t := range numTiers + 1 { // evicting from a cache can give the reclaimers more to free, so they run after each tier
+		for _, x := range list {
+			free(x.reclaim)
+		}
+		if t < numTiers {
+			free(func(bytes int64) { b.tiers[t].shrink(bytes, percent(b.limit, floorPercent[t])) })
 		}
 	}
 	if total = b.total.Load(); total <= b.limit {

@@ -44,6 +44,9 @@ func (s *session) multiplex(*wire.Multiplex) error {
 	if s.conn.multiplexed.Add(1) > maxMultiplexed {
 		return &fatalError{s.svc.Overloaded("request_streams", "the connection has too many multiplexed streams")}
 	}
+	if e := s.ReserveBuffers(busyReadBuffer + maxSpareBytes); e != nil {
+		return &fatalError{e}
+	}
 	x := &multiplexer{s: s, idle: make(chan func()), polls: make(map[uint64]context.CancelFunc)}
 	defer x.workers.Wait()
 	defer close(x.idle)

@@ -49,6 +49,11 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 			return nil, false, &catalog.InvalidError{Name: spec.Name, Err: err}
 		}
 	}
+	if r.cfg.Store.Lookup(spec.Name) == nil {
+		if err := r.admitShards(&spec, spec.Shards); err != nil {
+			return nil, false, err
+		}
+	}
 	err = r.runChange(ctx, func(ctx context.Context) (err error) {
 		var e *catalog.Entry
 		if e, created, err = r.cfg.Store.Create(ctx, cmd); err == nil {
@@ -61,6 +66,11 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 
 // Update changes a stream's settings or owner, and waits a limited time until the change is in effect.
 func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
+	if e := r.cfg.Store.Lookup(name); e != nil && change.Shards != nil && *change.Shards > e.Spec.Shards && *change.Shards <= catalog.MaxShards {
+		if err := r.admitShards(&e.Spec, *change.Shards-e.Spec.Shards); err != nil {
+			return nil, err
+		}
+	}
 	err = r.runChange(ctx, func(ctx context.Context) error {
 		e, err := r.cfg.Store.Update(ctx, name, change)
 		if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/route"
@@ -36,6 +37,8 @@ type Config struct {
 	Brokers func() []wire.Broker
 	// DiskFull reports whether only reserved disk space is left. While it does, creating a stream fails.
 	DiskFull func() bool
+	// Memory is the broker's memory budget, or nil. New shards must fit it.
+	Memory *memory.Budget
 	// Routes is notified by the backends and the registry when the route of a shard may have changed.
 	Routes *notify.Signal
 	Log    *slog.Logger

@@ -4,6 +4,17 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"felix.dev/felix/broker/internal/memory"
+)
+
+const (
+	// chargeStep is the granularity at which a Budget is charged to the broker's memory budget.
+	chargeStep = 256 << 10
+	// exhaustedDivisor reduces the limit of a Budget while the broker's memory budget is exhausted.
+	exhaustedDivisor = 8
+	// blockedStreamBytes estimates the data that the transport buffers for a stream that is not being read.
+	blockedStreamBytes = 512 << 10
 )
 
 // Budget is a FIFO semaphore of bytes. A request above the limit succeeds if the budget is otherwise unused, so that
@@ -14,11 +25,30 @@ type Budget struct {
 	// failFast is set for a resource that can stall, such as a shard. After one wait has timed out, further requests
 	// fail without waiting until the next Release.
 	failFast bool
+	shared   *sharedMemory // nil unless the budget is broker-wide
 
 	mu      sync.Mutex
 	used    int64
 	waiting []*waiter // blocked requests, oldest first; they are served strictly in order
 	stalled bool
+}
+
+// sharedMemory links a Budget to the broker's memory budget. Budget.mu guards the account.
+type sharedMemory struct {
+	budget  *memory.Budget
+	account memory.Account
+}
+
+// chargeTo makes b count against the broker's memory budget. Call it before b is used.
+func (b *Budget) chargeTo(m *memory.Budget, p memory.Purpose) {
+	b.shared = &sharedMemory{m, m.Account(p, chargeStep)}
+}
+
+// add changes the acquired bytes. The caller holds mu.
+func (b *Budget) add(n int64) {
+	if b.used += n; b.shared != nil {
+		b.shared.account.Set(b.used)
+	}
 }
 
 type waiter struct {
@@ -37,11 +67,17 @@ func (b *Budget) tryLocked(n int64) bool {
 	if len(b.waiting) > 0 || !b.fits(n) {
 		return false
 	}
-	b.used += n
+	b.add(n)
 	return true
 }
 
-func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.limit }
+func (b *Budget) fits(n int64) bool {
+	limit := b.limit
+	if b.shared != nil && b.shared.budget.Exhausted() {
+		limit /= exhaustedDivisor
+	}
+	return b.used == 0 || b.used+n <= limit
+}
 
 // acquire acquires n bytes, blocking for at most the time left in the wait budget. It reports whether it succeeded.
 func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
@@ -56,12 +92,8 @@ func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 	b.mu.Unlock()
 
 	wait.StartDeferred()
-	select {
-	case <-w.ready:
+	if wait.await(w.ready) {
 		return true
-	case <-wait.timeout():
-		wait.expired = true
-	case <-wait.canceled:
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,7 +110,7 @@ func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 // Release returns n bytes to the budget.
 func (b *Budget) Release(n int64) {
 	b.mu.Lock()
-	b.used -= max(n, b.minCost)
+	b.add(-max(n, b.minCost))
 	b.stalled = false
 	b.wakeWaiters()
 	b.mu.Unlock()
@@ -90,7 +122,7 @@ func (b *Budget) wakeWaiters() {
 		w := b.waiting[0]
 		b.waiting[0] = nil
 		b.waiting = b.waiting[1:]
-		b.used += w.n
+		b.add(w.n)
 		close(w.ready)
 	}
 }
@@ -116,6 +148,38 @@ type WaitBudget struct {
 	timer    *time.Timer
 	started  bool
 	expired  bool // whether the timer has fired for the current request
+
+	blocked  *Budget // limits the memory of all waiting requests; nil if this wait does not count against it
+	received int64   // size of the request's frame while it is in memory and counts against no broker-wide budget
+	noMemory bool    // whether the last wait failed because blocked was full
+}
+
+// await waits for ready and reports whether it was closed in time.
+func (w *WaitBudget) await(ready <-chan struct{}) bool {
+	if !w.block() {
+		return false
+	}
+	defer w.unblock()
+	select {
+	case <-ready:
+		return true
+	case <-w.timeout():
+		w.expired = true
+	case <-w.canceled:
+	}
+	return false
+}
+
+// block reserves the memory that the request occupies while it waits. If it returns true, unblock must follow.
+func (w *WaitBudget) block() bool {
+	w.noMemory = w.blocked != nil && !w.blocked.TryAcquire(w.received+blockedStreamBytes)
+	return !w.noMemory
+}
+
+func (w *WaitBudget) unblock() {
+	if w.blocked != nil {
+		w.blocked.Release(w.received + blockedStreamBytes)
+	}
 }
 
 // expiredTimer is a closed channel that acts as a timer that has already fired.
@@ -126,7 +190,7 @@ var expiredTimer = func() <-chan time.Time {
 }()
 
 // Reset restores the full time for a new request.
-func (w *WaitBudget) Reset() { w.started, w.expired = false, false }
+func (w *WaitBudget) Reset() { w.started, w.expired, w.received, w.noMemory = false, false, 0, false }
 
 // StartDeferred calls Deferred, if it is set. The session must call StartDeferred before it blocks.
 func (w *WaitBudget) StartDeferred() {

@@ -15,7 +15,7 @@ const (
 	RequestTimeout = 8 * time.Second
 	// RequestBytes limits the memory of a broker's shard requests in flight. Further requests wait, and then fail as
 	// overloaded. A tenant can use half of it and a connection a quarter. Large responses that clients have not read
-	// yet have a second budget of the same size.
+	// yet have a second budget of the same size. A small memory budget lowers both.
 	RequestBytes = 256 << 20
 	// RequestOverhead is the size charged per request for its goroutine or a small response.
 	RequestOverhead = 8 << 10
@@ -80,6 +80,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 			return nil, err
 		}
 	}
+	s.Wait.received = int64(c.size)
 	if s.tenant.limit.PublishBytesPerSecond != 0 && (h.Action == auth.StreamPublish || h.Action == auth.CacheWrite) {
 		if e := s.throttle(int(c.size)); e != nil {
 			return nil, e
@@ -91,7 +92,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 		}
 	}
 	if !acquireAll(s.inFlightBudgets(), c.cost, &s.Wait) {
-		return nil, c.svc.Overloaded("request_queue_full", "too many requests are in flight")
+		return nil, s.waitError(c.svc.Overloaded("request_queue_full", "too many requests are in flight"))
 	}
 	return nil, nil //nolint:nilnil // the call is admitted
 }

@@ -76,6 +76,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 			Message: "the stream has fewer shards than the batch was built for, or different routing",
 		}
 	}
+	s.Wait.received = p.cost
 	if s.tenant.limit.PublishBytesPerSecond != 0 { // throttle first, so a delayed publish holds no shared budget
 		if e := s.throttle(p.Records.Size()); e != nil {
 			return nil, e
@@ -110,7 +111,7 @@ func (s *Session) acquireBudgets(p *Publish, l *shardLimiter) *stream.Error {
 		{&s.svc.ingress, &p.broker, metrics.ShedProcessBytes},
 	} {
 		if *b.held == nil && !b.budget.acquire(p.cost, &s.Wait) {
-			return s.svc.Shed(b.reason)
+			return s.waitError(s.svc.Shed(b.reason))
 		}
 		*b.held = b.budget
 	}

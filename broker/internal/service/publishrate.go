@@ -46,6 +46,10 @@ func (s *Session) throttle(n int) *stream.Error {
 	if wait == 0 {
 		return nil
 	}
+	if !s.Wait.block() {
+		return s.waitError(nil)
+	}
+	defer s.Wait.unblock()
 	s.svc.Metrics.Sessions.TenantThrottled.Add(wait.Seconds())
 	s.Wait.StartDeferred()
 	select {

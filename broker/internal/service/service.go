@@ -36,6 +36,7 @@ type Service struct {
 	Requests RequestBudgets
 
 	ingress, pages           Budget
+	blocked                  Budget // memory of the requests that are waiting for another budget
 	shards                   shardBudgets
 	partial                  partialFrames
 	tenants                  tenants
@@ -59,10 +60,11 @@ type Service struct {
 // New starts a service, which runs until Close.
 func New(cfg *Config) *Service {
 	s := &Service{
-		Config: *cfg, Requests: newRequestBudgets(RequestBytes), conns: make(map[*Conn]struct{}),
-		ingress: Budget{limit: cfg.IngressBytes}, pages: Budget{limit: pageBudget},
+		Config: *cfg, conns: make(map[*Conn]struct{}),
+		ingress: Budget{limit: cfg.IngressBytes},
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*Session]partialFrame)},
 	}
+	s.shareMemory()
 	s.polls, s.endPolls = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -35,6 +36,7 @@ type Session struct {
 	home      *tenant         // the principal's home tenant; nil until authenticated, then constant
 	tenant    *tenant         // the tenant that requests address; nil until a request is authorized
 
+	reservedBytes   int64 // memory that ReserveBuffers has charged
 	routes          routeCache
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
@@ -43,13 +45,15 @@ type Session struct {
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
 func (c *Conn) NewSession() Session {
-	return Session{svc: c.svc, conn: c, Wait: WaitBudget{limit: c.svc.PublishIngressWait, canceled: c.ctx.Done()}}
+	return Session{svc: c.svc, conn: c, Wait: WaitBudget{limit: c.svc.PublishIngressWait, canceled: c.ctx.Done(), blocked: &c.svc.blocked}}
 }
 
 // Close releases the session's publish grants. Its subscriptions continue.
 func (s *Session) Close() {
 	s.Wait.stop()
 	s.releaseGrants()
+	s.svc.Memory.Release(memory.Connections, s.reservedBytes)
+	s.reservedBytes = 0
 }
 
 // Principal returns the session's principal, or nil before authentication.
@@ -68,8 +72,13 @@ func (s *Session) Authenticate(tenant, token string) *stream.Error {
 }
 
 // Assume sets a principal that the caller has authenticated, and counts the connection against the principal's home
-// tenant. It fails if that tenant has reached its connection limit.
+// tenant. It fails if that tenant has reached its connection limit, or if the broker has no memory for the session.
 func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
+	if s.reservedBytes == 0 {
+		if e = s.ReserveBuffers(sessionBytes); e != nil {
+			return e
+		}
+	}
 	if s.home, e = s.conn.joinTenant(p.Home()); e == nil {
 		s.conn.addPrincipal(p)
 		s.principal = p

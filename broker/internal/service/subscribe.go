@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -160,8 +161,12 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 
 func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
 	c := a.conn
+	if err := c.svc.Memory.Reserve(memory.Subscriptions, subscriptionBytes); err != nil {
+		return nil, stream.NoMemory(err)
+	}
 	sub := &Subscription{readAccess: *a, egress: c.addSubscription()}
 	if sub.egress == nil {
+		c.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
 		return nil, Errorf(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", c.svc.MaxSubscriptions)
 	}
 	if e := a.tenant.addSubscription(c.svc); e != nil {
@@ -240,6 +245,7 @@ func (c *Conn) addSubscription() *egress.Conn {
 }
 
 func (c *Conn) removeSubscription() {
+	c.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.subscriptions--

@@ -40,7 +40,7 @@ type tenant struct {
 }
 
 func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
-	return &tenant{name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2), requests: newRequestBudgets(RequestBytes / 2)}
+	return &tenant{name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2), requests: newRequestBudgets(s.requestBytes() / 2)}
 }
 
 // tenants tracks the tenants that have connections or have recently published.

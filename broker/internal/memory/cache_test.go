@@ -1,4 +1,4 @@
-package relay
+package memory
 
 import "testing"
 
@@ -14,7 +14,7 @@ func TestFairShare(t *testing.T) {
 		{[]int64{100}, 7, 7},
 		{[]int64{5, 5, 5}, 0, 0},
 	} {
-		got := fairShare(of.sizes, of.total)
+		got := FairShare(of.sizes, of.total)
 		left := int64(0)
 		for _, n := range of.sizes {
 			left += min(n, got)

@@ -1,0 +1,193 @@
+package egress
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	// largeShare limits each connection to 1/largeShare of Config.LargeBytes.
+	largeShare = 4
+	// minLoanTime is how long a feeder can write a large frame before a faster feeder may take its memory.
+	minLoanTime = 250 * time.Millisecond
+	// stalledLoanTime is the time without progress after which any feeder may take a loan's memory.
+	stalledLoanTime = time.Second
+	// fasterFactor is how many times faster a feeder must be to take another's memory or to overtake it in the queue.
+	fasterFactor = 4
+	// unknownRate is the rate of a feeder that has not written a large frame yet.
+	unknownRate = math.MaxFloat32
+)
+
+var errRevoked = errors.New("egress: the memory of a large frame was revoked")
+
+// loan is a feeder's use of memory for one large frame. lender.mu guards the fields that follow granted.
+type loan struct {
+	conn     *Conn
+	reserved int64         // bytes reserved for a copy; 0 for a frame in the tail ring
+	granted  chan struct{} // closed when the bytes are reserved
+
+	rate              float64          // the feeder's last known speed in bytes per second
+	frame             *stream.Detached // nil before the write begins and after the loan ends
+	began, progressed time.Time
+	steps             int
+}
+
+// yieldsTo reports whether a feeder with the given rate may take the loan's memory.
+func (l *loan) yieldsTo(rate float64, now time.Time) bool {
+	return l.frame != nil && now.Sub(l.began) >= minLoanTime &&
+		(now.Sub(l.progressed) >= stalledLoanTime || rate > fasterFactor*l.rateAt(now))
+}
+
+func (l *loan) rateAt(now time.Time) float64 {
+	return float64(max(l.steps, 1)*stepBytes) / max(now.Sub(l.began), time.Microsecond).Seconds()
+}
+
+// lender limits the memory of the large frames that feeders are writing. It revokes the loans of slow feeders when
+// faster ones are waiting, so that slow subscribers delay only each other. A request above a limit is granted if
+// nothing else counts against that limit, so that every frame can eventually be sent.
+type lender struct {
+	limit, connLimit int64
+	budget           *memory.Budget
+
+	mu      sync.Mutex // also guards Conn.largeBytes; no memory is charged while it is held
+	used    int64
+	loans   []*loan // oldest first
+	waiting []*loan // oldest first
+	timer   *time.Timer
+}
+
+// acquire waits until n bytes are reserved. It returns nil if ctx ends first. rate is 0 if it is unknown.
+func (d *lender) acquire(ctx context.Context, c *Conn, n int64, rate float64) *loan {
+	if rate == 0 {
+		rate = unknownRate
+	}
+	l := &loan{conn: c, reserved: n, rate: rate, granted: make(chan struct{})}
+	d.mu.Lock()
+	d.waiting = append(d.waiting, l)
+	d.grant()
+	d.mu.Unlock()
+	select {
+	case <-l.granted:
+		return l
+	case <-ctx.Done():
+		d.release(l)
+		return nil
+	}
+}
+
+// begin attaches a frame to l. If l is nil, begin returns a new loan that reserves nothing.
+func (d *lender) begin(l *loan, c *Conn, frame *stream.Detached) *loan {
+	now := time.Now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if l == nil {
+		l = &loan{conn: c}
+		d.loans = append(d.loans, l)
+	}
+	l.frame, l.began, l.progressed = frame, now, now
+	return l
+}
+
+// nextStep returns the next bytes of the frame, or nil if the loan was revoked. It also returns the feeder's rate.
+func (d *lender) nextStep(l *loan, from int) ([]byte, float64) {
+	now := time.Now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if l.frame == nil {
+		return nil, l.rateAt(now)
+	}
+	l.steps++
+	l.progressed = now
+	return l.frame.Bytes[from:min(from+stepBytes, len(l.frame.Bytes))], l.rateAt(now)
+}
+
+// release ends a loan or a request. The loan may already have been revoked.
+func (d *lender) release(l *loan) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting = slices.DeleteFunc(d.waiting, func(w *loan) bool { return w == l })
+	d.end(l)
+	d.grant()
+}
+
+// end frees the memory of l, if it has any. The caller holds mu.
+func (d *lender) end(l *loan) {
+	i := slices.Index(d.loans, l)
+	if i < 0 {
+		return
+	}
+	d.loans = slices.Delete(d.loans, i, i+1)
+	d.used -= l.reserved
+	l.conn.largeBytes -= l.reserved
+	if l.frame != nil {
+		l.frame.Release()
+		l.frame = nil
+	}
+}
+
+// grant serves the waiting feeders in order. A much faster feeder overtakes those that must wait. The caller holds mu.
+func (d *lender) grant() {
+	now, blockedRate := time.Now(), 0.0
+	d.waiting = slices.DeleteFunc(d.waiting, func(w *loan) bool {
+		if w.rate <= fasterFactor*blockedRate {
+			return false
+		}
+		connFits := func() bool { return w.conn.largeBytes == 0 || w.conn.largeBytes+w.reserved <= d.connLimit }
+		if !d.revokeUntil(connFits, w.conn, w.rate, now) {
+			return false
+		}
+		fits := func() bool { return d.used == 0 || d.used+w.reserved <= d.limit && !d.budget.Exhausted() }
+		if !d.revokeUntil(fits, nil, w.rate, now) {
+			blockedRate = w.rate
+			return false
+		}
+		d.loans = append(d.loans, w)
+		d.used += w.reserved
+		w.conn.largeBytes += w.reserved
+		close(w.granted)
+		return true
+	})
+	if len(d.waiting) > 0 && d.timer == nil {
+		d.timer = time.AfterFunc(minLoanTime/2, func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.timer = nil
+			d.grant()
+		})
+	}
+}
+
+// revokeUntil revokes the oldest loans that yield to rate until fits returns true, and reports whether it did. If c is
+// not nil, only that connection's loans are revoked. The caller holds mu.
+func (d *lender) revokeUntil(fits func() bool, c *Conn, rate float64, now time.Time) bool {
+	for !fits() {
+		i := slices.IndexFunc(d.loans, func(l *loan) bool { return l.reserved > 0 && (c == nil || l.conn == c) && l.yieldsTo(rate, now) })
+		if i < 0 {
+			return false
+		}
+		d.end(d.loans[i])
+	}
+	return true
+}
+
+// reclaim implements memory.Reclaimer. It frees the evicted chunks of tail rings that only slow feeders keep in memory.
+func (d *lender) reclaim(bytes int64) {
+	now, target := time.Now(), d.budget.Used(memory.Rings)-bytes
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, l := range slices.Clone(d.loans) {
+		if d.budget.Used(memory.Rings) <= target {
+			return
+		}
+		if l.frame != nil && l.frame.Evicted() && (now.Sub(l.began) >= minLoanTime || d.budget.Exhausted()) {
+			d.end(l)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package service
+
+import (
+	"math"
+
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/stream"
+)
+
+// Estimates of fixed costs.
+const (
+	sessionBytes      = 8 << 10 // the goroutine and buffers of a request stream or an HTTP request
+	subscriptionBytes = 5 << 10
+)
+
+func (s *Service) requestBytes() int64 { return s.Memory.Scale(RequestBytes, 4) }
+
+// shareMemory sizes the broker-wide budgets that have no setting, and charges all of them to the memory budget.
+func (s *Service) shareMemory() {
+	s.Requests = newRequestBudgets(s.requestBytes())
+	s.pages.limit, s.blocked.limit = s.Memory.Scale(pageBudget, 8), s.Memory.Scale(math.MaxInt64, 4)
+	for _, b := range []*Budget{&s.ingress, &s.partial.budgets.small, &s.partial.budgets.large, &s.Requests.InFlight, &s.blocked} {
+		b.chargeTo(s.Memory, memory.Ingress)
+	}
+	s.pages.chargeTo(s.Memory, memory.Egress)
+	s.Requests.Unread.chargeTo(s.Memory, memory.Egress)
+}
+
+// ReserveBuffers charges n bytes to the memory budget until the session is closed. A peer broker is never refused.
+func (s *Session) ReserveBuffers(n int64) *stream.Error {
+	if s.conn.IsPeer() {
+		s.svc.Memory.Charge(memory.Connections, n)
+	} else if err := s.svc.Memory.Reserve(memory.Connections, n); err != nil {
+		return stream.NoMemory(err)
+	}
+	s.reservedBytes += n
+	return nil
+}
+
+// waitError returns the error for a failed wait: timedOut, unless the request could not wait for lack of memory.
+func (s *Session) waitError(timedOut *stream.Error) *stream.Error {
+	if !s.Wait.noMemory {
+		return timedOut
+	}
+	b := &s.svc.blocked
+	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.received+blockedStreamBytes, b.Used(), b.limit))
+}

@@ -1,0 +1,57 @@
+package broker_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+// fullMemory is a scenario of TestEveryMetricTracksItsEvent.
+func fullMemory(t *testing.T, w *metricsTracker) {
+	// Packages memory, stream and service test the purposes that this scenario does not exhaust.
+	for _, p := range []string{"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication"} {
+		for _, name := range []string{"used_bytes", "limit_bytes", "refusals_total"} {
+			w.moved[fmt.Sprintf(`felix_memory_%s{purpose=%q}`, name, p)] = true
+		}
+	}
+	n := w.start(t, func(c *broker.Config) { c.Limits.MemoryBytes = 16 << 20 })
+	n.create("full", func(s *admin.StreamSpec) {
+		s.Durability, s.Retention = "Memory", admin.Retention{MaxBytes: 1 << 30, OnFull: "RejectNew"}
+	})
+	k := n.peer().session(n.token)
+	accepted := 0
+	for ; accepted < 100; accepted++ {
+		if k.send("full", 200<<10); k.outcome() != "ok" {
+			break
+		}
+	}
+	if retained := n.since(`felix_memory_used_bytes{purpose="retained"}`); accepted < 15 || retained > 4.2e6 || retained < 3e6 {
+		t.Fatalf("%d publishes were accepted, and %v bytes are retained", accepted, retained)
+	}
+	n.want(series{`felix_memory_refusals_total{purpose="retained"}`: 1})
+
+	_, _, err := n.http().CreateStream(n.ctx(), admin.StreamSpec{Name: named("wide"), Shards: 256}, "")
+	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeOverloaded || e.Detail.Reason != "memory_full" {
+		t.Fatalf("creating 256 shards: %v", err)
+	}
+
+	c := n.dial()
+	n.publish(c, "demo", 1)
+	for err = nil; err == nil; {
+		_, err = c.Subscribe(n.ctx(), streamOf("demo"), client.SubscribeConfig{NoReconnect: true})
+	}
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeOverloaded || e.Reason != "memory_full" {
+		t.Fatalf("subscribing until the budget is full: %v", err)
+	}
+	testkit.Must(t, c.Close())
+	testkit.Must(t, n.http().DeleteStream(n.ctx(), named("full")))
+	testkit.Eventually(t, "the memory is released", func() bool {
+		return n.since(`felix_memory_used_bytes{purpose="retained"}`) == 0 && n.since(`felix_memory_used_bytes{purpose="subscriptions"}`) == 0
+	})
+}
