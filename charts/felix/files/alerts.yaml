@@ -67,6 +67,14 @@ groups:
           summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} is {{ $labels.problem }}.
           description: Check the node's time synchronization. Expiry by age may be suspended, and a jump is accepted after an hour.
           runbook: docs/operations/alerts.md#felixclockwrong
+      - alert: FelixMemoryFull
+        expr: increase(felix_memory_refusals_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.namespace }}/{{ $labels.pod }} refuses requests because it has no memory for {{ $labels.purpose }}.
+          description: Raise the memory limit in spec.resources of the FelixBroker, add brokers, or delete data.
+          runbook: docs/operations/alerts.md#felixmemoryfull
       - alert: FelixCertificateExpiring
         expr: felix_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 1h
