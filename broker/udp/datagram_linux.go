@@ -26,7 +26,6 @@ type datagram struct {
 	errno  syscall.Errno
 
 	sendmsg func(fd uintptr)
-	recvmsg func(fd uintptr) (done bool)
 }
 
 var datagrams sync.Pool
@@ -34,10 +33,6 @@ var datagrams sync.Pool
 func newDatagram() *datagram {
 	d := &datagram{}
 	d.sendmsg = func(fd uintptr) { d.call(unix.SYS_SENDMSG, fd) }
-	d.recvmsg = func(fd uintptr) bool {
-		d.call(unix.SYS_RECVMSG, fd)
-		return d.errno != unix.EAGAIN
-	}
 	return d
 }
 
@@ -69,11 +64,16 @@ func trySend(socket syscall.RawConn, b, oob []byte, to netip.AddrPort) bool {
 	return socket.Control(d.sendmsg) == nil && d.errno == 0
 }
 
-func (d *datagram) receive(socket syscall.RawConn, b, oob []byte) (n, oobn int, from netip.AddrPort, err error) {
+// tryReceive reads into b and oob without blocking, and returns false if the socket is empty. It does not retain b.
+func (d *datagram) tryReceive(fd uintptr, b, oob []byte) bool {
 	d.prepare(b, oob, unix.SizeofSockaddrInet6)
-	if err := socket.Read(d.recvmsg); err != nil {
-		return 0, 0, from, err
-	}
+	d.call(unix.SYS_RECVMSG, fd)
+	d.data.Base = nil
+	return d.errno != unix.EAGAIN
+}
+
+// received returns the result of tryReceive.
+func (d *datagram) received() (n, oobn int, from netip.AddrPort, err error) {
 	if d.errno != 0 {
 		return 0, 0, from, &net.OpError{Op: "read", Net: "udp", Err: os.NewSyscallError("recvmsg", d.errno)}
 	}

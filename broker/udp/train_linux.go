@@ -3,6 +3,7 @@ package udp
 import (
 	"encoding/binary"
 	"net"
+	"sync"
 	"syscall"
 
 	"golang.org/x/net/ipv4"
@@ -89,14 +90,36 @@ func wholeMessages(dst, oob []byte) int {
 type groReader struct {
 	socket syscall.RawConn
 	call   *datagram
-	buf    []byte
+	buf    *[maxTrain]byte              // nil while the reader waits
+	try    func(fd uintptr) (done bool) // tryReceive, allocated once
 	oob    []byte
 	t      train
 	addrs  addrCache
 }
 
 func newGROReader(socket syscall.RawConn) *groReader {
-	return &groReader{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
+	r := &groReader{socket: socket, call: newDatagram(), oob: make([]byte, oobSpace)}
+	r.try = r.tryReceive
+	return r
+}
+
+// trainBuffers contains the read buffers of waiting sockets, because a process may have thousands of idle sockets.
+var trainBuffers sync.Pool
+
+// tryReceive makes one attempt to read, and returns false if the socket is empty.
+func (r *groReader) tryReceive(fd uintptr) bool {
+	if r.buf == nil {
+		var ok bool
+		if r.buf, ok = trainBuffers.Get().(*[maxTrain]byte); !ok {
+			r.buf = new([maxTrain]byte)
+		}
+	}
+	if r.call.tryReceive(fd, r.buf[:], r.oob) {
+		return true
+	}
+	trainBuffers.Put(r.buf)
+	r.buf, r.t.data = nil, nil
+	return false
 }
 
 // readBatch delivers the remaining datagrams of the last read, and reads from the socket only if there are none. It
@@ -106,7 +129,10 @@ func (r *groReader) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, 
 		return 0, nil
 	}
 	if r.t.done() {
-		n, oobn, from, err := r.call.receive(r.socket, r.buf, r.oob)
+		if err := r.socket.Read(r.try); err != nil {
+			return 0, err
+		}
+		n, oobn, from, err := r.call.received()
 		if err != nil {
 			return 0, err
 		}
