@@ -55,7 +55,7 @@ func (c *Config) serverConfig() *server.Config {
 	return &server.Config{
 		Addr: c.Listen, RequireALPN: c.RequireALPN, NodeID: c.NodeID, Advertise: c.Advertise, Cluster: c.Cluster != nil || c.Relay.pooled(), Log: c.Log,
 		DisableTCP: c.DisableTCP, HTTP: c.HTTP, Network: c.Network, RecordPublishers: c.RecordPublishers && c.Relay == nil,
-		MaxConnections: l.Connections, MaxConnectionsPerAddress: l.ConnectionsPerAddress,
+		Tuning: c.Tuning, MaxConnections: l.Connections, MaxConnectionsPerAddress: l.ConnectionsPerAddress,
 		MaxStreams: l.StreamsPerConnection, MaxSubscriptions: l.Subscriptions,
 		AuthTimeout: time.Duration(l.AuthTimeout), IdleTimeout: time.Duration(l.IdleTimeout),
 		IngressBytes: l.IngressBytes, ConnectionIngressBytes: l.ConnectionIngressBytes, ShardIngressBytes: l.ShardIngressBytes,

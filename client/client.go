@@ -22,10 +22,11 @@ type Client struct {
 	// tokenReplaced wakes renewTokens when a broker has accepted a token that renewTokens may not know.
 	tokenReplaced chan struct{}
 
-	// extendsDials is set if the dial timeout is a default. lostProbeInterval is then the probe interval of the last
-	// connection that closed, or 0 once another has opened.
-	extendsDials      bool
-	lostProbeInterval atomic.Int64
+	// extendsDials is set if the dial timeout is a default. redialTimeout is then the probe interval or redial spread of
+	// the last connection that closed, or 0 once another has opened.
+	extendsDials  bool
+	redialTimeout atomic.Int64
+	knowsTopology atomic.Bool
 
 	liveness pool.Liveness
 	dialer   *dialer.Dialer

@@ -55,17 +55,17 @@ func (c *Client) serveConn(cn *conn) {
 	if cn.features.Has(wire.FeatureTopology) {
 		c.running.Go(func() { c.followTopology(cn) })
 	}
-	c.lostProbeInterval.Store(0)
+	c.redialTimeout.Store(0)
 	cn.acceptEvents()
 	if c.extendsDials {
-		c.lostProbeInterval.Store(int64(cn.ProbeInterval()))
+		c.redialTimeout.Store(int64(max(cn.ProbeInterval(), cn.RedialSpread())))
 	}
 }
 
-// dialTimeout returns the time limit of a dial. A long probe interval shows that the lost connection's broker had many
-// clients, which may all be dialing now. With a short limit, they would keep abandoning handshakes that are in progress.
+// dialTimeout returns the time limit of a dial. A long probe interval or redial spread shows that the lost connection's
+// broker had many clients, which may all be dialing now. With a short limit, they would abandon handshakes in progress.
 func (c *Client) dialTimeout() time.Duration {
-	return max(c.cfg.DialTimeout, time.Duration(c.lostProbeInterval.Load()))
+	return max(c.cfg.DialTimeout, time.Duration(c.redialTimeout.Load()))
 }
 
 // newConn connects to ip, the resolved form of addr, and authenticates. The learned flag is set if addr came from the
@@ -88,7 +88,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	cn.flags, cn.features = wire.BaseFlags, 0
 	if ok != nil {
 		cn.flags, cn.features = ok.ServerFlags, ok.ServerFeatures
-		cn.SetProbeInterval(time.Duration(ok.ProbeIntervalMS)*time.Millisecond, 0)
+		cn.SetProbeInterval(&wire.ProbeInterval{IntervalMS: ok.ProbeIntervalMS, RedialSpreadMS: ok.RedialSpreadMS}, 0)
 		if cn.features.Has(wire.FeatureExtended) {
 			cn.featuresHi = ok.ServerFeaturesHi
 		}
@@ -138,7 +138,7 @@ func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStrea
 			return
 		}
 	case *wire.ProbeInterval:
-		cn.SetProbeInterval(time.Duration(m.IntervalMS)*time.Millisecond, s.StreamID())
+		cn.SetProbeInterval(m, s.StreamID())
 		e.Cancel()
 		return
 	case *wire.StreamChanged:
@@ -178,10 +178,15 @@ func topologyRefreshInterval(probeInterval time.Duration) time.Duration {
 // followTopology periodically adds the cluster's brokers to the pool's address list, until cn closes.
 func (c *Client) followTopology(cn *conn) {
 	ctx := cn.Link.Context()
+	// A client that already knows the brokers spares a crowded one, whose other clients may all be reconnecting.
+	if interval := cn.ProbeInterval(); c.knowsTopology.Load() && interval > wire.MinProbeInterval && !sleepWithJitter(ctx, interval) {
+		return
+	}
 	for {
 		brokers, err := cn.topology(ctx)
 		switch {
 		case err == nil:
+			c.knowsTopology.Store(true)
 			for _, b := range brokers {
 				c.pool.Learn(b.Addr)
 			}
@@ -190,12 +195,19 @@ func (c *Client) followTopology(cn *conn) {
 		default:
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
-		interval := topologyRefreshInterval(cn.ProbeInterval())
-		select {
-		case <-time.After(interval + rand.N(interval/2)): //nolint:gosec // jitter
-		case <-ctx.Done():
+		if !sleepWithJitter(ctx, topologyRefreshInterval(cn.ProbeInterval())) {
 			return
 		}
+	}
+}
+
+// sleepWithJitter waits for d and up to 50% more. It returns false if ctx ends first.
+func sleepWithJitter(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d + rand.N(d/2)): //nolint:gosec // jitter
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

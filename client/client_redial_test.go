@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
 	"felix.dev/felix/internal/testkit"
 )
@@ -17,7 +18,7 @@ func TestRedialWaitsLongerForACrowdedBroker(t *testing.T) {
 		usual := c.dialTimeout()
 		cn, err := c.pool.Get(testContext(t), "", false)
 		testkit.Must(t, err)
-		cn.SetProbeInterval(interval, 0)
+		cn.SetProbeInterval(&wire.ProbeInterval{IntervalMS: uint32(interval.Milliseconds())}, 0)
 		cn.Close("test")
 		testkit.Eventually(t, "an empty pool", func() bool { return pooled(c) == 0 })
 		if got := c.dialTimeout(); got != want {

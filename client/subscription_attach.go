@@ -27,6 +27,8 @@ type subscribeTarget struct {
 	// noProxy disables subscribing through another broker when the leader is unreachable.
 	noProxy         bool
 	includeMetadata bool
+	// turn, if set, can postpone a dial.
+	turn *redialTurn
 	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
 	incarnation string
 }
@@ -89,6 +91,9 @@ func redirectError(problem string, moved *wire.NotLeader) error {
 
 // attachAt subscribes at one broker. If another broker leads the shard, it returns the redirect and no attachment.
 func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, addr string) (_ *attachment, lastAddr string, moved *wire.NotLeader, _ error) {
+	if t.turn.postpones(addr) {
+		return nil, addr, nil, errNotRedialTurn
+	}
 	cn, err := c.pool.Get(ctx, addr, true)
 	if err != nil {
 		return nil, addr, nil, err

@@ -21,6 +21,7 @@ type interruption struct {
 	// addr is the broker to try first, or "" for any.
 	addr  string
 	since time.Time
+	turn  redialTurn
 	// timeSpent is the total time that read calls have spent resuming.
 	timeSpent time.Duration
 	policy    retryPolicy
@@ -50,6 +51,7 @@ func (s *Subscription) handleEnd(end *streamEnd) {
 // detach closes an event stream that has ended, records the interruption, and calls OnLagged or OnLost.
 func (s *Subscription) detach(l *interruption) {
 	l.since, l.policy = time.Now(), s.client.newRetryPolicy(s.cfg.ResumeTimeout, s.target.shard)
+	l.turn = redialTurn{lost: s.current.conn, since: l.since}
 	if l.since.Sub(s.current.opened) >= stableAfter {
 		s.retry.Reset()
 	}
@@ -82,7 +84,8 @@ func (s *Subscription) resume(ctx context.Context) error {
 	earlier := s.interruption.timeSpent
 	if s.cfg.ResumeTimeout != ResumeForever {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, s.cfg.ResumeTimeout-earlier, ErrResumeTimeout)
+		s.interruption.turn.deadline = began.Add(s.cfg.ResumeTimeout - earlier)
+		ctx, cancel = context.WithDeadlineCause(ctx, s.interruption.turn.deadline, ErrResumeTimeout)
 		defer cancel()
 	}
 	ctx, stop := context.WithCancelCause(ctx)
@@ -149,7 +152,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	s.interruption.addr = "" // use the preferred address for this attempt only
 	t := s.target
 	t.incarnation = s.Incarnation()
-	a, lastAddr, err := s.client.attach(ctx, t, At(s.Position()), addr)
+	a, lastAddr, err := s.reattach(ctx, t, addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 		// If the oldest record precedes the position, a restore lost the records at the position but kept older ones.

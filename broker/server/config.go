@@ -21,6 +21,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport/network"
+	"felix.dev/felix/internal/tuning"
 )
 
 // Config configures a Server. A limit or timeout of zero selects its default, except in TenantLimits.
@@ -154,6 +155,9 @@ type Config struct {
 	Metrics *metrics.Metrics
 	// Log receives the server's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
+
+	// Tuning is for simulations.
+	Tuning tuning.Overrides
 
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
 	// longIdleTimeout is the idle timeout that allows for the longest probe interval.

@@ -54,7 +54,7 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 	c := &connection{Conn: link, srv: s, authenticated: make(chan struct{}), unauthenticated: make(chan struct{}, s.cfg.MaxUnauthenticated)}
 	conn, err := s.svc.Connect(link.Context(), link.RemoteAddr().String(), c)
 	if err != nil {
-		c.close(closeShutdown, "broker shutting down")
+		c.close(closeShutdown, transport.ShutdownReason)
 		return
 	}
 	if peer != "" {
@@ -136,7 +136,7 @@ func (c *connection) RejectProtocol() { c.close(closeNotFelix, "not a felix conn
 // Shutdown implements service.Transport. It flushes first, because closing a connection discards its unsent bytes.
 func (c *connection) Shutdown(ctx context.Context) {
 	c.Flush(ctx)
-	c.close(closeShutdown, "broker shutting down")
+	c.close(closeShutdown, c.shutdownReason())
 }
 
 // IsCancellation implements service.Transport. A QUIC stream error always means that the client cancelled the stream.

@@ -17,6 +17,9 @@ const (
 	probeBudget = 100
 	// maxAnnouncements limits the connections that one sweep notifies of a new interval.
 	maxAnnouncements = 500
+	// Announcements pause for growthPause sweeps after the connections have grown by more than 1/growthShare and
+	// minGrowth in one. They would compete with the handshakes, and soon be outdated.
+	growthShare, minGrowth, growthPause = 50, 200, 3
 	// minSilenceRTTs is the least silence, in round trips, after which a client counts as unresponsive.
 	minSilenceRTTs = 8
 	// closeUnresponsive is the code with which the server closes a connection whose probes have stopped.
@@ -45,17 +48,22 @@ func missedProbesTimeout(interval time.Duration) time.Duration {
 	return 3*max(interval, wire.MinProbeInterval) + 1100*time.Millisecond
 }
 
-// probeSchedule assigns probe intervals to the connections whose clients ask for one.
+// probeSchedule assigns probe intervals and redial spreads to the connections whose clients ask for an interval.
 type probeSchedule struct {
 	longest time.Duration // the longest interval that precedes the server's own keep-alive
 
 	mu       sync.Mutex // guards the fields below and those of each probeState
 	interval time.Duration
 	conns    map[*connection]*probeState
+	swept    int // the number of connections at the last sweep
+	paused   int // the number of sweeps until announcements continue
+	spread   time.Duration
+	stopping bool // see beginShutdown
 }
 
 type probeState struct {
 	wanted, assigned time.Duration
+	spread           time.Duration // the redial spread that the client knows
 	announcing       bool
 	received         uint64        // the packets received at the last sweep; QUIC only
 	silentFor        time.Duration // counted in sweeps, so that a pause of this process closes no connection
@@ -71,20 +79,24 @@ func (p *probeSchedule) intervalFor(st *probeState) time.Duration {
 }
 
 // AssignProbeInterval implements native.ProbeScheduler. Only a connection's first call changes its interval.
-func (c *connection) AssignProbeInterval(wanted time.Duration) time.Duration {
+func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterval {
 	p := c.srv.cfg.probes
 	p.mu.Lock()
 	st := p.conns[c]
 	if st == nil {
-		st = &probeState{wanted: wanted}
+		st = &probeState{wanted: wanted, spread: p.spread}
 		p.conns[c] = st
 		p.interval = probeInterval(len(p.conns), p.interval)
 		st.assigned = p.intervalFor(st)
 	}
-	assigned := st.assigned
+	assigned, spread := st.assigned, st.spread
 	p.mu.Unlock()
 	c.expectProbes(assigned)
-	return assigned
+	return announcement(assigned, spread)
+}
+
+func announcement(interval, spread time.Duration) *wire.ProbeInterval {
+	return &wire.ProbeInterval{IntervalMS: uint32(interval.Milliseconds()), RedialSpreadMS: uint32(spread.Milliseconds())}
 }
 
 // expectProbes postpones a TCP connection's keep-alive until the client's probe is overdue. quic-go fixes the keep-alive
@@ -96,12 +108,20 @@ func (c *connection) expectProbes(interval time.Duration) {
 	}
 }
 
-// sweep returns the QUIC connections whose probes have stopped, and the connections that need a new interval. Call it
-// every udp.PathWatchInterval.
+// sweep returns the QUIC connections whose probes have stopped, and the connections that need a new interval or
+// spread. Call it every udp.PathWatchInterval.
 func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.interval = probeInterval(len(p.conns), p.interval)
+	if !p.stopping {
+		p.spread = p.currentSpread()
+	}
+	p.paused = max(p.paused-1, 0)
+	if len(p.conns)-p.swept > max(minGrowth, p.swept/growthShare) {
+		p.paused = growthPause
+	}
+	p.swept = len(p.conns)
 	for c, st := range p.conns {
 		if c.Context().Err() != nil {
 			delete(p.conns, c)
@@ -119,7 +139,8 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 		switch {
 		case st.silentFor >= timeout:
 			silent = append(silent, c)
-		case !st.announcing && len(outdated) < maxAnnouncements && st.assigned != p.intervalFor(st):
+		case p.paused > 0 || p.stopping || st.announcing || len(outdated) == maxAnnouncements:
+		case st.assigned != p.intervalFor(st) || spreadOutdated(st.spread, p.spread):
 			st.announcing = true
 			outdated = append(outdated, c)
 		}
@@ -135,12 +156,12 @@ func (s *Server) checkProbes() {
 		c.close(closeUnresponsive, "no probe received")
 	}
 	for _, c := range outdated {
-		s.tasks.Go(c.announceProbeInterval)
+		s.tasks.Go(c.announce)
 	}
 }
 
-// announceProbeInterval sends the current interval to the client. After a failure, a later sweep tries again.
-func (c *connection) announceProbeInterval() {
+// announce sends the current interval and spread to the client. After a failure, a later sweep tries again.
+func (c *connection) announce() {
 	p := c.srv.cfg.probes
 	p.mu.Lock()
 	st := p.conns[c]
@@ -148,10 +169,10 @@ func (c *connection) announceProbeInterval() {
 		p.mu.Unlock()
 		return
 	}
-	interval := p.intervalFor(st)
+	interval, spread := p.intervalFor(st), p.spread
 	p.mu.Unlock()
 
-	sent := c.sendOnNewStream(&wire.ProbeInterval{IntervalMS: uint32(interval.Milliseconds())}) == nil
+	sent := c.sendOnNewStream(announcement(interval, spread)) == nil
 	if sent {
 		c.expectProbes(interval)
 	}
@@ -159,7 +180,7 @@ func (c *connection) announceProbeInterval() {
 	defer p.mu.Unlock()
 	st.announcing = false
 	if sent {
-		st.assigned, st.silentFor = interval, 0
+		st.assigned, st.spread, st.silentFor = interval, spread, 0
 	}
 }
 

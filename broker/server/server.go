@@ -137,6 +137,7 @@ func (s *Server) Stats() Stats {
 // "draining". It waits until every admitted publish is committed or rejected, or until ctx ends, and then briefly for
 // clients to read the acknowledgements. Subscriptions continue until their shards are closed.
 func (s *Server) Drain(ctx context.Context) error {
+	s.cfg.probes.beginShutdown(false)
 	s.svc.BeginShutdown()
 	s.StopAccepting()
 	return s.svc.Drain(ctx)

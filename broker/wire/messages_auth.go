@@ -44,6 +44,9 @@ type AuthOK struct {
 	PublishWindow    *uint32    `json:"publish_window,omitempty"`
 	// ProbeIntervalMS responds to Auth.ProbeIntervalMS. The client must send a probe after this long without traffic.
 	ProbeIntervalMS uint32 `json:"probe_interval_ms,omitempty"`
+	// RedialSpreadMS accompanies ProbeIntervalMS on a broker with many subscribers. If the broker stops, they should
+	// spread their dials over this time.
+	RedialSpreadMS uint32 `json:"redial_spread_ms,omitempty"`
 }
 
 // MessageType returns "auth_ok".

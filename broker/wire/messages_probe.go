@@ -9,10 +9,14 @@ const (
 	MaxProbeInterval = 25 * time.Second
 )
 
-// ProbeInterval changes the interval that AuthOK.ProbeIntervalMS assigned. The broker sends it as the only message of a
+// MaxRedialSpread is the limit of AuthOK.RedialSpreadMS.
+const MaxRedialSpread = 25 * time.Second
+
+// ProbeInterval changes AuthOK.ProbeIntervalMS and AuthOK.RedialSpreadMS. The broker sends it as the only message of a
 // unidirectional stream. If several arrive, the one with the highest stream ID applies.
 type ProbeInterval struct {
-	IntervalMS uint32 `json:"interval_ms"`
+	IntervalMS     uint32 `json:"interval_ms"`
+	RedialSpreadMS uint32 `json:"redial_spread_ms,omitempty"`
 }
 
 // MessageType returns "probe_interval".

@@ -2,13 +2,15 @@ package tuning
 
 import "time"
 
-// Overrides replaces a broker's storage limits and its host's clock. A zero field selects the default.
+// Overrides replaces a broker's limits and its host's clock. A zero field selects the default.
 type Overrides struct {
 	// WALFileBytes and WALMaxBytes override FileBytes and MaxBytes in wal.Config.
 	WALFileBytes, WALMaxBytes int64
 	// SnapshotEntries and TrailingBytes override the fields of the same names in quorum.NodeConfig.
 	SnapshotEntries uint64
 	TrailingBytes   int64
+	// RedialCost is what each subscriber adds to the redial spread, whatever its transport and the number of cores.
+	RedialCost time.Duration
 	// HostClock replaces time.Now as the host's clock. The broker checks it for jumps, unlike broker.Config.Now.
 	HostClock func() time.Time
 }

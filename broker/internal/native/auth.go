@@ -12,8 +12,10 @@ const metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
 
 // ProbeScheduler is a Link that tells its client how often to probe an idle connection.
 type ProbeScheduler interface {
-	// AssignProbeInterval returns the connection's interval, given the shortest one that the client wants.
-	AssignProbeInterval(wanted time.Duration) time.Duration
+	// AssignProbeInterval returns the connection's interval and redial spread, given the shortest interval that the client wants.
+	AssignProbeInterval(wanted time.Duration) *wire.ProbeInterval
+	// ClosesWithSpread reports whether a shutdown will close the connection with a redial spread.
+	ClosesWithSpread() bool
 }
 
 // authenticate serves the first frame of a stream.
@@ -44,7 +46,8 @@ func (s *session) authenticate(m *wire.Auth) error {
 	}
 	ok.PublishWindow = s.grantWindow()
 	if link, schedules := s.conn.Link.(ProbeScheduler); schedules && m.ProbeIntervalMS > 0 {
-		ok.ProbeIntervalMS = uint32(link.AssignProbeInterval(time.Duration(m.ProbeIntervalMS) * time.Millisecond).Milliseconds())
+		assigned := link.AssignProbeInterval(time.Duration(m.ProbeIntervalMS) * time.Millisecond)
+		ok.ProbeIntervalMS, ok.RedialSpreadMS = assigned.IntervalMS, assigned.RedialSpreadMS
 	}
 	return s.respond(ok, nil)
 }

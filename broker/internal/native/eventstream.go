@@ -55,6 +55,10 @@ func (e *eventStream) CancelWrite(code quic.StreamErrorCode) {
 		ctx, cancel := context.WithTimeout(e.Context(), resetFlushTimeout)
 		e.link.Flush(ctx)
 		cancel()
+		// A reset would make thousands of clients subscribe again at once, only to be rejected.
+		if link, ok := e.link.(ProbeScheduler); ok && link.ClosesWithSpread() {
+			return
+		}
 	}
 	e.SendStream.CancelWrite(code)
 }

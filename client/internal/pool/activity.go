@@ -3,11 +3,13 @@ package pool
 import (
 	"errors"
 	"io"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -22,7 +24,10 @@ type usage struct {
 	records                   pauseDetector
 	interval                  time.Duration // the probe interval that the broker assigned, or 0
 	intervalStream            quic.StreamID // the stream that carried interval
-	resumedAt                 time.Time     // when the process last woke from a suspension
+	spread                    time.Duration // the redial spread that the broker assigned with interval
+	spreadSince               time.Time
+	spreadPhase               float64   // see untilRedialSlot
+	resumedAt                 time.Time // when the process last woke from a suspension
 }
 
 // activity records a connection's usage, and wakes a sleeping monitor if the usage calls for an earlier probe. The zero
@@ -83,11 +88,15 @@ func (a *activity) recordRead() {
 	}
 }
 
-// SetProbeInterval applies an interval that the broker assigned, unless a stream with a higher ID has carried another.
-func (cn *Conn) SetProbeInterval(d time.Duration, carrier quic.StreamID) {
+// SetProbeInterval applies an interval and a redial spread that the broker assigned, unless a stream with a higher ID
+// has carried others.
+func (cn *Conn) SetProbeInterval(m *wire.ProbeInterval, carrier quic.StreamID) {
+	d := time.Duration(m.IntervalMS) * time.Millisecond
 	cn.activity.update(func(u *usage) {
 		if d > 0 && carrier >= u.intervalStream {
 			u.interval, u.intervalStream = min(max(d, silenceInterval), maxProbeInterval), carrier
+			u.spread = time.Duration(m.RedialSpreadMS) * time.Millisecond
+			u.spreadSince, u.spreadPhase = time.Now(), rand.Float64() //nolint:gosec // jitter
 		}
 	})
 }

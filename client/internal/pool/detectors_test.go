@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 func TestProbePlan(t *testing.T) {
@@ -32,12 +34,12 @@ func TestProbePlan(t *testing.T) {
 
 func TestLatestProbeIntervalApplies(t *testing.T) {
 	var cn Conn
-	cn.SetProbeInterval(5*time.Second, 7)
-	cn.SetProbeInterval(10*time.Second, 3)
+	cn.SetProbeInterval(&wire.ProbeInterval{IntervalMS: 5000}, 7)
+	cn.SetProbeInterval(&wire.ProbeInterval{IntervalMS: 10_000}, 3)
 	if got := cn.ProbeInterval(); got != 5*time.Second {
 		t.Errorf("got %v after a reordered message", got)
 	}
-	cn.SetProbeInterval(time.Hour, 11)
+	cn.SetProbeInterval(&wire.ProbeInterval{IntervalMS: 3_600_000}, 11)
 	if got := cn.ProbeInterval(); got != maxProbeInterval {
 		t.Errorf("got %v, want the limit", got)
 	}

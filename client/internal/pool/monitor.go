@@ -99,7 +99,7 @@ func (m *monitor[C]) step(now time.Time, othersKnown bool) time.Duration {
 		m.checkPath(now, stats)
 		if othersKnown && m.silence.shouldCheckPort(stats) && dialer.PortClosed(m.quic.Context(), m.pool.cfg.Network, m.quic.RemoteAddr().String()) &&
 			m.quic.ConnectionStats().PacketsReceived == stats.PacketsReceived {
-			m.conn.Close("broker's port is closed")
+			m.conn.Close(reasonPortClosed)
 		}
 	}
 	if m.ProbeInterval == 0 {
@@ -192,7 +192,7 @@ func (m *monitor[C]) checkPath(now time.Time, stats quic.ConnectionStats) {
 	}
 }
 
-const reasonUnresponsive = "broker is unresponsive"
+const reasonUnresponsive, reasonPortClosed = "broker is unresponsive", "broker's port is closed"
 
 // awaitResponse acts on a broker that has not responded yet.
 func (m *monitor[C]) awaitResponse(now time.Time, u *usage, stats quic.ConnectionStats, silent, othersKnown bool) {

@@ -91,6 +91,7 @@ type Pool[C Member] struct {
 	dials        map[string]*dialAttempt // by target address, with "" for any broker
 	addresses    *addressBook
 	reachability reachability
+	lastResponse time.Time // when a broker last responded to a dial
 	closed       bool
 }
 
@@ -312,6 +313,9 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 		}
 		p.mu.Lock()
 		delete(p.dials, target)
+		if brokerResponded(err) {
+			p.lastResponse = time.Now()
+		}
 		if !p.cfg.IsFinal(err) {
 			p.recordDial(addrs, cn, err)
 		}

@@ -1,0 +1,59 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// redialTurn spreads the dials of a stopped broker's subscribers, so that brokers can serve them without a backlog.
+type redialTurn struct {
+	lost  *conn     // the connection of the previous event stream
+	since time.Time // when that stream ended
+	// deadline is when the subscription stops trying to resume, or zero if it never does.
+	deadline time.Time
+	// at is when the next attempt may dial, or zero if no attempt is waiting. It outlasts the read call that set it.
+	at time.Time
+}
+
+// errNotRedialTurn ends an attempt that needs a dial before its turn.
+var errNotRedialTurn = errors.New("waiting for a turn to reconnect")
+
+// postpones reports whether an attempt must wait before it connects to addr, and records until when. An attempt does
+// not wait if that would leave too little time to resume. A nil turn never waits.
+func (r *redialTurn) postpones(addr string) bool {
+	if r == nil {
+		return false
+	}
+	c := r.lost.client
+	delay := c.pool.RedialDelay(&r.lost.Conn, r.since, addr)
+	if delay == 0 || !r.deadline.IsZero() && time.Until(r.deadline) < delay+c.cfg.DialTimeout {
+		return false
+	}
+	r.at = time.Now().Add(delay)
+	return true
+}
+
+// reattach makes one attempt to subscribe at the current position. If the attempt needs a dial, it waits for its turn
+// and then starts again, because a redirect may be outdated by then.
+func (s *Subscription) reattach(ctx context.Context, t subscribeTarget, addr string) (*attachment, string, error) {
+	turn := &s.interruption.turn
+	if turn.at.IsZero() {
+		paced := t
+		paced.turn = turn
+		a, lastAddr, err := s.client.attach(ctx, paced, At(s.Position()), addr)
+		if !errors.Is(err, errNotRedialTurn) {
+			return a, lastAddr, err
+		}
+	}
+	select {
+	case <-time.After(time.Until(turn.at)):
+	case <-ctx.Done():
+		return nil, "", context.Cause(ctx)
+	}
+	a, lastAddr, err := s.client.attach(ctx, t, At(s.Position()), addr)
+	if ctx.Err() == nil {
+		turn.at = time.Time{}
+	}
+	return a, lastAddr, err
+}

@@ -1,0 +1,28 @@
+package transport
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/quic-go/quic-go"
+)
+
+// ShutdownReason is the reason with which a stopping server closes its connections, with code 0.
+const ShutdownReason = "broker shutting down"
+
+const spreadPrefix = ShutdownReason + "; reconnect within "
+
+// ShutdownReasonWithSpread returns a close reason that replaces the client's redial spread.
+func ShutdownReasonWithSpread(spread time.Duration) string { return spreadPrefix + spread.String() }
+
+// SpreadOfShutdown returns the redial spread in a connection's error. ok is false if it has none.
+func SpreadOfShutdown(err error) (spread time.Duration, ok bool) {
+	closed, ok := errors.AsType[*quic.ApplicationError](err)
+	if !ok {
+		return 0, false
+	}
+	text, ok := strings.CutPrefix(closed.ErrorMessage, spreadPrefix)
+	spread, err = time.ParseDuration(text)
+	return spread, ok && err == nil && spread >= 0
+}
