@@ -104,6 +104,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 		}))
 		if err == nil {
 			if last := cn.acceptedToken.Swap(&token); last == nil || *last != token {
+				c.tokens.Accept()
 				signal(c.tokenReplaced)
 			}
 		}

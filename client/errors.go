@@ -140,6 +140,9 @@ func (e *LostError) Error() string {
 	if !e.Resumable {
 		return fmt.Sprintf("felix: subscription lost, and the stream has no offsets to resume from: %v", e.Err)
 	}
+	if codeOf(e.Err) == wire.CodeNotFound {
+		return fmt.Sprintf("felix: subscription lost, because the stream no longer exists: %v", e.Err)
+	}
 	return fmt.Sprintf("felix: subscription lost; subscribe again at offset %d: %v", e.Position, e.Err)
 }
 

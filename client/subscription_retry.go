@@ -64,7 +64,7 @@ func (p *retryPolicy) transient(err error) bool {
 	if retryable(err) || isA[*tokencache.SourceError](err) {
 		return true
 	}
-	return p.forever && codeOf(err) == wire.CodeUnauthenticated && p.tokens.Renewable() && !p.tokens.RejectedExpiry().IsZero()
+	return p.forever && codeOf(err) == wire.CodeUnauthenticated && p.tokens.AwaitsRenewal()
 }
 
 // shardUnknown reports whether err may come from a broker that has not yet learned of an added shard. The shard has

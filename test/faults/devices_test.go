@@ -350,3 +350,26 @@ func TestQuietSubscriptionResumesWithShortReads(t *testing.T) {
 		}
 	})
 }
+
+func TestDeviceWithSlowClockWaitsForNewToken(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		e := newDeviceEnv(t)
+		var token atomic.Pointer[string]
+		token.Store(new(e.mint(time.Hour)))
+		c := e.device(e.core, func(c *client.Config) {
+			c.TokenSource = func(context.Context) (string, error) { return *token.Load(), nil }
+		})
+		sub := subscribe(t, c, e.stream, client.SubscribeConfig{})
+		var reading errgroup.Group
+		reading.Go(func() error { return (&reader{sub: sub}).until(outlasting(t, 10*time.Minute), 1) })
+		e.setOffline(true)
+		e.publishRecords(1)
+		e.core.StepClock(2 * time.Hour)
+		time.Sleep(3 * time.Minute)
+		e.setOffline(false)
+		time.Sleep(3 * time.Minute)
+		token.Store(new(e.mint(4 * time.Hour)))
+		testkit.Must(t, reading.Wait())
+	})
+}

@@ -219,3 +219,24 @@ func TestFollowShardsAfterFailover(t *testing.T) {
 		testkit.Must(t, awaitShard(t, results, 3*time.Second).err)
 	})
 }
+
+// A broker watches at most 256 streams for a connection. The client polls the others, as it does with an older broker.
+func TestFollowShardsPollsBeyondWatchLimit(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		e := newDeviceEnv(t)
+		c := e.device(e.core, func(c *client.Config) { c.Transport = client.TransportTCP })
+		config := func(uint32) client.SubscribeConfig { return client.SubscribeConfig{} }
+		for i := range 256 {
+			follow(t, c, e.create(fmt.Sprint("other", i), memory), config)
+		}
+		time.Sleep(time.Second)
+		results, before := follow(t, c, e.stream, config), e.cluster.Net.Writes(deviceHost)
+		time.Sleep(10 * time.Second)
+		if writes := e.cluster.Net.Writes(deviceHost) - before; writes < 9 {
+			t.Errorf("%d writes in 10s, want a request every second", writes)
+		}
+		e.setShards(2)
+		testkit.Must(t, awaitShard(t, results, 1500*time.Millisecond).err)
+	})
+}

@@ -29,6 +29,8 @@ type Cache struct {
 	renewAt  time.Time // guarded by mu; when Refresh calls the source, or zero for never
 
 	rejectedExpiry time.Time // guarded by mu; see RejectedExpiry
+	mayHaveExpired bool      // guarded by mu; see AwaitsRenewal
+	everAccepted   bool      // guarded by mu
 }
 
 // New returns a Cache that uses the first of these that is set: the source function, the file path, the static token.
@@ -94,9 +96,11 @@ func (t *Cache) Get(ctx context.Context) (string, error) {
 func (t *Cache) Reject(token string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.rejectedExpiry = expiryOf(token); t.now().Before(t.rejectedExpiry) {
+	issued, expires := validityOf(token)
+	if t.rejectedExpiry = expires; t.now().Before(expires) {
 		t.rejectedExpiry = time.Time{}
 	}
+	t.mayHaveExpired = !expires.IsZero() && (t.everAccepted || !t.now().Before(expires) || t.now().Before(issued))
 	if !t.Renewable() {
 		return false
 	}
@@ -107,6 +111,22 @@ func (t *Cache) Reject(token string) bool {
 		t.fallback = ""
 	}
 	return true
+}
+
+// Accept records that a broker has accepted a token.
+func (t *Cache) Accept() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.everAccepted = true
+}
+
+// AwaitsRenewal reports whether the last rejected token may have expired and can be replaced. Brokers do not reveal why
+// they reject a token, and the local clock may be behind. A token that looks valid therefore counts too if it was
+// issued in the future, or if an earlier success shows that the client is configured correctly.
+func (t *Cache) AwaitsRenewal() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.Renewable() && t.mayHaveExpired
 }
 
 // Renewable reports whether there is a token source or file.
@@ -163,7 +183,8 @@ func (t *Cache) MayRecover(reason string) bool {
 // set makes token the current one. The caller holds mu.
 func (t *Cache) set(token string) {
 	if token != t.current {
-		t.current, t.expires = token, expiryOf(token)
+		t.current = token
+		_, t.expires = validityOf(token)
 	}
 	t.rereadAt, t.renewAt = t.now().Add(fileTokenAge), nextRenewal(t.now(), t.expires)
 }
@@ -181,11 +202,17 @@ func nextRenewal(now, expires time.Time) time.Time {
 	return now.Add(left / 4 * 3)
 }
 
-// expiryOf returns a JWT's unverified exp claim, or zero if there is none.
-func expiryOf(token string) time.Time {
+// validityOf returns a JWT's unverified iat and exp claims. A missing claim is zero.
+func validityOf(token string) (issued, expires time.Time) {
 	var claims jwt.RegisteredClaims
-	if _, _, err := jwt.NewParser().ParseUnverified(token, &claims); err != nil || claims.ExpiresAt == nil {
-		return time.Time{}
+	if _, _, err := jwt.NewParser().ParseUnverified(token, &claims); err != nil {
+		return issued, expires
 	}
-	return claims.ExpiresAt.Time
+	if claims.IssuedAt != nil {
+		issued = claims.IssuedAt.Time
+	}
+	if claims.ExpiresAt != nil {
+		expires = claims.ExpiresAt.Time
+	}
+	return issued, expires
 }

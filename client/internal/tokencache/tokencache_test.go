@@ -96,3 +96,26 @@ func TestTokensFromAFile(t *testing.T) {
 		t.Error("a refused token was used on")
 	}
 }
+
+func TestRenewalIsAwaitedIfTheClockMayBeBehind(t *testing.T) {
+	for _, tt := range []struct {
+		issued, expires time.Duration
+		accepted, want  bool
+	}{
+		{-time.Hour, -time.Minute, false, true},
+		{time.Hour, 2 * time.Hour, false, true},
+		{-time.Hour, time.Hour, true, true},
+		{-time.Hour, time.Hour, false, false},
+	} {
+		claims := jwt.MapClaims{"iat": time.Now().Add(tt.issued).Unix(), "exp": time.Now().Add(tt.expires).Unix()}
+		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte("key"))
+		testkit.Must(t, err)
+		tokens := New(nil, "token", "")
+		if tt.accepted {
+			tokens.Accept()
+		}
+		if tokens.Reject(token); tokens.AwaitsRenewal() != tt.want {
+			t.Errorf("%+v: got the opposite", tt)
+		}
+	}
+}
