@@ -320,10 +320,10 @@ func (c *Config) Validate() error {
 	if s := d.Streams.Fsync; s != fsyncAlways && s != fsyncInterval {
 		fail("streams: fsync %q: must be %s or %s", s, fsyncAlways, fsyncInterval)
 	}
-	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 || c.Limits.MaxStreams < 0 {
-		fail("streams.fsync_every, streams.segment_bytes, shutdown_timeout and limits.streams must not be negative")
+	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 {
+		fail("streams.fsync_every, streams.segment_bytes and shutdown_timeout must not be negative")
 	}
-	if n := c.Limits.MemoryBytes; n != 0 && n < minMemoryBytes {
+	if n := c.Limits.MemoryBytes; n > 0 && n < minMemoryBytes {
 		fail("limits.memory_bytes %d: must be at least 16MiB", n)
 	}
 	if c.DiskReserveBytes > 0 && c.DiskReserveBytes < minReserve {
@@ -337,6 +337,7 @@ func (c *Config) Validate() error {
 	if s := d.shardConfig(); s.Validate() != nil {
 		errs = append(errs, s.Validate())
 	}
+	errs = append(errs, d.Limits.clearNegative())
 	if err := d.serverConfig().ValidateLimits(); err != nil {
 		errs = append(errs, err)
 	}

@@ -31,7 +31,7 @@ func cacheRemedy(err error) string {
 		return "check the name with 'felix cache list'"
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "the write may have been applied"
-	case errors.As(err, new(*client.CursorError)), errors.As(err, new(*client.LostError)):
+	case errors.As(err, new(*client.CursorError)), errors.As(err, new(*client.LostError)), errors.As(err, new(*client.LaggedError)):
 		return "run the command again"
 	}
 	return ""

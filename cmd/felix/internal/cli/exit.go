@@ -103,7 +103,8 @@ func describeError(err error) string {
 	return text
 }
 
-// oneLine joins the lines of an error, such as one from errors.Join, and removes its package prefixes.
+// oneLine joins the lines of an error, such as one from errors.Join, and removes its package prefixes and
+// transport jargon.
 func oneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
 	for i, line := range lines {
@@ -111,17 +112,48 @@ func oneLine(err error) string {
 		for again := packagePrefix.ReplaceAllString(line, "$1"); again != line; again = packagePrefix.ReplaceAllString(line, "$1") {
 			line = again
 		}
-		lines[i] = repeatedUnreachable.ReplaceAllString(line, "$1")
+		lines[i] = line
 	}
-	return usertext.Escape(strings.Join(lines, "; "))
+	text := strings.Join(lines, "; ")
+	if before, after, ok := strings.Cut(text, unreachablePrefix); ok {
+		text = before + unreachablePrefix + repeatedUnreachable.ReplaceAllString(after, "")
+	}
+	for _, w := range transportWording {
+		text = w.pattern.ReplaceAllString(text, w.plain)
+	}
+	return usertext.Escape(text)
 }
 
 var (
 	// packagePrefix matches the package names that start error messages.
 	packagePrefix = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
-	// repeatedUnreachable matches the doubled "no broker can be reached" message that a single address produces.
-	repeatedUnreachable = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
+	// repeatedUnreachable matches the prefix that each address of a ConnectError repeats.
+	repeatedUnreachable = regexp.MustCompile(`(?:\S+:\d+: )?` + unreachablePrefix)
 )
+
+const unreachablePrefix = "no broker can be reached: "
+
+// transportWording replaces the messages of quic-go's errors, which the TCP transport also returns.
+var transportWording = []struct {
+	pattern *regexp.Regexp
+	plain   string
+}{
+	{regexp.MustCompile(`stream \d+ canceled by remote with error code \d+`), "interrupted by the broker"},
+	{regexp.MustCompile(`stream \d+ canceled by local with error code \d+`), "interrupted by the client"},
+	{regexp.MustCompile(`Application error 0x[0-9a-f]+ \(remote\)`), "the broker closed the connection"},
+	{regexp.MustCompile(`Application error 0x[0-9a-f]+ \(local\)`), "the client closed the connection"},
+	{regexp.MustCompile(`CONNECTION_REFUSED \(remote\)`), "the broker refused the connection"},
+	{regexp.MustCompile(`CRYPTO_ERROR 0x[0-9a-f]+ \((?:local|remote)\)`), "the TLS handshake failed"},
+	{regexp.MustCompile(`received a stateless reset`), "the broker no longer knows the connection, probably after a restart"},
+}
+
+// resumeCursorError reports that a running subscription could not resume, because its next record was removed.
+type resumeCursorError struct {
+	error
+	shardFlag string // " --shard N" if the stream has several shards
+}
+
+func (e resumeCursorError) Unwrap() error { return e.error }
 
 // remedy returns a suggested fix for err, or "" if there is none.
 func remedy(err error) string {
@@ -130,6 +162,7 @@ func remedy(err error) string {
 		lost        *client.LostError
 		lagged      *client.LaggedError
 		cursor      *client.CursorError
+		resuming    resumeCursorError
 		certificate x509.UnknownAuthorityError
 		hostname    x509.HostnameError
 		network     net.Error
@@ -150,6 +183,10 @@ func remedy(err error) string {
 		return cacheRemedy(err)
 	case errors.Is(err, client.ErrStreamRecreated):
 		return "use --from earliest to read the new stream"
+	case errors.As(err, &resuming) && errors.As(err, &cursor):
+		return fmt.Sprintf("use --from %d%s, or pass --skip-lost to continue after such a loss", cursor.Available, resuming.shardFlag)
+	case errors.As(err, &lost) && codeOf(err) == wire.CodeNotFound:
+		return ""
 	case errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/quic-go/quic-go"
 	"github.com/spf13/cobra"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -148,5 +150,35 @@ func TestSubscriberIsAdvisedToRenewItsToken(t *testing.T) {
 	cause := errors.Join(errors.New("reset"), &client.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal})
 	if got := remedy(&client.LostError{Position: 7, Resumable: true, Err: cause}); got != "renew the token, then use --from 7" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestErrorsAvoidTransportJargon(t *testing.T) {
+	unreachable := func(errs ...error) error { return &client.ConnectError{Errs: errs} }
+	for want, err := range map[string]error{
+		"interrupted by the broker":                      &quic.StreamError{StreamID: 3, ErrorCode: 1, Remote: true},
+		"the broker closed the connection: at its limit": &quic.ApplicationError{ErrorCode: 6, Remote: true, ErrorMessage: "at its limit"},
+		"the broker refused the connection":              &quic.TransportError{ErrorCode: quic.ConnectionRefused, Remote: true},
+		"no broker can be reached: 10.0.0.1:1: down; 10.0.0.2:1: down": unreachable(
+			fmt.Errorf("a:1: %w", unreachable(errors.New("10.0.0.1:1: down"))), fmt.Errorf("b:1: %w", unreachable(errors.New("10.0.0.2:1: down")))),
+	} {
+		if got := oneLine(err); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestCacheErrorsDoNotSuggestFrom(t *testing.T) {
+	for _, err := range []error{&client.LaggedError{}, &client.CursorError{}, &client.LostError{Resumable: true, Err: errors.New("lost")}} {
+		if got := remedy(cacheError{err}); got != "run the command again" {
+			t.Errorf("%T: got %q", err, got)
+		}
+	}
+}
+
+func TestNegativeLimitNamesItsKey(t *testing.T) {
+	cfg := broker.Config{Limits: broker.Limits{ConnectionsPerAddress: -1}}
+	if err := cfg.Validate(); err == nil || !strings.Contains(oneLine(err), "limits.connections_per_address must not be negative") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -127,7 +127,8 @@ func mayConnectLater(err error, expiredToken bool) bool {
 	}
 }
 
-// tokenFileExpired reports whether the token comes from a file and has expired.
+// tokenFileExpired reports whether the token comes from a file and may have expired. If the token was issued in the
+// future, the local clock is behind and cannot show that.
 func (a *app) tokenFileExpired() bool {
 	if a.existingClient != nil {
 		return false
@@ -137,7 +138,7 @@ func (a *app) tokenFileExpired() bool {
 		return false
 	}
 	token, err := parseTokenUnverified(s.Token.Value)
-	return err == nil && !token.Expires.IsZero() && token.Expires.Before(time.Now())
+	return err == nil && !token.Expires.IsZero() && (token.Expires.Before(time.Now()) || token.IssuedAt.After(time.Now()))
 }
 
 func codeOf(err error) wire.Code {

@@ -84,7 +84,7 @@ func TestCommandsOutlastOutage(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 
 		plain.expect(t, time.Second, 1, "", "--resume-timeout forever", "use --from 0")
-		shortWatch.expect(t, time.Second, 1, "", "--resume-timeout forever")
+		shortWatch.expect(t, time.Second, 1, "", "--resume-timeout forever", "run the command again")
 		limited.expect(t, time.Second, 1, "", "no connection within 10")
 		noResume.expect(t, time.Second, 1, "", "no broker can be reached")
 		for _, cmd := range stopped {
@@ -190,7 +190,10 @@ func TestSubReportsChangesDuringOutage(t *testing.T) {
 		if !strings.Contains(skipping.err.String(), "# warning: the stream was deleted and recreated") {
 			t.Errorf("--skip-lost did not report the new stream: %s", skipping.err.String())
 		}
-		deleted.expect(t, 2*time.Minute, 1, "")
-		trimmed.expect(t, 2*time.Minute, 1, "")
+		deleted.expect(t, 2*time.Minute, 1, "", "the stream no longer exists")
+		if text := deleted.err.String(); strings.Contains(text, "--from") {
+			t.Errorf("a position was suggested for a deleted stream: %s", text)
+		}
+		trimmed.expect(t, 2*time.Minute, 1, "", "use --from 1, or pass --skip-lost")
 	})
 }

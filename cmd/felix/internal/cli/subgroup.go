@@ -33,13 +33,9 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 
 // consume prints a group's records, and acknowledges each after it has reached standard output.
 func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
 	began := time.Now()
-	if r.opts.timeout > 0 {
-		r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
-		defer r.idleTimer.Stop()
-	}
+	ctx, end := r.withIdleTimeout(ctx)
+	defer end(nil)
 	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", OnError: func(err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -76,13 +77,22 @@ func (r *subRun) notice(format string, args ...any) {
 	}
 }
 
-func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) error {
+// withIdleTimeout returns a context that ends with errIdle when no record has been printed for --timeout.
+func (r *subRun) withIdleTimeout(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
-	if r.opts.timeout > 0 {
-		r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
-		defer r.idleTimer.Stop()
+	if r.opts.timeout == 0 {
+		return ctx, end
 	}
+	r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
+	return ctx, func(cause error) {
+		r.idleTimer.Stop()
+		end(cause)
+	}
+}
+
+func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) error {
+	ctx, end := r.withIdleTimeout(ctx)
+	defer end(nil)
 	subs := make([]*client.Subscription, 0, len(shards))
 	defer func() {
 		for _, s := range subs {
@@ -240,6 +250,13 @@ func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard ui
 	live := s.LiveOffset()
 	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
+		if cursor, ok := errors.AsType[*client.CursorError](err); ok && cursor.Reason == wire.CursorTooOld {
+			e := resumeCursorError{error: err}
+			if r.sharded.Load() || shard > 0 {
+				e.shardFlag = fmt.Sprintf(" --shard %d", shard)
+			}
+			return e
+		}
 		if err != nil {
 			return err
 		}
