@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"testing"
 	"time"
 
@@ -22,10 +21,11 @@ import (
 
 // BenchmarkShardMove moves a Durable shard between two brokers on loopback, without a throttle, while one publisher
 // waits for each acknowledgement. pause-ms is the duration of the publish that spans the handover. slowest-ms is the
-// longest publish of the whole move, which includes contention for the disk that both brokers share. Both are medians
-// over the moves. The benchmark needs 5 GiB in the temporary directory:
+// longest publish of the whole move, which includes contention for the disk that both brokers share. Both are means
+// over the moves. Use an even count, because the direction of a move affects its pause.
+// The benchmark needs 5 GiB in the temporary directory:
 //
-//	go test -run '^$' -bench ShardMove -benchtime 3x ./broker
+//	go test -run '^$' -bench ShardMove -benchtime 4x ./broker
 func BenchmarkShardMove(b *testing.B) {
 	for _, mebibytes := range []int{200, 2048} {
 		b.Run(fmt.Sprint(mebibytes, "MiB"), func(b *testing.B) {
@@ -40,16 +40,14 @@ func BenchmarkShardMove(b *testing.B) {
 				testkit.Must(b, err)
 			}
 			testkit.Must(b, p.Flush(b.Context()))
-			var pauses, slowest []time.Duration
+			var pauses, slowest time.Duration
 			for b.Loop() {
 				pause, longest := moveWhilePublishing(b, brokers, p)
 				b.Logf("pause %v, slowest publish %v", pause, longest)
-				pauses, slowest = append(pauses, pause), append(slowest, longest)
+				pauses, slowest = pauses+pause, slowest+longest
 			}
-			for unit, all := range map[string][]time.Duration{"pause-ms": pauses, "slowest-ms": slowest} {
-				slices.Sort(all)
-				b.ReportMetric(all[len(all)/2].Seconds()*1000, unit)
-			}
+			b.ReportMetric(pauses.Seconds()*1000/float64(b.N), "pause-ms")
+			b.ReportMetric(slowest.Seconds()*1000/float64(b.N), "slowest-ms")
 		})
 	}
 }

@@ -261,7 +261,8 @@ func (p *Place) retryLater(now time.Time, err error) {
 }
 
 const (
-	minRetryDelay = 10 * time.Millisecond
+	// minRetryDelay is short, because a publish often reaches a shard's new owner just before the shard is open.
+	minRetryDelay = 2 * time.Millisecond
 	maxRetryDelay = 250 * time.Millisecond
 )
 
