@@ -110,6 +110,7 @@ func (m *member) open(ctx context.Context) error {
 		Peer: m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
 		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Clock: b.clock, Log: b.log,
 		Measure:     m.measure,
+		StateMemory: b.env.StateMemory,
 		CheckShards: func() error { return raft.CheckReplicas(b.cfg.FS, b.cfg.DataDir) },
 	})
 	if err != nil {
@@ -211,6 +212,7 @@ func (m *member) start(ctx context.Context) error {
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
 	m.tasks.Go(func() { m.watchCluster(running) })
 	m.tasks.Go(func() { m.transfers.Run(running) })
+	m.tasks.Go(func() { m.cluster.WatchStateMemory(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return err
 	}

@@ -118,7 +118,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 	for _, s := range []string{
 		`felix_shard_problems{problem="database"}`, `felix_publish_requests_total{result="quorum_timeout"}`, `felix_publish_requests_total{result="leadership_lost"}`,
 		`felix_publish_requests_total{result="unacknowledged"}`, `felix_publish_shed_total{reason="partial_frames"}`,
-		"felix_handshakes_deferred_total", // TestWaitForAHandshakeTurnIsLimited in package server checks it
+		`felix_shard_problems{problem="memory"}`, // TestStandaloneBrokerStartsWithMoreStateThanMemory checks it
+		"felix_handshakes_deferred_total",        // TestWaitForAHandshakeTurnIsLimited in package server checks it
 		`felix_subscriptions_ended_total{reason="moved"}`, `felix_subscriptions_ended_total{reason="deposed"}`,
 	} {
 		w.moved[s] = true

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/internal/inventory"
 )
@@ -57,6 +58,7 @@ func (b *Broker) openEnv(context.Context) error {
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics, Log: b.log,
+		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID),
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/internal/wallclock"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/quorum"
@@ -79,6 +80,8 @@ type Config struct {
 	Measure func() (Measurement, bool)
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool
+	// StateMemory, if set, is reported to the peers, which then propose no state that this broker cannot store.
+	StateMemory *statemem.Pool
 	// Clock is the wall clock to compare with the peers' clocks. The caller must run its background loop. The default
 	// clock reads Now and persists nothing.
 	Clock *wallclock.Clock

@@ -94,7 +94,7 @@ func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 			return false
 		}
 		own := lastReports[node].report.group(group)
-		if own == nil || own.Stuck != "" || group != catalog.MetadataGroup && lastReports[node].report.DiskFull {
+		if own == nil || own.Stuck != "" || own.Unloaded > 0 || group != catalog.MetadataGroup && lastReports[node].report.DiskFull {
 			return false
 		}
 		leader, _, ok := c.Leader(group)

@@ -5,6 +5,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/internal/wallclock"
 	"felix.dev/felix/broker/quorum"
 )
@@ -74,6 +75,8 @@ type report struct {
 	Facts     json.RawMessage            `json:"facts,omitempty"` // from Config.Facts
 	Load      *loadReport                `json:"load,omitempty"`  // nil if the broker's release does not measure load
 
+	StateMemory *statemem.Usage `json:"state_memory,omitempty"`
+
 	DiskFull    bool                `json:"disk_full,omitempty"`
 	Resigned    bool                `json:"resigned,omitempty"` // the broker is shutting down and must not lead
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
@@ -91,6 +94,7 @@ type groupReport struct {
 	Stuck     string         `json:"stuck,omitempty"`     // why the replica cannot make progress
 	Restoring bool           `json:"restoring,omitempty"` // a snapshot is being installed
 	Crowded   bool           `json:"crowded,omitempty"`   // the replica has too many subscribers to redirect at once
+	Unloaded  int            `json:"unloaded,omitempty"`  // number of shards whose state does not fit in memory
 	Next      string         `json:"next,omitempty"`      // the pending membership step; set only by the leader
 	Members   []memberReport `json:"members,omitempty"`   // set only by the leader
 }

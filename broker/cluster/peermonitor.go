@@ -18,6 +18,8 @@ import (
 type peerMonitor struct {
 	c           *Cluster
 	anyDiskFull atomic.Bool // whether any peer's last report has DiskFull set
+	// leastStateMemory is the least free memory for shard state that any peer has reported.
+	leastStateMemory atomic.Pointer[int64]
 
 	mu      sync.Mutex
 	reports map[string]lastReport // by node
@@ -175,6 +177,7 @@ func (n *peerMonitor) recordReport(r *report) {
 		}
 		n.reports[r.Node] = last
 		n.updateAnyDiskFull()
+		n.updateLeastStateMemory()
 	}
 	n.mu.Unlock()
 	n.syncPollers()

@@ -24,6 +24,7 @@ func (c *Cluster) buildReport() report {
 	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()
 	out.DiskFull, out.Resigned = c.diskFull(), c.resigned.Load()
 	out.Load = c.loadMonitor.report()
+	out.StateMemory = c.cfg.StateMemory.Report()
 	if !c.cfg.Clock.Trusted() {
 		out.Clock = new(c.cfg.Clock.Reading())
 	}
@@ -44,6 +45,7 @@ func (c *Cluster) buildReport() report {
 		if m, ok := r.machine.(interface{ Crowded() bool }); ok {
 			g.Crowded = m.Crowded()
 		}
+		g.Unloaded = unloadedShards(r.machine)
 		if next := r.status.Load(); next != nil && st.Leading {
 			g.Next = *next
 		}

@@ -59,11 +59,12 @@ const (
 	ProblemReadOnly    Problem = "read_only"   // the last append failed because the file system is read-only
 	ProblemWrite       Problem = "write"       // the last append failed for another reason
 	ProblemDatabase    Problem = "database"    // the stream's PostgreSQL database is unusable
+	ProblemMemory      Problem = "memory"      // the shard's state does not fit in memory and is not loaded
 )
 
 // Problems returns the values of the problem label.
 func Problems() []Problem {
-	return []Problem{ProblemUnavailable, ProblemDamaged, ProblemPoisoned, ProblemFull, ProblemReadOnly, ProblemWrite, ProblemDatabase}
+	return []Problem{ProblemUnavailable, ProblemDamaged, ProblemPoisoned, ProblemFull, ProblemReadOnly, ProblemWrite, ProblemDatabase, ProblemMemory}
 }
 
 // SubscriptionState is the state of one active subscription.

@@ -44,6 +44,12 @@ var _ shardstate.SharedStore = (*stateStore)(nil)
 // stream is recreated.
 func (s *stateStore) scope() string { return fmt.Sprintf("%s@%d", s.l.cfg.Shard.Name, s.l.cfg.First) }
 
+// cache makes view the cached state, and charges it to the broker's memory budget.
+func (s *stateStore) cache(view shardstate.View) {
+	s.cached.Store(&view)
+	s.l.Shard().StateMemory().Set(view.State)
+}
+
 func (s *stateStore) RecentState() shardstate.View {
 	if v := s.cached.Load(); v != nil {
 		return *v
@@ -139,7 +145,7 @@ func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate
 	})
 	switch {
 	case view.Sum() == uint64(checksum):
-		s.cached.Store(new(view))
+		s.cache(view)
 		return view, now, nil
 	case base != nil: // checksum mismatch: tombstones expired or the database was rolled back, so reload everything
 		return s.load(ctx, c, nil)

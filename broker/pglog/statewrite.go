@@ -122,7 +122,7 @@ func (s *stateStore) transact(ctx context.Context, appends bool, decide func(sha
 			})
 		})
 		if err == nil {
-			s.cached.Store(new(t.view))
+			s.cache(t.view)
 			if t.view.Next != l.Shard().Mark() {
 				l.wake()
 			}

@@ -124,30 +124,44 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 			results[i] = stream.Result{Err: unknownOutcomeError(nil)}
 		}
 	}
-	return s.writeWithRetry(skip, func() error {
+	if s.deferEntry(index) {
+		skip()
+		return true
+	}
+	before := s.Tables().Memory()
+	applied := s.writeWithRetry(skip, func() error {
 		if index <= s.applied.Load() { // the shard's restored checkpoint already includes this entry
 			skip()
 			return nil
 		}
-		before := s.Tables()
-		if err := s.Apply(term, at, s.batches, results); err != nil {
-			return err
-		}
-		s.applied.Store(index)
-		if s.Tables() == before {
-			return nil
-		}
-		s.rememberSum(before)
-		if s.Tables().Trimmed() != before.Trimmed() {
-			s.saveDue.Store(true)
-			wake(g.reclaimWake)
-		}
-		if s.Oldest() > s.log.Oldest() {
-			s.trimDue.Store(true)
-			wake(g.reclaimWake)
-		}
-		return nil
+		return s.applyBatches(index, term, at, s.batches, results)
 	})
+	if applied && s.Tables().Memory() > before {
+		s.unloadIfOverLimit()
+	}
+	return applied
+}
+
+// applyBatches applies the shard's batches of one entry. The caller must hold positionMu.
+func (s *shard) applyBatches(index, term uint64, at int64, batches []stream.Batch, results []stream.Result) error {
+	before := s.Tables()
+	if err := s.Apply(term, at, batches, results); err != nil {
+		return err
+	}
+	s.applied.Store(index)
+	if s.Tables() == before {
+		return nil
+	}
+	s.rememberSum(before)
+	if s.Tables().Trimmed() != before.Trimmed() {
+		s.saveDue.Store(true)
+		wake(s.g.reclaimWake)
+	}
+	if s.Oldest() > s.log.Oldest() {
+		s.trimDue.Store(true)
+		wake(s.g.reclaimWake)
+	}
+	return nil
 }
 
 // writeWithRetry calls apply until it succeeds, recovering the log between attempts. It returns false if interrupted.

@@ -44,7 +44,7 @@ func (g *Group) Configure(ctx context.Context, key ShardKey, spec []byte) error 
 }
 
 // Seal stops all appends to a shard and returns the offset after its last record. Subscribers still receive
-// the existing records.
+// the existing records. The result is UnknownEnd if this replica has deferred entries for the shard.
 func (g *Group) Seal(ctx context.Context, key ShardKey) (end uint64, err error) {
 	return g.proposeChange(ctx, "seal", change{kindSeal, Opening{Key: key}})
 }
@@ -108,7 +108,11 @@ func (g *Group) applyChange(c *change) any {
 		s.positionMu.Lock()
 		defer s.positionMu.Unlock()
 		s.sealed.Store(true)
-		return changeResult{end: s.Seal()}
+		end := s.Seal()
+		if s.backlog.last != 0 {
+			end = UnknownEnd
+		}
+		return changeResult{end: end}
 	case kindDrop:
 		g.remove(s)
 	}

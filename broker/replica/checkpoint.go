@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/statelog"
@@ -41,21 +42,42 @@ func checkpointOf(s shardstate.Snapshot) (c checkpoint, _ error) {
 	return c, nil
 }
 
-// checkpoint returns the shard's current checkpoint. It fails while the shard's state is lost.
+// checkpoint returns the shard's current checkpoint. It fails unless the shard's state is in memory and up to date.
 func (s *shard) checkpoint() (checkpoint, error) {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()
-	if s.lostState.Load() {
+	c := checkpoint{s.State(), s.applied.Load()}
+	switch {
+	case s.lostState.Load():
 		return checkpoint{}, errStateLost
+	case s.dropped.Load() && c.Tables == nil: // closing the shard may have freed its state
+		return checkpoint{}, ErrNoShard
 	}
-	return checkpoint{s.State(), s.applied.Load()}, nil
+	return c, s.notLoaded()
+}
+
+// manifestEntry describes the shard for a snapshot. The entry of an unloaded shard has no tables and refers to the
+// existing state file. manifestEntry fails if the shard has not applied every entry that the group has.
+func (s *shard) manifestEntry() (manifestEntry, error) {
+	s.positionMu.Lock()
+	defer s.positionMu.Unlock()
+	e := manifestEntry{slot: s.slot, Opening: s.opening(), state: s.State(), revision: s.Tables().Revision(), applied: s.applied.Load()}
+	switch {
+	case s.lostState.Load():
+		return e, errStateLost
+	case s.backlog.last != 0 || s.backlog.loading:
+		return e, errDeferred
+	case s.notLoaded() != nil:
+		e.revision = s.backlog.revision
+	}
+	return e, nil
 }
 
 // restoreCheckpoint replaces the shard's offsets and state with those of c, and clears lostState.
 func (s *shard) restoreCheckpoint(c checkpoint) error {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()
-	if c.Tables != nil { // c may come from a replica that has applied fewer trim entries
+	if c.Tables != nil || s.notLoaded() != nil { // c may come from a replica that has applied fewer trim entries
 		c.Oldest = min(max(c.Oldest, s.State().Oldest), c.Next)
 	}
 	if err := s.Restore(c.ReplicaState); err != nil {
@@ -95,8 +117,12 @@ func (s *shard) saveCheckpoint(c checkpoint) error {
 	return nil
 }
 
+// saveCurrent stores the current checkpoint. It does nothing while the shard's state is not loaded.
 func (s *shard) saveCurrent() error {
 	c, err := s.checkpoint()
+	if statemem.NotLoaded(err) || errors.Is(err, ErrNoShard) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -112,32 +138,48 @@ func (s *shard) removeFiles() error {
 }
 
 // loadState reads the state file of a shard that was opened from a manifest. If the file is missing, corrupt or older
-// than the manifest, the shard is repaired in the background.
+// than the manifest, the shard is repaired in the background. If the state does not fit in memory, it is loaded later.
 func (s *shard) loadState(e *manifestEntry) error {
 	if e.revision == 0 {
 		return nil
 	}
-	dir, err := s.stateDir()
-	if err != nil {
-		return err
-	}
-	var c checkpoint
-	file, err := dir.Load()
-	if err == nil {
-		c, err = checkpointOf(file)
-	}
-	switch revision := file.State.Revision(); {
+	c, err := s.readCheckpoint()
+	switch revision := c.Tables.Revision(); {
+	case statemem.NotLoaded(err):
+		s.applied.Store(e.applied)
+		s.savedRevision = e.revision
+		s.positionMu.Lock()
+		defer s.positionMu.Unlock()
+		s.markUnloaded(e.revision, err)
+		return nil
 	case err != nil && !statelog.Lost(err):
 		return err
 	case err != nil || revision < e.revision:
+		s.StateMemory().CancelLoad()
 		s.applied.Store(e.applied)
 		s.lostState.Store(true)
 		s.markForRepair(errors.Join(errStateLost, err))
 		return nil
 	case revision == e.revision: // same state, but use the manifest's offsets, because records may have been appended since
-		c = e.checkpoint(file.State)
+		c = e.checkpoint(c.Tables)
 	}
 	s.savedRevision = e.revision // not the file's revision, because the rename of a newer file may not be durable yet
 	defer s.checkLog()
 	return s.restoreCheckpoint(c)
+}
+
+// readCheckpoint loads the state file. If it succeeds, the state's memory stays reserved for restoreCheckpoint.
+func (s *shard) readCheckpoint() (c checkpoint, _ error) {
+	dir, err := s.stateDir()
+	if err != nil {
+		return c, err
+	}
+	file, err := dir.LoadWithin(s.StateMemory().ReserveLoad)
+	if err == nil {
+		c, err = checkpointOf(file)
+	}
+	if err != nil {
+		s.StateMemory().CancelLoad()
+	}
+	return c, err
 }

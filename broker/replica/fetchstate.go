@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -19,6 +20,9 @@ func (f *Fetches) ServeOwnedState(read func(key ShardKey) (*shardstate.State, bo
 // sendState responds to a state request with a page header and, on success, a snapshot.
 func (f *Fetches) sendState(ctx context.Context, c net.Conn, q *fetchRequest) error {
 	p, state := f.readState(q)
+	if s, _ := f.find(q); s != nil {
+		defer s.PinState(state.State)()
+	}
 	out := idleTimeoutConn{c, ctx}
 	if _, err := out.Write(p.append(nil)); err != nil || p.status != statusOK {
 		return err
@@ -61,7 +65,7 @@ func (c idleTimeoutConn) do(op func([]byte) (int, error), b []byte) (int, error)
 	return op(b)
 }
 
-func fetchState(ctx context.Context, c net.Conn, q fetchRequest) (page, shardstate.Snapshot, error) {
+func fetchState(ctx context.Context, c net.Conn, q fetchRequest, memory shardstate.Reserver) (page, shardstate.Snapshot, error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
 	q.wantsState = true
@@ -72,13 +76,18 @@ func fetchState(ctx context.Context, c net.Conn, q fetchRequest) (page, shardsta
 	if err != nil {
 		return p, shardstate.Snapshot{}, err
 	}
-	state, err := shardstate.DecodeSnapshot(idleTimeoutConn{c, ctx})
+	state, err := shardstate.LoadSnapshot(idleTimeoutConn{c, ctx}, memory)
 	return p, state, err
 }
 
 // FetchOwnedState reads the state of an unreplicated shard over a connection of peer.KindFetch.
 func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate.State, error) {
-	_, s, err := fetchState(ctx, c, fetchRequest{group: ownedGroup, key: key})
+	return LoadOwnedState(ctx, c, key, nil)
+}
+
+// LoadOwnedState is like FetchOwnedState, but reserves the state's memory as it reads.
+func LoadOwnedState(ctx context.Context, c net.Conn, key ShardKey, memory shardstate.Reserver) (*shardstate.State, error) {
+	_, s, err := fetchState(ctx, c, fetchRequest{group: ownedGroup, key: key}, memory)
 	return s.State, err
 }
 
@@ -90,7 +99,10 @@ func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least check
 		if c, err = s.checkpointFrom(ctx, node, least); err == nil {
 			return c, nil
 		}
-		err = fmt.Errorf("fetch state from %s: %w", node, err)
+		s.StateMemory().CancelLoad()
+		if err = fmt.Errorf("fetch state from %s: %w", node, err); statemem.NotLoaded(err) {
+			break
+		}
 	}
 	return c, err
 }
@@ -103,7 +115,7 @@ func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoin
 		return checkpoint{}, err
 	}
 	defer func() { _ = c.Close() }() // the response has already been read, or the fetch has failed
-	p, state, err := fetchState(ctx, c, fetchRequest{group: s.g.cfg.Group, key: s.key, from: least.applied})
+	p, state, err := fetchState(ctx, c, fetchRequest{group: s.g.cfg.Group, key: s.key, from: least.applied}, s.StateMemory().ReserveLoad)
 	if p.status == statusNoShard && p.next >= least.applied { // a later Raft entry drops the shard, so its state is not needed
 		least.applied = math.MaxUint64
 		return least, nil
@@ -122,8 +134,11 @@ func (s *shard) repairState(ctx context.Context) error {
 	s.positionMu.Lock()
 	least := checkpoint{s.State(), s.applied.Load()}
 	s.positionMu.Unlock()
+	if err := s.StateMemory().CheckRetry(s.fetchErr); err != nil {
+		return err
+	}
 	c, err := s.fetchCheckpoint(ctx, s.g.cfg.Peers(), least)
-	if err != nil {
+	if s.fetchErr = err; err != nil {
 		return err
 	}
 	return s.restoreCheckpoint(c)
@@ -131,9 +146,17 @@ func (s *shard) repairState(ctx context.Context) error {
 
 // checkpointToInstall returns the checkpoint to install for manifest entry e. The checkpoint may be newer than e.
 func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
-	own, err := s.checkpoint()
-	switch revision := own.Tables.Revision(); {
-	case err != nil || revision < e.revision:
+	s.positionMu.Lock()
+	own := checkpoint{s.State(), s.applied.Load()}
+	revision, unloaded := own.Tables.Revision(), s.notLoaded() != nil && own.Tables == nil
+	if unloaded {
+		revision = s.backlog.revision
+	}
+	s.positionMu.Unlock()
+	fetch := s.lostState.Load() || revision < e.revision
+	s.staysUnloaded = unloaded && !fetch
+	switch {
+	case fetch:
 		return s.fetchCheckpoint(ctx, peers, e.checkpoint(nil))
 	case revision == e.revision:
 		return e.checkpoint(own.Tables), nil

@@ -28,7 +28,11 @@ type Group struct {
 	serving  atomic.Bool
 
 	servingTerm   atomic.Uint64
-	confirmLeader func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
+	confirmLeader func(ctx context.Context, term uint64) error             // set to quorum.Group.ConfirmLeader by Start
+	readEntry     func(index uint64) (term uint64, data []byte, err error) // set to quorum.Group.Entry by Start
+
+	installing     atomic.Bool // Restore is running
+	refusedInstall refusedInstall
 
 	// The shards include every Raft entry up to appliedIndex, and may include entries up to begunIndex. Apply and
 	// Restore advance both indexes. 0 means unknown.
@@ -69,7 +73,7 @@ func New(cfg Config) (*Group, error) {
 
 // Start starts the group's goroutines. q must have been opened with g as its Machine.
 func (g *Group) Start(q *quorum.Group) {
-	g.confirmLeader = q.ConfirmLeader
+	g.confirmLeader, g.readEntry = q.ConfirmLeader, q.Entry
 	g.start(raftGroup{q})
 }
 

@@ -17,6 +17,9 @@ const importHeaderLen = entryHeaderLen + keyLen + 8 + 8
 // Import appends records or an offset gap to a shard on all replicas, and returns the shard's next offset. It must be
 // called on the leader. The caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
+	if err := g.NotLoaded(key); err != nil {
+		return 0, stream.StateNotLoaded(err)
+	}
 	if len(in.Records) > 0 {
 		// An import without records bypasses admission, because a forced recovery must append its offset gap before
 		// users can free disk space.
@@ -56,20 +59,30 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	if s == nil {
 		return changeResult{err: ErrNoShard}
 	}
+	if s.deferEntry(index) {
+		return changeResult{err: unknownOutcomeError(errDeferred)}
+	}
 	var result stream.Result
 	if !s.writeWithRetry(func() { result.Err = ErrNoShard }, func() (err error) {
-		// Imports are idempotent, so they are applied even if index <= s.applied. The import with which a forced
-		// recovery skips offsets can therefore lower s.applied. That is necessary if entries that a checkpoint included
-		// were lost.
-		before := s.Mark()
-		if result, err = s.ApplyImport(in); s.Mark() > before {
-			s.applied.Store(index)
-		}
+		result, err = s.applyImport(index, in)
 		return err
 	}) {
 		return nil
 	}
 	return changeResult{end: result.Offset, err: result.Err}
+}
+
+// applyImport applies an import entry to the shard. The caller must hold positionMu.
+//
+// Imports are idempotent, so they are applied even if index <= s.applied. The import with which a forced recovery skips
+// offsets can therefore lower s.applied. That is necessary if entries that a checkpoint included were lost.
+func (s *shard) applyImport(index uint64, in stream.Import) (stream.Result, error) {
+	before := s.Mark()
+	result, err := s.ApplyImport(in)
+	if s.Mark() > before {
+		s.applied.Store(index)
+	}
+	return result, err
 }
 
 func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {

@@ -91,6 +91,9 @@ func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 	if err := w.g.Stuck(); err != nil {
 		return storageError(err)
 	}
+	if err := s.notLoaded(); err != nil {
+		return stream.StateNotLoaded(err)
+	}
 	if err := s.repairCause(); err != nil && s.log.Next() < s.Mark() {
 		return storageError(err)
 	}

@@ -12,12 +12,18 @@ import (
 const repairRetryDelay = 2 * time.Second
 
 // repairLoop repairs corrupt or incomplete shards by fetching their records from other brokers. If this broker leads
-// the group, it transfers the leadership first.
+// the group, it transfers the leadership first. It also loads unloaded shards once they fit in memory.
 func (g *Group) repairLoop() {
 	lastErr := make(map[*shard]string) // last logged error of each shard
 	for {
 		wait := time.Duration(-1)
 		for _, s := range g.shardsBySlot() {
+			if s.notLoaded() != nil {
+				wait = reloadInterval
+				if err := s.reload(); err != nil && g.ctx.Err() == nil {
+					g.cfg.Log.Warn("failed to load shard state; retrying", "shard", s.key, "err", err)
+				}
+			}
 			if s.repairCause() == nil {
 				continue
 			}

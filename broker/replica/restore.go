@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -58,7 +59,49 @@ func (g *Group) Recover(b []byte) error {
 
 // Restore implements quorum.Machine. It fetches the records that this broker lacks, one shard at a time, and then moves
 // all shards to the manifest's positions. If Restore is interrupted, the fetched records are retained.
+//
+// Restore fails while the group's state does not fit in memory. The replica then stays behind and acknowledges nothing.
 func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
+	if r := g.refusedInstall; r.err != nil && time.Since(r.at) < installRetryDelay {
+		return r.err
+	}
+	g.installing.Store(true)
+	defer g.installing.Store(false)
+	err := g.restore(index, b, from)
+	if statemem.NotLoaded(err) && g.unloadAll(err) { // the new state may fit without the old state
+		err = g.restore(index, b, from)
+	}
+	if statemem.NotLoaded(err) {
+		g.refusedInstall = refusedInstall{err, time.Now()}
+	}
+	return err
+}
+
+// installRetryDelay is how long Restore fetches nothing after the state did not fit in memory.
+const installRetryDelay = 10 * time.Second
+
+// refusedInstall is the last Restore that failed for lack of memory.
+type refusedInstall struct {
+	err error
+	at  time.Time
+}
+
+// unloadAll unloads the state of every shard, and reports whether that freed memory.
+func (g *Group) unloadAll(cause error) (freed bool) {
+	for _, s := range g.shardsBySlot() {
+		s.mu.Lock()
+		if s.Tables() != nil {
+			if err := s.unload(cause); err != nil {
+				g.cfg.Log.Warn("failed to unload shard state", "shard", s.key, "err", err)
+			}
+			freed = freed || s.Tables() == nil
+		}
+		s.mu.Unlock()
+	}
+	return freed
+}
+
+func (g *Group) restore(index uint64, b []byte, from quorum.Server) error {
 	m, err := parseManifest(g.cfg.Group, b)
 	if err != nil {
 		return err
@@ -83,6 +126,9 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 		if err != nil {
 			for _, s := range fresh { // close the newly opened shards, which the group does not track yet
 				_ = s.CloseLog()
+			}
+			for _, s := range shards[:i] {
+				s.StateMemory().CancelLoad()
 			}
 			return fmt.Errorf("replica: group %d: catch up from %s: shard %s: %w", g.cfg.Group, from.Node, e.Key, err)
 		}
@@ -112,13 +158,16 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	// The install clears the shard's need for repair, so a log that is known to be corrupt must be fetched again now.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.repairCause())
 	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
-	if err := f.run(ctx); err != nil {
-		return err
+	if err = f.run(ctx); err == nil {
+		err = s.sync(st.Next)
 	}
-	if err := s.sync(st.Next); err != nil {
-		return err
+	if err == nil {
+		err = s.saveCheckpoint(st)
 	}
-	return s.saveCheckpoint(st)
+	if err != nil {
+		s.StateMemory().CancelLoad()
+	}
+	return err
 }
 
 // applyManifest replaces the group's shards and their positions with those of the manifest.
@@ -129,6 +178,11 @@ func (g *Group) applyManifest(m *manifest, shards []*shard) error {
 		if err := s.restoreCheckpoint(e.checkpoint(e.state.Tables)); err != nil {
 			return err
 		}
+		s.positionMu.Lock()
+		if s.backlog.first, s.backlog.last = 0, 0; !s.staysUnloaded { // the manifest includes the deferred entries
+			s.clearBacklog()
+		}
+		s.positionMu.Unlock()
 		g.configure(s, e.Spec)
 		s.failure.Store(nil)
 		s.Repaired()

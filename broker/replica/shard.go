@@ -41,6 +41,13 @@ type shard struct {
 	applied    atomic.Uint64 // index of the last entry that wrote to the shard
 	sums       []StateSum    // checksums of earlier revisions of the shard's state
 	lostState  atomic.Bool
+	unloaded   atomic.Pointer[failure] // why the state is not in memory; nil if the shard has no backlog
+	backlog    backlog
+
+	// staysUnloaded is set by an install if the state file is recent enough but not loaded. Only Restore uses it.
+	staysUnloaded bool
+
+	fetchErr error // error of the last attempt to fetch lost state; guarded by mu
 
 	saveMu        iolock.Mutex // guards the state file
 	savedRevision uint64       // lower bound of the state file's revision
@@ -144,7 +151,7 @@ func (s *shard) onCorruption(err error) { s.markForRepair(err) }
 // leadIfReady lets the shard act as leader if the group is serving and the shard has all of its data. The caller must
 // hold g.mu.
 func (s *shard) leadIfReady() {
-	if s.g.serving.Load() && !s.lostState.Load() && s.log.Next() >= s.Mark() {
+	if s.g.serving.Load() && !s.lostState.Load() && s.notLoaded() == nil && s.log.Next() >= s.Mark() {
 		s.Lead()
 	}
 }

@@ -15,6 +15,7 @@ type snapshot struct {
 	g        *Group
 	shards   []*shard
 	manifest manifest
+	unpins   []func() // end the accounting of the captured states
 }
 
 // Snapshot implements quorum.Machine. It captures each shard's position, but no records.
@@ -23,11 +24,15 @@ func (g *Group) Snapshot() (quorum.Snapshot, error) {
 	all := g.shardsBySlot()
 	s := &snapshot{g: g, shards: all, manifest: manifest{group: g.cfg.Group, nextSlot: g.nextSlot}}
 	for _, k := range all {
-		c, err := k.checkpoint()
+		e, err := k.manifestEntry()
 		if err != nil {
+			s.Release()
 			return nil, fmt.Errorf("replica: group %d: snapshot: shard %s: %w", g.cfg.Group, k.key, err)
 		}
-		s.manifest.shards = append(s.manifest.shards, manifestEntry{slot: k.slot, Opening: k.opening(), state: c.ReplicaState, revision: c.Tables.Revision(), applied: c.applied})
+		s.manifest.shards = append(s.manifest.shards, e)
+		if e.state.Tables != nil {
+			s.unpins = append(s.unpins, k.PinState(e.state.Tables))
+		}
 	}
 	return s, nil
 }
@@ -62,7 +67,12 @@ func (s *snapshot) Persist() ([]byte, error) {
 }
 
 // Release implements quorum.Snapshot.
-func (s *snapshot) Release() { s.shards, s.manifest.shards = nil, nil }
+func (s *snapshot) Release() {
+	for _, unpin := range s.unpins {
+		unpin()
+	}
+	s.shards, s.manifest.shards, s.unpins = nil, nil, nil
+}
 
 // reopenIfFailed reopens a failed log, so that the next snapshot can succeed. A failed log is otherwise reopened only
 // by an append, which an idle shard never receives.

@@ -40,7 +40,7 @@ func (g *Group) StateDigest(key ShardKey) (StateDigest, error) {
 	if s == nil {
 		return StateDigest{}, ErrNoShard
 	}
-	if err := s.repairCause(); err != nil {
+	if err := errors.Join(s.repairCause(), s.notLoaded()); err != nil {
 		return StateDigest{}, err
 	}
 	s.positionMu.Lock()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/statelog"
 )
 
@@ -32,14 +33,14 @@ func SnapshotShards(group uint32, snapshot []byte) ([]SnapshotShard, error) {
 func (s *SnapshotShard) Check(end uint64, state statelog.Dir) error {
 	next := s.next
 	if s.revision > 0 {
-		file, err := state.Load()
+		revision, position, err := state.Describe()
 		if err != nil {
 			return fmt.Errorf("read the shard's state: %w", err)
 		}
-		if file.State.Revision() < s.revision {
+		if revision < s.revision {
 			return errors.New("the shard's state file is older than the Raft snapshot")
 		}
-		c, err := checkpointOf(file)
+		c, err := checkpointOf(shardstate.Snapshot{Position: position})
 		if err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ func (g *Group) proposeTrims() {
 	expired := map[*shard]uint64{}
 	for _, s := range g.shardsBySlot() {
 		set := s.settings.Load()
-		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil {
+		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil || s.notLoaded() != nil {
 			continue
 		}
 		maxBytes := set.MaxBytes
@@ -100,6 +100,9 @@ func (g *Group) applyTrims(trims []trim) {
 		}
 		s.positionMu.Lock()
 		s.TrimBefore(t.oldest)
+		if s.notLoaded() != nil {
+			s.backlog.trimmed = max(s.backlog.trimmed, t.oldest)
+		}
 		s.positionMu.Unlock()
 		s.trimDue.Store(true)
 	}

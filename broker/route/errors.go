@@ -30,6 +30,9 @@ func drainingError() *stream.Error {
 
 // unavailableError returns the error for a publish that found no owner in time. Nothing was written.
 func unavailableError(reason string) *stream.Error {
+	if reason == stream.ReasonStateNotLoaded {
+		return stream.StateNotLoaded(nil)
+	}
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: cmp.Or(reason, stream.ReasonNotReady),
 		Message: "no broker accepted the publish before the timeout; nothing was written",

@@ -94,6 +94,13 @@ var commitMachine = registerConditional(shardstate.MachineCommit, func(tx *shard
 	a.Private = tx.Undo(maxUndoBytes)
 	w.records.Meta = wire.Metadata(nil).Append(1, a)
 	return tx.SetRecords(w.records), nil
+}).WithGrowth(func(s *shardstate.State, b []byte) int64 {
+	payload, _, _ := shardstate.CutField(b[min(conditionalHeaderBytes, len(b)):])
+	changes, _ := shardstate.ParseChanges(payload) // the machine rejects a malformed commit
+	for i := range changes {
+		changes[i].Table = shardstate.TableCommits
+	}
+	return s.ChangesGrowth(changes)
 })
 
 // StateValue is the result of StateGet.

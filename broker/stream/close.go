@@ -54,6 +54,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 // it also frees the tail ring, because a publisher's session can reference the closed shard until it disconnects.
 func (s *Shard) CloseLog() error {
 	s.tail.stopAccounting()
+	defer s.releaseState()
 	if s.Info().Subscriptions == 0 {
 		s.tail.clear()
 	}

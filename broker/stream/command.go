@@ -200,7 +200,7 @@ func (w *sequencer) commitChanges(batch *shardstate.Batch) error {
 	if err := w.store.commitState(batch); err != nil {
 		return err
 	}
-	w.shard.state.current.Store(batch.Finish())
+	w.shard.setState(batch.Finish())
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	StateEnabled func() bool
 	// Memory is the broker's memory budget. If it is nil, only the limits above apply.
 	Memory *memory.Budget
+	// StateMemory is charged for the shard's state and admits its commands. It may be nil, and must not be shared.
+	StateMemory *statemem.Account
 
 	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock

@@ -33,7 +33,7 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	d.attach(d, log.Next(), toRing|toLog)
 	if l, ok := log.(StateLog); ok {
 		d.stateLog = l
-		s.state.current.Store(l.TakeState())
+		s.replaceState(l.TakeState())
 	}
 	return s.startAccounting(), nil
 }

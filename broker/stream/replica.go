@@ -141,7 +141,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.firstReadable.Store(max(st.Oldest, st.First))
 	r.term = st.Term
 	r.producers, r.next, r.encodedProducers = producers, st.Next, nil
-	s.state.current.Store(st.Tables)
+	s.replaceState(st.Tables)
 	s.mark.Store(st.Next)
 	s.watchers.wake()
 	if st.Sealed {

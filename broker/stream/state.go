@@ -23,6 +23,7 @@ type committedState struct {
 	mu      sync.RWMutex // makes current and the committed mark change together
 	current atomic.Pointer[shardstate.State]
 	epoch   atomic.Uint64
+	freed   bool                             // the shard was deleted and current was cleared; guarded by mu
 	store   atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a mirror
 }
 
@@ -64,6 +65,9 @@ func (s *Shard) LocalState() (shardstate.View, error) {
 	}
 	s.state.mu.RLock()
 	defer s.state.mu.RUnlock()
+	if s.state.freed {
+		return shardstate.View{}, closedError(EndDeleted)
+	}
 	return shardstate.View{State: s.Tables(), Next: s.Mark(), Epoch: epoch}, nil
 }
 
@@ -80,20 +84,26 @@ func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
 
 // submission combines a command and the Publish that carries it, so that both need only one allocation.
 type submission struct {
-	command shardstate.Command
-	publish Publish
+	command  shardstate.Command
+	publish  Publish
+	reserved int64 // memory reserved for the command's growth; the Done callback must release it
 }
 
 // Submit implements shardstate.Store. Errors that do not come from the state machine are of type *Error.
 func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
-	s.submit(new(submission), c, func(r Result) { done(r.Value, r.Err) })
+	sub := new(submission)
+	s.submit(sub, c, func(r Result) {
+		s.StateMemory().Done(sub.reserved)
+		done(r.Value, r.Err)
+	})
 }
 
 // submit is like Submit, but builds the request in the given submission, which the caller must not reuse.
 func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)) {
-	*into = submission{c, Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
+	*into = submission{command: c, publish: Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
 	p := &into.publish
 	switch {
+	case !s.admitCommand(into):
 	case s.StateStore() != nil:
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
 	case s.store.isRemote():
@@ -128,7 +138,10 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, r
 	outcomes, reported := make(chan outcome, len(commands)), make([]bool, len(commands))
 	submissions := make([]submission, len(commands))
 	for i, c := range commands {
-		s.submit(&submissions[i], c, func(r Result) { outcomes <- outcome{i, r.Value, r.Err} })
+		s.submit(&submissions[i], c, func(r Result) {
+			s.StateMemory().Done(submissions[i].reserved)
+			outcomes <- outcome{i, r.Value, r.Err}
+		})
 	}
 	for range commands {
 		var o outcome
@@ -181,7 +194,7 @@ func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	}
 	s.state.mu.Lock()
 	defer s.state.mu.Unlock()
-	s.state.current.Store(batch.Finish())
+	s.setState(batch.Finish())
 	s.mark.Store(mark)
 }
 

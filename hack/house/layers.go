@@ -57,6 +57,8 @@ var layers = map[string]int{
 	"internal/shardstate": 1,
 	"internal/logpage":    2,
 
+	"broker/internal/statemem": 2,
+
 	"internal/inventory": 3,
 	"internal/statelog":  3,
 	"broker/kubeauth":    3,

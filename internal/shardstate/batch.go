@@ -111,6 +111,9 @@ func (b *Batch) Load(c Change) {
 	}
 }
 
+// Memory returns the heap that the batch's state uses so far.
+func (b *Batch) Memory() int64 { return b.state.memory }
+
 // SetRevision sets the revision of a loaded state.
 func (b *Batch) SetRevision(revision uint64) { b.state.revision = revision }
 
@@ -147,10 +150,15 @@ func (b *Batch) set(id Table, key string, e *hashedEntry) (old *hashedEntry) {
 		old, _ = t.tree.Set(key, e)
 		t.bytes += int64(len(key) + len(e.Value) + EntryOverhead)
 		b.state.sum += e.hash
+		b.state.memory += EntryMemory(len(key), len(e.Value))
 	}
 	if old != nil {
 		t.bytes -= int64(len(key) + len(old.Value) + EntryOverhead)
 		b.state.sum -= old.hash
+		freed := EntryMemory(len(key), len(old.Value))
+		b.state.memory -= freed
+		b.state.retired += freed
 	}
+	b.state.retired += nodeMemory
 	return old
 }

@@ -103,4 +103,7 @@ var _ = Register(MachineLoad, func(tx *Tx, data []byte) (any, error) {
 		tx.Apply(c)
 	}
 	return nil, err
+}).WithGrowth(func(s *State, data []byte) int64 {
+	changes, _ := ParseChanges(data) // the machine rejects malformed changes
+	return s.ChangesGrowth(changes)
 })

@@ -29,6 +29,7 @@ type export struct {
 	view  View
 	pages map[string]string // maps each valid cursor to its position in view
 	timer *time.Timer
+	unpin func() // nil unless the store is a Pinner
 }
 
 // ExportPage is a page of encoded changes. Next is the snapshot's View.Next. Cursor is empty on the last page.
@@ -60,7 +61,11 @@ func (x *Exports) Read(ctx context.Context, store Store, cursor string) (ExportP
 	page := ExportPage{Entries: entries, Next: e.view.Next}
 	if position != "" {
 		page.Cursor = rand.Text()
-		x.retain(&export{view: e.view, pages: map[string]string{cursor: e.pages[cursor], page.Cursor: position}})
+		next := &export{view: e.view, pages: map[string]string{cursor: e.pages[cursor], page.Cursor: position}}
+		if p, ok := store.(Pinner); ok {
+			next.unpin = p.PinState(e.view.State)
+		}
+		x.retain(next)
 	}
 	return page, nil
 }
@@ -79,5 +84,8 @@ func (x *Exports) retain(e *export) {
 
 func (x *Exports) release(e *export) {
 	e.timer.Stop()
+	if e.unpin != nil {
+		e.unpin()
+	}
 	x.retained = slices.DeleteFunc(x.retained, func(other *export) bool { return other == e })
 }

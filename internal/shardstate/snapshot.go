@@ -52,9 +52,20 @@ func writeBlock(w io.Writer, b []byte) error {
 }
 
 // DecodeSnapshot verifies and loads one snapshot. It does not read past the snapshot's end.
-func DecodeSnapshot(r io.Reader) (Snapshot, error) {
+func DecodeSnapshot(r io.Reader) (Snapshot, error) { return LoadSnapshot(r, nil) }
+
+// LoadSnapshot is like DecodeSnapshot, but reserves the memory of each page before it loads the page.
+func LoadSnapshot(r io.Reader, memory Reserver) (Snapshot, error) {
 	batch := new(State).Begin()
-	revision, position, err := ScanSnapshot(r, batch.Load)
+	revision, position, err := scanPages(r, func(page []Change) error {
+		if err := memory.Reserve(batch.Memory() + (*State)(nil).ChangesGrowth(page)); err != nil {
+			return err
+		}
+		for _, c := range page {
+			batch.Load(c)
+		}
+		return nil
+	})
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -64,6 +75,15 @@ func DecodeSnapshot(r io.Reader) (Snapshot, error) {
 
 // ScanSnapshot verifies a snapshot and passes each entry to the visit callback, which must not retain the value.
 func ScanSnapshot(r io.Reader, visit func(Change)) (revision uint64, position []byte, err error) {
+	return scanPages(r, func(page []Change) error {
+		for _, c := range page {
+			visit(c)
+		}
+		return nil
+	})
+}
+
+func scanPages(r io.Reader, visit func([]Change) error) (revision uint64, position []byte, err error) {
 	var header, page bytes.Buffer
 	if err := readBlock(r, &header); err != nil {
 		return 0, nil, err
@@ -86,7 +106,9 @@ func ScanSnapshot(r io.Reader, visit func(Change)) (revision uint64, position []
 		}
 		for _, c := range changes {
 			sum += hashEntry(c.Table, c.Key, c.Entry)
-			visit(c)
+		}
+		if err := visit(changes); err != nil {
+			return 0, nil, err
 		}
 	}
 	if sum != binary.BigEndian.Uint64(h[10:]) {

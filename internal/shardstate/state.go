@@ -53,7 +53,7 @@ const (
 	MaxValueBytes = 13 << 20
 	// MaxBytes limits State.Size.
 	MaxBytes = 2 << 30
-	// EntryOverhead is the size of an entry beyond its key and value. It approximates memory use.
+	// EntryOverhead is the size of an entry beyond its key and value. State.Memory gives the real cost.
 	EntryOverhead = 96
 )
 
@@ -83,6 +83,8 @@ type State struct {
 	tables   [Tables]table
 	revision uint64
 	sum      uint64
+	memory   int64 // see Memory
+	retired  int64 // see Retired
 }
 
 func (s *State) table(t Table) table {

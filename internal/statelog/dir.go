@@ -51,9 +51,22 @@ func (d Dir) Save(s shardstate.Snapshot) error {
 }
 
 // Load reads and verifies the snapshot. Use [Lost] to tell whether an error means that it is missing or corrupt.
-func (d Dir) Load() (s shardstate.Snapshot, err error) {
+func (d Dir) Load() (shardstate.Snapshot, error) { return d.LoadWithin(nil) }
+
+// LoadWithin is like Load, but reserves the state's memory as it reads. It first reserves the size of the file, so it does
+// not read a snapshot that cannot fit.
+func (d Dir) LoadWithin(memory shardstate.Reserver) (s shardstate.Snapshot, err error) {
+	if memory != nil {
+		info, err := d.FS.Stat(d.snapshotPath())
+		if err == nil {
+			err = memory(info.Size())
+		}
+		if err != nil {
+			return s, err
+		}
+	}
 	err = d.read(func(r io.Reader) (err error) {
-		s, err = shardstate.DecodeSnapshot(r)
+		s, err = shardstate.LoadSnapshot(r, memory)
 		return err
 	})
 	return s, err
@@ -61,10 +74,17 @@ func (d Dir) Load() (s shardstate.Snapshot, err error) {
 
 // Verify checks the snapshot without loading it into memory.
 func (d Dir) Verify() error {
-	return d.read(func(r io.Reader) error {
-		_, _, err := shardstate.ScanSnapshot(r, func(shardstate.Change) {})
+	_, _, err := d.Describe()
+	return err
+}
+
+// Describe verifies the snapshot without loading it into memory, and returns its revision and position.
+func (d Dir) Describe() (revision uint64, position []byte, err error) {
+	err = d.read(func(r io.Reader) (err error) {
+		revision, position, err = shardstate.ScanSnapshot(r, func(shardstate.Change) {})
 		return err
 	})
+	return revision, position, err
 }
 
 func (d Dir) read(decode func(io.Reader) error) error {

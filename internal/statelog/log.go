@@ -133,6 +133,9 @@ func (l *Log) settle() error {
 
 // compact stores a snapshot of state, and removes the state log's records below the given offset.
 func (l *Log) compact(state *shardstate.State, next uint64) error {
+	if l.cfg.Pinner != nil {
+		defer l.cfg.Pinner.PinState(state)()
+	}
 	if err := l.cfg.Records.Sync(); err != nil { // the state log may have the only durable copy of some records
 		return err
 	}

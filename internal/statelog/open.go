@@ -24,7 +24,11 @@ type Config struct {
 	// SegmentBytes is the segment size, and the minimum bytes logged between snapshots. The default and maximum is 2
 	// MiB.
 	SegmentBytes int64
-	Log          *slog.Logger
+	// Memory, if set, can make Open fail because the state does not fit in memory. The stored state is then unchanged.
+	Memory shardstate.Reserver
+	// Pinner, if set, accounts for the state that a snapshot is writing.
+	Pinner shardstate.Pinner
+	Log    *slog.Logger
 }
 
 // Open recovers a shard's state, and restores the records that the shard's log lost in a crash. For a shard without
@@ -43,7 +47,7 @@ func Open(cfg Config) (*Log, *shardstate.State, error) {
 }
 
 func (l *Log) recover() (*shardstate.State, error) {
-	r, err := l.cfg.startReplay(l.redo)
+	r, err := l.cfg.startReplay(l.cfg.Memory, l.redo)
 	if err != nil {
 		return nil, err
 	}

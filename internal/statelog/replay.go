@@ -18,19 +18,20 @@ type replay struct {
 	partial []byte
 	pending *entry // the last entry read; not applied yet, because the next entry may cancel it
 	redo    func([]seglog.Record) error
+	memory  shardstate.Reserver
 }
 
 func encodePosition(next uint64) []byte { return binary.BigEndian.AppendUint64(nil, next) }
 
-func (d Dir) startReplay(redo func([]seglog.Record) error) (*replay, error) {
-	s, err := d.Load()
+func (d Dir) startReplay(memory shardstate.Reserver, redo func([]seglog.Record) error) (*replay, error) {
+	s, err := d.LoadWithin(memory)
 	if err != nil {
 		return nil, err
 	}
 	if len(s.Position) != 8 {
 		return nil, fmt.Errorf("%w: the snapshot does not belong to a Durable shard", shardstate.ErrCorrupt)
 	}
-	return &replay{batch: s.State.Begin(), next: binary.BigEndian.Uint64(s.Position), redo: redo}, nil
+	return &replay{batch: s.State.Begin(), next: binary.BigEndian.Uint64(s.Position), redo: redo, memory: memory}, nil
 }
 
 func (r *replay) add(record seglog.Record) error {
@@ -70,6 +71,9 @@ func (r *replay) flush() error {
 	for _, c := range r.pending.changes {
 		r.batch.Load(c)
 	}
+	if err := r.memory.Reserve(r.batch.Memory()); err != nil {
+		return err
+	}
 	r.batch.SetRevision(r.pending.revision)
 	return r.redo(r.pending.records)
 }
@@ -89,7 +93,7 @@ func (d Dir) Scan(journal seglog.Journal, redo func([]seglog.Record) error) (*sh
 		}
 		return s.State, err
 	}
-	r, err := d.startReplay(redo)
+	r, err := d.startReplay(nil, redo)
 	if err != nil {
 		return nil, err
 	}

@@ -187,7 +187,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 }
 
 func problemOf(st *backend.Status) *backend.Problem {
-	if st.Shard == nil {
+	if st.Shard == nil || st.Problem != nil {
 		return st.Problem
 	}
 	info := st.Shard.Info()

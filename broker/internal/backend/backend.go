@@ -47,7 +47,7 @@ type Stream interface {
 type Status struct {
 	// Shard is the local copy, which may be a follower. It is nil if there is none.
 	Shard *Shard
-	// Problem explains why a local copy is missing, if the cause is known.
+	// Problem explains why a local copy is missing or not loaded, if the cause is known.
 	Problem *Problem
 	// Handle receives publishes and subscriptions outside a cluster. It is nil if the shard failed to open.
 	Handle stream.Place

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
@@ -29,6 +30,12 @@ const inspectRemedy = "stop the broker and run 'felix inspect' on its data direc
 
 // OpenProblem describes a shard that failed to open.
 func OpenProblem(shard int, err error) *Problem {
+	if statemem.NotLoaded(err) {
+		return &Problem{
+			Kind: metrics.ProblemMemory, Summary: fmt.Sprintf("the state of shard %d does not fit in this broker's memory and is not loaded", shard),
+			Remedy: "raise the broker's memory limit, or delete caches or streams; the shard is loaded automatically once it fits", Err: err,
+		}
+	}
 	if _, lost := errors.AsType[*inventory.LossError](err); lost {
 		return &Problem{
 			Kind: metrics.ProblemUnavailable, Summary: fmt.Sprintf("files of shard %d are missing, it is unavailable so that no offset is reused", shard),

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -30,6 +31,7 @@ type Env struct {
 	LeadsMetadata func() bool
 	Reserve       *datadir.Reserve
 	Memory        *memory.Budget
+	StateMemory   *statemem.Pool
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
 	RedirectTime time.Duration
 
@@ -55,6 +57,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Clock, cfg.Memory = stream.Name(spec.Name), uint32(shard), env.Clock, env.Memory
+	cfg.StateMemory = env.StateMemory.NewAccount()
 	if !spec.Name.IsCache() { // a cache needs no check, because creating it already required this format version
 		cfg.StateEnabled = func() bool { return env.Capabilities.Require(capability.ShardState) == nil }
 	}

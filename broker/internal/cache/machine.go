@@ -11,7 +11,7 @@ import (
 // expireBatch is the maximum number of keys that one command expires. It must be the same on all replicas.
 const expireBatch = 1024
 
-var machine = shardstate.Register(shardstate.MachineCache, apply)
+var machine = shardstate.Register(shardstate.MachineCache, apply).WithGrowth(growth)
 
 func apply(tx *shardstate.Tx, data []byte) (any, error) {
 	c, err := parseCommand(data)

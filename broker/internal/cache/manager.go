@@ -3,7 +3,6 @@ package cache
 import (
 	"context"
 	"iter"
-	"maps"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -49,6 +48,7 @@ type shardReaders struct {
 
 type snapshot struct {
 	state         *shardstate.State
+	unpin         func()
 	activeScans   int
 	lastUsedTick  uint64 // value of Manager.ticks when a scan last read the snapshot
 	appendedBytes uint64 // Shard.AppendedBytes when the snapshot was taken
@@ -84,6 +84,13 @@ func (r *shardReaders) pin(shard *stream.Shard, offset uint64) {
 	shard.PinLog(min(r.pins[0], r.pins[1]), pinBytes)
 }
 
+func (r *shardReaders) dropSnapshot(offset uint64) {
+	if s := r.snapshots[offset]; s != nil {
+		s.unpin()
+		delete(r.snapshots, offset)
+	}
+}
+
 // Run maintains the broker's cache shards until ctx ends.
 func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 	ticker := time.NewTicker(tickInterval)
@@ -105,7 +112,14 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 			}
 		}
 		m.mu.Lock()
-		maps.DeleteFunc(m.shards, func(_ *stream.Shard, r *shardReaders) bool { return r.lastUsedTick+1 < m.ticks })
+		for shard, r := range m.shards {
+			if r.lastUsedTick+1 < m.ticks {
+				for offset := range r.snapshots {
+					r.dropSnapshot(offset)
+				}
+				delete(m.shards, shard)
+			}
+		}
 		m.ticks++
 		m.mu.Unlock()
 	}
@@ -118,8 +132,8 @@ func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
 	defer m.mu.Unlock()
 	r := m.readers(shard)
 	for offset, s := range r.snapshots {
-		if m.ticks-s.lastUsedTick > snapshotTicks || shard.AppendedBytes()-s.appendedBytes > pinBytes {
-			delete(r.snapshots, offset)
+		if m.ticks-s.lastUsedTick > snapshotTicks || shard.AppendedBytes()-s.appendedBytes > pinBytes || shard.StateMemory().PinsExcess() {
+			r.dropSnapshot(offset)
 		} else {
 			lowest = min(lowest, offset)
 		}
@@ -178,7 +192,7 @@ func (m *Manager) Scan(ctx context.Context, shard *stream.Shard, f wire.CacheFil
 				Message: "too many snapshots of the shard are being read",
 			}
 		}
-		s = &snapshot{state: view.State, appendedBytes: shard.AppendedBytes()}
+		s = &snapshot{state: view.State, unpin: shard.PinState(view.State), appendedBytes: shard.AppendedBytes()}
 		r.snapshots[at.Offset] = s
 	}
 	s.activeScans, s.lastUsedTick = s.activeScans+1, m.ticks
@@ -201,7 +215,7 @@ func (m *Manager) continueScan(shard *stream.Shard, view shardstate.View, f wire
 	defer m.mu.Unlock()
 	if s.lastUsedTick = m.ticks; page.Next == nil {
 		if s.activeScans--; s.activeScans == 0 {
-			delete(r.snapshots, at.Offset)
+			r.dropSnapshot(at.Offset)
 		}
 	}
 	return page, nil

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-var machine = shardstate.Register(shardstate.MachineGroups, replace)
+var machine = shardstate.Register(shardstate.MachineGroups, replace).WithGrowth(growth)
 
 // errConflict rejects a command that was derived from an outdated group.
 var errConflict = errors.New("groups: the group has changed")
@@ -57,4 +57,14 @@ func replace(tx *shardstate.Tx, data []byte) (any, error) {
 		set(shardstate.TableDeadLetters, values[progressLen:])
 	}
 	return version, nil
+}
+
+// growth implements shardstate.GrowthFunc. Only creating a group counts, so existing groups can poll and acknowledge while
+// memory is exhausted. maxOpen and maxDeadLetters limit their size.
+func growth(_ *shardstate.State, data []byte) int64 {
+	d := decoder{rest: data}
+	if _, version := d.uint64(), d.uint64(); version != 0 {
+		return 0
+	}
+	return shardstate.EntryMemory(0, len(data))
 }

@@ -92,13 +92,16 @@ func NoLeaderError(leader *stream.Elsewhere) *stream.Error {
 	if leader.Lost {
 		return stream.LostShardError()
 	}
+	if leader.Reason == stream.ReasonStateNotLoaded {
+		return stream.StateNotLoaded(nil)
+	}
 	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(leader), Message: "no broker serves the shard at the moment"}
 }
 
 // notServedError returns the error for a shard that is not served here, for clients that cannot be redirected.
 func notServedError(leader *stream.Elsewhere) *stream.Error {
 	e := NoLeaderError(leader)
-	if !leader.Lost {
+	if !leader.Lost && leader.Reason != stream.ReasonStateNotLoaded {
 		e.Retry, e.Message = e.Code.DefaultRetry(), "this broker cannot serve the shard at the moment"
 	}
 	return e

@@ -262,7 +262,7 @@ func (c *copier) installState(ctx context.Context, ownerHasState bool) error {
 	if !ownerHasState {
 		return c.dst.InstallState(nil)
 	}
-	state, err := c.src.readState(ctx)
+	state, err := c.src.readState(ctx, c.dst.ReserveState)
 	if err != nil {
 		return err
 	}
@@ -357,8 +357,11 @@ func (c *copier) reportProgress() {
 	c.src.move.Progress(have, have+c.logBytes+c.stateBytes)
 }
 
-// checkSpace returns an error if the rest of the shard does not fit on the disk.
+// checkSpace returns an error if the rest of the shard does not fit on the disk or in memory.
 func (c *copier) checkSpace() error {
+	if err := c.Env.StateMemory.AdmitMove(c.stateBytes); err != nil {
+		return err
+	}
 	if c.Env.Reserve.Full() {
 		return errDiskFull
 	}

@@ -83,6 +83,6 @@ func (s *source) changes(ctx context.Context, begin bool) (response changesRespo
 	return response, err
 }
 
-func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
-	return replica.FetchOwnedState(ctx, s.conn, s.key())
+func (s *source) readState(ctx context.Context, memory shardstate.Reserver) (*shardstate.State, error) {
+	return replica.LoadOwnedState(ctx, s.conn, s.key(), memory)
 }

@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -29,6 +30,7 @@ type Copy struct {
 	ownerProducersAt uint64
 
 	state    *shardstate.State
+	memory   *statemem.Account
 	stateLog *statelog.Log // nil until InstallState
 	detach   func()
 }
@@ -47,7 +49,7 @@ func (b *Backend) BeginCopy(key route.Key, epoch uint64) (*Copy, error) {
 		return nil, fmt.Errorf("incarnation %s: %w", key.Incarnation, catalog.ErrNotFound)
 	}
 	sl.dirMu.Lock()
-	c := &Copy{b: b, entry: s.view.Load().entry, shard: int(key.Shard), slot: sl, producers: stream.NewProducerState()}
+	c := &Copy{b: b, entry: s.view.Load().entry, shard: int(key.Shard), slot: sl, producers: stream.NewProducerState(), memory: b.cfg.StateMemory.NewAccount()}
 	if p := c.entry.Places[key.Shard]; b.stream(key.Incarnation) != s || p.Epoch != epoch || p.Moving != b.cfg.Node || sl.shard.Load() != nil {
 		return nil, errors.Join(errors.New("the shard is not moving to this broker"), c.Close())
 	}
@@ -156,6 +158,9 @@ func (c *Copy) Checkpoint() error {
 // State returns the key-value state copied so far.
 func (c *Copy) State() *shardstate.State { return c.state }
 
+// ReserveState is the shardstate.Reserver for a state that is being read for InstallState.
+func (c *Copy) ReserveState(total int64) error { return c.memory.ReserveLoad(total) }
+
 // InstallState durably replaces the key-value state.
 func (c *Copy) InstallState(state *shardstate.State) error {
 	if err := c.closeState(); err != nil {
@@ -166,6 +171,7 @@ func (c *Copy) InstallState(state *shardstate.State) error {
 		return err
 	}
 	c.state, c.detach = state, detach
+	c.memory.Replace(state)
 	if err := statelog.Install(cfg, state); err != nil {
 		return err
 	}
@@ -185,6 +191,7 @@ func (c *Copy) ApplyChanges(encoded []byte, revision uint64) error {
 	}
 	batch.SetRevision(revision)
 	c.state = batch.Finish()
+	c.memory.Set(c.state)
 	return c.stateLog.Amend(revision, changes)
 }
 
@@ -208,6 +215,7 @@ func (c *Copy) Discard() error {
 func (c *Copy) Close() error {
 	defer c.b.cfg.Moves.Unused(backend.Key(c.entry, c.shard)) // the move may have been cancelled
 	defer c.slot.dirMu.Unlock()
+	defer c.memory.Close()
 	return c.closeFiles()
 }
 

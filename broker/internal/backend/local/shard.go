@@ -137,9 +137,10 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 			journal.detach()
 			k.Health.InventoryUpdated(b.cfg.RecordClosed(listed))
 		})
-		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k, copied)
+		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k, copied, cfg.StateMemory)
 	})
 	if err != nil {
+		cfg.StateMemory.Close()
 		return err
 	}
 	k.applyRetention(&e.Spec)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/shardstate"
@@ -66,8 +67,9 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 
 // withState opens the shard's state log and combines it with the record log. If that fails, it closes the record log.
 // If copied is not nil, it is the stored state.
-func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Shard, copied *copiedState) (stream.Log, error) {
+func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Shard, copied *copiedState, memory *statemem.Account) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, k.Segments)
+	cfg.Memory, cfg.Pinner = memory.ReserveLoad, memory
 	l := &statefulLog{spaceCheckedLog: log, changes: &k.changes, detach: detach}
 	switch {
 	case err != nil:

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/iolock"
 )
@@ -106,14 +107,16 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 		}
 		return nil
 	}
+	if last := sl.problem.Load(); last != nil {
+		if err := s.cfg.StateMemory.CheckRetry(last.Err); err != nil {
+			return s.openFailed(e, i, sl, err)
+		}
+	}
 	sl.dirMu.Lock()
 	defer sl.dirMu.Unlock()
 	k, err := s.openShard(e, i, sl)
 	if err != nil {
-		if last := sl.problem.Swap(backend.OpenProblem(i, err)); last == nil || last.Err.Error() != err.Error() {
-			s.cfg.Log.Error("shard cannot be served", slog.String("stream", e.Spec.Name.String()), slog.Int("shard", i), slog.Any("error", err))
-		}
-		return backend.NotReady(fmt.Sprintf("shard %d of the stream cannot be opened", i), err)
+		return s.openFailed(e, i, sl, err)
 	}
 	k.Earlier, sl.openedBefore = sl.counts, true
 	sl.shard.Store(k)
@@ -122,6 +125,18 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 		s.cfg.Moves.Fenced(backend.Key(e, i))
 	}
 	return nil
+}
+
+// openFailed records why a shard cannot be opened, logs a new cause, and returns the error for clients.
+func (s *localStream) openFailed(e *catalog.Entry, i int, sl *slot, err error) error {
+	last, noMemory := sl.problem.Swap(backend.OpenProblem(i, err)), statemem.NotLoaded(err)
+	if repeated := last != nil && (last.Err.Error() == err.Error() || noMemory && statemem.NotLoaded(last.Err)); !repeated {
+		s.cfg.Log.Error("shard cannot be served", slog.String("stream", e.Spec.Name.String()), slog.Int("shard", i), slog.Any("error", err))
+	}
+	if cause, ok := errors.AsType[*statemem.LoadError](err); ok {
+		return stream.StateNotLoaded(cause)
+	}
+	return backend.NotReady(fmt.Sprintf("shard %d of the stream cannot be opened", i), err)
 }
 
 func (s *localStream) closeShard(ctx context.Context, sl *slot, k *Shard) {
@@ -160,6 +175,8 @@ func (s *localStream) Status(shard int) (st backend.Status) {
 		st.Route.Local = k.Shard.Shard
 	case p.Moving != "":
 		st.Route.Reason = stream.ReasonMoving
+	case st.Problem != nil && statemem.NotLoaded(st.Problem.Err):
+		st.Route.Reason = stream.ReasonStateNotLoaded
 	default:
 		st.Route.Reason = stream.ReasonNotReady
 	}

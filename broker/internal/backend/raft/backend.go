@@ -85,9 +85,10 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	g := &group{}
 	var err error
 	g.Group, err = replica.New(replica.Config{
-		Group: id, OpenLog: b.openLog, Shard: b.shardConfig, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir,
+		Group: id, OpenLog: b.openLog, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir,
 		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect, RedirectTime: b.cfg.RedirectTime,
 		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
+		Shard:          func(o replica.Opening) (stream.Config, error) { return b.shardConfig(id, o) },
 		Admit:          func(key replica.ShardKey) error { return b.admitPublish(id, key) },
 		Deleted:        func(key replica.ShardKey) bool { return b.cfg.Store.State().Buried(key.Incarnation) },
 		Changed:        func() { b.groupChanged(g) },

@@ -26,12 +26,16 @@ func entryOf(o replica.Opening) (*catalog.Entry, error) {
 	return e, nil
 }
 
-func (b *Backend) shardConfig(o replica.Opening) (stream.Config, error) {
+func (b *Backend) shardConfig(group uint32, o replica.Opening) (stream.Config, error) {
 	e, err := entryOf(o)
 	if err != nil {
 		return stream.Config{}, err
 	}
-	return b.cfg.ShardConfig(&e.Spec, int(o.Key.Shard)), nil
+	cfg := b.cfg.ShardConfig(&e.Spec, int(o.Key.Shard))
+	if cfg.StateMemory != nil {
+		cfg.StateMemory.AdmitReplicas = func(need int64) error { return b.cfg.Store.Cluster.AdmitState(group, need) }
+	}
+	return cfg, nil
 }
 
 func settingsOf(spec []byte) (replica.Settings, error) {

@@ -87,12 +87,19 @@ func (s *quorumStream) Status(shard int) (st backend.Status) {
 	g := s.groups[id].Load()
 	if g != nil {
 		st.Shard = s.replicaOf(g, shardKey(e, shard))
+		if st.Shard != nil && !st.Shard.Leads() {
+			if err := g.NotLoaded(shardKey(e, shard)); err != nil {
+				st.Problem = backend.OpenProblem(shard, err)
+			}
+		}
 	}
 	var known bool
 	st.Leader, st.Route.Generation, known = s.cfg.Store.Cluster.Leader(id)
 	switch serving := g != nil && g.Serving(); {
 	case serving && st.Shard != nil && st.Shard.Leads():
 		st.Route.Local = st.Shard.Shard
+	case serving && st.Problem != nil:
+		st.Route.Reason = stream.ReasonStateNotLoaded
 	case serving || !known || st.Leader == s.cfg.Node:
 		st.Route.Reason = stream.ReasonNotReady
 	default:
@@ -107,6 +114,9 @@ func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catal
 	err = s.eachLedShard(ctx, e, func(g *group, shard int) error {
 		return g.propose(ctx, func(ctx context.Context) error {
 			end, err := g.Seal(ctx, shardKey(e, shard))
+			if end == replica.UnknownEnd {
+				end = backend.UnknownEnd(e, shard)
+			}
 			if err == nil {
 				sealed <- catalog.ShardEnd{Shard: uint32(shard), End: end}
 			}

@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/quorum"
+)
+
+// AdmitState returns a *statemem.FullError if another reachable member of a group has reported less than need bytes of free
+// memory for shard state. It takes no lock while every peer has that much.
+func (c *Cluster) AdmitState(group uint32, need int64) error {
+	if least := c.peers.leastStateMemory.Load(); least == nil || need <= *least {
+		return nil
+	}
+	g, _ := c.State().Group(group)
+	for _, m := range g.Members {
+		u := c.peers.stateMemory(m.Node)
+		if u != nil && need > u.Free() && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
+			return &statemem.FullError{Node: m.Node, Need: need, Usage: *u}
+		}
+	}
+	return nil
+}
+
+// stateMemory returns a peer's last reported memory for shard state, or nil if it has reported none.
+func (n *peerMonitor) stateMemory(node string) *statemem.Usage {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.reports[node].report.StateMemory
+}
+
+// updateLeastStateMemory recomputes leastStateMemory. The caller must hold mu.
+func (n *peerMonitor) updateLeastStateMemory() {
+	least := int64(math.MaxInt64)
+	for node := range n.reports {
+		if u := n.reports[node].report.StateMemory; u != nil {
+			least = min(least, u.Free())
+		}
+	}
+	n.leastStateMemory.Store(&least)
+}
+
+// unloadedShards returns the number of a replica's shards whose state does not fit in memory.
+func unloadedShards(machine quorum.Machine) int {
+	if m, ok := machine.(interface{ UnloadedShards() int }); ok {
+		return m.UnloadedShards()
+	}
+	return 0
+}
+
+// WatchStateMemory tells the peers when this broker's free memory for shard state changes. It also transfers the leadership
+// of groups with unloaded shards to brokers that have loaded them. It returns when ctx ends.
+func (c *Cluster) WatchStateMemory(ctx context.Context) {
+	ticker := time.NewTicker(c.cfg.Timings.Exchange)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.cfg.StateMemory.Changed():
+			c.ReportNow()
+		case <-ticker.C:
+			c.shedUnloaded(ctx)
+		}
+	}
+}
+
+func (c *Cluster) shedUnloaded(ctx context.Context) {
+	var groups []catalog.Group
+	for _, r := range c.replicas.list() {
+		if r.group.Leadership().Leading && unloadedShards(r.machine) > 0 {
+			g, _ := c.State().Group(r.id)
+			groups = append(groups, g)
+		}
+	}
+	if len(groups) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
+		defer cancel()
+		c.transferAway(ctx, groups, c.leadCheck())
+	}
+}

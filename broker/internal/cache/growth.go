@@ -1,0 +1,33 @@
+package cache
+
+import "felix.dev/felix/internal/shardstate"
+
+// growth implements shardstate.GrowthFunc. It assumes that a conditional write succeeds.
+func growth(s *shardstate.State, data []byte) int64 {
+	c, err := parseCommand(data)
+	if err != nil || c.op == Delete || c.op == DeleteIfVersion || c.op == opExpire {
+		return 0
+	}
+	key := c.change.Key
+	if c.op == Add {
+		return shardstate.EntryMemory(len(key), 8) - s.KeyMemory(shardstate.TableCounters, string(key))
+	}
+	need := keyMemory(len(key), 8+len(c.change.Value), c.change.ExpiresAtMillis != 0)
+	if s == nil {
+		return need
+	}
+	if old, exists := s.Get(shardstate.TableCache, string(key)); exists {
+		deadline, _ := cutUint64(old.Value)
+		need -= keyMemory(len(key), len(old.Value), deadline != 0)
+	}
+	return need
+}
+
+// keyMemory returns the memory of a key, with its entry in the expiry index if it has one.
+func keyMemory(keyBytes, storedBytes int, expires bool) int64 {
+	n := shardstate.EntryMemory(keyBytes, storedBytes)
+	if expires {
+		n += shardstate.EntryMemory(8+keyBytes, 0)
+	}
+	return n
+}

@@ -1,0 +1,51 @@
+package statemem
+
+import (
+	"errors"
+	"fmt"
+)
+
+// FullError rejects a command that would add state. The command had no effect.
+type FullError struct {
+	// Node is the broker that lacks memory. It may be a follower.
+	Node string
+	Need int64
+	Usage
+}
+
+func (e *FullError) Error() string {
+	return fmt.Sprintf("%s has no memory for %s more of caches, commit state and consumer groups (%s of %s in use); "+
+		"delete keys or caches, or raise the broker's memory limit", brokerName(e.Node), size(e.Need), size(e.Used), size(e.Limit))
+}
+
+// LoadError reports that a shard's stored state does not fit in memory. The state is intact on disk.
+type LoadError struct {
+	Node string
+	// Need is a lower bound of the state's memory. Used is the memory of the broker's other stored data.
+	Need, Used, Limit int64
+}
+
+func (e *LoadError) Error() string {
+	return fmt.Sprintf("%s has no memory to load the shard's state, which needs at least %s (%s of %s in use)",
+		brokerName(e.Node), size(e.Need), size(e.Used), size(e.Limit))
+}
+
+// NotLoaded reports whether err is or wraps a *LoadError.
+func NotLoaded(err error) bool {
+	_, ok := errors.AsType[*LoadError](err)
+	return ok
+}
+
+func brokerName(node string) string {
+	if node == "" {
+		return "the broker"
+	}
+	return "broker " + node
+}
+
+func size(n int64) string {
+	if n < 1<<20 {
+		return fmt.Sprintf("%d bytes", n)
+	}
+	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+}

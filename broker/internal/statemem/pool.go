@@ -1,0 +1,123 @@
+package statemem
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/internal/memory"
+)
+
+// Limits, in percent of memory.Budget.StoredLimit.
+const (
+	loadPercent   = 150
+	unloadPercent = 175
+	// pinnedPercent is the memory of earlier states above which scans lose their snapshots.
+	pinnedPercent = 25
+)
+
+// smallState is the size up to which a state is never unloaded, and is loaded up to unloadPercent. Streams with only
+// consumer groups therefore stay available when caches have used up loadPercent.
+const smallState = 256 << 10
+
+// minReportStep is the smallest change of the free memory that Pool.Changed signals.
+const minReportStep = 32 << 10
+
+// Usage is a broker's memory for shard state. Brokers exchange it in their status reports.
+type Usage struct {
+	Used  int64 `json:"used"`
+	Limit int64 `json:"limit"`
+}
+
+// Free returns the bytes that new state may use.
+func (u Usage) Free() int64 { return max(u.Limit-u.Used, 0) }
+
+// Pool accounts for the shard state of one broker. It is safe for concurrent use.
+type Pool struct {
+	budget *memory.Budget
+	node   string
+	pinned atomic.Int64 // the part of the charged memory that only earlier states use
+
+	loadMu sync.Mutex // makes checking and charging a load atomic
+
+	signalledFree atomic.Int64
+	changed       chan struct{}
+}
+
+// NewPool returns a pool that charges budget. Its errors name the broker as node.
+func NewPool(budget *memory.Budget, node string) *Pool {
+	p := &Pool{budget: budget, node: node, changed: make(chan struct{}, 1)}
+	p.signalledFree.Store(p.usage().Free())
+	return p
+}
+
+func (p *Pool) usage() Usage {
+	return Usage{Used: p.budget.Used(memory.State), Limit: p.budget.LimitFor(memory.State)}
+}
+
+// Report returns the usage for a status report, or nil if p is nil.
+func (p *Pool) Report() *Usage {
+	if p == nil {
+		return nil
+	}
+	return new(p.usage())
+}
+
+// Changed receives a value when the free memory has changed by a quarter, so peers should be told.
+func (p *Pool) Changed() <-chan struct{} {
+	if p == nil {
+		return nil
+	}
+	return p.changed
+}
+
+func (p *Pool) signalChange() {
+	free, last := p.usage().Free(), p.signalledFree.Load()
+	if max(free-last, last-free) < max(last/4, minReportStep) {
+		return
+	}
+	p.signalledFree.Store(free)
+	select {
+	case p.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (p *Pool) limit(percent int64) int64 { return p.budget.StoredLimit() / 100 * percent }
+
+// stored returns the memory of all stored data, without earlier states.
+func (p *Pool) stored() int64 {
+	u := p.budget.Usage()
+	return u.Stored() - p.pinned.Load()
+}
+
+// checkLoad returns an error unless a state of total bytes fits, of which charged bytes are already charged.
+func (p *Pool) checkLoad(total, charged int64) error {
+	limit := p.limit(loadPercent)
+	if total <= smallState {
+		limit = p.limit(unloadPercent)
+	}
+	if others := p.stored() - charged; total > max(limit-others, 0) {
+		return &LoadError{Node: p.node, Need: total, Used: others, Limit: limit}
+	}
+	return nil
+}
+
+// CheckRetry returns a *LoadError if last is one and its state still cannot fit. It saves reading the state again.
+func (p *Pool) CheckRetry(last error) error {
+	if e, ok := errors.AsType[*LoadError](last); ok && p != nil {
+		return p.checkLoad(e.Need, 0)
+	}
+	return nil
+}
+
+// AdmitMove returns a *FullError unless a shard with a state of the given size may move to this broker. It reserves nothing.
+func (p *Pool) AdmitMove(need int64) error {
+	if p == nil || need <= smallState {
+		return nil
+	}
+	if u := p.usage(); need > u.Free() {
+		return &FullError{Node: p.node, Need: need, Usage: u}
+	}
+	return nil
+}
