@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -67,6 +68,7 @@ type process struct {
 	addr, admin string
 	token, ca   string
 	idle        time.Duration // idle timeout of its clients
+	launcher    []string      // optional command that runs felix
 
 	cmd    *exec.Cmd     // nil if not running
 	exited chan struct{} // closed when cmd has exited
@@ -197,7 +199,8 @@ func (p *process) startAndKill(after time.Duration) {
 // run starts the process.
 func (p *process) run() {
 	p.t.Helper()
-	cmd := exec.Command(p.felix, "serve", "--config", filepath.Join(p.dir, "broker.yaml"), "--log-format", "text")
+	args := append(slices.Clone(p.launcher), p.felix, "serve", "--config", filepath.Join(p.dir, "broker.yaml"), "--log-format", "text")
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = p.log, p.log
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
