@@ -56,6 +56,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		cfg.Backups = adminapi.Backups{Streams: api}
 	}
 	if b.member != nil {
+		cfg.Placement = adminapi.Cluster{Cluster: b.member.cluster}
 		cfg.Consistency = b.member.consistency
 		cfg.ClusterSubscriptions = adminapi.ClusterSubscriptions{Streams: api}
 	}

@@ -8,7 +8,7 @@ import (
 // AddGroups raises the number of data groups. Each new group is Pending on one broker, which bootstraps it.
 //
 // Two brokers must never bootstrap the same group. The target of a pending group therefore changes only when its broker
-// is removed from the cluster, and a pending group accepts no shards.
+// is removed from the cluster. The group accepts no shards while it is Forming.
 type AddGroups struct {
 	Groups uint32 `json:"groups"` // the new number of data groups
 	// Seeds are the node ids of the brokers that bootstrap the new groups, in rotation.
@@ -36,7 +36,7 @@ func (c AddGroups) apply(t *transition) error {
 		if err := t.checkNotDraining(node); err != nil {
 			return err
 		}
-		t.setGroup(Group{ID: have + 1 + i, Target: []string{node}, Pending: true})
+		t.setGroup(Group{ID: have + 1 + i, Target: []string{node}, Pending: true, Forming: true})
 	}
 	t.next.settings.Groups = c.Groups
 	return nil
@@ -52,6 +52,22 @@ func (t *transition) reseedGroups(removed string) {
 			t.setGroup(g)
 		}
 	}
+}
+
+// isReplicated reports whether members include two voters, or one if the cluster cannot have more.
+func (s *State) isReplicated(members []Member) bool {
+	voters, available := 0, 0
+	for _, m := range members {
+		if m.Voter {
+			voters++
+		}
+	}
+	for _, b := range s.brokers {
+		if !b.Draining {
+			available++
+		}
+	}
+	return voters >= min(2, s.settings.Replicas, available)
 }
 
 // checkReporter rejects a report from a leader that must not define the group's membership. The leader of a pending

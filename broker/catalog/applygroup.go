@@ -49,9 +49,9 @@ func (c ReportGroup) apply(t *transition) error {
 		return err
 	}
 	g := *existing
-	g.Pending = false
+	g.Pending, g.Forming = false, g.Forming && !t.old.isReplicated(c.Members)
 	g.Term, g.Leader, g.Members = c.Term, c.Leader, slices.Clone(c.Members)
-	if g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
+	if g.Forming != existing.Forming || g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
 		t.setGroup(g)
 	}
 	return nil

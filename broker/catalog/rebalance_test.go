@@ -142,7 +142,8 @@ func TestAddedGroupIsBootstrappedByOneBroker(t *testing.T) {
 	report := func(i int, instance string) ReportGroup {
 		return ReportGroup{ID: 3, Term: 2, Leader: node(i), Members: []Member{{node(i), instance, true}}}
 	}
-	c.wantRejected(CreateStream{Spec: StreamSpec{Name: name("s"), Durability: Quorum}, Incarnation: incarnation(1), Places: []ShardPlace{inGroup(3)}}, ErrPlacement)
+	create := CreateStream{Spec: StreamSpec{Name: name("s"), Durability: Quorum}, Incarnation: incarnation(1), Places: []ShardPlace{inGroup(3)}}
+	c.wantRejected(create, ErrPlacement)
 	if c.do(SetTargets{Targets: []GroupTarget{{ID: 3, Nodes: []string{"n3"}}}}).Changed {
 		t.Fatal("the target of a pending group changed")
 	}
@@ -155,5 +156,9 @@ func TestAddedGroupIsBootstrappedByOneBroker(t *testing.T) {
 	c.do(RemoveBroker{Node: "n2"})
 	c.do(report(1, "i1"))
 	c.wantRejected(report(2, "new"), ErrStale)
-	c.create("s", Quorum, inGroup(3))
+	c.wantRejected(create, ErrPlacement) // one voter of a possible two
+	replicated := report(1, "i1")
+	replicated.Members = append(replicated.Members, Member{"n3", "i3", true})
+	c.do(replicated)
+	c.do(create)
 }

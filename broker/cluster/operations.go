@@ -184,6 +184,11 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	if !slices.Contains(g.Target, op.From) {
 		return permanentError(CodeInvalid, "group %d is not on broker %s: it is on %s", op.Group, op.From, strings.Join(g.Target, ", "))
 	}
+	if op.Group != catalog.MetadataGroup {
+		if err := c.checkCapacity(ctx, placement.Unit{Group: op.Group}, op.From, op.To); err != nil {
+			return err
+		}
+	}
 	targets, ok := targetsOfMove(placement.View{State: st, Down: c.downBrokers(st)}, &g, op.From, op.To)
 	if !ok {
 		return permanentError(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",

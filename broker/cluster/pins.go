@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/placement"
 )
 
 // PinLeader transfers a group's leadership to a broker and keeps it there until UnpinLeader is called or the broker is
@@ -40,7 +41,7 @@ func (c *Cluster) PinLeader(ctx context.Context, group uint32, to string) error 
 
 // UnpinLeader removes the pin of a group's leader, if there is one.
 func (c *Cluster) UnpinLeader(ctx context.Context, group uint32) error {
-	st, err := c.latestState(ctx)
+	st, err := c.LatestState(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,12 +109,15 @@ func (c *Cluster) checkManualMove(ctx context.Context, e *catalog.Entry, m catal
 			return retryableError(CodeBusy, "broker %s is unreachable", node)
 		}
 	}
-	return nil
+	if e.Spec.Durability == catalog.Memory {
+		return nil
+	}
+	return c.checkCapacity(ctx, placement.Unit{Incarnation: e.Incarnation, Shard: m.Shard}, e.Places[m.Shard].Owner, m.To)
 }
 
 // UnpinShard removes a shard's pin, if there is one. A move in progress continues.
 func (c *Cluster) UnpinShard(ctx context.Context, name catalog.Name, shard uint32) error {
-	st, err := c.latestState(ctx)
+	st, err := c.LatestState(ctx)
 	if err != nil {
 		return err
 	}
@@ -126,7 +130,7 @@ func (c *Cluster) UnpinShard(ctx context.Context, name catalog.Name, shard uint3
 
 // stateForPinning returns the latest catalog, or an error if the cluster cannot store pins yet.
 func (c *Cluster) stateForPinning(ctx context.Context) (*catalog.State, error) {
-	st, err := c.latestState(ctx)
+	st, err := c.LatestState(ctx)
 	if err != nil {
 		return nil, err
 	}

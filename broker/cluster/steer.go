@@ -28,7 +28,7 @@ func (c *Cluster) CancelRebalance(ctx context.Context) error {
 // AddGroups raises the number of data groups to total. It returns once the catalog records the groups, which are then
 // bootstrapped and replicated in the background.
 func (c *Cluster) AddGroups(ctx context.Context, total uint32) error {
-	st, err := c.latestState(ctx)
+	st, err := c.LatestState(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (c *Cluster) seedBrokers(ctx context.Context) (nodes []string) {
 	return nodes
 }
 
-// latestState returns a catalog that includes every change committed before the call.
-func (c *Cluster) latestState(ctx context.Context) (*catalog.State, error) {
+// LatestState returns a catalog that includes every change committed before the call.
+func (c *Cluster) LatestState(ctx context.Context) (*catalog.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Propose)
 	defer cancel()
 	if err := c.Sync(ctx); err != nil {

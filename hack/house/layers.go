@@ -78,6 +78,7 @@ var layers = map[string]int{
 	"broker/admin":            5,
 	"broker/internal/service": 5,
 	"broker/internal/httpapi": 6,
+	"internal/steering":       6,
 	"broker/internal/native":  6,
 	"broker/server":           7,
 
@@ -136,7 +137,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},
@@ -151,7 +152,7 @@ var allowedPackages = map[string][]string{
 	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":      {"controllers"},
 	// The plugin uses the operator's object names and the public clients. It embeds felix pub and sub.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "internal/buildinfo"},
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "internal/buildinfo", "internal/steering"},
 }
 
 // controllerImports lists the packages that a controller may import.

@@ -44,6 +44,7 @@ func TestPluginChanges(t *testing.T) {
 		return nil
 	})
 	b.evacuate(t, to)
+	b.felix(t, []string{"unpin", "--all"}, "unpinned leader of group 0")
 	b.felix(t, []string{"pause"}, "paused reconciliation of")
 	eventually(t, time.Minute, "it is paused", func(ctx context.Context) error {
 		fb, err := b.get(ctx)

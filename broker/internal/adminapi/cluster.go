@@ -71,6 +71,7 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 			Joined: b.Joined, Draining: b.Draining, Up: b.Up, Trouble: b.Trouble, Heard: b.Heard,
 			Replicas: b.Holds.Replicas, Leads: b.Holds.Leads, Shards: b.Holds.Shards, Voter: b.Holds.Voter,
 			InSync: b.InSync, CanStop: b.CanStop, Because: b.Because, ClockProblem: b.ClockProblem, Facts: nodeinfo.Decode(b.Facts),
+			Usage: usageOf(&b.Load),
 		})
 	}
 	for i := range s.Groups {
@@ -90,6 +91,8 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 			Shard: m.Shard, From: m.From, To: m.To, Problem: m.Problem,
 		})
 	}
+	addPlacement(&out, a.Cluster.State())
+	a.addBlockedDrains(ctx, out.Brokers)
 	return out, nil
 }
 

@@ -23,9 +23,11 @@ on the resource "cluster". Changes and verify require tenant.manage. They are id
   felix cluster drain felix-3        # move all data off felix-3
   felix cluster remove felix-3       # then remove it permanently
   felix cluster transfer 4 felix-1   # make felix-1 the leader of group 4
+  felix cluster rebalance --dry-run
   felix cluster move 4 --from felix-2 --to felix-5`)
 	cmd.AddCommand(a.clusterStatus(), a.clusterDrain(), a.clusterUndrain(), a.clusterRemove(), a.clusterMove(), a.clusterTransfer(),
-		a.clusterBalance(), a.clusterFinalize(), a.clusterVerify(), a.clusterDeleteQuarantine(), a.clusterRecover(), a.clusterCerts())
+		a.clusterBalance(), a.clusterRebalance(), a.clusterMoveShard(), a.clusterPin(), a.clusterUnpin(), a.clusterAddGroups(),
+		a.clusterFinalize(), a.clusterVerify(), a.clusterDeleteQuarantine(), a.clusterRecover(), a.clusterCerts())
 	return cmd
 }
 
@@ -55,12 +57,39 @@ func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx c
 	return nil
 }
 
+// clusterStatus returns the cluster's status within adminTimeout.
+func (q adminClient) clusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	st, err := q.ClusterStatus(ctx)
+	if err != nil {
+		return st, fmt.Errorf("get the cluster status: %w", err)
+	}
+	return st, nil
+}
+
+// printResult prints value as JSON or YAML, or text for the table format.
+func (a *app) printResult(format string, value any, text string) error {
+	if format != "table" {
+		return printAs(a.env.Stdout, format, value, nil)
+	}
+	_, err := fmt.Fprintln(a.env.Stdout, text)
+	return err
+}
+
 // progressFunc returns a one-line description of an operation's progress and whether it is complete.
 type progressFunc func(admin.ClusterStatus) (line string, done bool)
 
-// awaitClusterOperation polls until an operation is complete or --timeout expires. It prints each change of progress to
-// standard error.
+// awaitClusterOperation is awaitOperation for an operation whose progress is in the cluster status.
 func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
+	return awaitOperation(ctx, a, w, operation, q.ClusterStatus, progress)
+}
+
+// awaitOperation polls until an operation is complete or --timeout expires. It prints each change of progress to
+// standard error.
+func awaitOperation[S any](
+	ctx context.Context, a *app, w *clusterWait, operation string, fetch func(context.Context) (S, error), progress func(S) (string, bool),
+) (S, error) {
 	if w.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, w.timeout)
@@ -70,7 +99,7 @@ func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clust
 	defer tick.Stop()
 	lastLine := ""
 	for {
-		st, line, done, err := a.pollProgress(ctx, q, progress)
+		st, line, done, err := pollProgress(ctx, fetch, progress)
 		switch {
 		case err != nil:
 			return st, fmt.Errorf("%s: %w", operation, err)
@@ -91,10 +120,10 @@ func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clust
 
 // pollProgress fetches the progress once. It returns a retryable error as a progress line, because the operation
 // continues even while the queried broker is unavailable.
-func (a *app) pollProgress(ctx context.Context, q adminClient, progress progressFunc) (st admin.ClusterStatus, line string, done bool, err error) {
+func pollProgress[S any](ctx context.Context, fetch func(context.Context) (S, error), progress func(S) (string, bool)) (st S, line string, done bool, err error) {
 	request, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	st, err = q.ClusterStatus(request)
+	st, err = fetch(request)
 	if err == nil {
 		line, done = progress(st)
 		return st, line, done, nil

@@ -122,7 +122,7 @@ func TestClusterDrain(t *testing.T) {
 	two.Brokers[2].Replicas, two.Brokers[2].Shards = 0, 1
 	two.Moves = []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, From: "c", To: "b", Problem: "no route"}}
 	done.Brokers[2].Replicas, done.Brokers[2].Draining = 0, true
-	f := newFakeAdmin(t, one, two, two, done)
+	f := newFakeAdmin(t, one, one, two, two, done)
 	out, errs := f.run(t, 0, "cluster", "drain", "c")
 	if out != "drained c\n" {
 		t.Errorf("got %q", out)
@@ -156,7 +156,8 @@ func TestClusterChanges(t *testing.T) {
 		{[]string{"undrain", "c"}, nil, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""},
 		{[]string{"remove", "c"}, nil, "DELETE /v1/cluster/brokers/c", "removed c\n", ""},
 		{[]string{"remove", "c", "--force"}, nil, "DELETE /v1/cluster/brokers/c?force=true", "removed c\n", ""},
-		{[]string{"transfer", "4", "b"}, nil, "POST /v1/cluster/groups/4/transfer  b", "group 4 is led by b\n", ""},
+		{[]string{"transfer", "4", "b"}, nil, "POST /v1/cluster/groups/4/pin  b", "group 4 is led by b\n", "the leader is pinned until you run 'felix cluster unpin 4'\n"},
+		{[]string{"transfer", "4", "b", "--no-pin"}, nil, "POST /v1/cluster/groups/4/transfer  b", "group 4 is led by b\n", ""},
 		{[]string{"transfer", "4"}, nil, "POST /v1/cluster/groups/4/transfer", "group 4 is led by its preferred leader\n", ""},
 		{
 			[]string{"move", "1", "--from", "c", "--to", "d"},

@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/steering"
 )
 
 func (a *app) clusterDrain() *cobra.Command {
@@ -17,6 +19,9 @@ func (a *app) clusterDrain() *cobra.Command {
 		Long: `Move all leaders, replicas and unreplicated shards off a broker, and wait until it is empty. Progress is printed to
 standard error. The broker receives no new assignments until you undrain it.
 
+Memory shards lose their records when they move. If the broker has any, the command warns first, and asks for
+confirmation if standard input is a terminal. A drain removes the pins on the broker.
+
 Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix cluster undrain'.`,
 		Example: "  felix cluster drain felix-3\n  felix cluster drain felix-3 --timeout 10m -o json",
 		Args:    checkArgs(cobra.ExactArgs(1)),
@@ -24,9 +29,13 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 	a.addConnectionFlags(cmd)
 	a.completeBrokers(cmd)
 	wait, output := newClusterWait(cmd), outputFlag(cmd)
+	yes := cmd.Flags().Bool("yes", false, "do not ask before discarding the records of Memory shards")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.confirmDrain(ctx, q, node, *yes); err != nil {
+				return err
+			}
 			if err := a.changeCluster(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
@@ -51,6 +60,27 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 	return cmd
 }
 
+// confirmDrain warns if a drain discards records. On a terminal, it then asks for confirmation unless yes is set.
+func (a *app) confirmDrain(ctx context.Context, q adminClient, node string, yes bool) error {
+	st, err := q.clusterStatus(ctx)
+	if err != nil {
+		return fmt.Errorf("drain %s: %w", node, err)
+	}
+	warning := steering.DrainWarning(findBroker(&st, node))
+	if warning == "" {
+		return nil
+	}
+	fmt.Fprintln(a.env.Stderr, warning)
+	if yes || !term.IsTerminal(a.env.Stdin) {
+		return nil
+	}
+	answer, err := a.prompt(ctx, "Continue? [y/N] ")
+	if err == nil && !steering.IsYes(answer) {
+		return usagef("not confirmed; nothing was changed")
+	}
+	return err
+}
+
 // drainProgress reports the replicas, leaderships and shards that remain on a broker.
 func drainProgress(node string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
@@ -62,7 +92,7 @@ func drainProgress(node string) progressFunc {
 			return "", true
 		}
 		line := fmt.Sprintf("%s still has %s", node, assignmentsText(b))
-		var waits []string
+		waits := slices.Clone(b.DrainBlocked)
 		for i := range st.Groups {
 			if g := &st.Groups[i]; g.Next != "" && hasMember(g, node) {
 				waits = append(waits, fmt.Sprintf("group %d: %s", g.Group, g.Next))

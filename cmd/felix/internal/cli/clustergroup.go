@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/steering"
 )
 
 func (a *app) clusterMove() *cobra.Command {
@@ -86,12 +87,16 @@ func moveProgress(id uint32, from, to string) progressFunc {
 func (a *app) clusterTransfer() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "transfer GROUP [BROKER]", Short: "Transfer leadership of a Raft group",
-		Long: `Transfer leadership of a Raft group to BROKER, which must be an in-sync voter. BROKER defaults to the group's
-preferred leader.`,
+		Long: `Transfer leadership of a Raft group to BROKER, which must be an in-sync voter. The leader is pinned there until you
+run 'felix cluster unpin GROUP' or drain BROKER. Until an upgrade is finalized, the command warns that it cannot pin.
+
+Without BROKER, the group returns to its preferred leader and its pin does not change.`,
 		Example: "  felix cluster transfer 4 felix-1\n  felix cluster transfer 4",
 		Args:    checkArgs(cobra.RangeArgs(1, 2)),
 	}
 	a.addConnectionFlags(cmd)
+	noPin := cmd.Flags().Bool("no-pin", false, "let the cluster return the group to its preferred leader shortly")
+	output := outputFlag(cmd)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -109,11 +114,25 @@ preferred leader.`,
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			operation := fmt.Sprintf("transfer group %d to %s", id, target)
-			if err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) error { return q.TransferLeader(ctx, id, to, request) }); err != nil {
+			pin, pinned := to != "" && !*noPin, false
+			err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) (err error) {
+				if !pin {
+					return q.TransferLeader(ctx, id, to, request)
+				}
+				pinned, err = steering.TransferAndPin(ctx, q.Client, id, to)
 				return err
+			})
+			switch {
+			case err != nil:
+				return err
+			case pinned:
+				fmt.Fprintf(a.env.Stderr, "the leader is pinned until you run 'felix cluster unpin %d'\n", id)
+			case pin:
+				fmt.Fprintln(a.env.Stderr, steering.Temporary)
 			}
-			_, err := fmt.Fprintf(a.env.Stdout, "group %d is led by %s\n", id, target)
-			return err
+			result := steering.Pin{Group: id, Node: to}.Fields()
+			result["pinned"] = pinned
+			return a.printResult(output.value, result, fmt.Sprintf("group %d is led by %s", id, target))
 		})
 	}
 	return cmd

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/steering"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -62,6 +64,9 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	if st.Format != nil {
 		fmt.Fprintln(w, describeFormat(*st.Format))
 	}
+	if st.Rebalancing != nil {
+		fmt.Fprintln(w, steering.State(st.Rebalancing))
+	}
 	for _, name := range st.LostStreams {
 		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
 	}
@@ -70,8 +75,14 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	}
 	fmt.Fprintln(w)
 	tables := []*term.Table{brokerTable(st, style), groupTable(st, style)}
+	if t := usageTable(st); t.Len() > 0 {
+		tables = append(tables, t)
+	}
 	if len(st.Moves) > 0 {
 		tables = append(tables, moveTable(st, style))
+	}
+	if pins := steering.Pins(st); len(pins) > 0 {
+		tables = append(tables, pinTable(pins))
 	}
 	if len(st.Diverged) > 0 {
 		tables = append(tables, divergedTable(st))
@@ -93,7 +104,7 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 		b := &st.Brokers[i]
 		reason := b.Trouble
 		if reason == "" {
-			reason = strings.Join(b.Because, "; ")
+			reason = strings.Join(slices.Concat(b.DrainBlocked, b.Because), "; ")
 		}
 		if b.ClockProblem != "" {
 			reason = strings.TrimSuffix(b.ClockProblem+"; "+reason, "; ")
@@ -157,6 +168,9 @@ func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 				states = append(states, m.Node+": "+m.State)
 			}
 		}
+		if g.Pending {
+			states = append(states, "waiting for "+strings.Join(g.Target, ", ")+" to start the group")
+		}
 		if g.Next != "" {
 			states = append([]string{g.Next}, states...)
 		}
@@ -169,6 +183,29 @@ func moveTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 	t := term.NewTable("MOVING", ">SHARD", "FROM", "TO", "?PROBLEM")
 	for _, m := range st.Moves {
 		t.Row(m.String(), m.Shard, m.From, m.To, term.Painted(style.Bad(usertext.Escape(m.Problem))))
+	}
+	return t
+}
+
+func usageTable(st *admin.ClusterStatus) *term.Table {
+	size := func(n int64) string { return term.Bytes(uint64(max(n, 0))) }
+	t := term.NewTable("USAGE", ">IN", ">OUT", ">STORED", "?DISK-FREE")
+	for i := range st.Brokers {
+		if u := st.Brokers[i].Usage; u != nil {
+			disk := ""
+			if u.DiskTotal > 0 {
+				disk = size(u.DiskFree) + " of " + size(u.DiskTotal)
+			}
+			t.Row(st.Brokers[i].Node, size(u.IngressRate)+"/s", size(u.EgressRate)+"/s", size(u.StoredBytes), disk)
+		}
+	}
+	return t
+}
+
+func pinTable(pins []steering.Pin) *term.Table {
+	t := term.NewTable("PINNED", "TO")
+	for _, p := range pins {
+		t.Row(p.String(), p.Node)
 	}
 	return t
 }

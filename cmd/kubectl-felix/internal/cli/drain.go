@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
+	"felix.dev/felix/internal/steering"
 )
 
 // pauseTimeout is how long drain --pause waits for the operator to observe the pause before it fails without draining.
@@ -22,6 +24,9 @@ func (a *app) drainCommand() *cobra.Command {
 		Long: `Move all leaders, replicas and unreplicated shards off the broker in POD, and wait for the move to
 finish. The broker receives no new assignments until you run drain --undo.
 
+Memory shards lose their records when they move. If the broker has any, the command warns first,
+and asks for confirmation if standard input is a terminal. A drain removes the pins on the broker.
+
 The operator reverts a manual drain unless the FelixBroker is paused, so use --pause. To remove a
 broker permanently, lower spec.replicas instead. The operator then drains and removes the broker
 with the highest ordinal.`,
@@ -32,6 +37,7 @@ with the highest ordinal.`,
 	brokerName := f.String("broker", "", "FelixBroker name; required if the namespace has more than one")
 	undo := f.Bool("undo", false, "cancel the drain and return the broker to service")
 	pause := f.Bool("pause", false, "pause reconciliation of the FelixBroker before draining")
+	yes := f.Bool("yes", false, "do not ask before discarding the records of Memory shards")
 	w := &waitOptions{}
 	a.registerPodCompletion(cmd)
 	f.DurationVar(&w.timeout, "timeout", 0, "maximum time to wait for the drain; 0 means no limit")
@@ -46,7 +52,7 @@ with the highest ordinal.`,
 			if *undo {
 				return a.undrain(ctx, v, m.Node)
 			}
-			return a.drain(ctx, v, m, *pause, w)
+			return a.drain(ctx, v, m, *pause, *yes, w)
 		})
 	}
 	return cmd
@@ -102,9 +108,12 @@ func (a *app) undrain(ctx context.Context, v *clusterView, node string) error {
 	return nil
 }
 
-func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker, pause bool, w *waitOptions) error {
+func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker, pause, yes bool, w *waitOptions) error {
 	first, err := decide.Drain(v.broker, m, pause)
 	if err != nil {
+		return err
+	}
+	if err := a.confirmDrain(ctx, m, yes); err != nil {
 		return err
 	}
 	if first {
@@ -139,6 +148,24 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	}
 	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo'\n", m.Node, decide.PodOf(v.broker, m.Node))
 	return nil
+}
+
+// confirmDrain warns if a drain discards records. On a terminal, it then asks for confirmation unless yes is set.
+func (a *app) confirmDrain(ctx context.Context, m *admin.ClusterBroker, yes bool) error {
+	warning := steering.DrainWarning(m)
+	if warning == "" {
+		return nil
+	}
+	fmt.Fprintln(a.env.Stderr, warning)
+	if yes || !isTerminal(a.env.Stdin) {
+		return nil
+	}
+	fmt.Fprint(a.env.Stderr, "Continue? [y/N] ")
+	answer, err := a.readLine(ctx)
+	if err == nil && !steering.IsYes(answer) {
+		return errors.New("not confirmed, nothing was changed")
+	}
+	return err
 }
 
 // pauseReconciliation pauses the FelixBroker and waits until the operator has observed the pause. Otherwise the

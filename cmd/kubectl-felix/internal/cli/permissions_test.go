@@ -63,6 +63,8 @@ func TestCommandsUseDocumentedPermissions(t *testing.T) {
 		{row: "restart", args: []string{"restart", "felix", "--wait"}},
 		{row: "drain", args: []string{"drain", "felix-2", "--pause"}},
 		{row: "transfer-leader", args: []string{"transfer-leader", "felix-0"}},
+		{row: "rebalance", args: []string{"rebalance"}, prep: (*testEnv).supportsRebalancing},
+		{row: "move-shard", args: []string{"move-shard", "images", "1", "--to", "felix-2"}, prep: (*testEnv).supportsRebalancing},
 		{row: "finalize", args: []string{"finalize"}, prep: (*testEnv).awaitsFinalization},
 		{row: "pause", args: []string{"pause", "felix"}},
 		{row: "hibernate", args: []string{"hibernate", "felix"}},

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/steering"
 )
 
 func (a *app) transferCommand() *cobra.Command {
@@ -18,13 +19,15 @@ func (a *app) transferCommand() *cobra.Command {
 the metadata group. For GROUP, the new leader is --to or, by default, the preferred leader. For POD,
 each group moves to the eligible member that leads the fewest groups.
 
-Leaders are rebalanced automatically, so a transfer may be temporary. Use this command to take load
-off a node while you investigate it.`,
+With --to or POD, the new leaders are pinned until you run 'kubectl felix unpin'. With --no-pin, the
+cluster soon returns each group to its preferred leader. It also does so until an upgrade is
+finalized, and the command then prints a warning.`,
 		Example: "  kubectl felix transfer-leader 3\n  kubectl felix transfer-leader 0 --to felix-1\n  kubectl felix transfer-leader felix-2",
 		Args:    argCount(1, 1),
 	}
 	brokerName := cmd.Flags().String("broker", "", "FelixBroker name; required if the namespace has more than one")
 	to := cmd.Flags().String("to", "", "pod name or node ID of the new leader; requires GROUP")
+	noPin := cmd.Flags().Bool("no-pin", false, "let the cluster return the groups to their preferred leaders shortly")
 	a.registerPodCompletion(cmd)
 	a.registerFlagCompletion(cmd, "to", a.podNames)
 	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
@@ -34,7 +37,8 @@ off a node while you investigate it.`,
 			if err != nil {
 				return err
 			}
-			return a.transfer(ctx, v, all)
+			_, notGroup := strconv.ParseUint(args[0], 10, 32)
+			return a.transfer(ctx, v, all, !*noPin && (*to != "" || notGroup != nil))
 		})
 	}
 	return cmd
@@ -66,21 +70,35 @@ func planTransfers(v *clusterView, target, to string) ([]decide.Transfer, error)
 	return all, nil
 }
 
-func (a *app) transfer(ctx context.Context, v *clusterView, all []decide.Transfer) error {
+func (a *app) transfer(ctx context.Context, v *clusterView, all []decide.Transfer, pin bool) error {
 	if len(all) == 0 {
 		fmt.Fprintln(a.env.Stdout, "the broker does not lead any group")
 		return nil
 	}
+	pinned := false
 	for _, t := range all {
-		if t.From == t.To {
-			fmt.Fprintf(a.env.Stdout, "group %d is already led by %s\n", t.Group, t.To)
-			continue
-		}
-		err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.TransferLeader(ctx, t.Group, t.To, "") })
-		if err != nil {
+		err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+			switch {
+			case pin:
+				pinned, err = steering.TransferAndPin(ctx, c, t.Group, t.To)
+			case t.From != t.To:
+				err = c.TransferLeader(ctx, t.Group, t.To, "")
+			}
+			return err
+		})
+		switch {
+		case err != nil:
 			return fmt.Errorf("group %d: %w", t.Group, err)
+		case t.From == t.To:
+			fmt.Fprintf(a.env.Stdout, "group %d is already led by %s\n", t.Group, t.To)
+		default:
+			fmt.Fprintf(a.env.Stdout, "group %d: leadership transferred from %s to %s\n", t.Group, t.From, t.To)
 		}
-		fmt.Fprintf(a.env.Stdout, "group %d: leadership transferred from %s to %s\n", t.Group, t.From, t.To)
+	}
+	if pinned {
+		fmt.Fprintln(a.env.Stderr, "the new leaders are pinned until you run 'kubectl felix unpin GROUP' or 'kubectl felix unpin --all'")
+	} else if pin {
+		fmt.Fprintln(a.env.Stderr, steering.Temporary)
 	}
 	return nil
 }

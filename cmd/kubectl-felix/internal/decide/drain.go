@@ -60,10 +60,15 @@ func describeAssignments(m *admin.ClusterBroker) string {
 	return strings.Join(parts, ", ")
 }
 
-// drainObstacles lists the first few pending group changes and failed shard moves of a draining broker.
+// drainObstacles lists the first few blocked moves, pending group changes and failed shard moves of a draining broker.
 func drainObstacles(c *admin.ClusterStatus, node string) string {
 	const limit = 3
 	var obstacles []string
+	for i := range c.Brokers {
+		if c.Brokers[i].Node == node {
+			obstacles = append(obstacles, c.Brokers[i].DrainBlocked...)
+		}
+	}
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		for _, m := range g.Members {

@@ -35,6 +35,7 @@ func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 		}
 		fmt.Fprintln(w, line)
 	}
+	printPlacement(w, s.Cluster)
 }
 
 // isSettled reports whether a group has a leader, all members in sync and no pending change.

@@ -21,6 +21,7 @@ type Brokers struct {
 
 	mu                      sync.Mutex // guards the fields below
 	cluster                 *admin.ClusterStatus
+	rebalance               admin.Rebalance
 	streams                 []admin.Stream
 	groups                  admin.ConsumerGroupList
 	subscriptions           []admin.Subscription
@@ -195,6 +196,8 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/v1/cluster":
 		writeJSON(w, http.StatusOK, b.cluster)
+	case "/v1/cluster/rebalance":
+		writeJSON(w, http.StatusOK, b.rebalance)
 	case "/v1/consumer-groups":
 		writeJSON(w, http.StatusOK, b.groups)
 	case "/v1/caches":
@@ -206,6 +209,13 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.WriteHeader(http.StatusNotFound)
 	}
+}
+
+// SetRebalance sets the rebalance plan that the brokers report.
+func (b *Brokers) SetRebalance(r admin.Rebalance) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.rebalance = r
 }
 
 // SetGroups sets the consumer groups that the brokers list.

@@ -1,0 +1,160 @@
+package adminapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/placement"
+)
+
+// A cluster status waits up to planTimeout for the plan that explains a blocked drain, and lists up to maxDrainBlocked
+// moves for each broker.
+const (
+	planTimeout     = 2 * time.Second
+	maxDrainBlocked = 10
+)
+
+// Rebalance implements admin.Placement.
+func (a Cluster) Rebalance(ctx context.Context, dryRun bool) (admin.Rebalance, error) {
+	// The state is read before the plan, so that a request that has ended is never reported with its earlier moves.
+	st, err := a.Cluster.LatestState(ctx)
+	if err != nil {
+		return admin.Rebalance{}, adminError(err)
+	}
+	plan, err := a.Cluster.Rebalance(ctx, dryRun)
+	if err != nil {
+		return admin.Rebalance{}, adminError(err)
+	}
+	out := admin.Rebalance{
+		Rebalancing: rebalancingOf(st, time.Now()), Settled: plan.Settled(), Ratio: plan.Ratio, PlannedRatio: plan.PlannedRatio,
+		Moves: make([]admin.RebalanceMove, 0, len(plan.Moves)),
+	}
+	for i := range plan.Moves {
+		m := &plan.Moves[i]
+		out.Moves = append(out.Moves, admin.RebalanceMove{
+			Kind: string(m.Kind), Stream: admin.Name(m.Stream), Shard: m.Shard, Group: m.Group, From: m.From, To: m.To,
+			Bytes: m.Bytes, CopiedBytes: m.Copied, Traffic: m.Traffic, DropsRecords: m.DropsRecords,
+			Reason: string(m.Reason), State: string(m.State), Problem: m.Cause,
+		})
+	}
+	for _, l := range plan.Limits {
+		out.Limits = append(out.Limits, admin.RebalanceLimit{Kind: string(l.Kind), Broker: l.Broker, Message: l.Message})
+	}
+	return out, nil
+}
+
+// StartRebalance implements admin.Placement.
+func (a Cluster) StartRebalance(ctx context.Context) error {
+	return adminError(a.Cluster.StartRebalance(ctx))
+}
+
+// CancelRebalance implements admin.Placement.
+func (a Cluster) CancelRebalance(ctx context.Context) error {
+	return adminError(a.Cluster.CancelRebalance(ctx))
+}
+
+// PinShard implements admin.Placement.
+func (a Cluster) PinShard(ctx context.Context, name admin.Name, shard uint32, req admin.PinRequest) error {
+	return adminError(a.Cluster.PinShard(ctx, name.CatalogName(), shard, req.To, req.DropRecords))
+}
+
+// UnpinShard implements admin.Placement.
+func (a Cluster) UnpinShard(ctx context.Context, name admin.Name, shard uint32) error {
+	return adminError(a.Cluster.UnpinShard(ctx, name.CatalogName(), shard))
+}
+
+// PinLeader implements admin.Placement.
+func (a Cluster) PinLeader(ctx context.Context, group uint32, to string) error {
+	return adminError(a.Cluster.PinLeader(ctx, group, to))
+}
+
+// UnpinLeader implements admin.Placement.
+func (a Cluster) UnpinLeader(ctx context.Context, group uint32) error {
+	return adminError(a.Cluster.UnpinLeader(ctx, group))
+}
+
+func rebalancingOf(st *catalog.State, now time.Time) admin.Rebalancing {
+	r := st.Rebalancing()
+	out := admin.Rebalancing{Automatic: !r.Disabled}
+	if now.Before(r.PausedUntil) {
+		out.PausedUntil = r.PausedUntil
+	}
+	if r.Request.ID != 0 {
+		out.Request = new(admin.RebalanceRequest(r.Request))
+	}
+	return out
+}
+
+func usageOf(l *placement.BrokerLoad) *admin.BrokerUsage {
+	if !l.Measured {
+		return nil
+	}
+	return &admin.BrokerUsage{IngressRate: l.In, EgressRate: l.Out, Steady: l.Steady, StoredBytes: l.Bytes, DiskTotal: l.DiskTotal, DiskFree: l.DiskFree}
+}
+
+// addPlacement adds the state of rebalancing, the pins and each broker's Memory shards to a status.
+func addPlacement(out *admin.ClusterStatus, st *catalog.State) {
+	out.Rebalancing = new(rebalancingOf(st, time.Now()))
+	for i := range out.Groups {
+		g, _ := st.Group(out.Groups[i].Group)
+		out.Groups[i].Pin, out.Groups[i].Pending = g.Pin, g.Pending
+	}
+	brokers := make(map[string]*admin.ClusterBroker, len(out.Brokers))
+	for i := range out.Brokers {
+		brokers[out.Brokers[i].Node] = &out.Brokers[i]
+	}
+	for e := range st.All() {
+		if e.Deleting {
+			continue
+		}
+		for shard, p := range e.Places {
+			if b := brokers[p.Owner]; b != nil && e.Spec.Durability == catalog.Memory {
+				addMemoryShard(b, e.Spec.Name)
+			}
+			if p.Pinned && len(out.PinnedShards) < admin.MaxPinnedShards {
+				node := p.Owner
+				if p.Cause == catalog.CauseManual {
+					node = cmp.Or(p.Moving, node)
+				}
+				out.PinnedShards = append(out.PinnedShards, admin.PinnedShard{Name: admin.Name(e.Spec.Name), Shard: uint32(shard), Node: node})
+			}
+		}
+	}
+}
+
+func addMemoryShard(b *admin.ClusterBroker, stream catalog.Name) {
+	b.MemoryShards++
+	if n := len(b.MemoryStreams); n == 0 || n < admin.MaxMemoryStreams && b.MemoryStreams[n-1] != stream.String() {
+		b.MemoryStreams = append(b.MemoryStreams, stream.String())
+	}
+}
+
+// addBlockedDrains explains why brokers cannot finish draining. It adds nothing if the plan is unavailable.
+func (a Cluster) addBlockedDrains(ctx context.Context, brokers []admin.ClusterBroker) {
+	if !slices.ContainsFunc(brokers, func(b admin.ClusterBroker) bool { return b.Draining && b.Holds() }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, planTimeout)
+	defer cancel()
+	plan, err := a.Cluster.Rebalance(ctx, false)
+	if err != nil {
+		return
+	}
+	for i := range plan.Moves {
+		m := &plan.Moves[i]
+		k := slices.IndexFunc(brokers, func(b admin.ClusterBroker) bool { return b.Draining && b.Node == m.From })
+		if m.State != placement.MoveBlocked || k < 0 || len(brokers[k].DrainBlocked) == maxDrainBlocked {
+			continue
+		}
+		subject := fmt.Sprintf("group %d", m.Group)
+		if m.Kind == placement.MoveOfShard {
+			subject = fmt.Sprintf("shard %d of %s", m.Shard, m.Stream)
+		}
+		brokers[k].DrainBlocked = append(brokers[k].DrainBlocked, subject+" is blocked: "+m.Cause)
+	}
+}
