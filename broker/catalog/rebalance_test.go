@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"bytes"
+	"os"
 	"slices"
 	"testing"
 
@@ -161,4 +163,29 @@ func TestAddedGroupIsBootstrappedByOneBroker(t *testing.T) {
 	replicated.Members = append(replicated.Members, Member{"n3", "i3", true})
 	c.do(replicated)
 	c.do(create)
+}
+
+func TestRebalancingStateGolden(t *testing.T) {
+	const file = "testdata/catalog-v8-cluster.json"
+	c := finalizedCluster(t, 2)
+	e := c.create("s", Durable, ownedBy(1), ownedBy(1))
+	for _, cmd := range []Command{
+		StartRebalance{},
+		CancelRebalance{},
+		StartRebalance{},
+		SetAutoRebalance{},
+		PinLeader{Group: 1, Node: "n1"},
+		AddGroups{Groups: 3, Seeds: []string{"n2"}},
+		BeginMove{c.moveOf(&e, 0, 2, CauseManual)},
+		BeginMove{c.moveOf(&e, 1, 2, CauseRebalance)},
+	} {
+		c.do(cmd)
+	}
+	got := encoded(t, c.state)
+	if *update {
+		writeFile(t, file, got)
+	}
+	if want, err := os.ReadFile(file); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the encoding differs from %s (%v):\n%s", file, err, got)
+	}
 }

@@ -21,6 +21,8 @@ type fakeAdmin struct {
 	mu        sync.Mutex
 	requests  []string
 	statuses  []admin.ClusterStatus // successive statuses; the last one repeats
+	plans     []admin.Rebalance     // successive rebalance plans; the last one repeats
+	pinErr    *admin.Error          // if set, the response to requests for pins
 	changeErr *admin.Error          // if set, the response to changes
 }
 
@@ -35,6 +37,11 @@ func newFakeAdmin(t *testing.T, pages ...admin.ClusterStatus) *fakeAdmin {
 func (f *fakeAdmin) serve(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if r.Method == http.MethodGet && r.URL.Path == "/v1/cluster/rebalance" {
+		_ = json.NewEncoder(w).Encode(f.plans[0]) // a failure shows in the command's output
+		f.plans = f.plans[min(1, len(f.plans)-1):]
+		return
+	}
 	if r.Method == http.MethodGet {
 		_ = json.NewEncoder(w).Encode(f.statuses[0]) // a failure shows in the command's output
 		if len(f.statuses) > 1 {
@@ -47,6 +54,11 @@ func (f *fakeAdmin) serve(w http.ResponseWriter, r *http.Request) {
 	f.requests = append(f.requests, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", r.Method, r.URL, req.From, req.To)))
 	if req.RequestID == "" {
 		f.requests = append(f.requests, "without a request id")
+	}
+	if f.pinErr != nil && strings.HasSuffix(r.URL.Path, "/pin") {
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(f.pinErr) // as above
+		return
 	}
 	if f.changeErr != nil {
 		w.WriteHeader(http.StatusConflict)
