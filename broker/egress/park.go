@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"runtime"
 	"slices"
 	"time"
 
@@ -14,6 +15,9 @@ const (
 	// directGap is the minimum time since the previous commit for a write to be made on behalf of a parked feeder. More
 	// frequent commits start the feeders' goroutines, which then batch the records.
 	directGap = 25 * time.Microsecond
+	// directYield is the number of such writes after which a lane yields. QUIC connections then send their packets while
+	// their state is still in the CPU cache.
+	directYield = 16
 )
 
 // feederState is the scheduling state of a feeder. An idle feeder has no goroutine, so
@@ -81,7 +85,10 @@ func (g *group) serveParked() {
 	}
 	g.mu.Unlock()
 	woken := uint64(0)
-	for _, f := range due {
+	for i, f := range due {
+		if direct && woken == 0 && i%directYield == directYield-1 {
+			runtime.Gosched()
+		}
 		idle := f.batching() || direct && f.writeDirect()
 		g.mu.Lock()
 		if !idle || !g.tryPark(f) {
