@@ -19,6 +19,10 @@ const (
 	// several records to be sent, and let both servers settle after the handshakes.
 	pacedDuration = 3 * time.Second
 	pacedWarmup   = 3 * time.Second
+	// A broker sends new probe settings to 500 connections a second, after a pause. A TCP connection on which only the
+	// broker writes is pinged once per quietDuration.
+	settlePause, settlePerConn = 3 * time.Second, 2 * time.Millisecond
+	quietDuration              = 26 * time.Second
 	// Idle clients need the warm-up to learn the broker's probe interval. The duration covers two of the longest
 	// intervals.
 	idleWarmup   = 30 * time.Second
@@ -95,7 +99,10 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 		scenario, label = "latency", fmt.Sprintf("%s at %d/s", label, w.rate)
 	}
 	if w.rate > 0 && w.subscribers > 1 {
-		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup
+		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup+settlePause+time.Duration(w.subscribers)*settlePerConn
+	}
+	if w.rate == 1 && w.subscribers == s.quietSubscribers() {
+		s.duration = quietDuration
 	}
 	n := strconv.Itoa(w.subscribers)
 	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and a larger
@@ -116,7 +123,8 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 			}
 		}
 	}
-	p.addGroup(name, slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, load...)...))...)
+	commands = slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, load...)...))
+	p.groups = append(p.groups, group{name: name, firstRoundOnly: w.rate == 1, commands: commands})
 }
 
 // addPeerCells adds a row for each target and transport. The group must contain the commands from overEachTransport and a
