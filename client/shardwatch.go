@@ -29,6 +29,7 @@ type shardWatch struct {
 	conn     *conn // the connection whose notices signal the changed channel, or nil
 	watching bool  // whether conn's broker has promised a notice
 	lastErr  error
+	turn     redialTurn
 }
 
 func (c *Client) newShardWatch(s Stream) *shardWatch {
@@ -53,6 +54,11 @@ func (w *shardWatch) next(ctx context.Context) (uint32, error) {
 }
 
 func (w *shardWatch) request(ctx context.Context) (uint32, error) {
+	if w.turn.postpones("") {
+		if err := w.turn.wait(ctx); err != nil {
+			return 0, err
+		}
+	}
 	cn, err := w.client.pool.Get(ctx, "", false)
 	if err != nil {
 		return 0, err
@@ -104,6 +110,7 @@ func (w *shardWatch) stop() {
 		cn.mu.Lock()
 		cn.shardWatches = slices.DeleteFunc(cn.shardWatches, func(other *shardWatch) bool { return other == w })
 		cn.mu.Unlock()
+		w.turn = redialTurn{lost: cn, since: time.Now()}
 	}
 	w.conn, w.watching = nil, false
 }

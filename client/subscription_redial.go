@@ -7,13 +7,16 @@ import (
 )
 
 // redialTurn spreads the dials of a stopped broker's subscribers, so that brokers can serve them without a backlog.
+// The zero value never waits.
 type redialTurn struct {
-	lost  *conn     // the connection of the previous event stream
-	since time.Time // when that stream ended
-	// deadline is when the subscription stops trying to resume, or zero if it never does.
+	lost  *conn     // the connection that the subscriber used last
+	since time.Time // when it stopped using that connection
+	// deadline is when the subscriber stops trying to resume, or zero if it never does.
 	deadline time.Time
+
 	// at is when the next attempt may dial, or zero if no attempt is waiting. It outlasts the read call that set it.
-	at time.Time
+	at        time.Time
+	responded <-chan struct{} // ends the wait early
 }
 
 // errNotRedialTurn ends an attempt that needs a dial before its turn.
@@ -22,16 +25,27 @@ var errNotRedialTurn = errors.New("waiting for a turn to reconnect")
 // postpones reports whether an attempt must wait before it connects to addr, and records until when. An attempt does
 // not wait if that would leave too little time to resume. A nil turn never waits.
 func (r *redialTurn) postpones(addr string) bool {
-	if r == nil {
+	if r == nil || r.lost == nil {
 		return false
 	}
 	c := r.lost.client
-	delay := c.pool.RedialDelay(&r.lost.Conn, r.since, addr)
+	delay, responded := c.pool.RedialDelay(&r.lost.Conn, r.since, addr)
 	if delay == 0 || !r.deadline.IsZero() && time.Until(r.deadline) < delay+c.cfg.DialTimeout {
 		return false
 	}
-	r.at = time.Now().Add(delay)
+	r.at, r.responded = time.Now().Add(delay), responded
 	return true
+}
+
+// wait blocks until the turn that postpones recorded, or until a broker has responded to another of the client's dials.
+func (r *redialTurn) wait(ctx context.Context) error {
+	select {
+	case <-time.After(time.Until(r.at)):
+	case <-r.responded:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // reattach makes one attempt to subscribe at the current position. If the attempt needs a dial, it waits for its turn
@@ -46,10 +60,8 @@ func (s *Subscription) reattach(ctx context.Context, t subscribeTarget, addr str
 			return a, lastAddr, err
 		}
 	}
-	select {
-	case <-time.After(time.Until(turn.at)):
-	case <-ctx.Done():
-		return nil, "", context.Cause(ctx)
+	if err := turn.wait(ctx); err != nil {
+		return nil, "", err
 	}
 	a, lastAddr, err := s.client.attach(ctx, t, At(s.Position()), addr)
 	if ctx.Err() == nil {

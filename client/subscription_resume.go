@@ -200,8 +200,13 @@ func (s *Subscription) completeResume() {
 	l := s.interruption
 	s.interruption = nil
 	if before, after := s.Incarnation(), s.current.incarnation; after != "" && after != before {
-		if before != "" && s.cfg.OnRecreated != nil {
+		switch {
+		case before == "":
+		case s.cfg.OnRecreated != nil:
 			s.cfg.OnRecreated()
+		default:
+			s.client.log.Warn("the stream was recreated or restored; continuing in the new stream",
+				"stream", s.target.stream.String(), "shard", s.target.shard, "position", s.Position())
 		}
 		s.incarnation.Store(new(after))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,6 +115,63 @@ func TestNetworkChangeIgnoresRedialSpread(t *testing.T) {
 		})
 		if first, last := took[0], took[redialCrowd-1]; last-first > redialSpread/3 {
 			t.Errorf("subscribers resumed after %v, want no spread", took)
+		}
+	})
+}
+
+func TestShardFollowersSpreadTheirRedials(t *testing.T) {
+	t.Parallel()
+	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
+		f, n := newCrowdedBroker(t, transport)
+		ctx, cancel := context.WithCancel(t.Context())
+		var followers sync.WaitGroup
+		defer followers.Wait()
+		defer cancel()
+		var resumed atomic.Int64
+		cfg := client.SubscribeConfig{OnResumed: func(client.Resumed) { resumed.Add(1) }}
+		for range redialCrowd {
+			c := f.dialFrom(simcluster.ClientHost)
+			sub, err := c.Subscribe(ctx, linkStream, cfg)
+			testkit.Must(t, err)
+			followers.Go(func() { _, _ = sub.Next(ctx) })
+			followers.Go(func() {
+				for range c.FollowShards(ctx, linkStream, 1, func(uint32) client.SubscribeConfig { return cfg }) {
+					return
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		n.Stop()
+		n.Start()
+		time.Sleep(2 * time.Second)
+		if got := resumed.Load(); got > redialCrowd*3/4 {
+			t.Errorf("%d of %d clients reconnected in a fifth of the spread", got, redialCrowd)
+		}
+		time.Sleep(redialSpread)
+		if got := resumed.Load(); got != redialCrowd {
+			t.Errorf("%d of %d clients reconnected within the spread", got, redialCrowd)
+		}
+	})
+}
+
+func TestSubscribersResumeOnThePublishersConnection(t *testing.T) {
+	t.Parallel()
+	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
+		f, n := newCrowdedBroker(t, transport)
+		clients, followers := make([]*client.Client, redialCrowd), make([]*follower, redialCrowd)
+		for i := range clients {
+			clients[i] = f.dialFrom(simcluster.ClientHost)
+			followers[i] = f.follow(clients[i])
+		}
+		n.Stop()
+		n.Start()
+		time.Sleep(time.Second)
+		for _, f.publisher = range clients {
+			f.publish(1)
+		}
+		begin := time.Now()
+		for _, r := range followers {
+			f.await(r, redialSpread/4-time.Since(begin))
 		}
 	})
 }

@@ -91,7 +91,8 @@ type Pool[C Member] struct {
 	dials        map[string]*dialAttempt // by target address, with "" for any broker
 	addresses    *addressBook
 	reachability reachability
-	lastResponse time.Time // when a broker last responded to a dial
+	lastResponse time.Time     // when a broker last responded to a dial
+	responded    chan struct{} // closed and replaced when lastResponse changes
 	closed       bool
 }
 
@@ -104,6 +105,7 @@ type dialAttempt struct {
 // New returns an empty pool. Dials are cancelled when lifetime ends.
 func New[C Member](lifetime context.Context, cfg Config[C]) *Pool[C] {
 	p := &Pool[C]{cfg: cfg, lifetime: lifetime, multipleBrokers: make(chan struct{}), dials: map[string]*dialAttempt{}, addresses: newAddressBook(cfg.Addrs)}
+	p.responded = make(chan struct{})
 	if len(p.addresses.entries) > 1 {
 		close(p.multipleBrokers)
 	}
@@ -314,7 +316,8 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 		p.mu.Lock()
 		delete(p.dials, target)
 		if brokerResponded(err) {
-			p.lastResponse = time.Now()
+			close(p.responded)
+			p.lastResponse, p.responded = time.Now(), make(chan struct{})
 		}
 		if !p.cfg.IsFinal(err) {
 			p.recordDial(addrs, cn, err)

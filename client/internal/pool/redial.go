@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/tcpmux"
 )
 
 // RedialSpread returns the time over which the broker wants its subscribers to reconnect after it has stopped.
@@ -22,16 +23,20 @@ func (cn *Conn) RedialSpread() time.Duration {
 // RedialDelay returns how long a subscriber should wait before it gets a connection to target. It has had no stream on
 // the lost connection since the given time. The delay is 0 unless the subscriber must dial, the broker's other clients
 // are probably dialing too, and no broker has responded to this client's dials in the meantime.
-func (p *Pool[C]) RedialDelay(lost *Conn, since time.Time, target string) time.Duration {
+// The channel is closed when one does.
+func (p *Pool[C]) RedialDelay(lost *Conn, since time.Time, target string) (time.Duration, <-chan struct{}) {
 	p.mu.Lock()
 	_, connected := p.pick(target, true)
-	retiring, hadTurn := lost.retiring, p.lastResponse.After(since)
+	retiring, hadTurn, responded := lost.retiring, p.lastResponse.After(since), p.responded
 	p.mu.Unlock()
 	if connected || hadTurn || !retiring && (lost.Alive() || !brokerStopped(lost.Err())) {
-		return 0
+		return 0, nil
 	}
 	u := lost.activity.snapshot()
-	return untilRedialSlot(time.Since(u.spreadSince), lost.RedialSpread(), u.spreadPhase)
+	if !u.resumedAt.IsZero() && since.Sub(u.resumedAt) < maxProbeInterval {
+		return 0, nil // the broker probably dropped the connection while this process was suspended
+	}
+	return untilRedialSlot(time.Since(u.spreadSince), lost.RedialSpread(), u.spreadPhase), responded
 }
 
 // brokerStopped reports whether a connection's error suggests that its broker has stopped. The other errors, such as
@@ -40,7 +45,7 @@ func brokerStopped(err error) bool {
 	if closed, ok := errors.AsType[*quic.ApplicationError](err); ok {
 		return closed.Remote && closed.ErrorCode == 0 || closed.ErrorMessage == reasonPortClosed
 	}
-	return !errors.As(err, new(*quic.IdleTimeoutError))
+	return errors.As(err, new(*quic.StatelessResetError)) || tcpmux.DroppedByPeer(err)
 }
 
 // brokerResponded reports whether the result of a dial shows that a broker is running.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"syscall"
 
 	"github.com/quic-go/quic-go"
 
@@ -19,6 +20,13 @@ func (e *lostError) Error() string { return "TCP connection lost: " + e.cause.Er
 
 // Is matches net.ErrClosed, like quic-go's connection errors.
 func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
+
+// DroppedByPeer reports whether err ended a connection because the peer's socket was closed or reset.
+func DroppedByPeer(err error) bool {
+	lost, ok := errors.AsType[*lostError](err)
+	return ok && (errors.Is(lost.cause, io.EOF) || errors.Is(lost.cause, io.ErrUnexpectedEOF) ||
+		errors.Is(lost.cause, syscall.ECONNRESET) || errors.Is(lost.cause, syscall.EPIPE))
+}
 
 func (c *Conn) lostErr(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
 
