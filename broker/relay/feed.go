@@ -89,6 +89,7 @@ func isCursorError(err error) bool {
 // feedFrames passes frames to the mirror, calling Feed once for each run of contiguous offsets.
 func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 	m := &sh.stream.relay.cfg.Metrics.Relay
+	sh.noteFrameSizes(frames)
 	now := time.Now().UnixMicro()
 	var run []wire.Records
 	var base, next uint64

@@ -24,6 +24,7 @@ type historySub struct {
 	sub      *client.Subscription
 	next     uint64 // offset at which the next page starts
 	frames   []client.Frame
+	large    bool // whether the last frames from upstream included a large one
 	parkedAt time.Time
 }
 
@@ -66,6 +67,9 @@ func (r *historyReader) Seek(offset uint64) { r.next = offset }
 
 // Read implements stream.Reader. It waits for upstream.
 func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+	if need := r.shard.fetchBytes(); need > maxBytes && (r.current == nil || len(r.current.frames) == 0) {
+		return seglog.Page{Next: r.next, Need: need}, nil
+	}
 	if err := r.open(); err != nil {
 		return seglog.Page{}, r.readError(err)
 	}
@@ -81,9 +85,13 @@ func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pag
 			r.Release()
 			return seglog.Page{}, r.readError(err)
 		}
-		h.frames = frames
+		h.frames, h.large = frames, r.shard.noteFrameSizes(frames)
 	}
-	return h.nextPage(limit, maxBytes, buf)
+	page, err := h.nextPage(limit, maxBytes, buf)
+	if h.large && r.shard.fetchBytes() > 0 {
+		r.Release()
+	}
+	return page, err
 }
 
 // open ensures that r has a subscription at r.next with a history slot. It reuses a parked subscription if possible.

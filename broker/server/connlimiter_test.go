@@ -12,10 +12,31 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/transport"
 )
+
+func TestConnLimiterRefusesBeyondMemoryBudget(t *testing.T) {
+	m, err := metrics.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, slot := newConnLimiter(100, 100, m.Sessions.Rejected), &connSlot{}
+	g.memory = memory.New(10*slot.bytes(), nil)
+	admitted := 0
+	for err = g.acquire(slot); err == nil; err = g.acquire(slot) {
+		admitted++
+	}
+	if admitted != 6 || !errors.Is(err, errMemory) {
+		t.Fatalf("%d connections, then %v", admitted, err)
+	}
+	g.release(slot)
+	if err := g.acquire(slot); err != nil {
+		t.Errorf("after a connection closed: %v", err)
+	}
+}
 
 func TestConnLimiter(t *testing.T) {
 	m, err := metrics.New(nil)

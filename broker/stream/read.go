@@ -118,7 +118,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	size := min(r.bytesLeft, int(wanted)<<10, readPageBytes)
 	r.log.Seek(r.next)
 	page, err := r.log.Read(r.mark, size, nil)
-	if err == nil && page.Need > 0 {
+	for err == nil && page.Need > 0 {
 		r.log.Seek(page.Next)
 		page, err = r.log.Read(r.mark, page.Need, nil)
 	}

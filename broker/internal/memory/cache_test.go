@@ -24,3 +24,49 @@ func TestFairShare(t *testing.T) {
 		}
 	}
 }
+
+// fakeCache is a cache whose newest block has the given size.
+type fakeCache struct {
+	budget                *Budget
+	size, newest, written int64
+}
+
+func (c *fakeCache) Size() (bytes, written int64) { return c.size, c.written }
+
+func (c *fakeCache) Shrink(limit int64, all bool) {
+	size := max(limit, c.newest)
+	if all && size > limit {
+		size = 0
+	}
+	c.budget.Release(Rings, c.size-min(size, c.size))
+	c.size = min(size, c.size)
+}
+
+func (b *Budget) addCache(t Tier, size, newest, written int64) *fakeCache {
+	c := &fakeCache{b, size, newest, written}
+	b.Track(t, c)
+	b.Charge(Rings, size)
+	return c
+}
+
+func TestVolatileCachesShrinkLastAndKeepTheirFloor(t *testing.T) {
+	b := New(3200, nil)
+	volatile, reloadable := b.addCache(Volatile, 1600, 0, 0), b.addCache(Reloadable, 1600, 0, 0)
+	if b.Charge(State, 500); volatile.size != 1600 || reloadable.size != 1000 || b.Exhausted() {
+		t.Fatalf("volatile %d, reloadable %d", volatile.size, reloadable.size)
+	}
+	if b.Charge(State, 5000); volatile.size != 320 || reloadable.size != 320 || !b.Exhausted() {
+		t.Fatalf("volatile %d, reloadable %d", volatile.size, reloadable.size)
+	}
+	if b.Release(State, 5000); b.Exhausted() {
+		t.Error("the budget is still exhausted")
+	}
+}
+
+func TestOldestOfNewestBlocksIsEvictedFirst(t *testing.T) {
+	b := New(3200, nil)
+	recent, old, latest := b.addCache(Volatile, 1200, 1200, 2), b.addCache(Volatile, 1200, 1200, 1), b.addCache(Volatile, 1200, 1200, 3)
+	if old.size != 0 || recent.size != 1200 || latest.size != 1200 {
+		t.Fatalf("sizes from oldest to latest: %d, %d, %d", old.size, recent.size, latest.size)
+	}
+}
