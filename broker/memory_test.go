@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 
 	"felix.dev/felix/broker"
@@ -10,6 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // fullMemory is a scenario of TestEveryMetricTracksItsEvent.
@@ -53,5 +55,40 @@ func fullMemory(t *testing.T, w *metricsTracker) {
 	testkit.Must(t, n.http().DeleteStream(n.ctx(), named("full")))
 	testkit.Eventually(t, "the memory is released", func() bool {
 		return n.since(`felix_memory_used_bytes{purpose="retained"}`) == 0 && n.since(`felix_memory_used_bytes{purpose="subscriptions"}`) == 0
+	})
+}
+
+func TestSmallRelayServesHistoryOfLargeRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) {
+			cfg.Limits.MemoryBytes, cfg.Streams.TailBytes, cfg.Relay.Backfill = 16<<20, 1, 1
+		}).Start()
+		sizes, at, through := []int{600 << 10, 10, 900 << 10, 300 << 10, 10}, core.Client(), relay.Client()
+		for _, size := range sizes {
+			_, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: make([]byte, size)})
+			testkit.Must(t, err)
+		}
+		var readers sync.WaitGroup
+		for range 3 {
+			readers.Go(func() {
+				sub, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(0), NoReconnect: true})
+				for i := 0; err == nil && i < len(sizes); i++ {
+					var e client.Event
+					if e, err = sub.Next(ctx); err == nil && len(e.Payload) != sizes[i] {
+						t.Errorf("record %d has %d bytes", i, len(e.Payload))
+					}
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		readers.Wait()
+		events, _, err := through.Read(ctx, streamOf("s"), client.ReadConfig{})
+		if err != nil || len(events) == 0 || len(events[0].Payload) != sizes[0] {
+			t.Errorf("a page has %d records: %v", len(events), err)
+		}
 	})
 }
