@@ -125,8 +125,8 @@ test-chaos: ## Kill, pause and partition brokers under load (CHAOS_FOR=20m adds 
 	RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} hack/test.sh -tags chaos -count=1 -timeout $${CHAOS_TIMEOUT:-120m} ./test/chaos/...
 
 .PHONY: test-memory
-test-memory: ## Overload one and three brokers in 512 MiB cgroups (needs root or FELIX_CGROUP_PARENT; OVERLOAD_FOR=35s)
-	FELIX_OVERLOAD_FOR=$${OVERLOAD_FOR:-35s} RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
+test-memory: ## Overload one and three brokers in 512 MiB cgroups (needs root or FELIX_CGROUP_PARENT; OVERLOAD_FOR=25s)
+	FELIX_OVERLOAD_FOR=$${OVERLOAD_FOR:-25s} RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
 		hack/test.sh -tags chaos -count=1 -timeout 19m -run TestOverloadUnderMemoryLimit ./test/chaos
 
 .PHONY: test-postgres

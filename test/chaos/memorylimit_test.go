@@ -3,14 +3,18 @@
 package chaos
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -23,14 +27,15 @@ import (
 )
 
 const (
-	// overloadVariable is the duration of the overload. The test needs permission to create cgroups, so it runs only if the
-	// variable is set.
+	// overloadVariable is how long the overload continues once the caches are full. The test needs permission to create
+	// cgroups, so it runs only if the variable is set.
 	overloadVariable = "FELIX_OVERLOAD_FOR"
 
-	cgroupBytes = 512 << 20
+	cgroupBytes  = 512 << 20
+	cacheRefused = "cache put: no memory for state"
 
 	overloadCaches      = 15 // of the default size, 64 MiB
-	overloadValueBytes  = 100 << 10
+	overloadValueBytes  = 500 << 10
 	overloadStreams     = 40 // of 32 shards
 	overloadConnections = 3000
 	overloadReplays     = 40
@@ -86,7 +91,7 @@ func runOverload(t *testing.T, brokers int, duration time.Duration) {
 		t.Logf("%7d %s", o.outcomes[outcome], outcome)
 	}
 	requireAlive("overload")
-	for _, outcome := range []string{"cache put: ok", "cache put: overloaded memory_full", "connect: ok", "large record: ok", "replay: ok", "small record: ok"} {
+	for _, outcome := range []string{"cache put: ok", cacheRefused, "connect: ok", "large record: ok", "replay: ok", "small record: ok"} {
 		if o.outcomes[outcome] == 0 {
 			t.Errorf("no request had the outcome %q", outcome)
 		}
@@ -147,6 +152,8 @@ func (o *overload) note(ctx context.Context, kind string, err error) bool {
 	case err == nil:
 	case ctx.Err() != nil:
 		return false
+	case fromClient && clientErr.Reason == "memory_full" && strings.Contains(clientErr.Message, "caches"):
+		result = "no memory for state"
 	case fromClient && clientErr.Code != 0 && clientErr.Code != wire.CodeInternal && clientErr.Retry != wire.RetryFatal:
 		result = clientErr.Code.String() + " " + clientErr.Reason
 	case fromAdmin && adminErr.Code != admin.CodeInternal:
@@ -178,10 +185,16 @@ func pauseFor(ctx context.Context, d time.Duration) {
 // patient keeps connections open while the test's own load starves the brokers of CPU.
 func patient(cfg *client.Config) {
 	cfg.IdleTimeout, cfg.KeepAlive, cfg.DialTimeout = time.Minute, 20*time.Second, 10*time.Second
+	cfg.SilenceTimeout = 30 * time.Second
 }
 
 func (o *overload) client(i int) *client.Client {
-	return o.dial(o.members[i%len(o.members)], patient, func(cfg *client.Config) { cfg.RequestTimeout = 3 * time.Second })
+	return o.dial(o.members[i%len(o.members)], patient, func(cfg *client.Config) {
+		cfg.RequestTimeout = 5 * time.Second
+		if i%2 == 1 {
+			cfg.Transport = "tcp"
+		}
+	})
 }
 
 func (o *overload) run(duration time.Duration) {
@@ -199,14 +212,52 @@ func (o *overload) run(duration time.Duration) {
 	add(len(o.durabilities), o.publishSmall)
 	add(4, o.publishLarge)
 	add(overloadReplays, o.replay)
-	ctx, cancel := context.WithTimeout(o.t.Context(), duration)
-	defer cancel()
+	ctx, cancel := context.WithCancel(o.t.Context())
 	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
 	for _, work := range workers {
 		running.Go(func() { work(ctx) })
 	}
-	running.Wait()
+	for began := time.Now(); o.count(cacheRefused) == 0 && time.Since(began) < waitTimeout; {
+		time.Sleep(100 * time.Millisecond)
+	}
+	time.Sleep(duration)
+	for _, m := range o.members {
+		o.logMemory(m)
+	}
 }
+
+func (o *overload) count(outcome string) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.outcomes[outcome]
+}
+
+// logMemory logs a broker's memory by purpose, and the runtime's figures for comparison.
+func (o *overload) logMemory(m member) {
+	api := o.http(m)
+	req, err := http.NewRequestWithContext(o.t.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
+	testkit.Must(o.t, err)
+	req.Header.Set("Authorization", "Bearer "+api.Token)
+	resp, err := api.HTTP.Do(req)
+	if err != nil {
+		o.t.Errorf("broker %s does not respond: %v", m.node(), err)
+		return
+	}
+	defer resp.Body.Close()
+	var figures []string
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+		if match := memorySeries.FindStringSubmatch(lines.Text()); match != nil {
+			n, err := strconv.ParseFloat(match[3], 64)
+			testkit.Must(o.t, err)
+			figures = append(figures, fmt.Sprintf("%s %.0f", match[1]+match[2], n/(1<<20)))
+		}
+	}
+	o.t.Logf("broker %s, in MiB: %s", m.node(), strings.Join(figures, ", "))
+}
+
+var memorySeries = regexp.MustCompile(`^(?:felix_memory_used_bytes\{purpose="(\w+)"\}|go_memstats_(heap_alloc|next_gc|stack_sys)_bytes) (\S+)$`)
 
 // fillCache adds keys to one cache, and overwrites keys after each refusal.
 func (o *overload) fillCache(ctx context.Context, cl *client.Client, worker int) {
