@@ -45,6 +45,11 @@ type FelixBrokerStatus struct {
 	// +kubebuilder:validation:MaxLength=253
 	MetadataLeader string `json:"metadataLeader,omitempty"`
 
+	// Number of Raft groups in the brokers' configuration file, which applies when the cluster is bootstrapped. The
+	// operator adds further groups for spec.quorum.groups while the brokers run. Unset for relay pools.
+	// +optional
+	InitialGroups int32 `json:"initialGroups,omitempty"`
+
 	// Number of Raft groups with fewer in-sync replicas than desired.
 	// +optional
 	UnderReplicated int32 `json:"underReplicated"`

@@ -86,16 +86,17 @@ const (
 
 // Reasons for the Healthy and QuorumHealthy conditions.
 const (
-	ReasonUnderReplicated  = "UnderReplicated"
-	ReasonBrokerDown       = "BrokerDown"
-	ReasonBrokerJoining    = "BrokerJoining"
-	ReasonDiskFull         = "DiskFull"
-	ReasonShardsLost       = "ShardsLost"       // Durable shards were on a volume that has been replaced
-	ReasonShardUnavailable = "ShardUnavailable" // a broker cannot open, read or append to a shard
-	ReasonAtQuorumEdge     = "AtQuorumEdge"     // one more failure would lose quorum
-	ReasonLeaderless       = "Leaderless"       // a group has no leader
-	ReasonUpstreamTrouble  = "UpstreamTrouble"  // the relays report a problem with their upstream cluster
-	ReasonNotReplicated    = "NotReplicated"    // configured with one voter, so no failure is tolerated
+	ReasonUnderReplicated    = "UnderReplicated"
+	ReasonBrokerDown         = "BrokerDown"
+	ReasonBrokerJoining      = "BrokerJoining"
+	ReasonDiskFull           = "DiskFull"
+	ReasonShardsLost         = "ShardsLost"         // Durable shards were on a volume that has been replaced
+	ReasonShardUnavailable   = "ShardUnavailable"   // a broker cannot open, read or append to a shard
+	ReasonInsufficientMemory = "InsufficientMemory" // the state of a shard does not fit in its broker's memory
+	ReasonAtQuorumEdge       = "AtQuorumEdge"       // one more failure would lose quorum
+	ReasonLeaderless         = "Leaderless"         // a group has no leader
+	ReasonUpstreamTrouble    = "UpstreamTrouble"    // the relays report a problem with their upstream cluster
+	ReasonNotReplicated      = "NotReplicated"      // configured with one voter, so no failure is tolerated
 )
 
 // Reasons for the Progressing and ScaleSafe conditions.
@@ -106,6 +107,7 @@ const (
 	ReasonScalingUp           = "ScalingUp"
 	ReasonScalingDown         = "ScalingDown"
 	ReasonDraining            = "Draining"
+	ReasonDrainBlocked        = "DrainBlocked" // no other broker can receive a shard or replica of a draining broker
 	ReasonHibernating         = "Hibernating"
 	ReasonWaking              = "Waking"
 	ReasonTerminating         = "Terminating" // waiting for a pod to terminate
@@ -148,6 +150,9 @@ const (
 	ReasonAtLimit        = "AtLimit"
 	ReasonCooldown       = "Cooldown"
 	ReasonHeld           = "Held" // a scale-down is postponed until another operation has finished
+
+	ReasonScalingIneffective = "ScalingIneffective" // a broker is above a target, and more brokers cannot relieve it
+	ReasonInsufficientSpace  = "InsufficientSpace"  // the brokers that a scale-down would leave lack disk space
 )
 
 // Reasons for the HistoryConsistent condition.
@@ -189,14 +194,14 @@ func Reasons() []string {
 		ReasonNameConflict, ReasonAsExpected,
 		ReasonServing, ReasonQuorumLost, ReasonNoBroker, ReasonBootstrapping, ReasonForeignCluster,
 		ReasonUnderReplicated, ReasonBrokerDown, ReasonBrokerJoining, ReasonDiskFull, ReasonAtQuorumEdge, ReasonLeaderless,
-		ReasonNotReplicated, ReasonUpstreamTrouble, ReasonShardsLost, ReasonShardUnavailable,
+		ReasonNotReplicated, ReasonUpstreamTrouble, ReasonShardsLost, ReasonShardUnavailable, ReasonInsufficientMemory,
 		ReasonComplete, ReasonCreating, ReasonRolling, ReasonScalingUp, ReasonScalingDown, ReasonDraining,
 		ReasonHibernating, ReasonWaking, ReasonTerminating, ReasonRestoring, ReasonChangingQuorum, ReasonRebalancing,
 		ReasonBrokerNotRecovering, ReasonWaitingForSync, ReasonSupervised, ReasonOnDelete, ReasonInsufficientBrokers,
-		ReasonPodRefused, ReasonFailed,
+		ReasonPodRefused, ReasonFailed, ReasonDrainBlocked,
 		ReasonResizing, ReasonClassCannotExpand, ReasonClaimLost, ReasonClaimTerminating, ReasonClaimMissing, ReasonClaimPending, ReasonMemoryOnly,
 		ReasonRotatingCA, ReasonExpiringSoon, ReasonExpired, ReasonIssuerNotReady, ReasonSecretMissing,
-		ReasonOff, ReasonMetricsMissing, ReasonAtLimit, ReasonCooldown, ReasonHeld,
+		ReasonOff, ReasonMetricsMissing, ReasonAtLimit, ReasonCooldown, ReasonHeld, ReasonScalingIneffective, ReasonInsufficientSpace,
 		ReasonDiverged, ReasonQuarantined,
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,

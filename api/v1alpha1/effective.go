@@ -57,6 +57,18 @@ func (b *FelixBroker) Groups() int32 {
 	return valueOr(b.Spec.Quorum.Groups, defaultGroups)
 }
 
+// maxInitialGroups is the most groups with which every release can bootstrap a cluster.
+const maxInitialGroups = 64
+
+// InitialGroups returns the number of Raft groups with which the brokers bootstrap the cluster, or 0 for a relay pool. It
+// does not change once it is in the status, so that raising spec.quorum.groups restarts no pod.
+func (b *FelixBroker) InitialGroups() int32 {
+	if n := b.Status.InitialGroups; n > 0 {
+		return n
+	}
+	return min(b.Groups(), maxInitialGroups)
+}
+
 // Bytes returns q in bytes, rounded up and capped at math.MaxInt64. Use it instead of Quantity.Value, which overflows
 // and would turn a huge retention limit into a tiny one.
 func Bytes(q resource.Quantity) int64 {

@@ -49,10 +49,11 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="has(self.upstream) || self.replicas >= (has(self.voters) ? self.voters : 3)",message="replicas must be at least voters (default 3); a single broker needs voters: 1 and quorum.replicationFactor: 1",fieldPath=.replicas
 // +kubebuilder:validation:XValidation:rule="has(self.upstream) || self.replicas >= (has(self.quorum) && has(self.quorum.replicationFactor) ? self.quorum.replicationFactor : 3)",message="replicas must be at least quorum.replicationFactor (default 3)",fieldPath=.replicas
 // +kubebuilder:validation:XValidation:rule="(has(self.voters) ? self.voters : 3) >= (has(oldSelf.voters) ? oldSelf.voters : 3)",message="voters cannot be decreased (default 3)",fieldPath=.voters
-// +kubebuilder:validation:XValidation:rule="(has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups : 8) == (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups : 8)",message="quorum.groups cannot be changed (default 8)",fieldPath=.quorum
+// +kubebuilder:validation:XValidation:rule="(has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups : 8) >= (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups : 8)",message="quorum.groups cannot be decreased (default 8)",fieldPath=.quorum
 // +kubebuilder:validation:XValidation:rule="has(self.upstream) == has(oldSelf.upstream)",message="upstream cannot be added or removed after creation; create a separate FelixBroker instead"
 // +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.voters)",message="voters must not be set for a relay pool (upstream is set)",fieldPath=.voters
 // +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.quorum)",message="quorum must not be set for a relay pool (upstream is set)",fieldPath=.quorum
+// +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.autoRebalance)",message="autoRebalance must not be set for a relay pool (upstream is set)",fieldPath=.autoRebalance
 // +kubebuilder:validation:XValidation:rule="!has(self.upstream) || !has(self.storage)",message="storage must not be set for a relay pool (upstream is set)",fieldPath=.storage
 // +kubebuilder:validation:XValidation:rule="has(self.storage) == has(oldSelf.storage)",message="storage cannot be added or removed after creation"
 // +kubebuilder:validation:XValidation:rule="has(self.upstream) || self.delivery.subscriberQueue.onFull != 'CatchUp' || has(self.storage)",message="onFull: CatchUp requires spec.storage, because it reads from the log on disk",fieldPath=.delivery.subscriberQueue.onFull
@@ -173,6 +174,12 @@ type FelixBrokerSpec struct {
 	// HorizontalPodAutoscaler or KEDA scales this FelixBroker. Can be changed.
 	// +optional
 	Autoscaling *Autoscaling `json:"autoscaling,omitempty"`
+
+	// Whether the brokers automatically move Durable shards, replicas and leaders to even out traffic and stored bytes.
+	// Drains and repairs continue if it is false. If unset, the operator keeps the cluster's setting, which is initially
+	// true and which kubectl felix rebalance --auto changes. Can be changed without a restart. Not allowed for relay pools.
+	// +optional
+	AutoRebalance *bool `json:"autoRebalance,omitempty"`
 
 	// Strategy for replacing broker pods after their image, configuration or pod template changes.
 	// +optional

@@ -15,10 +15,12 @@ type Quorum struct {
 	// +kubebuilder:validation:Enum=1;3;5
 	ReplicationFactor *int32 `json:"replicationFactor,omitempty"`
 
-	// Number of Raft groups across which the shards of Quorum streams are distributed. Defaults to 8. Immutable.
+	// Number of Raft groups across which the shards of Quorum streams are distributed. Defaults to 8. Can be increased
+	// without a restart once any upgrade is finalized, but never decreased. Existing shards stay in their groups. A
+	// cluster that already has more groups keeps them.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
-	// +kubebuilder:validation:Maximum=64
+	// +kubebuilder:validation:Maximum=256
 	Groups *int32 `json:"groups,omitempty"`
 }
 

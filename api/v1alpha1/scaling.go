@@ -77,7 +77,8 @@ type AutoscalingMetric struct {
 	Type string `json:"type"`
 
 	// Target value per broker, in the metric's unit: bytes per second, connections or a ratio. Write 70% as 700m,
-	// including for CPUUtilization. Can be changed.
+	// including for CPUUtilization. Targets for ingress, egress and storage apply to the busiest broker. The others, and
+	// all targets of a relay pool, apply to the average. Can be changed.
 	// +required
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="target must be greater than 0"
 	Target resource.Quantity `json:"target"`

@@ -384,6 +384,11 @@ func (in *FelixBrokerSpec) DeepCopyInto(out *FelixBrokerSpec) {
 		*out = new(Autoscaling)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.AutoRebalance != nil {
+		in, out := &in.AutoRebalance, &out.AutoRebalance
+		*out = new(bool)
+		**out = **in
+	}
 	in.UpdateStrategy.DeepCopyInto(&out.UpdateStrategy)
 	if in.TopologySpreadConstraints != nil {
 		in, out := &in.TopologySpreadConstraints, &out.TopologySpreadConstraints

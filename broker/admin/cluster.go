@@ -151,7 +151,9 @@ type ShardHealth struct {
 	Unreadable int `json:"unreadable"`
 	// Number of shards that reject publishes until the broker restarts.
 	Poisoned int `json:"poisoned"`
-	// Stream, shard and cause of one of the problems. An unreadable shard is reported before a poisoned shard.
+	// Number of shards whose state does not fit in the broker's memory.
+	Unloaded int `json:"unloaded,omitempty"`
+	// Stream, shard and cause of one of the problems. Unreadable shards come first, then poisoned and unloaded shards.
 	Problem string `json:"problem,omitempty"`
 }
 

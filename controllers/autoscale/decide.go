@@ -15,9 +15,11 @@ type Input struct {
 	Current int32
 	// Recommended is the previous recommendation, or 0 if there is none.
 	Recommended int32
-	// Ready lists the ready pods, and Samples the load that their brokers report.
+	// Ready lists the ready pods by ordinal, and Samples the load that their brokers report.
 	Ready   []string
 	Samples []Sample
+	// Placement is nil for a relay pool. Its clients stay connected where they are, so only averages count.
+	Placement *Placement
 	// Busy explains why a scale-down must wait, or is empty. The text appears in a condition, so it must not contain
 	// values that vary over time, which would cause repeated status writes.
 	Busy string
@@ -78,13 +80,28 @@ func (c *decider) decide() Decision {
 	c.recordDemand()
 	upNeed, upKnown := c.memory.up.aggregate(c.Now, c.Rules.Up.Window, lowest)
 	downNeed, downKnown := c.memory.down.aggregate(c.Now, c.Rules.Down.Window, highest)
+	up, down := upKnown && upNeed > c.Current, downKnown && c.clamp(downNeed) < c.Current
+	c.memory.overloadedSince = startOf(c.overload != "" && !c.rebalancing(), c.memory.overloadedSince, c.Now)
 	switch {
-	case upKnown && upNeed > c.Current:
+	case up && (!c.rebalancing() || c.rebalanceOverdue()):
 		return c.scaleUp(upNeed)
-	case downKnown && c.clamp(downNeed) < c.Current:
+	case c.rebalancing() && (up || down || c.overTarget):
+		return c.inactiveDecision(v1alpha1.ReasonRebalancing, "keeping the broker count at %d until the brokers have finished rebalancing", c.Current)
+	case down:
 		return c.scaleDown(c.clamp(downNeed))
+	case !c.memory.overloadedSince.IsZero() && c.Now.Sub(c.memory.overloadedSince) >= c.Rules.Up.Window:
+		return c.inactiveDecision(v1alpha1.ReasonScalingIneffective, "%s", c.overload)
 	}
 	return c.keepCurrent()
+}
+
+// maxRebalanceWait is how long a rebalance can postpone a scale-up that the average load requires.
+const maxRebalanceWait = time.Hour
+
+func (c *decider) rebalancing() bool { return !c.memory.rebalancingSince.IsZero() }
+
+func (c *decider) rebalanceOverdue() bool {
+	return c.Now.Sub(c.memory.rebalancingSince) >= maxRebalanceWait && c.Now.Sub(c.memory.lastChange) >= maxRebalanceWait
 }
 
 // recommend returns the decision for Recommend mode. It ignores step sizes and cooldowns, because the external scaler
@@ -114,7 +131,7 @@ func (c *decider) missingMetricsReason() string {
 // decideWithoutMetrics keeps the current count, and never scales down. If MissingMax is set and metrics have been
 // missing for a full scale-up window, it scales towards the maximum.
 func (c *decider) decideWithoutMetrics(cause string) Decision {
-	c.memory.up, c.memory.down = nil, nil
+	c.memory.up, c.memory.down, c.memory.overloadedSince = nil, nil, time.Time{}
 	if c.memory.missingSince.IsZero() {
 		c.memory.missingSince = c.Now
 	}
@@ -169,11 +186,17 @@ func (c *decider) scaleUp(need int32) Decision {
 	to := min(recommended, c.Current+c.Rules.Up.MaxStep)
 	d := c.activeDecision(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.dominant.Type)
 	d.Target, d.Recommended = to, recommended
+	if m := c.dominant; m.byPeak && m.value > m.Target {
+		c.memory.lastOverload = pastOverload{metric: m.Type, brokers: c.Current, capacity: m.total * m.Target / m.value}
+	}
 	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s", c.Current, to, c.describe())
 	return d
 }
 
 func (c *decider) scaleDown(need int32) Decision {
+	if need = max(need, c.storageCount); need >= c.Current {
+		return c.inactiveDecision(v1alpha1.ReasonInsufficientSpace, "scale-down is postponed: the remaining brokers lack disk space for the data of the last broker")
+	}
 	if c.Rules.Mode == v1alpha1.AutoscalingRecommend {
 		return c.recommend(need)
 	}
@@ -181,6 +204,8 @@ func (c *decider) scaleDown(need int32) Decision {
 	switch {
 	case c.Busy != "":
 		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
+	case c.Placement != nil && c.Placement.Unknown:
+		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed until the brokers report their rebalance plan")
 	case c.warmingUp || int32(len(c.Ready)) < c.Current:
 		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
 	case c.downCooldown().activeAt(c.Now):

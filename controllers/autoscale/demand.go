@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -16,9 +17,14 @@ type demand struct {
 	// upCount is the broker count that the load requires, and downCount the count that also leaves headroom. Neither is
 	// limited to the configured range.
 	upCount, downCount int32
-	// dominant is the metric that requires the most brokers, and dominantValue is its average per broker.
-	dominant      Metric
-	dominantValue float64
+	// dominant is the demand of the metric that requires the most brokers.
+	dominant metricDemand
+	// overload describes a broker that is above a target and that more brokers cannot relieve, or is empty.
+	overload string
+	// overTarget reports that some broker is above the target of a metric that rebalancing evens out.
+	overTarget bool
+	// storageCount is the lowest broker count whose disks have space for all data.
+	storageCount int32
 	// freshCount is the number of brokers with a recent load measurement. missingPods lists the pods whose measurement
 	// is overdue. warmingUp reports that some brokers started too recently to have a measurement.
 	freshCount  int
@@ -28,13 +34,25 @@ type demand struct {
 	unmeasurableReason string
 }
 
+// metricDemand is the demand of one metric.
+type metricDemand struct {
+	Metric
+
+	up, down int32
+	// value is the metric on the busiest broker if byPeak is set, and otherwise its average. total is its sum.
+	value, total float64
+	byPeak       bool
+	overload     string // see demand.overload
+}
+
 func (m Memory) measureDemand(in *Input) demand {
 	var f demand
-	var known []load
+	var pods []string
+	var loads []load
 	for _, pod := range in.Ready {
 		switch r := m.brokers[pod]; {
 		case r.isFresh(in.Now):
-			known = append(known, r.load)
+			pods, loads = append(pods, pod), append(loads, r.load)
 		case r.warmingUp(in.Now):
 			f.warmingUp = true
 		default:
@@ -42,26 +60,90 @@ func (m Memory) measureDemand(in *Input) demand {
 		}
 	}
 	slices.Sort(f.missingPods)
-	f.freshCount = len(known)
+	f.freshCount, f.storageCount = len(loads), fewestForStorage(loads)
 	for _, metric := range in.Rules.Metrics {
-		total := 0.0
-		for _, l := range known {
+		values := make(spread, len(loads))
+		for i, l := range loads {
 			value, ok := l.value(metric.Type, in.Rules)
 			if !ok {
 				f.unmeasurableReason = "metric " + metric.Type + " requires a CPU request or limit in spec.resources"
 			}
-			total += value
+			values[i] = brokerValue{pods[i], value}
 		}
 		if metric.Target <= 0 {
 			continue
 		}
-		up, down := brokersFor(total/metric.Target), brokersFor(total/(metric.Target*headroom))
-		if f.dominant.Type == "" || up > f.upCount || up == f.upCount && f.freshCount > 0 && total/float64(f.freshCount)/metric.Target > f.dominantValue/f.dominant.Target {
-			f.dominant, f.dominantValue = metric, total/max(float64(f.freshCount), 1)
+		d := averageDemand(metric, values)
+		if in.Placement != nil && metric.movesWithShards() {
+			d = d.withPeak(in, values)
+			d.down = max(d.down, m.lastOverload.fewestBrokers(d))
+			f.overTarget = f.overTarget || values.peak() > metric.Target
 		}
-		f.upCount, f.downCount = max(f.upCount, up), max(f.downCount, down)
+		if f.dominant.Type == "" || d.up > f.upCount || d.up == f.upCount && d.value/d.Target > f.dominant.value/f.dominant.Target {
+			f.dominant = d
+		}
+		f.upCount, f.downCount, f.overload = max(f.upCount, d.up), max(f.downCount, d.down), cmp.Or(f.overload, d.overload)
 	}
 	return f
+}
+
+// averageDemand returns the demand of a metric whose load is assumed to spread evenly.
+func averageDemand(metric Metric, values spread) metricDemand {
+	total := values.total()
+	return metricDemand{
+		Metric: metric, up: brokersFor(total / metric.Target), down: brokersFor(total / (metric.Target * headroom)),
+		value: total / float64(max(len(values), 1)), total: total,
+	}
+}
+
+// withPeak corrects an average demand for the busiest broker. Brokers that more brokers cannot relieve count once each,
+// whatever their load.
+func (d metricDemand) withPeak(in *Input, values spread) metricDemand {
+	d.down = max(d.down, values.fewestBrokers(d.Target*headroom))
+	var relievable spread
+	least := values.least()
+	for _, b := range values {
+		cause := ""
+		if b.value > d.Target {
+			cause = in.Placement.obstacle(d.Type, b, least)
+		}
+		if cause == "" {
+			relievable = append(relievable, b)
+		} else if d.overload == "" {
+			d.overload = fmt.Sprintf("%s is above the target for %s, and more brokers cannot help: %s", b.pod, d.Type, cause)
+		}
+	}
+	if in.Placement.Unsupported {
+		return d // new brokers still receive new shards and group replicas
+	}
+	up := int32(len(values)-len(relievable)) + brokersFor(float64(len(relievable))*relievable.peak()/d.Target)
+	if !in.Placement.settled() || int32(len(values)) < in.Current {
+		// The peak may yet fall, so it justifies no more brokers than the average does.
+		d.up = min(d.up, up)
+		return d
+	}
+	d.up, d.value, d.byPeak = up, relievable.peak(), true
+	if d.up <= in.Current {
+		d.value = values.peak()
+	}
+	return d
+}
+
+// pastOverload records the load at which a broker count was too low. The shards may be too few to spread evenly over that
+// count, so the average alone would scale back down into the same overload.
+type pastOverload struct {
+	metric  string
+	brokers int32
+	// capacity is the metric's total at which the busiest of those brokers would have met the target.
+	capacity float64
+}
+
+// fewestBrokers returns the lowest broker count that does not repeat the overload, or 0 if none does.
+func (o pastOverload) fewestBrokers(d metricDemand) int32 {
+	if o.metric != d.Type || d.total <= o.capacity*headroom {
+		return 0
+	}
+	return o.brokers + 1
 }
 
 // maxDemand caps the computed broker count. It exceeds any count that a spec allows.
@@ -78,7 +160,11 @@ func brokersFor(shares float64) int32 {
 
 // describe formats the dominant metric for an event.
 func (f demand) describe() string {
-	return fmt.Sprintf("%s is %s per broker (target %s)", f.dominant.Type, formatSI(f.dominantValue), formatSI(f.dominant.Target))
+	where := "per broker"
+	if f.dominant.byPeak {
+		where = "on the busiest broker"
+	}
+	return fmt.Sprintf("%s is %s %s (target %s)", f.dominant.Type, formatSI(f.dominant.value), where, formatSI(f.dominant.Target))
 }
 
 func formatSI(v float64) string {

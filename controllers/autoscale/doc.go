@@ -5,8 +5,11 @@
 //
 // # Algorithm
 //
-// Each metric requires enough brokers to keep its per-broker average at or below the target. The highest requirement
-// wins. The autoscaler scales up when the lowest requirement in the scaleUp stabilization window exceeds the current
+// Each metric requires enough brokers to meet its target. For traffic and storage the target applies to the busiest
+// broker, unless more brokers cannot relieve that broker. For other metrics and for relays it applies to the average.
+// The highest requirement wins.
+//
+// The autoscaler scales up when the lowest requirement in the scaleUp stabilization window exceeds the current
 // count. It scales down when the highest requirement in the scaleDown window, computed against 90% of the targets, is
 // below the current count. Load that oscillates within a window therefore causes no scaling.
 //
@@ -14,6 +17,8 @@
 //
 //   - Missing or stale metrics never cause a scale-down, and they reset both windows.
 //   - Load never causes a scale-down during a rolling update, drain, move or repair.
+//   - A rebalance postpones a scale-down until it ends, and a scale-up for up to an hour.
+//   - Load never causes a scale-down to brokers that lack the disk space.
 //   - The count never falls below the replication factor or the number of metadata voters.
 //   - A count within the configured range changes by at most maxStep, and never during a cooldown.
 //   - After an operator restart, a scale-down waits for a full window and a cooldown.

@@ -16,7 +16,12 @@ type Memory struct {
 	createdAt, lastChange time.Time
 	// missingSince is when metrics became unavailable, or zero if they are available.
 	missingSince time.Time
-	metrics      []Metric // the metrics for which the windows were recorded
+	// overloadedSince is when a broker that more brokers cannot relieve exceeded a target, or zero if none does.
+	overloadedSince time.Time
+	// rebalancingSince is when the current rebalance began, or zero if there is none.
+	rebalancingSince time.Time
+	lastOverload     pastOverload // the cause of the last scale-up, if that was the busiest broker
+	metrics          []Metric     // the metrics for which the windows were recorded
 }
 
 type windowEntry struct {
@@ -98,7 +103,19 @@ func (m Memory) withSamples(in *Input) Memory {
 		m.createdAt = in.Now
 	}
 	if !slices.Equal(m.metrics, in.Rules.Metrics) {
-		m.metrics, m.up, m.down = slices.Clone(in.Rules.Metrics), nil, nil
+		m.metrics, m.up, m.down, m.lastOverload = slices.Clone(in.Rules.Metrics), nil, nil, pastOverload{}
 	}
+	m.rebalancingSince = startOf(in.Placement != nil && in.Placement.Rebalancing, m.rebalancingSince, in.Now)
 	return m
+}
+
+// startOf returns when a state began, given its previously recorded start. It returns zero if the state has ended.
+func startOf(active bool, recorded, now time.Time) time.Time {
+	switch {
+	case !active:
+		return time.Time{}
+	case recorded.IsZero():
+		return now
+	}
+	return recorded
 }

@@ -35,10 +35,15 @@ type Rules struct {
 	CPURequest float64
 }
 
-// Metric is a metric type with its target average per broker.
+// Metric is a metric type with its target per broker.
 type Metric struct {
 	Type   string
 	Target float64
+}
+
+// movesWithShards reports whether the metric follows the shards and leaders that a rebalance moves.
+func (m Metric) movesWithShards() bool {
+	return m.Type == Ingress || m.Type == Egress || m.Type == StorageUsed
 }
 
 // Direction limits the rate of scaling up or down.

@@ -15,10 +15,18 @@ type Sample struct {
 	// QueueFill is the mean subscriber lag as a fraction of the lag limit. StorageUsed is the used fraction of the
 	// disk.
 	QueueFill, StorageUsed float64
+	Disk                   Disk
 }
 
+// Disk is the capacity of a broker's volume, its free space and the data that a drain would move, in bytes. It is zero
+// for a broker without a volume.
+type Disk struct{ Total, Free, Stored int64 }
+
 // load contains one broker's metric values, which are either reported gauges or rates computed from two samples.
-type load struct{ ingress, egress, cpu, connections, queue, storage float64 }
+type load struct {
+	ingress, egress, cpu, connections, queue, storage float64
+	disk                                              Disk
+}
 
 // reading is the sampling state of one broker.
 type reading struct {
@@ -54,6 +62,7 @@ func (r reading) withSample(now time.Time, s Sample) reading {
 		connections: float64(s.Connections),
 		queue:       s.QueueFill,
 		storage:     s.StorageUsed,
+		disk:        s.Disk,
 	}}
 }
 

@@ -152,7 +152,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			CAFile:   peerTLSDir + "/ca.crt",
 			CertFile: peerTLSDir + "/tls.crt",
 			KeyFile:  peerTLSDir + "/tls.key",
-			Groups:   b.Groups(),
+			Groups:   b.InitialGroups(),
 			Replicas: b.ReplicationFactor(),
 			Voters:   b.Voters(),
 

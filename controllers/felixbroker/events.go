@@ -20,11 +20,12 @@ import (
 
 // Event reasons other than condition reasons.
 const (
-	eventReplicasRestored = "ReplicasRestored" // the StatefulSet was scaled directly
-	eventConflict         = "NameConflict"
-	eventDeletionRefused  = "DeletionRefused"
-	eventScaledUp         = "ScaledUp" // the autoscaler added brokers
-	eventScaledDown       = "ScaledDown"
+	eventReplicasRestored  = "ReplicasRestored" // the StatefulSet was scaled directly
+	eventConflict          = "NameConflict"
+	eventDeletionRefused   = "DeletionRefused"
+	eventScaledUp          = "ScaledUp" // the autoscaler added brokers
+	eventScaledDown        = "ScaledDown"
+	eventDiscardingRecords = "DiscardingRecords" // a scale-down is about to drain a broker with Memory shards
 )
 
 type pendingEvent struct{ kind, reason, note string }
@@ -166,7 +167,7 @@ var benignReasons = map[string]bool{
 	v1alpha1.ReasonComplete: true, v1alpha1.ReasonOff: true, v1alpha1.ReasonReconciling: true, v1alpha1.ReasonHibernated: true,
 	v1alpha1.ReasonNotReplicated: true, v1alpha1.ReasonDraining: true, v1alpha1.ReasonResizing: true, v1alpha1.ReasonRotatingCA: true,
 	v1alpha1.ReasonClaimPending: true, v1alpha1.ReasonMemoryOnly: true, v1alpha1.ReasonCooldown: true, v1alpha1.ReasonHeld: true,
-	v1alpha1.ReasonPaused: true,
+	v1alpha1.ReasonPaused: true, v1alpha1.ReasonRebalancing: true,
 }
 
 func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []pki.Event) {

@@ -75,6 +75,9 @@ func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 	request := "felix-operator"
 	switch a := action.(type) {
 	case plan.Drain:
+		if a.Discards != "" {
+			e.recordEvent(e.broker, corev1.EventTypeWarning, eventDiscardingRecords, "draining broker "+a.Node+" for a scale-down discards "+a.Discards)
+		}
 		return e.cluster.DrainBroker(ctx, a.Node, request)
 	case plan.Undrain:
 		return e.cluster.UndrainBroker(ctx, a.Node, request)
@@ -86,6 +89,10 @@ func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 		return err
 	case plan.SetQuorum:
 		return e.cluster.SetCluster(ctx, admin.ClusterChange{Replicas: int(a.Replicas), Voters: int(a.Voters)}, request)
+	case plan.AddGroups:
+		return e.cluster.SetCluster(ctx, admin.ClusterChange{Groups: uint32(a.Total)}, request)
+	case plan.SetAutoRebalance:
+		return e.cluster.SetCluster(ctx, admin.ClusterChange{AutoRebalance: &a.Enabled}, request)
 	case plan.Balance:
 		return e.cluster.BalanceLeaders(ctx, request)
 	case plan.TransferLeaders:

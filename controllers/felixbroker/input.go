@@ -37,6 +37,7 @@ func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *
 	}
 	for i := range s.pods {
 		if pod, ok := plan.PodOf(&s.pods[i]); ok {
+			pod.MemoryLimit = memoryLimit(&s.pods[i])
 			o.Pods = append(o.Pods, pod)
 		}
 	}
@@ -50,6 +51,16 @@ func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *
 	var err error
 	o.Missing, err = r.missingClaims(ctx, b, s)
 	return o, err
+}
+
+// memoryLimit returns the memory limit of a pod's broker container in bytes, or 0 if there is none.
+func memoryLimit(pod *corev1.Pod) int64 {
+	for i := range pod.Spec.Containers {
+		if c := &pod.Spec.Containers[i]; c.Name == desired.Container {
+			return v1alpha1.Bytes(c.Resources.Limits[corev1.ResourceMemory])
+		}
+	}
+	return 0
 }
 
 func claimSize(set *appsv1.StatefulSet) *resource.Quantity {

@@ -164,7 +164,9 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	}
 	o.podCreateFailure, err = r.podCreateFailure(ctx, b, s)
 	o.addError(err)
-	r.autoscale(b, o, s)
+	cluster := r.dial(ctx, b, s, identity)
+	o.cluster = cluster
+	r.autoscale(ctx, b, o, s)
 	o.zones, err = r.nodeZones(ctx, b, s.pods)
 	o.addError(err)
 	objects, set, err := r.desiredObjects(b, o, s)
@@ -180,8 +182,6 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	}
 	o.addError(r.prune(ctx, b, objects, set))
 	o.addError(r.excludeFromPruning(ctx, s.claims))
-	cluster := r.dial(ctx, b, s, identity)
-	o.cluster = cluster
 	o.addError(r.reconcileDSNSecret(ctx, b, cluster))
 	o.addError(r.observeEndpoints(ctx, b, o))
 	if s.set != nil && s.set.DeletionTimestamp != nil {

@@ -1,12 +1,14 @@
 package felixbroker
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/autoscale"
 	"felix.dev/felix/controllers/plan"
 )
@@ -43,7 +45,7 @@ func (r *Reconciler) targetReplicas(b *v1alpha1.FelixBroker, s *snapshot) int32 
 }
 
 // autoscale runs the autoscaler. Its decision takes effect in the next reconcile.
-func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *snapshot) {
+func (r *Reconciler) autoscale(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome, s *snapshot) {
 	rules := autoscale.RulesOf(b)
 	if rules.Off() || b.Spec.State == v1alpha1.StateHibernated {
 		r.scalers.forget(b.UID)
@@ -56,6 +58,9 @@ func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *snapshot)
 		in.Recommended = *n
 	}
 	in.Ready, in.Samples = loadSamples(s)
+	if !b.IsRelay() {
+		in.Placement = observePlacement(ctx, o.cluster, s)
+	}
 	d := autoscale.Decide(in)
 	o.scaling = &d
 }
@@ -93,10 +98,15 @@ func scaleDownBlocker(o *outcome) string {
 	if !o.plan.InSync {
 		return "not every broker is in sync"
 	}
+	if c := o.input.Cluster; c != nil && slices.ContainsFunc(c.Brokers, func(b admin.ClusterBroker) bool {
+		return b.Facts != nil && b.Facts.Shards != nil && b.Facts.Shards.Unloaded > 0
+	}) {
+		return "a broker lacks the memory to load its shards"
+	}
 	return ""
 }
 
-// loadSamples returns the names of the ready pods and the load that their brokers report.
+// loadSamples returns the names of the ready pods, by ordinal, and the load that their brokers report.
 func loadSamples(s *snapshot) (ready []string, samples []autoscale.Sample) {
 	for i := range s.pods {
 		pod := &s.pods[i]
@@ -115,9 +125,12 @@ func loadSamples(s *snapshot) (ready []string, samples []autoscale.Sample) {
 		}
 		if d := m.Facts.Disk; d.Total > 0 {
 			sample.StorageUsed = 1 - float64(d.Free)/float64(d.Total)
+			sample.Disk = autoscale.Disk{Total: d.Total, Free: d.Free, Stored: d.Total - d.Free}
+			if m.Usage != nil {
+				sample.Disk.Stored = m.Usage.StoredBytes
+			}
 		}
 		samples = append(samples, sample)
 	}
-	slices.Sort(ready)
 	return ready, samples
 }

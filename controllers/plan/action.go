@@ -76,7 +76,11 @@ type Transfer struct {
 }
 
 // Drain moves all leaderships, replicas and shards off a broker.
-type Drain struct{ Node, Pod string }
+type Drain struct {
+	Node, Pod string
+	// Discards describes the Memory records that the drain discards. It is empty if there are none.
+	Discards string
+}
 
 // Undrain returns a draining or drained broker to service.
 type Undrain struct{ Node, Pod string }
@@ -88,6 +92,12 @@ type RemoveBroker struct{ Node, Pod string }
 type SetQuorum struct {
 	Replicas, Voters int32
 }
+
+// AddGroups raises the number of data groups to Total.
+type AddGroups struct{ Total int32 }
+
+// SetAutoRebalance turns automatic rebalancing on or off.
+type SetAutoRebalance struct{ Enabled bool }
 
 // Balance moves group leaderships to their preferred leaders.
 type Balance struct{}
@@ -124,6 +134,8 @@ func (Drain) action()               {}
 func (Undrain) action()             {}
 func (RemoveBroker) action()        {}
 func (SetQuorum) action()           {}
+func (AddGroups) action()           {}
+func (SetAutoRebalance) action()    {}
 func (Balance) action()             {}
 func (ResizeClaim) action()         {}
 func (MarkClaim) action()           {}
@@ -142,6 +154,13 @@ func (a Undrain) String() string      { return "undrain broker " + a.Node }
 func (a RemoveBroker) String() string { return "remove broker " + a.Node + " from the cluster" }
 func (a SetQuorum) String() string {
 	return fmt.Sprintf("set replication factor to %d and metadata voters to %d (0 means unchanged)", a.Replicas, a.Voters)
+}
+func (a AddGroups) String() string { return fmt.Sprintf("raise the number of groups to %d", a.Total) }
+func (a SetAutoRebalance) String() string {
+	if a.Enabled {
+		return "turn automatic rebalancing on"
+	}
+	return "turn automatic rebalancing off"
 }
 func (Balance) String() string       { return "balance leaders" }
 func (a ResizeClaim) String() string { return "resize PVC " + a.Claim + " to " + a.To.String() }

@@ -13,6 +13,10 @@ type Desired struct {
 	Replicas int32
 	// ReplicationFactor is the number of replicas per group. Voters is the number of voters in the metadata group.
 	ReplicationFactor, Voters int32
+	// Groups is the lowest number of data groups. It is 0, and AutoRebalance is nil, if the spec leaves that setting to
+	// the brokers.
+	Groups        int32
+	AutoRebalance *bool
 	// StorageSize is nil if the brokers have no volumes.
 	StorageSize *resource.Quantity
 	// DeleteScaled reports whether a scale-down deletes the PVCs of removed brokers.
@@ -31,7 +35,10 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 	d := Desired{
 		Replicas: b.Replicas(), ReplicationFactor: b.ReplicationFactor(), Voters: b.Voters(),
 		Update: b.Spec.UpdateStrategy.Type, PerBrokerTimeout: b.Spec.UpdateStrategy.PerBrokerTimeout.Duration,
-		State: b.Spec.State,
+		State: b.Spec.State, AutoRebalance: b.Spec.AutoRebalance,
+	}
+	if q := b.Spec.Quorum; q != nil && q.Groups != nil {
+		d.Groups = *q.Groups
 	}
 	if b.RecoveryPhase() == v1alpha1.OperationRunning {
 		d.Survivor = b.Spec.Recovery.Survivor

@@ -24,7 +24,7 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 		return w, true
 	}
 	for i := range v.Cluster.Groups {
-		if g := &v.Cluster.Groups[i]; g.Leader == "" && !v.soleVoterIn(g, except) {
+		if g := &v.Cluster.Groups[i]; g.Leader == "" && !g.Pending && !v.soleVoterIn(g, except) {
 			return waitFor(v1alpha1.ReasonLeaderless, "group %d has no leader", g.Group), true
 		}
 	}

@@ -64,6 +64,8 @@ type Pod struct {
 	Terminating time.Time
 	// Host is the name of the pod's Kubernetes node.
 	Host string
+	// MemoryLimit is the memory limit of the broker's container in bytes, or 0 if there is none.
+	MemoryLimit int64
 }
 
 // Claim is the observed state of one PVC.

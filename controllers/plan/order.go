@@ -20,6 +20,7 @@ func (v *view) restartOrder(pods []*Pod) []*Pod {
 const (
 	priorityUnhealthy = iota
 	priorityUnreadable
+	priorityUnloaded
 	priorityNonVoter
 	priorityVoter
 	priorityLeader
@@ -35,6 +36,8 @@ func (v *view) restartPriority(p *Pod) int {
 		return priorityUnhealthy
 	case !v.isFullyServing(p):
 		return priorityUnreadable
+	case v.unloadedShards(p) > 0:
+		return priorityUnloaded
 	case v.Cluster != nil && b != nil && b.Node == v.Cluster.Leader:
 		return priorityMetadataLeader
 	case b == nil:

@@ -33,7 +33,8 @@ func Next(o Observed, d Desired) Plan {
 	case d.Survivor != "":
 		p = v.runPlanners(v.scaleUp, v.forceRecovery)
 	default:
-		p = v.runPlanners(v.scaleUp, v.undrain, v.replaceLostVolume, v.revertScaleUp, v.finishScaleDown, v.roll, v.changeQuorum, v.scaleDown, v.balanceLeaders)
+		p = v.runPlanners(v.scaleUp, v.undrain, v.setAutoRebalance, v.replaceLostVolume, v.revertScaleUp, v.finishScaleDown, v.roll,
+			v.changeQuorum, v.addGroups, v.scaleDown, v.balanceLeaders)
 		v.allowEvictions(&p)
 	}
 	p.Pinned = len(v.endangeredClaims()) > 0

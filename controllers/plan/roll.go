@@ -147,7 +147,10 @@ func (v *view) rollNext(old []*Pod) decision {
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
 	// If the next pod is unhealthy but may still recover, wait for it instead of restarting it.
-	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.isSingleBroker() && !v.isSuperseded(next) {
+	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.isSingleBroker() && !v.isSuperseded(next) && v.unloadedShards(next) == 0 {
+		return blockedOn(w, progress)
+	}
+	if w, ok := v.checkMemory(next); !ok {
 		return blockedOn(w, progress)
 	}
 	if w, ok := v.checkStop(stopRestart, next.Ordinal); !ok {

@@ -107,7 +107,7 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 	if v.isSingleBroker() {
 		return Wait{}, true
 	}
-	if w, bad := v.syncProblem(ordinal); bad {
+	if w, bad := v.syncProblem(v.lackingMemoryWith(ordinal)...); bad {
 		return w, false
 	}
 	b := v.brokers[ordinal]
@@ -128,6 +128,9 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 func (v *view) checkRemoval(kind stopKind, ordinal int32) (Wait, bool) {
 	if b := v.brokers[ordinal]; b != nil && kind == stopRemove {
 		if remaining := v.drainRemainder(b); remaining != "" {
+			if w, blocked := blockedDrain(b); blocked {
+				return w, false
+			}
 			return waitFor(v1alpha1.ReasonDraining, "draining broker %s; remaining: %s", b.Node, remaining), false
 		}
 	}

@@ -38,7 +38,7 @@ func (v *view) scaleDown() decision {
 		if w, ok := v.checkStop(stopDrain, last); !ok {
 			return blockedOn(w, progress, w.forCondition(v1alpha1.ConditionScaleSafe))
 		}
-		return decision{actions: []Action{Drain{Node: b.Node, Pod: v.podName(last)}}, waits: []Wait{progress}, exclusive: true}
+		return decision{actions: []Action{Drain{Node: b.Node, Pod: v.podName(last), Discards: v.discardedByDrain(b)}}, waits: []Wait{progress}, exclusive: true}
 	}
 	if w, ok := v.checkStop(stopRemove, last); !ok {
 		return blockedOn(w, progress, w.forCondition(v1alpha1.ConditionScaleSafe))

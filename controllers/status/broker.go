@@ -25,6 +25,7 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 		RecommendedReplicas: recommendedReplicas(b, &o),
 		Selector:            labels.Set(desired.Selector(b)).String(),
 		ClusterID:           clusterID(b, &o),
+		InitialGroups:       b.InitialGroups(),
 		Listeners:           listenerStatuses(b, &o),
 		Certificates:        certificateStatuses(b, &o),
 		Brokers:             brokerStatuses(b, &o, members),

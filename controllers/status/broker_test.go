@@ -374,7 +374,7 @@ func TestBrokerStatus(t *testing.T) {
 	want := v1alpha1.FelixBrokerStatus{
 		ObservedGeneration: 7, Replicas: 3, ReadyReplicas: 3, UpdatedReplicas: 2, TargetReplicas: 3,
 		Selector:  "app.kubernetes.io/component=broker,app.kubernetes.io/instance=events,app.kubernetes.io/name=felix",
-		ClusterID: "c1", MetadataLeader: "node-b", Version: "1.0", Zones: 2,
+		ClusterID: "c1", MetadataLeader: "node-b", InitialGroups: 8, Version: "1.0", Zones: 2,
 		Listeners: []v1alpha1.ListenerStatus{{Name: "quic"}},
 		Certificates: []v1alpha1.CertificateStatus{
 			{Name: "ca", Serial: "1", NotAfter: metav1.NewTime(now.AddDate(5, 0, 0))},

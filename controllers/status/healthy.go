@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -27,7 +28,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	}
 	r := replicationOf(o.Cluster)
 	full, broken := diskProblems(members)
-	impaired := impairedShards(members)
+	impaired, unloaded := impairedShards(members), unloadedShards(members)
 	switch {
 	case len(r.quorumLost) > 0:
 		return stateFalse(v1alpha1.ReasonQuorumLost, quorumLostMessage(r.quorumLost))
@@ -41,6 +42,9 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		return stateFalse(v1alpha1.ReasonBrokerDown, abridgeNames(broken))
 	case len(impaired) > 0:
 		return stateFalse(v1alpha1.ReasonShardUnavailable, impaired[0]+moreBrokersSuffix(len(impaired)-1))
+	case len(unloaded) > 0:
+		return stateFalse(v1alpha1.ReasonInsufficientMemory, unloaded[0]+moreBrokersSuffix(len(unloaded)-1)+
+			"; raise the memory limit in spec.resources, or delete caches or streams")
 	}
 	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
 		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": draining or awaiting removal from the cluster")
@@ -82,6 +86,16 @@ func impairedShards(members []member) (problems []string) {
 		}
 		if s := p.broker.Facts.Shards; s.Unreadable+s.Poisoned > 0 {
 			problems = append(problems, fmt.Sprintf("%s cannot serve %d of its shards: %s", p.name, s.Unreadable+s.Poisoned, s.Problem))
+		}
+	}
+	return problems
+}
+
+// unloadedShards returns a message for each broker that lacks the memory for the state of some of its shards.
+func unloadedShards(members []member) (problems []string) {
+	for _, p := range members {
+		if b := p.broker; b != nil && b.Facts != nil && b.Facts.Shards != nil && b.Facts.Shards.Unloaded > 0 {
+			problems = append(problems, fmt.Sprintf("%s cannot load %d of its shards: %s", p.name, b.Facts.Shards.Unloaded, b.Facts.Shards.Problem))
 		}
 	}
 	return problems
@@ -151,6 +165,11 @@ func fromProblems(o *Observation, condition, okMessage string) conditionState {
 			reason = p.Reason
 		}
 		messages = append(messages, p.Field+": "+p.Message)
+	}
+	for _, w := range o.Waits {
+		if w.Condition == condition {
+			reason, messages = cmp.Or(reason, w.Reason), append(messages, w.Message)
+		}
 	}
 	if reason == "" {
 		return asExpected(okMessage)

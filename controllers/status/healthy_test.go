@@ -18,6 +18,7 @@ func TestHealthyNamesTheBrokerAndTheCause(t *testing.T) {
 	}{
 		"unreadable shard": {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Unreadable: 1, Problem: cause} }), v1alpha1.ReasonShardUnavailable},
 		"poisoned shard":   {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Poisoned: 1, Problem: cause} }), v1alpha1.ReasonShardUnavailable},
+		"unloaded shard":   {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Unloaded: 1, Problem: cause} }), v1alpha1.ReasonInsufficientMemory},
 		"stalled replica": {func(o *Observation) {
 			o.Cluster.Brokers[0].InSync, o.Cluster.Groups[1].Members[0].State = false, cause
 		}, v1alpha1.ReasonBrokerJoining},
@@ -33,5 +34,15 @@ func TestBrokersAreReadyWhileHibernationIsBlocked(t *testing.T) {
 	o := observation(waits(v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimTerminating, true))
 	if got := meta.FindStatusCondition(Conditions(broker(hibernates), o), v1alpha1.ConditionReady); got.Status != isTrue {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestAddedGroupDoesNotAffectReadiness(t *testing.T) {
+	o := observation(func(o *Observation) {
+		o.Cluster.Groups = append(o.Cluster.Groups, admin.ClusterGroup{Group: 99, Target: []string{"events-0"}, Pending: true})
+	})
+	conditions := Conditions(broker(), o)
+	if !meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionReady) || meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionHealthy) {
+		t.Errorf("want Ready but not Healthy: %+v", conditions)
 	}
 }

@@ -21,6 +21,10 @@ func replicationOf(c *admin.ClusterStatus) replicationSummary {
 	var r replicationSummary
 	for i := range c.Groups {
 		g := &c.Groups[i]
+		if g.Pending { // an added group has no shards until it has started
+			r.underReplicated = append(r.underReplicated, g.Group)
+			continue
+		}
 		wanted := wantedReplicas(c, g)
 		voters, up, synced := 0, 0, 0
 		for k := range g.Members {

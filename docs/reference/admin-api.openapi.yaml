@@ -1794,6 +1794,10 @@ components:
           description: Number of shards that reject publishes until the broker restarts.
           type: integer
           format: int64
+        unloaded:
+          description: Number of shards whose state does not fit in the broker's memory.
+          type: integer
+          format: int64
         problem:
           description: Stream, shard and cause of one problem. Unreadable shards take precedence.
           type: string

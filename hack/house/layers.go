@@ -141,7 +141,7 @@ var allowedPackages = map[string][]string{
 	"broker/placement": {"broker/catalog"},
 
 	"api/v1alpha1":            {},
-	"controllers/autoscale":   {"api/v1alpha1"},
+	"controllers/autoscale":   {"api/v1alpha1", "broker/admin"},
 	"controllers/desired":     {"api/v1alpha1", "broker/admin"},
 	"controllers/fleet":       {"api/v1alpha1", "broker/admin"},
 	"controllers/pki":         {"api/v1alpha1", "broker/admin"},

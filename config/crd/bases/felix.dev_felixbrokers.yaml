@@ -228,6 +228,12 @@ spec:
                       rule: self.all(a, self.all(b, a.tenant == b.tenant || a.issuer
                         != b.issuer || !a.audiences.exists(x, x in b.audiences)))
                 type: object
+              autoRebalance:
+                description: |-
+                  Whether the brokers automatically move Durable shards, replicas and leaders to even out traffic and stored bytes.
+                  Drains and repairs continue if it is false. If unset, the operator keeps the cluster's setting, which is initially
+                  true and which kubectl felix rebalance --auto changes. Can be changed without a restart. Not allowed for relay pools.
+                type: boolean
               autoscaling:
                 description: |-
                   Settings of the built-in autoscaler. If unset, autoscaling is disabled. Leave it unset when a
@@ -254,7 +260,8 @@ spec:
                           - type: string
                           description: |-
                             Target value per broker, in the metric's unit: bytes per second, connections or a ratio. Write 70% as 700m,
-                            including for CPUUtilization. Can be changed.
+                            including for CPUUtilization. Targets for ingress, egress and storage apply to the busiest broker. The others, and
+                            all targets of a relay pool, apply to the average. Can be changed.
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
@@ -955,10 +962,12 @@ spec:
                   Quorum. Not allowed for relay pools.
                 properties:
                   groups:
-                    description: Number of Raft groups across which the shards of
-                      Quorum streams are distributed. Defaults to 8. Immutable.
+                    description: |-
+                      Number of Raft groups across which the shards of Quorum streams are distributed. Defaults to 8. Can be increased
+                      without a restart once any upgrade is finalized, but never decreased. Existing shards stay in their groups. A
+                      cluster that already has more groups keeps them.
                     format: int32
-                    maximum: 64
+                    maximum: 256
                     minimum: 1
                     type: integer
                   replicationFactor:
@@ -1878,9 +1887,9 @@ spec:
               rule: '(has(self.voters) ? self.voters : 3) >= (has(oldSelf.voters)
                 ? oldSelf.voters : 3)'
             - fieldPath: .quorum
-              message: quorum.groups cannot be changed (default 8)
+              message: quorum.groups cannot be decreased (default 8)
               rule: '(has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups
-                : 8) == (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
+                : 8) >= (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
                 : 8)'
             - message: upstream cannot be added or removed after creation; create
                 a separate FelixBroker instead
@@ -1891,6 +1900,10 @@ spec:
             - fieldPath: .quorum
               message: quorum must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.quorum)'
+            - fieldPath: .autoRebalance
+              message: autoRebalance must not be set for a relay pool (upstream is
+                set)
+              rule: '!has(self.upstream) || !has(self.autoRebalance)'
             - fieldPath: .storage
               message: storage must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.storage)'
@@ -2156,6 +2169,12 @@ spec:
                 - finalized
                 - supported
                 type: object
+              initialGroups:
+                description: |-
+                  Number of Raft groups in the brokers' configuration file, which applies when the cluster is bootstrapped. The
+                  operator adds further groups for spec.quorum.groups while the brokers run. Unset for relay pools.
+                format: int32
+                type: integer
               listeners:
                 description: Client addresses of each listener.
                 items:

@@ -85,7 +85,7 @@ func (s *Sim) BalanceLeaders(context.Context, string) error {
 	return nil
 }
 
-// SetCluster changes the replication factor or the number of metadata voters.
+// SetCluster changes the cluster's settings.
 func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +101,7 @@ func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string
 	if change.Voters != 0 {
 		s.voters = change.Voters
 	}
-	return nil
+	return s.setPlacement(change)
 }
 
 func (s *Sim) changeBroker(call, node string, do func(*broker) error) error {

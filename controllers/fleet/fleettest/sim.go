@@ -29,6 +29,7 @@ type Sim struct {
 	streams        map[string]*stream    // streams by full name
 	lastID         int                   // last ID assigned to a stream incarnation or data directory
 	format         *admin.FormatVersions // format versions; the value is replaced, never modified
+	rebalance      *admin.Rebalance      // nil for a release without rebalancing
 	faults         faults
 	counts         Counts
 }

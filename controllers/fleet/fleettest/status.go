@@ -27,6 +27,9 @@ func (s *Sim) metadataProblem() string {
 // status returns the cluster's status as the first running broker reports it. s.mu must be held.
 func (s *Sim) status() admin.ClusterStatus {
 	st := admin.ClusterStatus{Cluster: s.id, Problem: s.metadataProblem(), Replicas: s.replicas, Voters: s.voters, Format: s.format}
+	if s.rebalance != nil {
+		st.Rebalancing = new(s.rebalance.Rebalancing)
+	}
 	for _, node := range s.nodes() {
 		if s.brokers[node].up && st.Asked == "" {
 			st.Asked = node
