@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -297,6 +298,12 @@ func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 				}
 				restart(lowMemory)
 				checkUnloaded()
+				testkit.Eventually(t, "the cluster status counts the unloaded shard", func() bool {
+					status, err := a.Admin().ClusterStatus(t.Context())
+					return err == nil && !slices.ContainsFunc(status.Brokers, func(b admin.ClusterBroker) bool {
+						return b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unloaded != 1 || b.Facts.Shards.Unreadable != 0
+					})
+				})
 				if err := snapshotCache(t, "large", a, b, z); (err == nil) != (snapshotAt == keys) {
 					t.Errorf("a snapshot must succeed exactly if no entry is deferred: %v", err)
 				}

@@ -37,10 +37,10 @@ func StreamsCheck(streams *registry.Registry) admin.Check {
 	return admin.Check{Name: "streams", Ready: true, Message: strings.Join(problems, "; ")}
 }
 
-// ShardHealth counts the shards on this broker that cannot be read, or that are poisoned. It ignores streams that are
+// ShardHealth counts the shards on this broker that are unreadable, poisoned or not loaded. It ignores streams that are
 // being deleted and streams in PostgreSQL, whose failures are not broker failures.
 func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
-	var unreadable, poisoned []string
+	var unreadable, poisoned, unloaded []string
 	for s := range streams.All() {
 		if s.Entry.Deleting || s.Entry.Spec.Durability == catalog.Postgres {
 			continue
@@ -57,16 +57,20 @@ func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 				unreadable = append(unreadable, text)
 			case metrics.ProblemPoisoned:
 				poisoned = append(poisoned, text)
+			case metrics.ProblemMemory: // p.Err contains live figures, and the operator copies the text into a status
+				unloaded = append(unloaded, fmt.Sprintf("%s shard %d: its state does not fit in memory", s.Entry.Spec.Name, i))
 			default: // write errors appear in the broker's disk status instead
 			}
 		}
 	}
-	health := &admin.ShardHealth{Unreadable: len(unreadable), Poisoned: len(poisoned)}
+	health := &admin.ShardHealth{Unreadable: len(unreadable), Poisoned: len(poisoned), Unloaded: len(unloaded)}
 	switch {
 	case len(unreadable) > 0:
 		health.Problem = slices.Min(unreadable)
 	case len(poisoned) > 0:
 		health.Problem = slices.Min(poisoned)
+	case len(unloaded) > 0:
+		health.Problem = slices.Min(unloaded)
 	}
 	return health
 }
