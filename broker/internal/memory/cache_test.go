@@ -1,6 +1,9 @@
 package memory
 
-import "testing"
+import (
+	"sync"
+	"testing"
+)
 
 func TestFairShare(t *testing.T) {
 	for _, of := range []struct {
@@ -29,11 +32,13 @@ func TestFairShare(t *testing.T) {
 type fakeCache struct {
 	budget                *Budget
 	size, newest, written int64
+	onShrink              func()
 }
 
 func (c *fakeCache) Size() (bytes, written int64) { return c.size, c.written }
 
 func (c *fakeCache) Shrink(limit int64, all bool) {
+	c.onShrink()
 	size := max(limit, c.newest)
 	if all && size > limit {
 		size = 0
@@ -43,7 +48,7 @@ func (c *fakeCache) Shrink(limit int64, all bool) {
 }
 
 func (b *Budget) addCache(t Tier, size, newest, written int64) *fakeCache {
-	c := &fakeCache{b, size, newest, written}
+	c := &fakeCache{b, size, newest, written, func() {}}
 	b.Track(t, c)
 	b.Charge(Rings, size)
 	return c
@@ -68,5 +73,15 @@ func TestOldestOfNewestBlocksIsEvictedFirst(t *testing.T) {
 	recent, old, latest := b.addCache(Volatile, 1200, 1200, 2), b.addCache(Volatile, 1200, 1200, 1), b.addCache(Volatile, 1200, 1200, 3)
 	if old.size != 0 || recent.size != 1200 || latest.size != 1200 {
 		t.Fatalf("sizes from oldest to latest: %d, %d, %d", old.size, recent.size, latest.size)
+	}
+}
+
+func TestChargeDuringPassIsAlsoReclaimed(t *testing.T) {
+	b := New(3200, nil)
+	c := b.addCache(Volatile, 3200, 0, 0)
+	concurrent := sync.OnceFunc(func() { b.Charge(Ingress, 1000) })
+	c.onShrink = concurrent
+	if b.Charge(Ingress, 100); b.Exhausted() || c.size != 2000 {
+		t.Fatalf("usage %v", b.Usage())
 	}
 }

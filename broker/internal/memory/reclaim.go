@@ -9,6 +9,9 @@ import (
 // reclaimSlack makes a pass free 1/reclaimSlack of the budget more than necessary, so that passes are infrequent.
 const reclaimSlack = 32
 
+// maxPasses limits the consecutive passes of one caller.
+const maxPasses = 3
+
 // A Reclaimer tries to free at least the given number of bytes, and releases them from the budget.
 //
 // It runs on the goroutine of any caller of Charge or Reserve, which may hold locks. It must therefore not block, and
@@ -55,11 +58,26 @@ func (b *Budget) reclaim(total int64) {
 		return
 	}
 	defer r.running.Store(false)
-	r.mu.Lock()
-	list := r.list
-	r.mu.Unlock()
+	// Memory that was charged during a pass must not make the budget appear exhausted, so repeat while the total changes.
+	for range maxPasses {
+		before := total
+		b.runPass(b.limit - slack)
+		if total = b.total.Load(); total <= b.limit || total == before {
+			break
+		}
+	}
+	if total <= b.limit {
+		total = 0
+	}
+	r.stuckAt.Store(total)
+}
+
+func (b *Budget) runPass(target int64) {
+	b.reclaimers.mu.Lock()
+	list := b.reclaimers.list
+	b.reclaimers.mu.Unlock()
 	free := func(reclaim Reclaimer) {
-		if excess := b.total.Load() - (b.limit - slack); excess > 0 {
+		if excess := b.total.Load() - target; excess > 0 {
 			reclaim(excess)
 		}
 	}
@@ -71,8 +89,4 @@ func (b *Budget) reclaim(total int64) {
 			free(func(bytes int64) { b.tiers[t].shrink(bytes, percent(b.limit, floorPercent[t])) })
 		}
 	}
-	if total = b.total.Load(); total <= b.limit {
-		total = 0
-	}
-	r.stuckAt.Store(total)
 }

@@ -71,12 +71,13 @@ func (b *Budget) tryLocked(n int64) bool {
 	return true
 }
 
-func (b *Budget) fits(n int64) bool {
-	limit := b.limit
+func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.currentLimit() }
+
+func (b *Budget) currentLimit() int64 {
 	if b.shared != nil && b.shared.budget.Exhausted() {
-		limit /= exhaustedDivisor
+		return b.limit / exhaustedDivisor
 	}
-	return b.used == 0 || b.used+n <= limit
+	return b.limit
 }
 
 // acquire acquires n bytes, blocking for at most the time left in the wait budget. It reports whether it succeeded.

@@ -43,5 +43,5 @@ func (s *Session) waitError(timedOut *stream.Error) *stream.Error {
 		return timedOut
 	}
 	b := &s.svc.blocked
-	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.received+blockedStreamBytes, b.Used(), b.limit))
+	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.received+blockedStreamBytes, b.Used(), b.currentLimit()))
 }
