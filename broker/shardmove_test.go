@@ -114,7 +114,12 @@ func (f *moveFixture) other() *simcluster.Node {
 
 func (f *moveFixture) begin() testMove {
 	f.t.Helper()
-	m := testMove{from: f.owner(), to: f.other()}
+	return f.beginTo(f.other())
+}
+
+func (f *moveFixture) beginTo(to *simcluster.Node) testMove {
+	f.t.Helper()
+	m := testMove{from: f.owner(), to: to}
 	m.MoveShard = catalog.MoveShard{Name: f.entry.Spec.Name, Incarnation: f.entry.Incarnation, Epoch: f.place().Epoch, To: m.to.Name}
 	r, err := m.to.Broker().Cluster().Propose(bounded(f.t), catalog.BeginMove{MoveShard: m.MoveShard})
 	testkit.Must(f.t, errors.Join(err, r.Err))
@@ -583,7 +588,7 @@ func TestOldCopyIsKeptWhileItIsNeeded(t *testing.T) {
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(64 << 10)
 		moveAndKeep := func() testMove {
-			failCalls(f.other(), "shard.page")
+			failCalls(f.other(), "shard.verify")
 			m := f.begin()
 			time.Sleep(5 * time.Second)
 			if f.owner() != m.to || !f.has(m.from, "/HANDED") {

@@ -114,6 +114,18 @@ func (h *Health) problem() *Problem {
 	if r := h.currentFailure(); r != nil {
 		return writeProblem(r.since, r.err)
 	}
+	return h.corruption()
+}
+
+// Corruption returns the first corruption found in the retained records, or nil if there is none.
+func (h *Health) Corruption() error {
+	if p := h.corruption(); p != nil {
+		return p.Err
+	}
+	return nil
+}
+
+func (h *Health) corruption() *Problem {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.corrupt != nil && h.corruptionTrimmed != nil && h.corruptionTrimmed() {
@@ -210,14 +222,19 @@ func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 		r.health.metrics.Egress.LogReads.Inc()
 		return page, nil
 	}
+	r.health.ReadFailed(err)
+	return page, err
+}
+
+// ReadFailed records a failed read of the log.
+func (h *Health) ReadFailed(err error) {
 	_, tooOld := errors.AsType[*seglog.TooOldError](err)
 	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
 	switch {
 	case tooOld, errors.Is(err, seglog.ErrClosed): // these errors do not indicate a problem with the log
 	case corrupt:
-		r.health.recordCorruption(err, false)
+		h.recordCorruption(err, false)
 	default:
-		r.health.metrics.Log.Errors.With(metrics.LogRead).Inc()
+		h.metrics.Log.Errors.With(metrics.LogRead).Inc()
 	}
-	return page, err
 }

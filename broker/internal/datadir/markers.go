@@ -55,15 +55,27 @@ func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	return true, nil
 }
 
-// Transfer is the content of a transfer marker: the owner epoch and the destination broker.
+// Transfer is the content of a transfer marker: the owner epoch, the destination broker and the data handed over.
 type Transfer struct {
 	Epoch uint64 `json:"epoch"`
 	To    string `json:"to"`
+	// Extent describes the shard at the handover. Earlier releases neither write nor read it.
+	Extent *Extent `json:"extent,omitempty"`
+}
+
+// Extent describes how far a copy of a shard reaches.
+type Extent struct {
+	// End is the offset after the last record.
+	End uint64 `json:"end"`
+	// Last is a checksum of the last record, or 0 if that record is unavailable.
+	Last uint64 `json:"last,omitempty"`
+	// Revision is the revision of the key-value state.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // MarkTransferred records that the shard in dir was transferred to the given broker during an owner epoch.
-func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string) error {
-	b, err := json.Marshal(Transfer{Epoch: epoch, To: to})
+func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string, extent Extent) error {
+	b, err := json.Marshal(Transfer{Epoch: epoch, To: to, Extent: &extent})
 	if err == nil {
 		err = vfs.WriteFileAtomic(fsys, filepath.Join(dir, transferMarkerFile), b, 0o640)
 	}

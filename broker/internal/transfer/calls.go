@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
@@ -15,6 +16,8 @@ const (
 	methodStatus = "shard.status"
 	// methodChanges returns changes of a shard's key-value state. Earlier releases lack it.
 	methodChanges = "shard.changes"
+	// methodVerify checks that the owner has everything that another copy of the shard has. Earlier releases lack it.
+	methodVerify = "shard.verify"
 )
 
 // pageRequest is the request body of all methods.
@@ -30,6 +33,8 @@ type pageRequest struct {
 	Producers bool `json:"producers,omitempty"`
 	// Begin asks methodChanges to start recording changes.
 	Begin bool `json:"begin,omitempty"`
+	// Extent describes the caller's copy for methodVerify.
+	Extent datadir.Extent `json:"extent,omitzero"`
 }
 
 func (r *pageRequest) key() route.Key { return route.Key{Incarnation: r.Incarnation, Shard: r.Shard} }
@@ -59,6 +64,14 @@ type changesResponse struct {
 	// Revision and Sum describe the state that results once More is false.
 	Revision uint64 `json:"revision"`
 	Sum      uint64 `json:"sum"`
+}
+
+type verifyResponse struct {
+	// Next is the offset below which the owner has verified its records.
+	Next uint64 `json:"next"`
+	// Refusal is the reason that the caller must keep its copy. Behind is set if the owner lacks some of the copy's data.
+	Refusal string `json:"refusal,omitempty"`
+	Behind  bool   `json:"behind,omitempty"`
 }
 
 type movedRecord struct {

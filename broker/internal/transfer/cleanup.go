@@ -2,57 +2,108 @@ package transfer
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
-	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/route"
 )
 
 // cleanupInterval is the delay before another attempt to delete an unused copy.
 const cleanupInterval = 2 * time.Second
 
+var errShardLost = errors.New("the shard is lost")
+
+// keptCopy is an unused copy that the owner has not confirmed yet.
+type keptCopy struct {
+	place  catalog.ShardPlace // the assignment under which extent was measured
+	extent datadir.Extent
+	warned bool
+	// behind is set once the owner has lacked data that this broker handed over. Later writes can raise the owner's
+	// revision, but do not restore that data.
+	behind error
+}
+
 // cleanUp deletes a shard's unused copy, if there is one. It returns false if it must be called again.
 func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 	l, found, err := s.Local.FindLeftover(key)
+	if found {
+		err = s.measure(ctx, key, &l)
+	}
 	if err != nil {
-		s.Env.Log.Warn("failed to look for an unused copy of a shard; retrying", "incarnation", key.Incarnation, "shard", key.Shard, "error", err)
+		s.Env.Log.Warn("failed to examine an unused copy of a shard; retrying", "incarnation", key.Incarnation, "shard", key.Shard, "error", err)
+		return false
 	}
 	if !found {
-		return err == nil
-	}
-	log := s.Env.Log.With("stream", l.Entry.Spec.Name.String(), "shard", key.Shard, "owner", l.Place.Owner)
-	if s.Cluster.State().ShardLost(l.Entry, key.Shard) {
-		log.Warn("keeping an old copy of a lost shard until its stream is deleted; 'felix export' can read it")
+		delete(s.kept, key)
 		return true
 	}
-	if err := s.confirmUnused(ctx, key, &l); err != nil {
-		log.Debug("keeping an unused copy of a shard for now", "error", err)
-		return false
+	log, kept := s.Env.Log.With("stream", l.Entry.Spec.Name.String(), "shard", key.Shard, "owner", l.Place.Owner), s.kept[key]
+	if err := s.confirmUnused(ctx, key, &l, kept); err != nil {
+		_, refused := errors.AsType[*refusal](err)
+		lost := errors.Is(err, errShardLost)
+		if (refused || lost) && !kept.warned {
+			kept.warned = true
+			log.Warn("keeping an old copy of a shard, because it may be the only intact one; 'felix export' can read it", "error", err)
+		} else {
+			log.Debug("keeping an unused copy of a shard for now", "error", err)
+		}
+		if lost {
+			delete(s.kept, key)
+		}
+		return lost
 	}
 	removed, err := s.Local.RemoveLeftover(key, &l)
 	if err != nil {
 		log.Warn("failed to delete an unused copy of a shard; retrying", "error", err)
 	}
 	if removed {
+		delete(s.kept, key)
 		s.Env.Metrics.Moves.Freed.Inc()
 		log.Info("deleted an unused copy of a shard")
 	}
 	return removed
 }
 
-// confirmUnused brings this broker's assignments up to date, so that RemoveLeftover notices a shard that has moved
-// back. For the log of a former owner, it also checks that the present owner has opened its own copy.
-func (s *Service) confirmUnused(ctx context.Context, key route.Key, l *local.Leftover) error {
-	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
-	defer cancel()
-	if err := s.syncCatalog(ctx); err != nil || !l.Served {
+// measure records a copy's extent in s.kept, once for each assignment.
+func (s *Service) measure(ctx context.Context, key route.Key, l *local.Leftover) error {
+	old := s.kept[key]
+	if old != nil && old.place == l.Place {
+		return nil
+	}
+	extent, err := s.Local.MeasureLeftover(ctx, key, l)
+	if err != nil {
 		return err
 	}
-	req := pageRequest{Incarnation: key.Incarnation, Shard: key.Shard, Epoch: l.Place.Epoch, From: noRecords, State: true}
-	if err := s.Peers.Call(ctx, l.Place.Owner, methodPage, req, nil); err != nil {
-		return fmt.Errorf("the owner has not confirmed its copy: %w", err)
+	if old == nil || old.extent != extent {
+		s.kept[key] = &keptCopy{extent: extent}
+	}
+	s.kept[key].place = l.Place
+	return nil
+}
+
+// confirmUnused returns nil if the owner has confirmed that it has everything in the copy. It then brings this broker's
+// assignments up to date, so that RemoveLeftover notices a shard that has moved back.
+func (s *Service) confirmUnused(ctx context.Context, key route.Key, l *local.Leftover, kept *keptCopy) error {
+	if s.Cluster.State().ShardLost(l.Entry, key.Shard) {
+		return errShardLost
+	}
+	if kept.behind != nil {
+		return kept.behind
+	}
+	if err := s.verify(ctx, key, l.Place.Owner, l.Place.Epoch, kept.extent); err != nil {
+		if r, ok := errors.AsType[*refusal](err); ok && r.Behind && l.Served {
+			kept.behind = err
+		}
+		return err
+	}
+	if err := s.syncCatalog(ctx); err != nil {
+		return err
+	}
+	if s.Cluster.State().ShardLost(l.Entry, key.Shard) {
+		return errShardLost
 	}
 	return nil
 }

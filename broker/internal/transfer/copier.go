@@ -75,6 +75,13 @@ func (c *copier) open(ctx context.Context) error {
 	if _, err := c.src.status(ctx, noRecords, false); err != nil {
 		return err
 	}
+	handed, err := c.dst.HandedOver()
+	if err == nil && handed != nil {
+		err = c.confirmReplaceable(ctx, *handed)
+	}
+	if err != nil {
+		return err
+	}
 	bounds, err := c.src.read(ctx, noRecords, 0)
 	if err != nil {
 		return err

@@ -30,6 +30,7 @@ func (s *Service) Register(fetches *replica.Fetches) {
 	s.handle(methodFence, s.onFence)
 	s.handle(methodStatus, onStatus)
 	s.handle(methodChanges, onChanges)
+	s.handle(methodVerify, s.onVerify)
 }
 
 // call is a request from another broker about a shard that is open on this broker.
@@ -49,7 +50,7 @@ func (s *Service) handle(method string, serve func(context.Context, *call) (any,
 		ready := func() bool {
 			c.shard = s.Local.Shard(c.key())
 			return c.shard != nil && c.shard.Segments != nil && c.shard.Epoch() == c.Epoch &&
-				(method == methodPage || s.Local.Destination(c.key()) == from)
+				(method == methodPage || method == methodVerify || s.Local.Destination(c.key()) == from)
 		}
 		if !ready() { // the caller may have a newer catalog
 			if err := s.syncCatalog(ctx); err != nil {

@@ -69,7 +69,7 @@ func (s *source) status(ctx context.Context, from uint64, producers bool) (respo
 	req := s.request(from)
 	req.Producers = producers
 	err = s.peers.Call(ctx, s.move.From, methodStatus, req, &response)
-	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+	if isUnknownMethod(err) {
 		s.noStatus, err = true, nil
 	}
 	return response, err

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/route"
 )
@@ -36,6 +37,7 @@ type Service struct {
 	throttle       throttle
 	space          space
 	fenced, unused *worklist
+	kept           map[route.Key]*keptCopy // used only by cleanUp
 }
 
 // New returns a Service that copies at most bytesPerSecond of existing data. There is no limit if it is not positive.
@@ -43,7 +45,7 @@ func New(env *backend.Env, peers *peer.Transport, bytesPerSecond int64) *Service
 	return &Service{
 		Env: env, Peers: peers, throttle: throttle{bytesPerSecond: bytesPerSecond},
 		space:  space{remaining: env.Metrics.Moves.Remaining, needed: make(map[route.Key]int64)},
-		fenced: newWorklist(), unused: newWorklist(),
+		fenced: newWorklist(), unused: newWorklist(), kept: make(map[route.Key]*keptCopy),
 	}
 }
 
@@ -106,7 +108,7 @@ func (s *Service) pull(ctx context.Context, m *cluster.ShardMove) (err error) {
 	err = c.run(ctx)
 	// An earlier release does not report the shard's size, so the next attempt would only fill the disk again.
 	if errors.Is(err, cluster.ErrNoSpace) && (!c.src.noStatus || s.Env.Reserve.Full()) {
-		return errors.Join(err, dst.Discard())
+		return errors.Join(err, dst.Discard(ctx, func(x datadir.Extent) error { return c.confirmReplaceable(ctx, x) }))
 	}
 	return err
 }

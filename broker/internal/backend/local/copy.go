@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -66,10 +67,20 @@ func (c *Copy) marker() datadir.Transfer {
 // catalog can make this broker the owner at any moment.
 func (c *Copy) Complete() (bool, error) {
 	found, err := datadir.ReadTransfer(c.b.cfg.Volume, c.dir())
-	if err != nil || found != c.marker() {
+	if want := c.marker(); err != nil || found.Epoch != want.Epoch || found.To != want.To {
 		return false, err
 	}
 	return true, c.b.cfg.Volume.SyncDir(c.dir()) // the earlier attempt may have ended before the marker was durable
+}
+
+// HandedOver returns the extent that this broker handed over, if the directory still has the log of that handover.
+// Otherwise it returns nil. Open overwrites such a log.
+func (c *Copy) HandedOver() (*datadir.Extent, error) {
+	found, err := datadir.ReadTransfer(c.b.cfg.Volume, c.dir())
+	if err != nil || found.To == c.b.cfg.Node {
+		return nil, err
+	}
+	return found.Extent, nil
 }
 
 // Open opens the log, and continues an earlier copy if possible. oldest is the owner's oldest offset.
@@ -197,17 +208,25 @@ func (c *Copy) ApplyChanges(encoded []byte, revision uint64) error {
 
 // Finish makes the copy durable and marks it as complete.
 func (c *Copy) Finish() error {
+	extent := extentOf(c.log, c.log.Next(), c.state)
 	if err := errors.Join(c.log.Sync(), c.closeFiles()); err != nil {
 		return err
 	}
 	marker := c.marker()
 	c.slot.copied = &copiedState{epoch: marker.Epoch + 1, state: c.state}
-	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker.Epoch, marker.To)
+	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker.Epoch, marker.To, extent)
 }
 
-// Discard deletes a copy that is not complete.
-func (c *Copy) Discard() error {
+// Discard deletes a copy that is not complete, unless confirm returns an error for its extent.
+func (c *Copy) Discard(ctx context.Context, confirm func(datadir.Extent) error) error {
 	_ = c.closeFiles() // the files are about to be deleted, so it does not matter whether they were synced
+	extent, err := c.b.measure(ctx, c.entry, c.shard)
+	if err != nil {
+		return err
+	}
+	if err := confirm(extent); err != nil {
+		return err
+	}
 	return c.b.removeShard(c.entry, c.shard, c.slot)
 }
 

@@ -67,7 +67,8 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	if k.Written() > k.Mark() && k.Info().Err == nil {
 		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
 	}
+	extent := extentOf(k.Segments, k.Mark(), k.Tables())
 	return b.cfg.Reserve.Do(func() error { // a move is one way to relieve a full disk
-		return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch(), to)
+		return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), k.Epoch(), to, extent)
 	})
 }

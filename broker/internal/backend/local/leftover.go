@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 
@@ -14,7 +15,7 @@ type Leftover struct {
 	Entry *catalog.Entry
 	// Place is the assignment under which the directory is unused.
 	Place catalog.ShardPlace
-	// Served reports that this broker owned the shard. Otherwise the directory is the copy of a cancelled move.
+	// Served reports that the directory's marker records a handover to another broker.
 	Served bool
 }
 
@@ -62,6 +63,12 @@ func (b *Backend) FindLeftover(key route.Key) (_ Leftover, found bool, _ error) 
 	}
 	p := e.Places[shard]
 	return Leftover{Entry: e, Place: p, Served: marker.To != "" && marker.To != b.cfg.Node}, p.Epoch > marker.Epoch, nil
+}
+
+// MeasureLeftover returns the extent of a directory that FindLeftover returned. It may read the whole log, so it takes no
+// lock. The directory changes only after the assignment has changed, and RemoveLeftover then does nothing.
+func (b *Backend) MeasureLeftover(ctx context.Context, key route.Key, l *Leftover) (datadir.Extent, error) {
+	return b.measure(ctx, l.Entry, int(key.Shard))
 }
 
 // RemoveLeftover deletes a directory that FindLeftover returned, and reports whether it did. It does nothing if the

@@ -24,6 +24,7 @@ type Shard struct {
 	// Segments is the shard's log on disk. It is nil for a memory shard.
 	Segments *seglog.Log
 
+	dir    string             // the directory of Segments
 	spec   catalog.StreamSpec // the settings in effect
 	fenced atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
 	epoch  atomic.Uint64
@@ -102,6 +103,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 	if err != nil {
 		return err
 	}
+	k.dir = logCfg.Dir
 	listed := b.inventory(e, i)
 	if err := k.Health.CheckInventory(listed); err != nil {
 		return err

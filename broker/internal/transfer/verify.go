@@ -1,0 +1,75 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/backend/local"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/route"
+)
+
+// refusal is an owner's response that its shard cannot replace this broker's copy.
+type refusal struct{ verifyResponse }
+
+func (r *refusal) Error() string { return r.Refusal }
+
+func (s *Service) onVerify(_ context.Context, c *call) (any, error) {
+	next, err := s.Local.Verify(c.shard, c.Extent, c.From, maxPageBytes)
+	if err != nil {
+		return verifyResponse{Refusal: err.Error(), Behind: errors.Is(err, local.ErrBehind)}, nil //nolint:nilerr // the response carries the error
+	}
+	return verifyResponse{Next: next}, nil
+}
+
+// verify returns nil if the owner serves an intact shard that contains the extent. The owner reads those records, at
+// most at the configured rate of moves.
+func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch uint64, extent datadir.Extent) error {
+	req := pageRequest{Incarnation: key.Incarnation, Shard: key.Shard, Epoch: epoch, State: true, Extent: extent}
+	pace := throttle{bytesPerSecond: s.throttle.bytesPerSecond}
+	for {
+		var response verifyResponse
+		callCtx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+		err := s.Peers.Call(callCtx, owner, methodVerify, req, &response)
+		cancel()
+		switch {
+		case err != nil:
+			return err
+		case response.Refusal != "":
+			return &refusal{response}
+		case response.Next >= extent.End:
+			return nil
+		case response.Next <= req.From:
+			return fmt.Errorf("the owner verified no record at offset %d", req.From)
+		}
+		req.From = response.Next
+		select {
+		case <-time.After(time.Until(pace.charge(time.Now(), maxPageBytes))):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// confirmReplaceable returns nil if a move may overwrite or delete this broker's copy, which has the given extent. An
+// owner of an earlier release cannot verify its shard. Its moves proceed, so that upgrades can drain it.
+func (c *copier) confirmReplaceable(ctx context.Context, extent datadir.Extent) error {
+	err := c.verify(ctx, c.key, c.src.move.From, c.src.move.Epoch, extent)
+	if _, refused := errors.AsType[*refusal](err); refused {
+		return fmt.Errorf("this broker's copy may be the only intact one: %w; move the shard to another broker, "+
+			"or save the copy with 'felix export' and remove its directory", err)
+	}
+	if isUnknownMethod(err) {
+		return nil
+	}
+	return err
+}
+
+func isUnknownMethod(err error) bool {
+	e, ok := errors.AsType[*peer.Error](err)
+	return ok && e.Code == peer.CodeUnknownMethod
+}

@@ -1,0 +1,158 @@
+package broker_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func (f *moveFixture) dir() string { return datadir.ShardDir(simcluster.DataDir, f.entry, 0) }
+
+// moveAndStopFormerOwner finishes a move, and stops the former owner before it can delete its copy.
+func (f *moveFixture) moveAndStopFormerOwner(whileCopying func(testMove)) testMove {
+	f.t.Helper()
+	failCalls(f.other(), "shard.verify", "shard.page")
+	m := f.begin()
+	f.await("the copy has begun", func() bool { return movePhases[0].reached(f, m) })
+	whileCopying(m)
+	f.await("the new owner serves", func() bool { return f.shard(m.to) != nil })
+	m.from.Stop()
+	return m
+}
+
+// expectKept starts a former owner and checks that it keeps its copy.
+func (f *moveFixture) expectKept(n *simcluster.Node) {
+	f.t.Helper()
+	n.Start()
+	time.Sleep(8 * time.Second)
+	if !f.has(n, "/00000000000000000000.log") {
+		f.t.Fatal("the only intact copy was deleted")
+	}
+}
+
+// corruptSegment changes a byte of a record in the first segment of a stopped broker.
+func (f *moveFixture) corruptSegment(n *simcluster.Node) {
+	f.t.Helper()
+	name := slices.Min(glob(n, datadir.StreamsDir, "*/*/s/*/0/*.log"))
+	data, err := vfs.ReadFile(n.Disk(), name)
+	testkit.Must(f.t, err)
+	data[20<<10] ^= 1
+	testkit.Must(f.t, vfs.WriteFileAtomic(n.Disk(), name, data, 0o600))
+}
+
+// Opening a log does not read its old segments, so only the verification finds this corruption.
+func TestOldCopyIsKeptIfTheOwnersLogIsCorrupt(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(256 << 10)
+		m := f.moveAndStopFormerOwner(func(testMove) {})
+		m.to.Stop()
+		f.corruptSegment(m.to)
+		m.to.Launch()
+		f.expectKept(m.from)
+	})
+}
+
+// The owner's volume is restored from a snapshot taken during the copy. New records then reuse the lost offsets.
+func TestOldCopyIsKeptIfTheOwnerLostRecords(t *testing.T) {
+	t.Parallel()
+	for _, marker := range []string{"current", "earlier release", "missing"} {
+		t.Run(marker, func(t *testing.T) {
+			simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+				f.fill(256 << 10)
+				var snapshot *faultfs.FS
+				m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
+				switch name := f.dir() + "/HANDED"; marker {
+				case "earlier release":
+					testkit.Must(t, vfs.WriteFileAtomic(m.from.Disk(), name, fmt.Appendf(nil, `{"epoch":%d,"to":%q}`, m.Epoch, m.To), 0o600))
+				case "missing":
+					testkit.Must(t, m.from.Disk().Remove(name))
+				}
+				m.to.Stop()
+				f.restoreShard(m.to, snapshot)
+				m.to.Launch()
+				f.expectKept(m.from)
+
+				clear(f.records)
+				f.fill(512 << 10)
+				m.from.Stop()
+				f.expectKept(m.from)
+				if marker != "current" {
+					return
+				}
+				back := f.beginTo(m.from)
+				f.await("the move back is refused", func() bool {
+					err := f.progress(back.to).Err
+					return err != nil && strings.Contains(err.Error(), "different record")
+				})
+			})
+		})
+	}
+}
+
+// restoreShard replaces the shard's files and the inventory of a stopped broker with those of a snapshot.
+func (f *moveFixture) restoreShard(n *simcluster.Node, snapshot *faultfs.FS) {
+	f.t.Helper()
+	testkit.Must(f.t, datadir.RemoveShard(n.Disk(), n.Disk(), f.dir()))
+	testkit.Must(f.t, n.Disk().MkdirAll(f.dir(), 0o700))
+	files, err := snapshot.ReadDir(f.dir())
+	testkit.Must(f.t, err)
+	for _, file := range files {
+		name := f.dir() + "/" + file.Name()
+		data, err := vfs.ReadFile(snapshot, name)
+		testkit.Must(f.t, err)
+		testkit.Must(f.t, vfs.WriteFileAtomic(n.Disk(), name, data, 0o600))
+	}
+}
+
+func TestOldCopyIsKeptWhileTheOwnerLacksMemory(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(64 << 10)
+		for _, n := range f.Members() {
+			n.Stop()
+			n.Config.Cluster.MoveBytesPerSecond = 64 << 20
+			n.Start()
+		}
+		f.settle()
+		for i := range 10 * keysPerMiB {
+			f.commit(fmt.Sprint("key", i), 63<<10)
+		}
+		m := f.moveAndStopFormerOwner(func(testMove) {})
+		m.to.Stop()
+		m.from.Config.Limits.MemoryBytes, m.to.Config.Limits.MemoryBytes = lowMemory, lowMemory
+		testkit.Must(t, m.from.Disk().Remove(f.dir()+"/HANDED")) // the former owner must measure a state that it cannot load
+		m.to.Launch()
+		f.expectKept(m.from)
+		if f.shard(m.to) != nil {
+			t.Fatal("the owner loaded the state")
+		}
+		m.to.Stop()
+		m.to.Config.Limits.MemoryBytes = highMemory
+		m.to.Start()
+		f.settle()
+		f.verify(0)
+	})
+}
+
+func TestCancelledCopyIsKeptWhileTheOwnerIsDown(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(256 << 10)
+		m := f.begin()
+		f.await("the copy has begun", func() bool { return movePhases[0].reached(f, m) })
+		m.to.Stop()
+		f.cancel(m)
+		m.from.Stop()
+		f.expectKept(m.to)
+		m.from.Start()
+		f.settle()
+		f.verify(0)
+	})
+}
