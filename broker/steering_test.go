@@ -197,6 +197,10 @@ func TestAddedGroupsSurviveFailures(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(*testing.T, *simcluster.Cluster){
 		"power loss": powerCycle,
+		"volume lost": func(_ *testing.T, c *simcluster.Cluster) {
+			c.Node("b").ReplaceVolume()
+			c.Node("b").Start()
+		},
 		"leader killed": func(t *testing.T, c *simcluster.Cluster) {
 			leader := c.Node(c.Node("a").Broker().Cluster().LastStatus().Leader)
 			leader.Kill()

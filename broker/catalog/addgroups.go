@@ -5,13 +5,11 @@ import (
 	"slices"
 )
 
-// AddGroups raises the number of data groups. Each new group is Pending on one broker, which bootstraps it.
-//
-// Two brokers must never bootstrap the same group. The target of a pending group therefore changes only when its broker
-// is removed from the cluster. The group accepts no shards while it is Forming.
+// AddGroups raises the number of data groups. Each new group starts with all of its voters, so that it never depends on
+// a single broker. The voters bootstrap the group with the same configuration, which is its Members while it is Pending.
 type AddGroups struct {
 	Groups uint32 `json:"groups"` // the new number of data groups
-	// Seeds are the node ids of the brokers that bootstrap the new groups, in rotation.
+	// Seeds are the node ids of the brokers that receive the new groups' replicas, in rotation.
 	Seeds []string `json:"seeds"`
 }
 
@@ -31,55 +29,26 @@ func (c AddGroups) apply(t *transition) error {
 	case len(c.Seeds) == 0:
 		return fmt.Errorf("catalog: add groups: %w: no broker is given to bootstrap the groups", ErrPlacement)
 	}
-	for i := range c.Groups - have {
-		node := c.Seeds[int(i)%len(c.Seeds)]
+	for i, node := range c.Seeds {
 		if err := t.checkNotDraining(node); err != nil {
 			return err
 		}
-		t.setGroup(Group{ID: have + 1 + i, Target: []string{node}, Pending: true, Forming: true})
+		if slices.Contains(c.Seeds[:i], node) {
+			return fmt.Errorf("catalog: add groups: %w: broker %q is listed twice", ErrPlacement, node)
+		}
+	}
+	voters := min(t.old.settings.Replicas, len(c.Seeds))
+	if voters > 2 && voters%2 == 0 { // an even count tolerates no additional failure
+		voters--
+	}
+	for i := range c.Groups - have {
+		g := Group{ID: have + 1 + i, Pending: true}
+		for k := range voters {
+			b := t.old.brokers[c.Seeds[(int(i)+k)%len(c.Seeds)]]
+			g.Target, g.Members = append(g.Target, b.NodeID), append(g.Members, Member{Node: b.NodeID, Instance: b.Instance, Voter: true})
+		}
+		t.setGroup(g)
 	}
 	t.next.settings.Groups = c.Groups
-	return nil
-}
-
-// reseedGroups assigns the pending groups of a removed broker to another broker, preferably a non-draining one.
-func (t *transition) reseedGroups(removed string) {
-	brokers := t.next.Brokers()
-	for _, g := range t.old.Groups() {
-		if g.Pending && g.Target[0] == removed {
-			i := max(0, slices.IndexFunc(brokers, func(b Broker) bool { return !b.Draining }))
-			g.Target = []string{brokers[i].NodeID}
-			t.setGroup(g)
-		}
-	}
-}
-
-// isReplicated reports whether members include two voters, or one if the cluster cannot have more.
-func (s *State) isReplicated(members []Member) bool {
-	voters, available := 0, 0
-	for _, m := range members {
-		if m.Voter {
-			voters++
-		}
-	}
-	for _, b := range s.brokers {
-		if !b.Draining {
-			available++
-		}
-	}
-	return voters >= min(2, s.settings.Replicas, available)
-}
-
-// checkReporter rejects a report from a leader that must not define the group's membership. The leader of a pending
-// group must be the broker that is assigned to bootstrap it. A delayed report from a removed instance could describe a
-// bootstrap that another instance has since repeated. Earlier releases accept such a report, so it is rejected only once
-// their format versions are excluded.
-func (t *transition) checkReporter(g *Group, c ReportGroup) error {
-	removed := t.old.finalized >= VersionRebalancing && slices.ContainsFunc(c.Members, func(m Member) bool {
-		return m.Node == c.Leader && t.old.WasRemoved(m.Node, m.Instance) && len(c.Members) == 1
-	})
-	if removed || g.Pending && (c.Leader != g.Target[0] || len(c.Members) == 0) {
-		return fmt.Errorf("catalog: report group %d: %w: broker %q is not assigned to it", c.ID, ErrStale, c.Leader)
-	}
 	return nil
 }

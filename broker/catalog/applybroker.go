@@ -113,20 +113,19 @@ func (c RemoveBroker) apply(t *transition) error {
 	}
 	t.markRemoved(b.NodeID, b.Instance)
 	t.removeBroker(b.NodeID)
-	t.reseedGroups(b.NodeID)
 	return nil
 }
 
 // Holdings returns the assignments that prevent a broker's removal: the groups whose members or target include the
 // broker, and the unreplicated shards that the broker owns or is receiving. Being a learner of the metadata group does
-// not count, nor does a pending group. The result is never nil, even if there are no such assignments.
+// not count. The result is never nil, even if there are no such assignments.
 func (s *State) Holdings(node string) *HoldsError {
 	h := &HoldsError{Node: node, Shards: s.ShardsOwnedBy(node)}
 	for _, g := range s.Groups() {
 		member := slices.ContainsFunc(g.Members, func(m Member) bool {
 			return m.Node == node && (m.Voter || g.ID != MetadataGroup)
 		})
-		if member || !g.Pending && slices.Contains(g.Target, node) {
+		if member || slices.Contains(g.Target, node) {
 			h.Groups = append(h.Groups, g.ID)
 		}
 	}

@@ -45,13 +45,10 @@ func (c ReportGroup) apply(t *transition) error {
 			return fmt.Errorf("catalog: report group %d: invalid member %.80q, instance %.80q", c.ID, m.Node, m.Instance)
 		}
 	}
-	if err := t.checkReporter(existing, c); err != nil {
-		return err
-	}
 	g := *existing
-	g.Pending, g.Forming = false, g.Forming && !t.old.isReplicated(c.Members)
+	g.Pending = false
 	g.Term, g.Leader, g.Members = c.Term, c.Leader, slices.Clone(c.Members)
-	if g.Forming != existing.Forming || g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
+	if existing.Pending || g.Term != existing.Term || g.Leader != existing.Leader || !slices.Equal(g.Members, existing.Members) {
 		t.setGroup(g)
 	}
 	return nil

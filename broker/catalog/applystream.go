@@ -83,7 +83,7 @@ func (t *transition) assignShards(spec *StreamSpec, places []ShardPlace, n uint3
 		b := t.old.brokers[p.Owner]
 		switch {
 		case spec.Durability == Quorum:
-			if p.Group == MetadataGroup || p.Group > t.limits.Groups || p.Owner != "" || t.old.groups[p.Group].Forming {
+			if p.Group == MetadataGroup || p.Group > t.limits.Groups || p.Owner != "" || t.old.groups[p.Group].Pending {
 				return nil, fmt.Errorf("catalog: stream %s: %w: group %d of %d, owner %q", spec.Name, ErrPlacement, p.Group, t.limits.Groups, p.Owner)
 			}
 			out[i] = ShardPlace{Group: p.Group}

@@ -117,11 +117,9 @@ type Group struct {
 	Term    uint64   `json:"term,omitempty"`
 	// Pin is the node id of the pinned leader, or empty. A pinned leader is always Target[0].
 	Pin string `json:"pin,omitempty"`
-	// Pending is set from AddGroups until the group's first report. SetTargets ignores a pending group.
+	// Pending is set from AddGroups until the group's first report. Members is then the configuration with which the
+	// voters bootstrap the group. A pending group accepts no shards, and SetTargets ignores it.
 	Pending bool `json:"pending,omitempty"`
-	// Forming is set from AddGroups until the group reports a second voter, or as many as the cluster can give it. A
-	// forming group accepts no shards, because it would acknowledge records that only one broker has.
-	Forming bool `json:"forming,omitempty"`
 }
 
 // Member is a server in a group's Raft configuration.

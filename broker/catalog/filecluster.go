@@ -61,7 +61,7 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		if g.ID > f.Settings.Groups || s.groups[g.ID] != nil {
 			return fmt.Errorf("group %d is listed twice or out of range for %d groups", g.ID, f.Settings.Groups)
 		}
-		if g.Pending && len(g.Target) != 1 || g.Pin != "" && slices.Index(g.Target, g.Pin) != 0 {
+		if g.Pending && len(g.Target) != len(g.Members) || g.Pin != "" && slices.Index(g.Target, g.Pin) != 0 {
 			return fmt.Errorf("group %d has the invalid target %q", g.ID, g.Target)
 		}
 		if s.groups == nil {

@@ -134,34 +134,25 @@ func TestLeaderPinLastsWhileTheBrokerHasAReplica(t *testing.T) {
 	want("", "n1", "n3")
 }
 
-func TestAddedGroupIsBootstrappedByOneBroker(t *testing.T) {
-	c := finalizedCluster(t, 3)
+func TestAddedGroupStartsWithAllItsVoters(t *testing.T) {
+	c := finalizedCluster(t, 4)
 	c.wantRejected(AddGroups{Groups: 1, Seeds: []string{"n2"}}, nil)
 	c.wantRejected(AddGroups{Groups: MaxGroups + 1, Seeds: []string{"n2"}}, nil)
 	c.wantRejected(AddGroups{Groups: 4, Seeds: []string{"n2", "n9"}}, ErrNoBroker)
-	c.do(AddGroups{Groups: MaxGroups, Seeds: []string{"n2", "n3"}})
+	c.wantRejected(AddGroups{Groups: 4, Seeds: []string{"n2", "n2"}}, ErrPlacement)
+	c.do(AddGroups{Groups: MaxGroups, Seeds: []string{"n1", "n2", "n3", "n4"}})
 	encoded(t, c.state)
-	report := func(i int, instance string) ReportGroup {
-		return ReportGroup{ID: 3, Term: 2, Leader: node(i), Members: []Member{{node(i), instance, true}}}
-	}
-	create := CreateStream{Spec: StreamSpec{Name: name("s"), Durability: Quorum}, Incarnation: incarnation(1), Places: []ShardPlace{inGroup(3)}}
+	create := CreateStream{Spec: StreamSpec{Name: name("s"), Durability: Quorum}, Incarnation: incarnation(1), Places: []ShardPlace{inGroup(4)}}
 	c.wantRejected(create, ErrPlacement)
-	if c.do(SetTargets{Targets: []GroupTarget{{ID: 3, Nodes: []string{"n3"}}}}).Changed {
-		t.Fatal("the target of a pending group changed")
-	}
-	c.wantRejected(report(3, "i3"), ErrStale)
-
+	c.do(SetTargets{Targets: []GroupTarget{{ID: 4, Nodes: []string{"n1"}}}})
 	wiped := member(2)
 	wiped.Instance = "new"
 	c.do(RegisterBroker{Broker: wiped, Replaces: "i2"})
-	c.wantRejected(report(2, "i2"), ErrStale)
-	c.do(RemoveBroker{Node: "n2"})
-	c.do(report(1, "i1"))
-	c.wantRejected(report(2, "new"), ErrStale)
-	c.wantRejected(create, ErrPlacement) // one voter of a possible two
-	replicated := report(1, "i1")
-	replicated.Members = append(replicated.Members, Member{"n3", "i3", true})
-	c.do(replicated)
+	voters := []Member{{"n2", "i2", true}, {"n3", "i3", true}, {"n4", "i4", true}}
+	if g, _ := c.state.Group(4); !slices.Equal(g.Members, voters) || !slices.Equal(g.Target, []string{"n2", "n3", "n4"}) {
+		t.Fatalf("the bootstrap configuration changed: %+v", g)
+	}
+	c.do(ReportGroup{ID: 4, Term: 2, Leader: "n3", Members: voters})
 	c.do(create)
 }
 

@@ -184,12 +184,18 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	if !slices.Contains(g.Target, op.From) {
 		return permanentError(CodeInvalid, "group %d is not on broker %s: it is on %s", op.Group, op.From, strings.Join(g.Target, ", "))
 	}
+	if g.Pin == op.From {
+		return permanentError(CodeRefused, "the leader of group %d is pinned to broker %s: unpin it first", op.Group, op.From)
+	}
+	if g.Pending {
+		return retryableError(CodeBusy, "group %d has not started yet", op.Group)
+	}
 	if op.Group != catalog.MetadataGroup {
 		if err := c.checkCapacity(ctx, placement.Unit{Group: op.Group}, op.From, op.To); err != nil {
 			return err
 		}
 	}
-	targets, ok := targetsOfMove(placement.View{State: st, Down: c.downBrokers(st)}, &g, op.From, op.To)
+	targets, ok := targetsOfMove(placement.View{State: st, Down: c.downBrokers(st), Load: c.load(st), Now: c.cfg.Now()}, &g, op.From, op.To)
 	if !ok {
 		return permanentError(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",
 			op.Group, op.To)
@@ -199,12 +205,15 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 
 // targetsOfMove returns group targets that move a replica between two brokers and that placement will not
 // undo. If the move alone would unbalance the brokers, a replica of another group moves in the opposite
-// direction.
+// direction. That replica must fit, and must not be a pinned leader.
 func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catalog.GroupTarget, bool) {
 	moved := catalog.GroupTarget{ID: g.ID, Nodes: replaceNode(g.Target, from, to)}
 	isStable := func(targets ...catalog.GroupTarget) bool {
 		after, r := v.State.Apply(v.State.Index()+1, catalog.SetTargets{Targets: targets}, time.Time{})
-		plan := placement.Plan(placement.View{State: after, Down: v.Down})
+		for _, t := range targets { // plan as if the moves had completed, because placement leaves a move in progress alone
+			after = withTargetAsMembers(after, t.ID)
+		}
+		plan := placement.Plan(placement.View{State: after, Down: v.Down, Now: v.Now})
 		return r.Err == nil && !slices.ContainsFunc(plan.Targets, func(t catalog.GroupTarget) bool {
 			return slices.ContainsFunc(targets, func(target catalog.GroupTarget) bool {
 				return target.ID == t.ID && !sameNodes(target.Nodes, t.Nodes)
@@ -218,12 +227,27 @@ func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catal
 		if h.ID == g.ID || h.ID == catalog.MetadataGroup || len(h.Members) == 0 || !slices.Contains(h.Target, to) || slices.Contains(h.Target, from) {
 			continue
 		}
+		if h.Pin == to || h.Pending || placement.CheckCapacity(v, placement.Unit{Group: h.ID}, from) != nil {
+			continue
+		}
 		back := catalog.GroupTarget{ID: h.ID, Nodes: replaceNode(h.Target, to, from)}
 		if isStable(moved, back) {
 			return []catalog.GroupTarget{moved, back}, true
 		}
 	}
 	return nil, false
+}
+
+// withTargetAsMembers returns the state in which a group's voters are its target.
+func withTargetAsMembers(st *catalog.State, id uint32) *catalog.State {
+	g, _ := st.Group(id)
+	report := catalog.ReportGroup{ID: id, Term: g.Term, Leader: g.Target[0]}
+	for _, node := range g.Target {
+		b, _ := st.Broker(node)
+		report.Members = append(report.Members, catalog.Member{Node: node, Instance: b.Instance, Voter: true})
+	}
+	st, _ = st.Apply(st.Index()+1, report, time.Time{})
+	return st
 }
 
 func replaceNode(nodes []string, from, to string) []string {

@@ -203,7 +203,8 @@ func needsReplica(g *catalog.Group, self quorum.Server) bool {
 }
 
 // openGroup opens the local replica of a group. A group without reported members has not been bootstrapped yet. Such a
-// group is assigned only to the cluster's bootstrap broker, and openGroup bootstraps the group there.
+// group is assigned only to the cluster's bootstrap broker, and openGroup bootstraps the group there. An added
+// group is bootstrapped by each of its initial voters.
 func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error {
 	c := r.c
 	m, onLeader, err := c.cfg.NewMachine(g.ID)
@@ -218,6 +219,11 @@ func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error 
 	}}
 	if len(g.Members) == 0 && slices.Equal(g.Target, []string{c.cfg.Self.Node}) {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
+	}
+	if voters := quorumMembers(g.Members); g.Pending && slices.Contains(voters, quorum.Member{Server: c.cfg.Self, Voter: true}) {
+		for _, m := range voters {
+			cfg.Bootstrap = append(cfg.Bootstrap, m.Server)
+		}
 	}
 	cfg.ForceSoleVoter = c.cfg.Book.Recovering()
 	group, err := c.cfg.Node.Open(ctx, g.ID, cfg)

@@ -43,26 +43,30 @@ func (c *Cluster) AddGroups(ctx context.Context, total uint32) error {
 	if err := c.cfg.Capabilities.Require(capability.Rebalancing); err != nil {
 		return err
 	}
-	seeds := c.seedBrokers(ctx)
-	if len(seeds) == 0 {
-		return retryableError(CodeBusy, "cannot add groups: every broker is down, draining or out of disk space")
+	seeds, active := c.seedBrokers(ctx)
+	if needed := max(1, min(st.Settings().Replicas, active)); len(seeds) < needed {
+		return retryableError(CodeBusy, "cannot add groups: they need %d brokers, but only %d are up and have disk space", needed, len(seeds))
 	}
 	return resultError(c.Propose(ctx, catalog.AddGroups{Groups: total, Seeds: seeds}))
 }
 
 // seedBrokers returns the brokers that can bootstrap a group now, starting with those that lead the fewest groups.
-func (c *Cluster) seedBrokers(ctx context.Context) (nodes []string) {
+// active is the number of brokers that are not draining.
+func (c *Cluster) seedBrokers(ctx context.Context) (nodes []string, active int) {
 	brokers := c.Status(ctx).Brokers
 	slices.SortStableFunc(brokers, func(a, b BrokerStatus) int { return cmp.Compare(a.Holds.Leads, b.Holds.Leads) })
 	reports := c.peers.lastReports()
 	reports[c.cfg.Self.Node] = lastReport{report: c.buildReport()}
 	for i := range brokers {
 		b := &brokers[i]
+		if !b.Draining {
+			active++
+		}
 		if r := reports[b.NodeID].report; b.Up && !b.Draining && !r.DiskFull && !r.Resigned {
 			nodes = append(nodes, b.NodeID)
 		}
 	}
-	return nodes
+	return nodes, active
 }
 
 // LatestState returns a catalog that includes every change committed before the call.

@@ -55,7 +55,7 @@ func (p *planner) chooseOwners(n uint32) []catalog.ShardPlace {
 
 func (p *planner) chooseGroups(spec *catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	p.listGroups()
-	groups := preferring(p.dataGroups(), func(g *groupPlan) bool { return !g.Forming })
+	groups := preferring(p.dataGroups(), func(g *groupPlan) bool { return !g.Pending })
 	groups = preferring(groups, func(g *groupPlan) bool {
 		return !slices.ContainsFunc(g.Target, func(node string) bool { return !p.capacity.hasSpace(node) })
 	})
