@@ -17,10 +17,11 @@ func balance(nodes []string, load map[string]int, unit int, findGroup func(from,
 		byLoad := slices.Clone(nodes)
 		slices.SortStableFunc(byLoad, func(a, b string) int { return load[b] - load[a] })
 		for _, from := range byLoad {
-			if load[from] <= load[byLoad[len(byLoad)-1]]+unit {
+			lowest := load[byLoad[len(byLoad)-1]]
+			if load[from] <= lowest+unit {
 				break
 			}
-			if path := findPath(nodes, load, unit, from, findGroup); len(path) > 0 && apply(path) {
+			if path := findPath(nodes, load, unit, lowest, from, findGroup); len(path) > 0 && apply(path) {
 				load[from] -= unit
 				load[path[len(path)-1].to] += unit
 				improved = true
@@ -31,15 +32,12 @@ func balance(nodes []string, load map[string]int, unit int, findGroup func(from,
 }
 
 // findPath returns the shortest path from the source broker to the least loaded broker that it can reach. It returns
-// nil unless that destination's load is more than a unit lower than the source's.
-func findPath(nodes []string, load map[string]int, unit int, from string, findGroup func(from, to string) int) []step {
+// nil unless that destination's load is more than a unit lower than the source's. lowest is the lowest load of all.
+func findPath(nodes []string, load map[string]int, unit, lowest int, from string, findGroup func(from, to string) int) []step {
 	prev := map[string]step{from: {}}
 	best := ""
-	for queue := []string{from}; len(queue) > 0; queue = queue[1:] {
+	for queue := []string{from}; len(queue) > 0 && (best == "" || load[best] > lowest); queue = queue[1:] {
 		at := queue[0]
-		if load[at]+unit < load[from] && (best == "" || load[at] < load[best]) {
-			best = at
-		}
 		for _, next := range nodes {
 			if _, seen := prev[next]; seen {
 				continue
@@ -47,6 +45,11 @@ func findPath(nodes []string, load map[string]int, unit int, from string, findGr
 			if g := findGroup(at, next); g >= 0 {
 				prev[next] = step{from: at, to: next, group: g}
 				queue = append(queue, next)
+				if load[next]+unit < load[from] && (best == "" || load[next] < load[best]) {
+					if best = next; load[best] == lowest {
+						break
+					}
+				}
 			}
 		}
 	}

@@ -19,6 +19,8 @@ type groupPlan struct {
 	// reason is the reason for the first change after required, and leaderReason for the last change of leader.
 	reason, leaderReason Reason
 	byLoad               bool // the group was changed for traffic or storage
+	// copying is true if the group's members differ from its target.
+	copying bool
 	// fixed is true if only drains and repairs may change the group.
 	fixed bool
 	// partner is the group with which this group exchanges a replica. Both changes start together.
@@ -95,6 +97,7 @@ func (p *planner) repairGroups() {
 // has run out of space.
 func (p *planner) cancelReplicaMoves(g *groupPlan) {
 	joining, leaving := replicaMoves(&g.Group)
+	g.copying = len(joining)+len(leaving) > 0
 	for _, from := range leaving {
 		if b, known := p.v.State.Broker(from); !known || !slices.Contains(g.Members, catalog.Member{Node: from, Instance: b.Instance, Voter: true}) {
 			continue

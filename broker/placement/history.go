@@ -158,6 +158,20 @@ func (h *History) leaderMoved(group uint32) bool {
 	return len(h.departuresOf(Unit{Group: group}, true)) > 0
 }
 
+// formerLeaders returns the brokers that recently gave up the leadership of a group with traffic.
+func (h *History) formerLeaders() map[string]bool {
+	if h == nil {
+		return nil
+	}
+	out := make(map[string]bool)
+	for s, list := range h.departures {
+		for _, d := range list {
+			out[d.node] = out[d.node] || s.leader
+		}
+	}
+	return out
+}
+
 func (h *History) cancelsShard(unit Unit, epoch uint64) bool {
 	if h == nil {
 		return false

@@ -95,7 +95,7 @@ func (p *planner) leadFrom(g *groupPlan, to string) (set []string, obstacle Limi
 		return nil, LimitCoolDown
 	case slices.Contains(g.set, to):
 		return withLeader(g.set, to), ""
-	case p.replicasMoving(g):
+	case g.replicasMoving():
 		return nil, obstacleMoving
 	case !p.capacity.fits(to, g.unit, g.usage, true):
 		return nil, LimitSpace
@@ -114,9 +114,8 @@ func (p *planner) leadFrom(g *groupPlan, to string) (set []string, obstacle Limi
 }
 
 // replicasMoving reports whether a group's replicas are changing or are planned to change.
-func (p *planner) replicasMoving(g *groupPlan) bool {
-	joining, leaving := replicaMoves(&g.Group)
-	return len(joining)+len(leaving)+len(without(g.set, g.Target)) > 0
+func (g *groupPlan) replicasMoving() bool {
+	return g.copying || slices.ContainsFunc(g.set, func(node string) bool { return !slices.Contains(g.Target, node) })
 }
 
 func (p *planner) shardObstacle(s *shardPlan, to string) LimitKind {
@@ -198,7 +197,7 @@ func (s *scale) tolerates(weight int64, from, to string) bool {
 
 func (p *planner) replicaObstacle(g *groupPlan, from, to string, paired bool) LimitKind {
 	switch {
-	case g.fixed || g.byLoad || !slices.Contains(g.set, from) || slices.Contains(g.set, to) || p.replicasMoving(g):
+	case g.fixed || g.byLoad || !slices.Contains(g.set, from) || slices.Contains(g.set, to) || g.replicasMoving():
 		return obstacleMoving
 	case g.set[0] == from && p.leaderFixed(g), !paired && p.replicas[from] <= p.replicas[to]:
 		return obstacleOther

@@ -123,8 +123,12 @@ func (b *brokers) replace(set []string, from, to string) []string {
 	if i < 0 || slices.Contains(set, to) {
 		return nil
 	}
+	changesZone := b.zone[from] != b.zone[to]
+	if changesZone && b.countInZone(set, b.zone[to]) >= b.countInZone(set, b.zone[from]) {
+		return nil
+	}
 	out := append(slices.Delete(slices.Clone(set), i, i+1), to)
-	if b.zone[from] != b.zone[to] && (b.countInZone(out, b.zone[to]) > b.countInZone(set, b.zone[from]) || !b.evenlySpread(out)) {
+	if changesZone && !b.evenlySpread(out) {
 		return nil
 	}
 	return out
