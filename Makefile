@@ -93,6 +93,10 @@ sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a r
 	FELIX_SEED=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))) SIM_SEEDS=$(or $(SEEDS),100) RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} \
 		hack/test.sh -count=1 -timeout 0 -run TestExplore ./test/sim
 
+.PHONY: sim-large
+sim-large: ## Show that placement converges in a simulated cluster of 50 brokers and 256 groups
+	SIM_LARGE=1 RACE=0 hack/test.sh -count=1 -timeout 0 -v -run TestLargeClusterConverges ./test/sim
+
 .PHONY: test-short
 test-short: ## Run the quick tests without the race detector
 	RACE=0 hack/test.sh -short -timeout 5m $(PACKAGES)

@@ -29,6 +29,7 @@ type ShardSample struct {
 	Published, Delivered uint64 // bytes since the shard was opened
 
 	incoming bool // the sample is of an incomplete copy that is moving to this broker
+	refused  bool // the copy has stopped for lack of disk space
 }
 
 // The meter's periods, in status exchange intervals.
@@ -63,8 +64,8 @@ type shardCounters struct {
 
 // unitMeter is the size and the moving average of the traffic of a group or an unreplicated shard.
 type unitMeter struct {
-	bytes, stateBytes  int64
-	volatile, incoming bool
+	bytes, stateBytes           int64
+	volatile, incoming, refused bool
 
 	in, out, seconds float64 // exponentially decaying sums; a rate is a sum divided by seconds
 
@@ -119,11 +120,14 @@ func (m *loadMeter) addShard(now time.Time, s *ShardSample) {
 		u = &unitMeter{}
 		m.units[key] = u
 	}
+	if s.incoming && u.seenAt.Equal(now) { // the move has just finished
+		return
+	}
 	if !u.seenAt.Equal(now) {
 		u.seenAt, u.bytes, u.stateBytes, u.newIn, u.newOut = now, 0, 0, 0, 0
 	}
 	u.bytes, u.stateBytes = u.bytes+s.Bytes, u.stateBytes+s.StateBytes
-	u.volatile, u.incoming = s.Volatile, s.incoming
+	u.volatile, u.incoming, u.refused = s.Volatile, s.incoming, s.refused
 	if !s.Serving {
 		return
 	}
@@ -151,7 +155,7 @@ func increase(before, after uint64) uint64 {
 
 func (m *loadMeter) unitReport(now time.Time, key placement.Unit, u *unitMeter) unitReport {
 	r := unitReport{
-		Group: key.Group, Incarnation: key.Incarnation, Shard: key.Shard, Gone: !u.seenAt.Equal(now), Incoming: u.incoming,
+		Group: key.Group, Incarnation: key.Incarnation, Shard: key.Shard, Gone: !u.seenAt.Equal(now), Incoming: u.incoming, Refused: u.refused,
 		usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
 	}
 	switch {

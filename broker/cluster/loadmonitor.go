@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,7 +68,14 @@ func (m *loadMonitor) run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		m.begun.Add(1)
+		incoming := m.c.IncomingMoves() // read first, so that the free space accounts for every copied byte
 		if sample, ok := m.c.cfg.Measure(); ok {
+			for i := range incoming {
+				in := &incoming[i]
+				sample.Shards = append(sample.Shards, ShardSample{
+					Incarnation: in.Entry.Incarnation, Shard: in.Shard, Bytes: in.Copied, incoming: true, refused: errors.Is(in.Err, ErrNoSpace),
+				})
+			}
 			now := time.Now()
 			if m.latest.Swap(&measuredLoad{meter.add(now, &sample), now}) == nil { // placement may be waiting for the first one
 				m.c.peers.broadcast()

@@ -50,6 +50,7 @@ type unitReport struct {
 	Rates       rateSource `json:"rates,omitempty"`
 	Gone        bool       `json:"gone,omitempty"`     // the broker no longer stores the unit
 	Incoming    bool       `json:"incoming,omitempty"` // Bytes is the size of an incomplete copy
+	Refused     bool       `json:"refused,omitempty"`  // the copy has stopped for lack of disk space
 }
 
 // rateSource ranks a broker's figures for a unit's traffic. After a move, the former broker's average is used until the
@@ -92,7 +93,9 @@ func brokerLoad(r *report) placement.BrokerLoad {
 	}
 	for i := range l.Units {
 		if u := &l.Units[i]; !u.Gone {
-			out.Copies[u.unit()] = u.Bytes
+			if out.Copies[u.unit()] = u.Bytes; u.Refused {
+				out.Refused = append(out.Refused, u.unit())
+			}
 		}
 	}
 	return out

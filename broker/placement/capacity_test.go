@@ -108,6 +108,22 @@ func TestMovesAreCancelledWhenTheDestinationFills(t *testing.T) {
 	}
 }
 
+func TestMoveIsCancelledWhenTheDestinationRefusesIt(t *testing.T) {
+	w, e := startSlowDrain(t)
+	w.other["n4"] = 56 * gib // enough for both copies, but not for the reserve
+	if c := Plan(w.view()); !c.Empty() {
+		t.Fatalf("a move that still fits is changed: %+v", c)
+	}
+	w.adjust = func(v *View) {
+		b := v.Load.Brokers["n4"]
+		b.Refused = []Unit{shardUnit(e, 0)}
+		v.Load.Brokers["n4"] = b
+	}
+	if c := Plan(w.view()); len(c.Cancels) != 1 || len(c.Moves) != 0 {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestCancelledRebalanceReturnsReplicas(t *testing.T) {
 	w, _ := newBusyCluster(t, 1, 0)
 	w.speed = mib

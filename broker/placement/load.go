@@ -43,6 +43,8 @@ type BrokerLoad struct {
 	// Copies has the bytes that the broker stored of each listed unit when it measured DiskFree. It includes
 	// incomplete copies.
 	Copies map[Unit]int64
+	// Refused lists the shards whose copy to the broker has stopped for lack of disk space.
+	Refused []Unit
 	// Unlisted is the total usage of the broker's shards that are too small to appear in Load.Units. LargestUnlisted
 	// has the highest Bytes and StateBytes among them, and UnlistedShards is their number.
 	Unlisted, LargestUnlisted Usage

@@ -113,6 +113,8 @@ func (p *planner) cancelShardMoves() {
 		case !p.has(to), p.v.History.cancelsShard(s.unit, s.place.Epoch):
 		case s.place.Cause == catalog.CauseRebalance && p.down[to]: // the owner may have stopped its writes for the handover
 		case !s.volatile() && p.capacity.exhausted(to, p.capacity.pending[to].Bytes):
+		// Without the shard's size, a new plan would choose the same destination again.
+		case slices.Contains(p.load.Brokers[to].Refused, s.unit) && p.load.Brokers[s.place.Owner].Measured:
 		default:
 			continue
 		}

@@ -11,6 +11,9 @@
 //   - No record or cache key expires early, and no record has a wrong time, although one broker's clock may be days off.
 //   - When all brokers but one are healthy, every Quorum stream and the catalog accept a write within majorityLimit.
 //   - When all brokers are healthy, they are in sync within syncLimit, and their replicas are equal.
+//   - After rebalances, manual moves, pins and added groups, placement settles and a requested rebalance ends.
+//
+// A quarter of the runs give the brokers the lowest memory limit and a workload that exceeds it.
 //
 // # Failure limits
 //

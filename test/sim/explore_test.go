@@ -24,7 +24,10 @@ import (
 const fixedSeeds = 12
 
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
-var failedSeeds = append([]uint64{
+var failedSeeds = seedsWithoutSteering
+
+// seedsWithoutSteering are failed seeds whose schedules rebalances, pins or memory pressure would change.
+var seedsWithoutSteering = append([]uint64{
 	304935007, // a broker spins on a peer connection that timed out during a call
 	238138587, // a candidate that has recorded a leader rejects every pre-vote; depends on goroutine order
 }, seedsWithoutWrongClocks...)
@@ -64,6 +67,8 @@ type run struct {
 	load   *workload
 	clocks *clocks // nil if no clock is set wrong
 
+	memoryLimit int64 // of each broker; 0 for the default
+
 	groups, replicas, voters int
 	maxFaults                int                // that last beyond a step
 	focus                    int                // the group that most faults and moves aim at
@@ -75,12 +80,15 @@ type run struct {
 	volumeLost bool            // since all brokers were last in sync
 	rolledBack bool
 	snapshots  map[string]*faultfs.FS // by broker; taken since the last membership change
+	// snapshotMembers describes the groups' members when the snapshots were taken.
+	snapshotMembers string
 }
 
 func explore(t *testing.T, seed uint64) {
 	r := &run{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: simcluster.New(t, seed),
 		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
+		memoryLimit: drawMemoryLimit(seed),
 	}
 	size := 3 + r.rand.IntN(5)
 	r.groups, r.replicas, r.voters = 1+r.rand.IntN(4), 3, pick(r, 3, 5, 5)
@@ -91,13 +99,18 @@ func explore(t *testing.T, seed uint64) {
 	keepVolumes := r.oneIn(2)
 	faults, operations := r.enable(faultSteps, keepVolumes), r.enable(operationSteps, keepVolumes)
 	r.logf("repeat with: make sim SEED=%d SEEDS=1", seed)
-	r.logf("%d brokers, %d groups, %d replicas, %d voters", size, r.groups, r.replicas, r.voters)
+	r.logf("%d brokers, %d groups, %d replicas, %d voters, memory limit %d", size, r.groups, r.replicas, r.voters, r.memoryLimit)
 	for range size {
 		r.addBroker().Start()
 	}
 	r.settle()
 	r.load = startWorkload(r, keepVolumes)
 	r.clocks = startClocks(r, seed)
+	steering := newSteering(r, seed)
+	steering.start(keepVolumes)
+	if r.memoryLimit > 0 {
+		r.load.startMemoryPressure(seed)
+	}
 	for range 10 + r.rand.IntN(15) {
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
 		for range pick(r, 0, 1, 1, 1, r.maxFaults) {
@@ -108,6 +121,7 @@ func explore(t *testing.T, seed uint64) {
 		if !r.oneIn(4) {
 			pick(r, operations...).do(r)
 		}
+		steering.step()
 		r.pause(pick(r, 5*time.Millisecond, 400*time.Millisecond, 2*time.Second, 2*time.Second, 8*time.Second))
 		switch {
 		case r.oneIn(8):
@@ -119,6 +133,7 @@ func explore(t *testing.T, seed uint64) {
 	r.settle()
 	r.clocks.finish()
 	r.load.finish()
+	steering.finish()
 	r.verifyReplicas()
 }
 
@@ -145,7 +160,7 @@ func (r *run) enable(steps []step, keepVolumes bool) (enabled []step) {
 func (r *run) addBroker() *simcluster.Node {
 	n := r.c.Add(fmt.Sprint("n", len(r.c.Members())+1), func(cfg *broker.Config) {
 		cfg.Cluster.Groups, cfg.Cluster.Replicas, cfg.Cluster.Voters = r.groups, r.replicas, r.voters
-		cfg.Streams.SegmentBytes = 64 << 10
+		cfg.Streams.SegmentBytes, cfg.Limits.MemoryBytes = 64<<10, r.memoryLimit
 		cfg.Tuning = tuning.Overrides{
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
 			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 	"syscall"
@@ -166,16 +167,31 @@ func (r *run) rollBackVolume() {
 	if i < 0 {
 		n := pick(r, r.brokers...)
 		r.logf("snapshot the volume of %s", n.Name)
-		r.snapshots[n.Name] = n.SnapshotVolume()
+		r.snapshots[n.Name], r.snapshotMembers = n.SnapshotVolume(), r.members()
 		return
 	}
 	n := r.brokers[i]
 	r.logf("roll back the volume of %s", n.Name)
 	n.Kill()
 	r.awaitSync()
-	n.RestoreVolume(r.snapshots[n.Name])
+	if r.members() == r.snapshotMembers {
+		n.RestoreVolume(r.snapshots[n.Name])
+		r.rolledBack = true
+	} else {
+		r.logf("keep the volume of %s, because placement has changed a group's members", n.Name)
+	}
 	n.Launch()
-	r.rolledBack = true
 	clear(r.snapshots)
 	r.awaitSync()
+}
+
+// members describes the assigned and the actual members of every group. The running brokers must be in sync.
+func (r *run) members() (text string) {
+	for _, g := range r.groupStatus() {
+		text += fmt.Sprintln(g.Group, slices.Sorted(slices.Values(g.Target)))
+		for _, m := range g.Members {
+			text += fmt.Sprintln(m.Node, m.Voter)
+		}
+	}
+	return text
 }

@@ -93,12 +93,23 @@ func (r *run) awaitSync() {
 	r.within(syncLimit, "the brokers are in sync", r.c.InSync)
 }
 
+// groupStatus returns the status of every group from a running broker, without drawing one. That broker must be in sync.
+func (r *run) groupStatus() (groups []admin.ClusterGroup) {
+	via := r.brokers[slices.IndexFunc(r.brokers, (*simcluster.Node).Running)]
+	r.within(syncLimit, "the status of "+via.Name, func(ctx context.Context) error {
+		s, err := via.Admin().ClusterStatus(ctx)
+		groups = s.Groups
+		return err
+	})
+	return groups
+}
+
 // verifyReplicas is `felix cluster verify`. Without a rollback, no replica may have diverged.
 func (r *run) verifyReplicas() {
 	if diverged := r.status().Diverged; len(diverged) > 0 && !r.rolledBack {
 		r.t.Errorf("replicas diverged: %+v", diverged)
 	}
-	for group := range uint32(r.groups + 1) {
+	for group := range uint32(len(r.groupStatus())) {
 		r.within(syncLimit, fmt.Sprint("verify group ", group), func(ctx context.Context) error {
 			return r.verifyGroup(ctx, pick(r, r.brokers...), group)
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -56,6 +57,17 @@ func (w *workload) addStream(name, durability string, edge *client.Client) {
 // startPublisher publishes small bursts. acked, if not nil, receives the acknowledged records.
 func (w *workload) startPublisher(c *client.Client, stream string, maxPause time.Duration, acked func(history.ID)) {
 	rng, cfg, maxBytes := w.r.fork(), client.PublisherConfig{Idempotent: w.r.oneIn(2)}, pick(w.r, 100, 100, 4000)
+	w.publishBursts(c, stream, cfg, rng, maxPause, maxBytes, acked)
+}
+
+// startBulkPublisher publishes enough for placement to balance by traffic.
+func (w *workload) startBulkPublisher(stream string) {
+	w.publishBursts(w.client, stream, client.PublisherConfig{Idempotent: true}, w.r.fork(), 2*time.Second, 24<<10, nil)
+}
+
+func (w *workload) publishBursts(
+	c *client.Client, stream string, cfg client.PublisherConfig, rng *rand.Rand, maxPause time.Duration, maxBytes int, acked func(history.ID),
+) {
 	var publisher *client.Publisher
 	var id history.ID
 	w.writers.repeat(rng, maxPause, func(ctx context.Context) {

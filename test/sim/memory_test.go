@@ -1,0 +1,48 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+// smallMemory is the lowest limit that a broker accepts.
+const smallMemory = 16 << 20
+
+// drawMemoryLimit returns the brokers' memory limit, or 0 for the default. It changes no other draw.
+func drawMemoryLimit(seed uint64) int64 {
+	if rand.New(rand.NewPCG(seed, 4)).IntN(4) > 0 || slices.Contains(seedsWithoutSteering, seed) {
+		return 0
+	}
+	return smallMemory
+}
+
+// startMemoryPressure publishes more to a Memory stream than the brokers' budgets hold, so that they keep shrinking
+// the rings of all streams. It also fills a cache with keys that expire.
+func (w *workload) startMemoryPressure(seed uint64) {
+	const filler = "filler"
+	r, via, cacheName := w.r, w.r.brokers[0].Admin(), adminName("bulky").CacheName()
+	_, _, err := via.CreateStream(r.t.Context(), admin.StreamSpec{Name: adminName(filler), Durability: "Memory", Shards: 4}, "")
+	testkit.Must(r.t, err)
+	_, _, err = via.CreateCache(r.t.Context(), admin.CacheSpec{CacheName: cacheName, Durability: "Memory"}, "")
+	testkit.Must(r.t, err)
+	c := r.c.Dial(r.brokers, func(cfg *client.Config) { cfg.Transport = client.TransportTCP })
+	cache, payload := c.Cache(namespace, cacheName.Cache), make([]byte, 256<<10)
+	published := 0
+	w.writers.repeat(rand.New(rand.NewPCG(seed, 5)), 600*time.Millisecond, func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if published++; published > 4*smallMemory/len(payload) {
+			return
+		}
+		// Faults and the lack of memory may fail any of these requests.
+		_, _ = c.Publish(ctx, clientName(filler), client.Message{Key: fmt.Append(nil, published), Payload: payload})
+		_, _ = cache.Put(ctx, fmt.Sprint(published), payload, 10*time.Second)
+	})
+}
