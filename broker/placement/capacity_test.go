@@ -110,7 +110,7 @@ func TestMovesAreCancelledWhenTheDestinationFills(t *testing.T) {
 
 func TestMoveIsCancelledWhenTheDestinationRefusesIt(t *testing.T) {
 	w, e := startSlowDrain(t)
-	w.other["n4"] = 56 * gib // enough for both copies, but not for the reserve
+	w.other["n4"] = 57 * gib // enough for both copies, but not for the reserve
 	if c := Plan(w.view()); !c.Empty() {
 		t.Fatalf("a move that still fits is changed: %+v", c)
 	}

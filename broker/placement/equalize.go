@@ -12,6 +12,8 @@ type scale struct {
 	totals map[string]int64
 	items  map[string][]item // by broker, heaviest first
 	mean   float64
+	// shardTotals is the part of each total that belongs to listed shards.
+	shardTotals map[string]int64
 
 	// check returns the bytes that moving an item would copy, or the obstacle to the move. paired is true if another item
 	// moves in the opposite direction.
@@ -47,6 +49,9 @@ const (
 	negligibleItem = 0.005
 	// halvingBytes is the size of a copy that halves a move's merit.
 	halvingBytes = 1 << 30
+	// ownKindBonus multiplies the merit of a move that also evens out shards or groups alone. Without it, a new broker
+	// would take only leaderships, which are the cheapest to move.
+	ownKindBonus = 4
 )
 
 func (s *scale) add(node string, it item) {
@@ -57,7 +62,13 @@ func (s *scale) add(node string, it item) {
 
 // prepare sorts the items and computes the mean.
 func (s *scale) prepare(nodes []string) *scale {
+	s.shardTotals = make(map[string]int64)
 	for _, node := range nodes {
+		for _, it := range s.items[node] {
+			if it.shard != nil {
+				s.shardTotals[node] += it.weight
+			}
+		}
 		slices.SortStableFunc(s.items[node], func(a, b item) int { return cmp.Compare(b.weight, a.weight) })
 		s.mean += float64(s.totals[node]) / float64(len(nodes))
 	}
@@ -127,6 +138,19 @@ func (s *scale) apply(it item, from, to string) {
 	s.items[from] = slices.DeleteFunc(s.items[from], func(x item) bool { return x == it })
 	s.totals[from] -= it.weight
 	s.totals[to] += it.weight
+	if it.shard != nil {
+		s.shardTotals[from] -= it.weight
+		s.shardTotals[to] += it.weight
+	}
+}
+
+// evensOwnKind reports whether moving an item evens out the two brokers' shards, or their groups if it is a group.
+func (s *scale) evensOwnKind(it item, from, to string) bool {
+	gap := s.shardTotals[from] - s.shardTotals[to]
+	if it.group != nil {
+		gap = s.totals[from] - s.totals[to] - gap
+	}
+	return gap >= it.weight+it.weight/2
 }
 
 // find returns the first transfer that best offers for a pair of brokers, starting with the most uneven pair.
@@ -155,6 +179,9 @@ func (s *scale) bestMove(from, to string) transfer {
 	best := transfer{from: from, to: to}
 	for _, it := range s.worthwhile(from) {
 		gain := s.gain(it.weight, from, to)
+		if s.evensOwnKind(it, from, to) {
+			gain *= ownKindBonus
+		}
 		if gain <= best.merit {
 			continue
 		}

@@ -38,6 +38,9 @@ func TestNewBrokersTakeTraffic(t *testing.T) {
 		if totals := w.totals(Usage.Traffic); ratio(totals) > 1.3 || shards < 100 && took > 2*time.Minute {
 			t.Errorf("%d shards: traffic %v after %v", shards, totals, took)
 		}
+		if shards >= 6 && w.state.ShardsOwnedBy("n4")+w.state.ShardsOwnedBy("n5") == 0 {
+			t.Errorf("%d shards: the new brokers have none", shards)
+		}
 		if replicas, _ := w.counts(); spread(replicas) > 1 {
 			t.Errorf("%d shards: replicas %v", shards, replicas)
 		}

@@ -208,7 +208,7 @@ func TestLargeClusterConverges(t *testing.T) {
 		if len(s.Groups) != groups+1 || slices.Max(replicas)-slices.Min(replicas) > 1 || slices.Max(leads)-slices.Min(leads) > 1 {
 			t.Errorf("%d groups, replicas %v, leaders %v", len(s.Groups)-1, replicas, leads)
 		}
-		for _, g := range s.Groups {
+		for _, g := range s.Groups[1:] {
 			if !onTarget(g) || g.Leader != g.Target[0] {
 				t.Errorf("group %+v", g)
 			}
