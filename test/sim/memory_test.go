@@ -23,14 +23,14 @@ func drawMemoryLimit(seed uint64) int64 {
 	return smallMemory
 }
 
-// startMemoryPressure publishes more to a Memory stream than the brokers' budgets hold, so that they keep shrinking
-// the rings of all streams. It also fills a cache with keys that expire.
+// startMemoryPressure publishes more to a Memory stream than its owner's budget holds, so that the owner shrinks
+// the rings of all streams. It also writes more to a cache than its replicas accept, with keys that expire.
 func (w *workload) startMemoryPressure(seed uint64) {
 	const filler = "filler"
 	r, via, cacheName := w.r, w.r.brokers[0].Admin(), adminName("bulky").CacheName()
-	_, _, err := via.CreateStream(r.t.Context(), admin.StreamSpec{Name: adminName(filler), Durability: "Memory", Shards: 4}, "")
+	_, _, err := via.CreateStream(r.t.Context(), admin.StreamSpec{Name: adminName(filler), Durability: "Memory"}, "")
 	testkit.Must(r.t, err)
-	_, _, err = via.CreateCache(r.t.Context(), admin.CacheSpec{CacheName: cacheName, Durability: "Memory"}, "")
+	_, _, err = via.CreateCache(r.t.Context(), admin.CacheSpec{CacheName: cacheName, Durability: "Quorum"}, "")
 	testkit.Must(r.t, err)
 	c := r.c.Dial(r.brokers, func(cfg *client.Config) { cfg.Transport = client.TransportTCP })
 	cache, payload := c.Cache(namespace, cacheName.Cache), make([]byte, 256<<10)
@@ -38,11 +38,11 @@ func (w *workload) startMemoryPressure(seed uint64) {
 	w.writers.repeat(rand.New(rand.NewPCG(seed, 5)), 600*time.Millisecond, func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if published++; published > 4*smallMemory/len(payload) {
+		if published++; published > smallMemory/len(payload) {
 			return
 		}
 		// Faults and the lack of memory may fail any of these requests.
-		_, _ = c.Publish(ctx, clientName(filler), client.Message{Key: fmt.Append(nil, published), Payload: payload})
+		_, _ = c.Publish(ctx, clientName(filler), client.Message{Payload: payload})
 		_, _ = cache.Put(ctx, fmt.Sprint(published), payload, 10*time.Second)
 	})
 }
