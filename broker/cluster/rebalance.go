@@ -19,9 +19,10 @@ const (
 
 // planningView returns the input of a placement plan. Its history may lag the catalog slightly.
 func (c *Cluster) planningView() placement.View {
+	history := c.placementController.history.Load() // read first, so that it is not ahead of the catalog
 	st := c.State()
 	return placement.View{
-		State: st, Down: c.downBrokers(st), Load: c.load(st), History: c.placementController.history.Load(), Now: c.cfg.Now(),
+		State: st, Down: c.downBrokers(st), Load: c.load(st), History: history, Now: c.cfg.Now(),
 		MaxCopies: maxCopies, Unfinalized: !c.cfg.Capabilities.Enabled(capability.Rebalancing),
 	}
 }
@@ -48,9 +49,6 @@ func (c *Cluster) Rebalance(ctx context.Context, asRequested bool) (placement.Re
 	c.measureBrokers(ctx, nodes)
 	return c.explain(asRequested), ctx.Err()
 }
-
-// LastRebalance is like Rebalance, but uses the last received reports and sends no requests.
-func (c *Cluster) LastRebalance() placement.Rebalance { return c.explain(false) }
 
 func (c *Cluster) explain(asRequested bool) placement.Rebalance {
 	v := c.planningView()

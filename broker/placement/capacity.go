@@ -97,7 +97,7 @@ func (c *capacity) check(node string, unit Unit, u Usage, optional bool) shortag
 	switch {
 	case !c.load.measured(node) && need.Bytes+need.StateBytes >= smallCopy:
 		return shortage{kind: lacksMeasurement}
-	case b.DiskFull:
+	case b.DiskFull, unit.Group == 0 && c.exhausted(node, c.pending[node].Bytes): // even an empty shard's move would be cancelled
 		return shortage{lacksDisk, need.Bytes, 0}
 	case b.DiskTotal > 0 && need.Bytes > max(disk, 0):
 		return shortage{lacksDisk, need.Bytes, max(disk, 0)}

@@ -124,6 +124,24 @@ func TestMoveIsCancelledWhenTheDestinationRefusesIt(t *testing.T) {
 	}
 }
 
+// A move that would be cancelled at once must not start, or it would start again and again.
+func TestEmptyUnitsDoNotFlapOnANearlyFullDisk(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Replicas: 1}, "")
+	w.addShard(catalog.Durable, 0, Usage{})
+	w.join(1, "")
+	w.disk["n2"], w.other["n2"] = 100*gib, 99*gib
+	for _, drain := range []bool{false, true} {
+		w.do(catalog.SetDraining{Node: "n1", Draining: drain})
+		w.applyPlan(Plan(w.view()))
+		if again := Plan(w.view()); !again.Empty() {
+			t.Errorf("draining %v: %+v", drain, again)
+		}
+	}
+	if replicas, _ := w.counts(); replicas["n2"] != 8 {
+		t.Errorf("replicas %v", replicas)
+	}
+}
+
 func TestCancelledRebalanceReturnsReplicas(t *testing.T) {
 	w, _ := newBusyCluster(t, 1, 0)
 	w.speed = mib

@@ -103,7 +103,9 @@ func (p *planner) cancelReplicaMoves(g *groupPlan) {
 			continue
 		}
 		i := slices.IndexFunc(joining, func(to string) bool {
-			return p.v.History.cancelsReplica(g.ID, from) || g.ID != catalog.MetadataGroup && p.capacity.exhausted(to, 0)
+			// An empty group may move to a broker that has used its reserve, so that alone must not cancel a small copy.
+			full := p.load.Brokers[to].DiskFull || g.usage.Bytes >= smallCopy && p.capacity.exhausted(to, 0)
+			return p.v.History.cancelsReplica(g.ID, from) || g.ID != catalog.MetadataGroup && full
 		})
 		if i < 0 {
 			continue
