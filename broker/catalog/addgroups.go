@@ -20,8 +20,8 @@ func (c AddGroups) apply(t *transition) error {
 	switch {
 	case c.Groups < have:
 		return fmt.Errorf("catalog: add groups: %d groups: the group count is %d and can only increase", c.Groups, have)
-	case c.Groups > MaxGroups:
-		return fmt.Errorf("catalog: add groups: %d groups: must be at most %d", c.Groups, MaxGroups)
+	case c.Groups > MaxDataGroups:
+		return fmt.Errorf("catalog: add groups: %d groups: must be at most %d", c.Groups, MaxDataGroups)
 	case c.Groups == have:
 		return nil
 	case t.old.importing:

@@ -14,10 +14,10 @@ const MetadataGroup = 0
 
 // Limits on a cluster's brokers, data groups and replicas per group. A command that exceeds one is rejected.
 const (
-	MaxBrokers   = 128
-	MaxGroups    = 256
-	MaxReplicas  = 7
-	maxTextBytes = 255 // maximum length of an address, zone, version or id
+	MaxBrokers    = 128
+	MaxDataGroups = 256
+	MaxReplicas   = 7
+	maxTextBytes  = 255 // maximum length of an address, zone, version or id
 )
 
 // Settings are the cluster-wide settings. They are replicated, because the effect of a command depends on
@@ -50,8 +50,8 @@ func (s Settings) withDefaults() Settings {
 func (s Settings) Validate() error {
 	s = s.withDefaults()
 	var errs []error
-	if s.Groups > MaxGroups {
-		errs = append(errs, fmt.Errorf("%d groups: must be at most %d", s.Groups, MaxGroups))
+	if s.Groups > MaxDataGroups {
+		errs = append(errs, fmt.Errorf("%d groups: must be at most %d", s.Groups, MaxDataGroups))
 	}
 	if s.Replicas < 1 || s.Replicas > MaxReplicas {
 		errs = append(errs, fmt.Errorf("%d replicas: must be between 1 and %d", s.Replicas, MaxReplicas))

@@ -145,7 +145,7 @@ func TestFoundCluster(t *testing.T) {
 	empty := &cluster{t: t, state: New()}
 	for what, bad := range map[string]FoundCluster{
 		"no id": {Founder: member(1)}, "no founder": {Cluster: "c"},
-		"groups": {Cluster: "c", Founder: member(1), Settings: Settings{Groups: MaxGroups + 1}},
+		"groups": {Cluster: "c", Founder: member(1), Settings: Settings{Groups: MaxDataGroups + 1}},
 		"long":   {Cluster: strings.Repeat("x", 300), Founder: member(1)},
 	} {
 		if r := empty.try(bad); r.Err == nil {

@@ -137,10 +137,10 @@ func TestLeaderPinLastsWhileTheBrokerHasAReplica(t *testing.T) {
 func TestAddedGroupStartsWithAllItsVoters(t *testing.T) {
 	c := finalizedCluster(t, 4)
 	c.wantRejected(AddGroups{Groups: 1, Seeds: []string{"n2"}}, nil)
-	c.wantRejected(AddGroups{Groups: MaxGroups + 1, Seeds: []string{"n2"}}, nil)
+	c.wantRejected(AddGroups{Groups: MaxDataGroups + 1, Seeds: []string{"n2"}}, nil)
 	c.wantRejected(AddGroups{Groups: 4, Seeds: []string{"n2", "n9"}}, ErrNoBroker)
 	c.wantRejected(AddGroups{Groups: 4, Seeds: []string{"n2", "n2"}}, ErrPlacement)
-	c.do(AddGroups{Groups: MaxGroups, Seeds: []string{"n1", "n2", "n3", "n4"}})
+	c.do(AddGroups{Groups: MaxDataGroups, Seeds: []string{"n1", "n2", "n3", "n4"}})
 	encoded(t, c.state)
 	create := CreateStream{Spec: StreamSpec{Name: name("s"), Durability: Quorum}, Incarnation: incarnation(1), Places: []ShardPlace{inGroup(4)}}
 	c.wantRejected(create, ErrPlacement)

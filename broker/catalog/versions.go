@@ -17,8 +17,8 @@ const VersionShardState = 6
 // those features.
 const VersionRebalancing = 7
 
-// maxGroupsBeforeRebalancing is the limit of data groups in releases that do not support VersionRebalancing.
-const maxGroupsBeforeRebalancing = 64
+// MaxGroups is the limit of data groups before VersionRebalancing is finalized. MaxDataGroups is the limit afterwards.
+const MaxGroups = 64
 
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
@@ -100,7 +100,7 @@ func usesRebalancing(cmd Command) bool {
 	case AddGroups, PinShard, PinLeader, SetAutoRebalance, StartRebalance, FinishRebalance, CancelRebalance:
 		return true
 	case FoundCluster:
-		return c.Settings.Groups > maxGroupsBeforeRebalancing
+		return c.Settings.Groups > MaxGroups
 	case BeginMove:
 		return c.Cause != CauseDrain
 	case FinishMove:

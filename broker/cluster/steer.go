@@ -33,8 +33,8 @@ func (c *Cluster) AddGroups(ctx context.Context, total uint32) error {
 		return err
 	}
 	switch have := st.Settings().Groups; {
-	case total > catalog.MaxGroups:
-		return permanentError(CodeInvalid, "%d groups: must be at most %d", total, catalog.MaxGroups)
+	case total > catalog.MaxDataGroups:
+		return permanentError(CodeInvalid, "%d groups: must be at most %d", total, catalog.MaxDataGroups)
 	case total < have:
 		return permanentError(CodeInvalid, "%d groups: the cluster has %d groups, and groups cannot be removed", total, have)
 	case total == have:

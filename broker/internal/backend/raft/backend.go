@@ -34,7 +34,7 @@ type Config struct {
 // Backend implements backend.Backend and hosts this broker's replicas.
 type Backend struct {
 	cfg    Config
-	groups [catalog.MaxGroups + 1]atomic.Pointer[group]
+	groups [catalog.MaxDataGroups + 1]atomic.Pointer[group]
 	logs   sync.Map      // replica.ShardKey to *logState
 	wake   notify.Signal // wakes Run
 
@@ -79,8 +79,8 @@ func (b *Backend) ledGroup(id uint32) *group {
 
 // NewMachine implements cluster.Config.NewMachine.
 func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership), error) {
-	if id > catalog.MaxGroups {
-		return nil, nil, fmt.Errorf("broker: group %d exceeds the limit of %d groups", id, catalog.MaxGroups)
+	if id > catalog.MaxDataGroups {
+		return nil, nil, fmt.Errorf("broker: group %d exceeds the limit of %d groups", id, catalog.MaxDataGroups)
 	}
 	g := &group{}
 	var err error
