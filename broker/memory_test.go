@@ -17,7 +17,7 @@ import (
 // fullMemory is a scenario of TestEveryMetricTracksItsEvent.
 func fullMemory(t *testing.T, w *metricsTracker) {
 	// All purposes share one collector, so this scenario checks only some of them.
-	for _, p := range []string{"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication"} {
+	for _, p := range []string{"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication", "backlog"} {
 		for _, name := range []string{"used_bytes", "limit_bytes", "refusals_total"} {
 			w.moved[fmt.Sprintf(`felix_memory_%s{purpose=%q}`, name, p)] = true
 		}

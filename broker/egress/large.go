@@ -18,12 +18,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type partialWrite struct {
 	next       uint64 // Piece.Next
 	size, sent int
-	sum        uint32 // checksum of the bytes that were sent
+	sum        uint32 // checksum of the whole piece
 }
 
 // continuedBy reports whether p is the piece that was being written.
 func (w *partialWrite) continuedBy(p *stream.Piece) bool {
-	return p.Next == w.next && len(p.Bytes) == w.size && crc32.Checksum(p.Bytes[:w.sent], castagnoli) == w.sum
+	return p.Next == w.next && len(p.Bytes) == w.size && crc32.Checksum(p.Bytes, castagnoli) == w.sum
 }
 
 // acquireLarge waits to reserve n bytes for a copy of a large frame. It reserves nothing if the subscription stops or
@@ -67,15 +67,14 @@ func (f *feeder) writeLarge(p *stream.Piece) error {
 	f.loan = lender.begin(f.loan, f.conn, f.sub.Detach(p))
 	defer f.releaseLarge()
 	for f.partial = nil; w.sent < w.size; w.sent += len(step.B) {
-		b, rate := lender.nextStep(f.loan, w.sent)
+		b, rate := f.loan.nextStep(w.sent)
 		if f.largeRate = rate; b == nil {
 			if w.sent > 0 {
-				f.partial = w
+				f.partial, w.sum = w, f.loan.sum
 			}
 			return errRevoked
 		}
 		step.B = append(step.B[:0], b...)
-		w.sum = crc32.Update(w.sum, castagnoli, step.B)
 		if err := f.write(step.B); err != nil {
 			return err
 		}

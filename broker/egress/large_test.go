@@ -89,7 +89,7 @@ func TestStalledSubscribersDoNotKeepEvictedRecords(t *testing.T) {
 			defer w.drop()
 			x.run(t, w)
 			x.publish(t, largeRecord)
-			time.Sleep(minLoanTime)
+			time.Sleep(stalledLoanTime)
 			if u := budget.Usage(); u.Total() > limit+stepBytes {
 				t.Fatalf("usage %v", u)
 			}
@@ -99,6 +99,24 @@ func TestStalledSubscribersDoNotKeepEvictedRecords(t *testing.T) {
 		first.grant(1 << 30)
 		if e := <-ended; e.Reason != stream.EndSlow || e.Next != 0 || first.reset == nil || len(first.received()) != stepBytes {
 			t.Errorf("end %+v after %d bytes, want a reset with nothing after the partial frame", e, len(first.received()))
+		}
+	})
+}
+
+func TestProgressingSubscriberKeepsEvictedMemoryRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := memory.New(8*largeRecord, nil)
+		x := newFixture(t, Config{Memory: budget}, stream.Config{Memory: budget})
+		w := newFakeStream(0)
+		x.run(t, w)
+		for range 17 {
+			x.publish(t, largeRecord)
+			time.Sleep(2 * minLoanTime)
+			w.grant(stepBytes)
+		}
+		synctest.Wait()
+		if got, _, _ := w.offsets(t); len(got) != 1 || x.shard.Oldest() == 0 {
+			t.Errorf("received %v; the oldest retained offset is %d", got, x.shard.Oldest())
 		}
 	})
 }

@@ -1,11 +1,14 @@
 package egress
 
 import (
+	"container/list"
 	"context"
 	"errors"
+	"hash/crc32"
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/internal/memory"
@@ -27,26 +30,35 @@ const (
 
 var errRevoked = errors.New("egress: the memory of a large frame was revoked")
 
-// loan is a feeder's use of memory for one large frame. lender.mu guards the fields that follow granted.
+// loan is a feeder's use of memory for one large frame. lender.mu guards the second group of fields.
 type loan struct {
 	conn     *Conn
 	reserved int64         // bytes reserved for a copy; 0 for a frame in the tail ring
 	granted  chan struct{} // closed when the bytes are reserved
 
-	rate              float64          // the feeder's last known speed in bytes per second
-	frame             *stream.Detached // nil before the write begins and after the loan ends
-	began, progressed time.Time
-	steps             int
+	rate  float64          // the feeder's last known speed in bytes per second
+	frame *stream.Detached // nil before the write begins and after the loan ends
+	began time.Time
+	entry *list.Element // in lender.loans; nil while waiting and after the loan ends
+	sum   uint32        // checksum of the frame; set before a revocation clears bytes
+
+	// The feeder uses the remaining fields without the lock.
+	bytes             atomic.Pointer[[]byte]
+	steps, progressed atomic.Int64 // progressed is the time of the last step, in nanoseconds after began
 }
 
 // yieldsTo reports whether a feeder with the given rate may take the loan's memory.
 func (l *loan) yieldsTo(rate float64, now time.Time) bool {
 	return l.frame != nil && now.Sub(l.began) >= minLoanTime &&
-		(now.Sub(l.progressed) >= stalledLoanTime || rate > fasterFactor*l.rateAt(now))
+		(l.stalled(now) || rate > fasterFactor*l.rateAt(now))
+}
+
+func (l *loan) stalled(now time.Time) bool {
+	return now.Sub(l.began)-time.Duration(l.progressed.Load()) >= stalledLoanTime
 }
 
 func (l *loan) rateAt(now time.Time) float64 {
-	return float64(max(l.steps, 1)*stepBytes) / max(now.Sub(l.began), time.Microsecond).Seconds()
+	return float64(max(l.steps.Load(), 1)*stepBytes) / max(now.Sub(l.began), time.Microsecond).Seconds()
 }
 
 // lender limits the memory of the large frames that feeders are writing. It revokes the loans of slow feeders when
@@ -58,8 +70,8 @@ type lender struct {
 
 	mu      sync.Mutex // also guards Conn.largeBytes; no memory is charged while it is held
 	used    int64
-	loans   []*loan // oldest first
-	waiting []*loan // oldest first
+	loans   list.List // of *loan, oldest first
+	waiting []*loan   // oldest first
 	timer   *time.Timer
 }
 
@@ -89,41 +101,48 @@ func (d *lender) begin(l *loan, c *Conn, frame *stream.Detached) *loan {
 	defer d.mu.Unlock()
 	if l == nil {
 		l = &loan{conn: c}
-		d.loans = append(d.loans, l)
+		l.entry = d.loans.PushBack(l)
 	}
-	l.frame, l.began, l.progressed = frame, now, now
+	l.frame, l.began = frame, now
+	l.bytes.Store(new(frame.Bytes))
 	return l
 }
 
 // nextStep returns the next bytes of the frame, or nil if the loan was revoked. It also returns the feeder's rate.
-func (d *lender) nextStep(l *loan, from int) ([]byte, float64) {
-	now := time.Now()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if l.frame == nil {
+func (l *loan) nextStep(from int) ([]byte, float64) {
+	now, b := time.Now(), l.bytes.Load()
+	if b == nil {
 		return nil, l.rateAt(now)
 	}
-	l.steps++
-	l.progressed = now
-	return l.frame.Bytes[from:min(from+stepBytes, len(l.frame.Bytes))], l.rateAt(now)
+	l.steps.Add(1)
+	l.progressed.Store(int64(now.Sub(l.began)))
+	return (*b)[from:min(from+stepBytes, len(*b))], l.rateAt(now)
 }
 
 // release ends a loan or a request. The loan may already have been revoked.
 func (d *lender) release(l *loan) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.waiting = slices.DeleteFunc(d.waiting, func(w *loan) bool { return w == l })
+	if d.end(l); l.reserved > 0 {
+		d.waiting = slices.DeleteFunc(d.waiting, func(w *loan) bool { return w == l })
+		d.grant()
+	}
+}
+
+// revoke ends a loan whose frame is being written. The caller holds mu.
+func (d *lender) revoke(l *loan) {
+	l.sum = crc32.Checksum(l.frame.Bytes, castagnoli)
 	d.end(l)
-	d.grant()
 }
 
 // end frees the memory of l, if it has any. The caller holds mu.
 func (d *lender) end(l *loan) {
-	i := slices.Index(d.loans, l)
-	if i < 0 {
+	if l.entry == nil {
 		return
 	}
-	d.loans = slices.Delete(d.loans, i, i+1)
+	d.loans.Remove(l.entry)
+	l.entry = nil
+	l.bytes.Store(nil)
 	d.used -= l.reserved
 	l.conn.largeBytes -= l.reserved
 	if l.frame != nil {
@@ -148,7 +167,7 @@ func (d *lender) grant() {
 			blockedRate = w.rate
 			return false
 		}
-		d.loans = append(d.loans, w)
+		w.entry = d.loans.PushBack(w)
 		d.used += w.reserved
 		w.conn.largeBytes += w.reserved
 		close(w.granted)
@@ -167,27 +186,29 @@ func (d *lender) grant() {
 // revokeUntil revokes the oldest loans that yield to rate until fits returns true, and reports whether it did. If c is
 // not nil, only that connection's loans are revoked. The caller holds mu.
 func (d *lender) revokeUntil(fits func() bool, c *Conn, rate float64, now time.Time) bool {
-	for !fits() {
-		i := slices.IndexFunc(d.loans, func(l *loan) bool { return l.reserved > 0 && (c == nil || l.conn == c) && l.yieldsTo(rate, now) })
-		if i < 0 {
-			return false
+	d.revokeWhile(func() bool { return !fits() }, func(l *loan) bool {
+		return l.reserved > 0 && (c == nil || l.conn == c) && l.yieldsTo(rate, now)
+	})
+	return fits()
+}
+
+// revokeWhile revokes the eligible loans, oldest first, for as long as needed returns true. The caller holds mu.
+func (d *lender) revokeWhile(needed func() bool, eligible func(*loan) bool) {
+	for e := d.loans.Front(); e != nil && needed(); {
+		l, ok := e.Value.(*loan)
+		if e = e.Next(); ok && l.frame != nil && eligible(l) {
+			d.revoke(l)
 		}
-		d.end(d.loans[i])
 	}
-	return true
 }
 
 // reclaim implements memory.Reclaimer. It frees the evicted chunks of tail rings that only slow feeders keep in memory.
+// Unless memory is exhausted, it spares a record that has no other copy while its write makes progress.
 func (d *lender) reclaim(bytes int64) {
 	now, target := time.Now(), d.budget.Used(memory.Rings)-bytes
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, l := range slices.Clone(d.loans) {
-		if d.budget.Used(memory.Rings) <= target {
-			return
-		}
-		if l.frame != nil && l.frame.Evicted() && (now.Sub(l.began) >= minLoanTime || d.budget.Exhausted()) {
-			d.end(l)
-		}
-	}
+	d.revokeWhile(func() bool { return d.budget.Used(memory.Rings) > target }, func(l *loan) bool {
+		return l.frame.Evicted() && (d.budget.Exhausted() || l.stalled(now) || !l.frame.Volatile() && now.Sub(l.began) >= minLoanTime)
+	})
 }

@@ -38,6 +38,9 @@ func (s *Subscription) Detach(p *Piece) *Detached {
 // Evicted reports whether the bytes are in a chunk that has left the ring. Such a chunk is freed with its last reader.
 func (d *Detached) Evicted() bool { return d.chunk != nil && d.chunk.evicted.Load() }
 
+// Volatile reports whether the records cannot be read again once they have left the ring.
+func (d *Detached) Volatile() bool { return d.tail.tier == memory.Volatile }
+
 // Release returns the memory to the budget. It takes no lock.
 func (d *Detached) Release() {
 	d.tail.unpin(d.chunk)

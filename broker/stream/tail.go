@@ -67,7 +67,7 @@ type tail struct {
 	chunks          []*chunk        // oldest first
 	allocatedBytes  int64           // total capacity of chunks
 	retainsAll      bool            // whether no record may be evicted to free space
-	retainedBytes   int64           // part of allocatedBytes that is charged as memory.Retained
+	retainedBytes   int64           // part of allocatedBytes that is charged for retainedPurpose
 	checkingBacklog bool            // whether a timer will call updateRetained
 	lastArrival     int64           // when the newest frame arrived, in Unix microseconds
 	evictedEnd      uint64          // offset after the newest record if the budget emptied the ring, and otherwise 0
@@ -190,6 +190,8 @@ func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 func (t *tail) configure(limit int64, retainFrom func() position, retainsAll bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.budget.Move(t.retainedPurpose(), memory.Rings, t.retainedBytes) // the purpose may change
+	t.retainedBytes = 0
 	t.limit, t.retainFrom, t.retainsAll = limit, retainFrom, retainsAll
 	t.retains.Store(retainFrom != nil)
 	t.evict(limit, nil, retainFrom)

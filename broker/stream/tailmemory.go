@@ -128,8 +128,8 @@ func (t *tail) evictOnlyChunk() {
 	t.updateRetained()
 }
 
-// updateRetained reports the records that must not be evicted as memory.Retained. A backlog of up to one chunk is
-// normal for a blocking subscriber, and does not count. The caller holds mu.
+// updateRetained reports the records that must not be evicted as memory.Retained or memory.Backlog. A backlog of up to
+// one chunk is normal for a blocking subscriber, and does not count. The caller holds mu.
 func (t *tail) updateRetained() {
 	retained := int64(0)
 	if t.retainFrom != nil && !t.closed {
@@ -138,7 +138,7 @@ func (t *tail) updateRetained() {
 	if retained <= maxChunkBytes && !t.retainsAll {
 		retained = 0
 	}
-	t.budget.Move(memory.Rings, memory.Retained, retained-t.retainedBytes)
+	t.budget.Move(memory.Rings, t.retainedPurpose(), retained-t.retainedBytes)
 	t.retainedBytes = retained
 	if retained > 0 && !t.retainsAll && !t.checkingBacklog && t.budget != nil {
 		t.checkingBacklog = true
@@ -149,6 +149,13 @@ func (t *tail) updateRetained() {
 			t.updateRetained()
 		})
 	}
+}
+
+func (t *tail) retainedPurpose() memory.Purpose {
+	if t.retainsAll {
+		return memory.Retained
+	}
+	return memory.Backlog
 }
 
 // admit returns an error if the publishes could not be evicted and the memory budget has no capacity for them.
@@ -162,13 +169,14 @@ func (t *tail) admit(publishes []*Publish) error {
 	}
 	t.mu.Lock()
 	t.updateRetained()
+	purpose := t.retainedPurpose()
 	exempt := t.retainedBytes == 0 && !t.retainsAll &&
 		(bytes <= maxChunkBytes || t.retainFrom == nil || t.retainFrom().bytes > t.position().bytes)
 	t.mu.Unlock()
 	if exempt {
 		return nil
 	}
-	if err := t.budget.Admit(memory.Retained, bytes); err != nil {
+	if err := t.budget.Admit(purpose, bytes); err != nil {
 		return NoMemory(err)
 	}
 	return nil

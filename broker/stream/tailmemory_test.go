@@ -83,12 +83,15 @@ func TestRetainedRecordsAreRefusedNotEvicted(t *testing.T) {
 						t.Fatalf("another stream: %v", err)
 					}
 				}
-				if s.Oldest() != 0 || s.Mark() < 20 {
+				if s.Oldest() != 0 || s.Mark() < 10 {
 					t.Errorf("the shard has offsets %d to %d", s.Oldest(), s.Mark())
+				}
+				if err := cfg.Memory.Admit(memory.State, 3<<20); (err == nil) != (name == "Block") {
+					t.Errorf("only RejectNew shares the limit of stored data: %v", err)
 				}
 				sub.Close()
 				time.Sleep(2 * backlogCheckInterval)
-				if n := cfg.Memory.Used(memory.Retained); (n == 0) != (name == "Block") {
+				if n := cfg.Memory.Used(memory.Retained) + cfg.Memory.Used(memory.Backlog); (n == 0) != (name == "Block") {
 					t.Errorf("%d bytes are retained without a subscriber", n)
 				}
 			})

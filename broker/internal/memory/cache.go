@@ -64,8 +64,9 @@ func (b *Budget) Untrack(t Tier, c Cache) {
 	delete(s.caches, c)
 }
 
-// shrink frees the given number of bytes from the largest caches, but leaves them floor bytes in total.
-func (s *cacheSet) shrink(bytes, floor int64) {
+// shrink frees the given number of bytes from the largest caches, but leaves them floor bytes in total. It
+// reports whether any cache shrank.
+func (s *cacheSet) shrink(bytes, floor int64) bool {
 	s.mu.Lock()
 	caches := maps.Clone(s.caches)
 	s.mu.Unlock()
@@ -81,8 +82,9 @@ func (s *cacheSet) shrink(bytes, floor int64) {
 	}
 	target := max(total-bytes, floor)
 	if total <= target {
-		return
+		return false
 	}
+	before := total
 	share := FairShare(sizes, target)
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.size <= share })
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(cmp.Compare(a.written, b.written), cmp.Compare(a.order, b.order)) })
@@ -98,6 +100,7 @@ func (s *cacheSet) shrink(bytes, floor int64) {
 	for i := 0; i < len(entries)-1 && total > target; i++ {
 		shrink(&entries[i], true)
 	}
+	return total < before
 }
 
 // FairShare returns the largest per-item limit such that sizes, each capped at that limit, add up to at most total.

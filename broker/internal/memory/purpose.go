@@ -9,19 +9,20 @@ const (
 	Shapes                       // records encoded for subscribers
 	State                        // caches, commit state and consumer groups
 	Shards                       // the fixed cost of open shards
-	Retained                     // records of Memory streams that must not be evicted
+	Retained                     // records of Memory streams that reject publishes instead of evicting
 	Connections                  // the fixed cost of client connections
 	Subscriptions                // the fixed cost of subscriptions
 	Ingress                      // requests that are being received or committed, and receive windows
 	Egress                       // history pages, large frames and responses
 	Replication                  // Raft and write-ahead log buffers
+	Backlog                      // records of Memory streams that blocking subscribers have not received
 
 	// NumPurposes is the number of purposes, for use with range.
 	NumPurposes
 )
 
 var purposeNames = [NumPurposes]string{
-	"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication",
+	"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication", "backlog",
 }
 
 // String returns the name used in metrics and errors.
@@ -33,6 +34,8 @@ const (
 	storedPercent = 40
 	// lastingPercent limits stored data, connections and subscriptions together. The rest is for requests and rings.
 	lastingPercent = 65
+	// backlogPercent limits Backlog, which is separate from stored data because subscribers control its size.
+	backlogPercent = 15
 	// guaranteedPercent is available to each purpose except State and Retained, whatever the others use.
 	guaranteedPercent = 5
 )
@@ -60,6 +63,8 @@ func (u *Usage) limitFor(p Purpose, budget int64) int64 {
 	switch p {
 	case State, Retained:
 		return max(0, u[p]+min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting))
+	case Backlog:
+		free = min(free, percent(budget, backlogPercent)-u[p])
 	case Shards:
 		free = min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting)
 	case Connections, Subscriptions:

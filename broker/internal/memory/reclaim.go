@@ -10,7 +10,7 @@ import (
 const reclaimSlack = 32
 
 // maxPasses limits the consecutive passes of one caller.
-const maxPasses = 3
+const maxPasses = 8
 
 // A Reclaimer tries to free at least the given number of bytes, and releases them from the budget.
 //
@@ -58,11 +58,12 @@ func (b *Budget) reclaim(total int64) {
 		return
 	}
 	defer r.running.Store(false)
-	// Memory that was charged during a pass must not make the budget appear exhausted, so repeat while the total changes.
+	// Memory that was charged during a pass must not make the budget appear exhausted, nor must evicted data
+	// that a reader still references, so repeat while anything changes.
 	for range maxPasses {
 		before := total
-		b.runPass(b.limit - slack)
-		if total = b.total.Load(); total <= b.limit || total == before {
+		shrank := b.runPass(b.limit - slack)
+		if total = b.total.Load(); total <= b.limit || total == before && !shrank {
 			break
 		}
 	}
@@ -72,7 +73,8 @@ func (b *Budget) reclaim(total int64) {
 	r.stuckAt.Store(total)
 }
 
-func (b *Budget) runPass(target int64) {
+// runPass frees memory down to target, and reports whether any cache shrank.
+func (b *Budget) runPass(target int64) (shrank bool) {
 	b.reclaimers.mu.Lock()
 	list := b.reclaimers.list
 	b.reclaimers.mu.Unlock()
@@ -86,7 +88,8 @@ func (b *Budget) runPass(target int64) {
 			free(x.reclaim)
 		}
 		if t < numTiers {
-			free(func(bytes int64) { b.tiers[t].shrink(bytes, percent(b.limit, floorPercent[t])) })
+			free(func(bytes int64) { shrank = b.tiers[t].shrink(bytes, percent(b.limit, floorPercent[t])) || shrank })
 		}
 	}
+	return shrank
 }

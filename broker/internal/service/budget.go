@@ -150,9 +150,11 @@ type WaitBudget struct {
 	started  bool
 	expired  bool // whether the timer has fired for the current request
 
-	blocked  *Budget // limits the memory of all waiting requests; nil if this wait does not count against it
-	received int64   // size of the request's frame while it is in memory and counts against no broker-wide budget
-	noMemory bool    // whether the last wait failed because blocked was full
+	blocked       *Budget // limits the memory of all waiting requests; nil if this wait does not count against it
+	received      int64   // size of the request's frame while it is in memory and counts against no broker-wide budget
+	tenantBlocked *Budget // the tenant's half of blocked; nil before authentication
+	held          int64   // bytes acquired from both during the current wait
+	full          *Budget // the one of them that refused the last wait, or nil
 }
 
 // await waits for ready and reports whether it was closed in time.
@@ -171,15 +173,37 @@ func (w *WaitBudget) await(ready <-chan struct{}) bool {
 	return false
 }
 
-// block reserves the memory that the request occupies while it waits. If it returns true, unblock must follow.
+// block reserves the memory that the request occupies while it waits. If it returns true, unblock must follow. The
+// transport's buffers are only an estimate, so they count toward the limit only while memory is exhausted.
 func (w *WaitBudget) block() bool {
-	w.noMemory = w.blocked != nil && !w.blocked.TryAcquire(w.received+blockedStreamBytes)
-	return !w.noMemory
+	if w.blocked == nil || w.blocked.shared == nil {
+		return true
+	}
+	m := w.blocked.shared.budget
+	if w.held = w.received; m.Exhausted() {
+		w.held += blockedStreamBytes
+	}
+	if w.full = nil; w.tenantBlocked != nil && !w.tenantBlocked.TryAcquire(w.held) {
+		w.full = w.tenantBlocked
+		return false
+	}
+	if !w.blocked.TryAcquire(w.held) {
+		if w.full = w.blocked; w.tenantBlocked != nil {
+			w.tenantBlocked.Release(w.held)
+		}
+		return false
+	}
+	m.Charge(memory.Ingress, w.received+blockedStreamBytes-w.held)
+	return true
 }
 
 func (w *WaitBudget) unblock() {
-	if w.blocked != nil {
-		w.blocked.Release(w.received + blockedStreamBytes)
+	if w.blocked == nil || w.blocked.shared == nil {
+		return
+	}
+	w.blocked.shared.budget.Release(memory.Ingress, w.received+blockedStreamBytes-w.held)
+	if w.blocked.Release(w.held); w.tenantBlocked != nil {
+		w.tenantBlocked.Release(w.held)
 	}
 }
 
@@ -191,7 +215,7 @@ var expiredTimer = func() <-chan time.Time {
 }()
 
 // Reset restores the full time for a new request.
-func (w *WaitBudget) Reset() { w.started, w.expired, w.received, w.noMemory = false, false, 0, false }
+func (w *WaitBudget) Reset() { w.started, w.expired, w.received, w.full = false, false, 0, nil }
 
 // StartDeferred calls Deferred, if it is set. The session must call StartDeferred before it blocks.
 func (w *WaitBudget) StartDeferred() {

@@ -26,6 +26,11 @@ func (s *Service) shareMemory() {
 	s.Requests.Unread.chargeTo(s.Memory, memory.Egress)
 }
 
+// newTenantBlocked returns the limit on one tenant's waiting requests. The broker-wide limit charges their memory.
+func (s *Service) newTenantBlocked() Budget {
+	return Budget{limit: s.blocked.limit / 2, shared: &sharedMemory{budget: s.Memory}}
+}
+
 // ReserveBuffers charges n bytes to the memory budget until the session is closed. A peer broker is never refused.
 func (s *Session) ReserveBuffers(n int64) *stream.Error {
 	if s.conn.IsPeer() {
@@ -39,9 +44,9 @@ func (s *Session) ReserveBuffers(n int64) *stream.Error {
 
 // waitError returns the error for a failed wait: timedOut, unless the request could not wait for lack of memory.
 func (s *Session) waitError(timedOut *stream.Error) *stream.Error {
-	if !s.Wait.noMemory {
+	b := s.Wait.full
+	if b == nil {
 		return timedOut
 	}
-	b := &s.svc.blocked
-	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.received+blockedStreamBytes, b.Used(), b.currentLimit()))
+	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.held, b.Used(), b.currentLimit()))
 }

@@ -49,3 +49,21 @@ func TestBudgetShrinksWhileMemoryIsExhausted(t *testing.T) {
 		t.Error("the limit did not recover")
 	}
 }
+
+func TestWaitingRequestsOfOneTenantLeaveCapacity(t *testing.T) {
+	svc := &Service{Config: Config{Memory: memory.New(300<<20, nil)}}
+	svc.shareMemory()
+	waitUntilRefused := func(name string, size int64) (n int) {
+		home := svc.newTenant(name, TenantLimit{})
+		for (&WaitBudget{blocked: &svc.blocked, tenantBlocked: &home.blocked, received: size}).block() {
+			n++
+		}
+		return n
+	}
+	if n := waitUntilRefused("large", 10<<20); n != 3 {
+		t.Errorf("%d large requests of one tenant wait, want half of the limit", n)
+	}
+	if n := waitUntilRefused("small", 1<<10); n < 500 || n > 600 {
+		t.Errorf("%d small requests of another tenant wait, want as many as fill the memory budget", n)
+	}
+}

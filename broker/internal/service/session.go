@@ -81,7 +81,7 @@ func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
 	}
 	if s.home, e = s.conn.joinTenant(p.Home()); e == nil {
 		s.conn.addPrincipal(p)
-		s.principal = p
+		s.principal, s.Wait.tenantBlocked = p, &s.home.blocked
 	}
 	return e
 }

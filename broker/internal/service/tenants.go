@@ -32,6 +32,7 @@ type tenant struct {
 	limit       TenantLimit
 	partial     frameBudgets
 	requests    RequestBudgets
+	blocked     Budget
 	connections int // number of open connections; guarded by tenants.mu
 
 	mu            sync.Mutex
@@ -40,7 +41,10 @@ type tenant struct {
 }
 
 func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
-	return &tenant{name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2), requests: newRequestBudgets(s.requestBytes() / 2)}
+	return &tenant{
+		name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2),
+		requests: newRequestBudgets(s.requestBytes() / 2), blocked: s.newTenantBlocked(),
+	}
 }
 
 // tenants tracks the tenants that have connections or have recently published.
