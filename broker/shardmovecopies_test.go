@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -153,6 +154,52 @@ func TestCancelledCopyIsKeptWhileTheOwnerIsDown(t *testing.T) {
 		f.expectKept(m.to)
 		m.from.Start()
 		f.settle()
+		f.verify(0)
+	})
+}
+
+// A trim passes the end of the copy after the destination has stored the idempotent producers.
+func TestShardMoveKeepsProducersAfterALateTrim(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		idle := f.publisher()
+		testkit.Must(t, f.publish(idle, 1))
+		f.fill(64 << 10) // less than a segment, so only the checkpoint stores a producer snapshot
+		opened, release := f.other().Disk().Hold(faultfs.OpOpen, func(name string) bool {
+			return strings.HasPrefix(name, f.dir()) && strings.Contains(name, ".state")
+		})
+		m := f.begin()
+		f.await("the checkpoint has begun", func() bool { return len(opened) > 0 })
+		f.fill(32 << 10)
+		_, err := f.client.Trim(bounded(t), streamOf("s"), client.Trim{Before: f.shard(m.from).Mark()})
+		release()
+		testkit.Must(t, err)
+		f.settle()
+		testkit.Must(t, f.publish(idle, 1))
+		k := f.shard(m.to)
+		last, _, err := k.Segments.Records(k.Mark()-1, 1, nil)
+		if err != nil || last[0].Sequence != 1 { // a publisher that the shard has forgotten restarts at sequence 0
+			t.Errorf("batch after the move: %+v, %v; want sequence 1", last, err)
+		}
+	})
+}
+
+// An earlier release ignores the destination's marker, and can stop while it replaces the state.
+func TestCompleteCopyWithMissingStateIsCopiedAgain(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(32 << 10)
+		f.commit("key", 8)
+		renamed, release := f.other().Disk().Hold(faultfs.OpRename, func(name string) bool { return strings.Contains(name, "/HANDED") })
+		m := f.begin()
+		f.await("the marker is written", func() bool { return len(renamed) > 0 })
+		m.to.Kill()
+		release()
+		testkit.Must(t, m.to.Disk().Rename(f.dir()+"/HANDED"+vfs.TempSuffix, f.dir()+"/HANDED"))
+		testkit.Must(t, m.to.Disk().Remove(f.dir()+"/state/snapshot"))
+		m.to.Start()
+		f.settle()
+		if f.owner() != m.to || len(f.keys) != 1 {
+			t.Errorf("the assignment is %+v, and %d keys were written", f.place(), len(f.keys))
+		}
 		f.verify(0)
 	})
 }

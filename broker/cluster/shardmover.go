@@ -18,6 +18,13 @@ const maxConcurrentCopies = 8
 // ErrNoSpace is wrapped by the error of Config.MoveShard if the shard does not fit on this broker's disk.
 var ErrNoSpace = errors.New("not enough disk space")
 
+// ErrOutrun is wrapped by the error of Config.MoveShard if the shard is written faster than this broker can copy it.
+var ErrOutrun = errors.New("the shard is written faster than it can be copied")
+
+// outrunPause is the delay before a move that failed with ErrOutrun is attempted again. Cancelling the move instead
+// would remove the cause from the status, and a drain would begin the move again at once.
+const outrunPause = 10 * time.Minute
+
 // MoveProgress describes a Durable shard that is moving to this broker.
 type MoveProgress struct {
 	ShardMove
@@ -152,6 +159,9 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove, in *incomingMo
 			return
 		}
 		log.Warn("failed to migrate a shard to this broker; retrying", "error", err)
+		if errors.Is(err, ErrOutrun) {
+			delay = outrunPause
+		}
 		select {
 		case <-time.After(jittered(delay)):
 		case <-ctx.Done():

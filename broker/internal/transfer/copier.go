@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
@@ -43,8 +44,9 @@ type copier struct {
 	dst   *local.Copy
 	phase phase
 
-	copied    int64     // bytes read in this attempt
-	notBefore time.Time // when the throttle permits the next read
+	copied      int64     // bytes read in this attempt
+	notBefore   time.Time // when the throttle permits the next read
+	throttledAt time.Time // when the copier last waited for the throttle
 	// credit counts the bytes that publishers have added and the throttle therefore exempts. The backlog shrinks at the
 	// configured rate however fast the publishers are.
 	credit int64
@@ -132,6 +134,11 @@ func (c *copier) copyRound(ctx context.Context) error {
 
 // finalRounds makes the copy durable and cheap to open, and catches up with the writes made meanwhile.
 func (c *copier) finalRounds(ctx context.Context) error {
+	for c.needProducers { // the last page restarted the copy
+		if err := c.copyRecords(ctx); err != nil {
+			return err
+		}
+	}
 	c.phase = phaseFinal
 	if err := c.dst.Checkpoint(); err != nil {
 		return err
@@ -187,6 +194,7 @@ func (c *copier) handOver(ctx context.Context) error {
 // copyRecords copies pages until one reaches the end of the owner's log.
 func (c *copier) copyRecords(ctx context.Context) error {
 	log := c.dst.Log()
+	var backlog backlogTrend
 	for {
 		if err := c.pace(ctx); err != nil {
 			return err
@@ -196,11 +204,8 @@ func (c *copier) copyRecords(ctx context.Context) error {
 			size = maxPageBytes
 		}
 		from, before := log.Next(), log.Stats().AppendedBytes
-		page, err := c.src.read(ctx, from, int(size))
+		end, err := c.copyPage(ctx, from, size)
 		if err != nil {
-			return err
-		}
-		if err := c.appendPage(page); err != nil {
 			return err
 		}
 		n := log.Stats().AppendedBytes - before
@@ -210,15 +215,28 @@ func (c *copier) copyRecords(ctx context.Context) error {
 		c.charge(n)
 		c.logBytes = max(c.logBytes-n, 0)
 		if c.src.noStatus {
-			c.logBytes = estimateBytes(from, log.Next(), page.Next, n)
+			c.logBytes = estimateBytes(from, log.Next(), end, n)
 		}
 		switch {
-		case log.Next() >= page.Next:
+		case log.Next() >= end:
 			return nil
 		case log.Next() == from:
 			return fmt.Errorf("the owner returned no record for offset %d", from)
+		case backlog.stuck(time.Now(), c.throttledAt, end-log.Next()):
+			return fmt.Errorf("%w: the copy is %d offsets behind and has not gained for %v; %s", cluster.ErrOutrun, end-log.Next(), backlogWindow, outrunRemedy)
 		}
 	}
+}
+
+// copyPage copies about size bytes of records and returns the end of the owner's log.
+func (c *copier) copyPage(ctx context.Context, from uint64, size int64) (end uint64, _ error) {
+	c.Env.Memory.Charge(memory.Replication, size)
+	defer c.Env.Memory.Release(memory.Replication, size)
+	page, err := c.src.read(ctx, from, int(size))
+	if err != nil {
+		return 0, err
+	}
+	return page.Next, c.appendPage(page)
 }
 
 // estimateBytes extrapolates the size of the offsets [next, end) from a page of n bytes with the offsets [from, next).
@@ -232,18 +250,27 @@ func estimateBytes(from, next, end uint64, n int64) int64 {
 func (c *copier) appendPage(page replica.Page) error {
 	next := c.dst.Log().Next()
 	if page.Oldest > next { // the owner has already deleted the records that follow the copy
-		c.needProducers = true
-		return c.dst.Reset(page.Oldest)
+		return c.restartAt(page.Oldest)
 	}
 	// An earlier release can trim its log to the middle of an offset gap. Restart the copy at the end of that gap.
 	if end, inside := seglog.GapEnd(page.Records, next); inside {
-		return c.dst.Reset(end)
+		return c.restartAt(end)
 	}
 	records, err := seglog.RecordsFrom(page.Records, next)
 	if err != nil {
 		return err
 	}
 	return c.dst.Append(records, page.Oldest)
+}
+
+// restartAt discards the copied records, and with them the stored producer state. Only the bulk phase is followed by a
+// checkpoint that stores that state again, so in a later phase the attempt fails.
+func (c *copier) restartAt(offset uint64) error {
+	if c.phase != phaseBulk {
+		return fmt.Errorf("the owner removed the records before offset %d while the copy was finishing", offset)
+	}
+	c.needProducers = true
+	return c.dst.Reset(offset)
 }
 
 // copyState copies the key-value state while the owner records its changes. If the owner cannot do that, the state is
@@ -278,7 +305,12 @@ func (c *copier) installState(ctx context.Context, ownerHasState bool) error {
 
 // copyChanges brings the installed state up to date. It clears tracking if that is impossible.
 func (c *copier) copyChanges(ctx context.Context) error {
+	began, before := time.Now(), c.copied
 	for c.tracking {
+		// Without new writes, the changes cannot be much larger than the state.
+		if time.Since(began) > backlogWindow && c.copied-before > 2*c.dst.State().Size()+maxPageBytes {
+			return fmt.Errorf("%w: changes of the shard's state were still pending after %v; %s", cluster.ErrOutrun, backlogWindow, outrunRemedy)
+		}
 		page, err := c.src.changes(ctx, false)
 		if err != nil {
 			return err
@@ -330,6 +362,7 @@ func (c *copier) pace(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		c.throttledAt = time.Now()
 		if wait > statusInterval { // the owner closes an idle connection
 			if _, err := c.src.read(ctx, noRecords, 0); err != nil {
 				return err

@@ -70,7 +70,40 @@ func (c *Copy) Complete() (bool, error) {
 	if want := c.marker(); err != nil || found.Epoch != want.Epoch || found.To != want.To {
 		return false, err
 	}
+	if c.slot.copied == nil || c.slot.copied.epoch != found.Epoch+1 { // another process finished the copy
+		if intact, err := c.matches(found.Extent); !intact {
+			return false, err
+		}
+	}
 	return true, c.b.cfg.Volume.SyncDir(c.dir()) // the earlier attempt may have ended before the marker was durable
+}
+
+// matches reports whether the files still have the extent that the marker records. After a rollback, an earlier release
+// may have begun to replace them without removing the marker.
+func (c *Copy) matches(want *datadir.Extent) (bool, error) {
+	cfg, err := c.b.cfg.CopyConfig(c.entry, c.shard)
+	if err != nil || want == nil {
+		return false, err
+	}
+	producers := stream.NewProducerState()
+	cfg.First = c.entry.FirstOffsets[c.shard]
+	cfg.OnRecover, cfg.RestoreState, cfg.SnapshotState = producers.Replay, producers.Restore, producers.Snapshot
+	log, recovery, err := seglog.Open(cfg)
+	if err != nil {
+		return false, err
+	}
+	intact, hasState := recovery.Corruption == nil && log.Next() == want.End, log.Requires(seglog.FeatureState)
+	if err := log.Close(); err != nil || !intact {
+		return false, err
+	}
+	if !hasState {
+		return want.Revision == 0, nil
+	}
+	revision, err := statelog.Dir{FS: cfg.FS, Shard: cfg.Dir}.Revision()
+	if statelog.Lost(err) {
+		return false, nil
+	}
+	return err == nil && revision == want.Revision, err
 }
 
 // HandedOver returns the extent that this broker handed over, if the directory still has the log of that handover.
