@@ -41,8 +41,8 @@ const (
 	CachePut CacheEventKind = "put"
 	// CacheDelete reports that a key was deleted or has expired.
 	CacheDelete CacheEventKind = "delete"
-	// CacheReset means that changes of a shard were compacted before the watch read them. Discard
-	// the values received from that shard; its current values follow.
+	// CacheReset means that changes of a shard were compacted before the watch read them, or that the cache was
+	// recreated during an interruption. Discard the values received from that shard; its current values follow.
 	CacheReset CacheEventKind = "reset"
 	// CacheReady means that every shard is being watched and every snapshot is complete. It occurs
 	// at the start and after a CacheReset.
@@ -146,14 +146,15 @@ func (w *cacheWatcher) deliver(e CacheEvent) error {
 	return w.handlerErr
 }
 
-// watchShard delivers one shard's events. If the next change is no longer retained, it restarts from a new snapshot.
+// watchShard delivers one shard's events. If the next change is no longer retained or the cache was recreated, it
+// restarts from a new snapshot.
 func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	var err error
 	var restarted time.Time // when the watch last began to need a snapshot; zero while errors are not retried
 	switch from, resumes := w.cfg.From[shard]; {
 	case resumes:
 		err = w.follow(ctx, shard, At(from))
-		if cursor, ok := errors.AsType[*CursorError](err); ok && cursor.Reason == wire.CursorInFuture && cursor.Requested == from {
+		if cursor, ok := errors.AsType[*CursorError](err); ok && cursor.Reason == wire.CursorInFuture && cursor.Requested == from && !cursor.Recreated {
 			return err
 		}
 	case w.cfg.Snapshot:
@@ -167,7 +168,7 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	policy := w.cache.client.newRetryPolicy(w.cfg.ResumeTimeout, 0)
 	for r := backoff.New(); ; err = w.restartFromSnapshot(ctx, shard) {
 		switch {
-		case isA[*CursorError](err):
+		case isA[*CursorError](err), errors.Is(err, ErrStreamRecreated):
 			if time.Since(restarted) >= stableAfter {
 				r.Reset()
 			}
@@ -211,7 +212,7 @@ func (w *cacheWatcher) followSnapshot(ctx context.Context, shard uint32) error {
 
 // follow subscribes to a shard's change log, reports CacheReady and delivers changes until an error occurs.
 func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) error {
-	cfg := SubscribeConfig{Start: start, Shard: shard, ResumeTimeout: w.cfg.ResumeTimeout, cacheFilter: w.filter}
+	cfg := SubscribeConfig{Start: start, Shard: shard, ResumeTimeout: w.cfg.ResumeTimeout, EndOnRecreated: true, cacheFilter: w.filter}
 	if w.cfg.OnLagged != nil {
 		cfg.OnLagged = func(uint64, uint64) { w.cfg.OnLagged(shard) }
 	}

@@ -47,6 +47,9 @@ type SubscribeConfig struct {
 	// the number of records missed. If SkipLost is false, Next returns a *CursorError. SkipLost also continues in a
 	// stream that was deleted and recreated during an interruption; see OnRecreated.
 	SkipLost bool
+	// EndOnRecreated ends the subscription with ErrStreamRecreated whenever it would continue in another stream of the
+	// same name, even with SkipLost or if that stream contains the subscription's position.
+	EndOnRecreated bool
 
 	// OnRetry is called with each transient error that Subscribe retries before the subscription opens.
 	OnRetry func(err error)
@@ -62,8 +65,12 @@ type SubscribeConfig struct {
 	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
 	OnGap func(from, to uint64)
 	// OnRecreated is called before the subscription continues in another stream of the same name. That happens with
-	// SkipLost, or if the stream was restored from a backup that contains the subscription's position.
+	// SkipLost, or if the new stream contains the subscription's position, as it can after a restore or a data loss.
+	// Unread records of the old stream are not reported as a gap.
 	OnRecreated func()
+	// OnShardRemoved is called if SkipLost is set and the stream was recreated without the subscription's shard. Next
+	// then waits, regardless of ResumeTimeout, until the shard is added, and reads it from its oldest record.
+	OnShardRemoved func()
 
 	cacheFilter wire.CacheFilter
 }

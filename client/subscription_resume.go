@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"felix.dev/felix/broker/wire"
 )
 
 // interruption is the state of a subscription between two event streams.
@@ -27,6 +25,8 @@ type interruption struct {
 	policy    retryPolicy
 	// due is closed when the next attempt may start. It is nil until the backoff for that attempt has begun.
 	due chan struct{}
+	// shardRemoved is set if the stream was recreated without the shard, and awaitingShard until the shard is added.
+	shardRemoved, awaitingShard bool
 }
 
 // stableAfter is how long an event stream must last to reset the backoff without delivering a record. Otherwise a
@@ -74,6 +74,19 @@ func (s *Subscription) detach(l *interruption) {
 
 // resume opens a new event stream at the current position. A failure ends the subscription, unless ctx has ended.
 func (s *Subscription) resume(ctx context.Context) error {
+	for {
+		if s.interruption.awaitingShard {
+			if err := s.awaitShard(ctx); err != nil {
+				return err
+			}
+		}
+		if err := s.resumeWithinTimeout(ctx); !errors.Is(err, errShardRemoved) {
+			return err
+		}
+	}
+}
+
+func (s *Subscription) resumeWithinTimeout(ctx context.Context) error {
 	switch {
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
 		return s.finish(s.interruption.lagged)
@@ -104,6 +117,10 @@ func (s *Subscription) resume(ctx context.Context) error {
 			return s.finish(s.lostError(true))
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case errors.Is(err, ErrStreamRecreated):
+			return s.finish(err)
+		case s.lostShard(ctx, err):
+			return s.handleLostShard()
 		case !s.interruption.policy.allows(err, time.Now()):
 			if isA[*CursorError](err) {
 				return s.finish(err)
@@ -150,18 +167,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	s.retry.Attempts++
 	addr := s.interruption.addr
 	s.interruption.addr = "" // use the preferred address for this attempt only
-	t := s.target
-	t.incarnation = s.Incarnation()
-	a, lastAddr, err := s.reattach(ctx, t, addr)
-	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
-		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
-		// If the oldest record precedes the position, a restore lost the records at the position but kept older ones.
-		// Skip forward, so that the older records are not delivered twice.
-		if err == nil && a.hasOffsets && a.startOffset < s.Position() {
-			a.close()
-			a, lastAddr, err = s.client.attach(ctx, t, At(cursor.Available), lastAddr)
-		}
-	}
+	a, lastAddr, restarted, err := s.attachAtPosition(ctx, addr)
 	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		return err // the attempt was cut short, so the next call repeats it immediately and lastErr stays informative
 	}
@@ -192,6 +198,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.current, s.dec.id = a, a.id
+	s.rebasePosition(a, restarted)
 	s.startLeaderProbe(a)
 	return nil
 }

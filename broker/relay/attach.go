@@ -210,7 +210,7 @@ func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Sub
 	}
 	lost := func() { r.cfg.Metrics.Relay.Lost.Inc() }
 	sub, err := c.Subscribe(ctx, upstreamName(sh.stream.Name), client.SubscribeConfig{
-		Start: start, Shard: sh.index, Metadata: true,
+		Start: start, Shard: sh.index, Metadata: true, EndOnRecreated: true,
 		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
 	})
 	if err != nil {

@@ -71,6 +71,8 @@ func (sh *shard) retireIfFatal(err error) bool {
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is a lost connection
 		sh.stream.retire(stream.EndDeleted, "the stream was deleted upstream")
 	case errors.Is(err, client.ErrClosed):
+	case errors.Is(err, client.ErrStreamRecreated):
+		sh.stream.retire(stream.EndShutdown, "the stream was recreated")
 	case isCursorError(err):
 		sh.stream.retire(stream.EndShutdown, "the relay's offset is no longer available upstream: "+err.Error())
 	case refused != nil && refused.Code == wire.CodeNotFound:

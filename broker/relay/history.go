@@ -113,7 +113,9 @@ func (r *historyReader) open() error {
 // readError converts an upstream error into a TooOldError or seglog.ErrClosed, never into a corruption error. ErrClosed
 // makes the subscriber resubscribe, and the new subscribe request reports the actual cause.
 func (r *historyReader) readError(err error) error {
-	if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
+	if errors.Is(err, client.ErrStreamRecreated) {
+		r.shard.stream.retire(stream.EndShutdown, "the stream was recreated")
+	} else if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
 		return &seglog.TooOldError{Requested: c.Requested, Oldest: c.Available}
 	}
 	return fmt.Errorf("relay: read upstream history: %w: %w", seglog.ErrClosed, err)

@@ -1,0 +1,116 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// errShardRemoved ends the attempts to resume a subscription that must wait for its shard to be added again.
+var errShardRemoved = errors.New("the recreated stream lacks the shard")
+
+// skipsRecreation reports whether the subscription continues in a recreated stream that lacks its position.
+func (cfg *SubscribeConfig) skipsRecreation() bool { return cfg.SkipLost && !cfg.EndOnRecreated }
+
+// attachAtPosition subscribes at the position or, with SkipLost, at the next record that is available. restarted
+// reports that the shard is read from its beginning, because its offsets are unrelated to the position.
+func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *attachment, lastAddr string, restarted bool, err error) {
+	t := s.target
+	t.incarnation = s.Incarnation()
+	if s.interruption.shardRemoved {
+		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), addr)
+		return a, lastAddr, true, err
+	}
+	a, lastAddr, err = s.reattach(ctx, t, addr)
+	switch cursor, ok := errors.AsType[*CursorError](err); {
+	case !ok || !s.cfg.SkipLost:
+	case cursor.Reason == wire.CursorTooOld:
+		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
+		// If the oldest record precedes the position, a restore lost the records at the position but kept older ones.
+		// Skip forward, so that the older records are not delivered twice.
+		if err == nil && a.hasOffsets && a.startOffset < s.Position() {
+			a.close()
+			a, lastAddr, err = s.client.attach(ctx, t, At(cursor.Available), lastAddr)
+		}
+	case cursor.Recreated: // the broker lost its data, so the new stream reuses the offsets
+		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
+		restarted = true
+	}
+	if err == nil && s.cfg.EndOnRecreated && recreated(t.incarnation, a.incarnation) {
+		a.close()
+		return nil, lastAddr, false, fmt.Errorf("%w, so reading cannot continue at offset %d", ErrStreamRecreated, s.Position())
+	}
+	return a, lastAddr, restarted, err
+}
+
+// rebasePosition moves the position to the first offset of a recreated stream's shard. The offsets below it never
+// belonged to that stream, so they are not a gap.
+func (s *Subscription) rebasePosition(a *attachment, restarted bool) {
+	if restarted || recreated(s.Incarnation(), a.incarnation) && a.firstOffset > s.Position() {
+		first := a.startOffset
+		if a.incarnation != "" {
+			first = min(first, a.firstOffset)
+		}
+		s.dec.expected = first
+		s.position.Store(first)
+	}
+}
+
+// lostShard reports whether err rejects the subscription's shard because the stream was recreated with fewer shards.
+// The rejection has no incarnation, so lostShard reads that of shard 0.
+func (s *Subscription) lostShard(ctx context.Context, err error) bool {
+	if s.Incarnation() == "" || s.interruption.shardRemoved || !s.interruption.policy.shardUnknown(err) {
+		return false
+	}
+	t := s.target
+	t.shard = 0
+	probe, _, err := s.client.attach(ctx, t, Latest(), "")
+	if err != nil {
+		return false
+	}
+	probe.close()
+	return recreated(s.Incarnation(), probe.incarnation)
+}
+
+// handleLostShard ends the subscription or, with SkipLost, makes it wait for its shard and returns errShardRemoved.
+func (s *Subscription) handleLostShard() error {
+	if !s.cfg.skipsRecreation() {
+		return s.finish(fmt.Errorf("%w, and the new stream has no shard %d", ErrStreamRecreated, s.target.shard))
+	}
+	s.interruption.shardRemoved, s.interruption.awaitingShard = true, true
+	if s.cfg.OnShardRemoved != nil {
+		s.cfg.OnShardRemoved()
+	} else {
+		s.client.log.Warn("the stream was recreated with fewer shards; waiting for the shard to be added",
+			"stream", s.target.stream.String(), "shard", s.target.shard)
+	}
+	return errShardRemoved
+}
+
+// awaitShard waits until the stream has the subscription's shard again. ResumeTimeout does not limit the wait.
+func (s *Subscription) awaitShard(ctx context.Context) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer context.AfterFunc(s.lifetime, func() { stop(ErrClosed) })()
+	l, watch := s.interruption, s.client.newShardWatch(s.target.stream)
+	defer watch.stop()
+	for {
+		switch count, err := watch.next(ctx); {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == nil:
+			l.policy.unknownSince = time.Time{}
+			if count > s.target.shard {
+				l.awaitingShard, l.timeSpent, l.lastErr = false, 0, nil
+				s.retry.Reset()
+				return nil
+			}
+		case !l.policy.allows(err, time.Now()):
+			l.lastErr = err
+			return s.finish(s.lostError(false))
+		}
+	}
+}
