@@ -134,11 +134,16 @@ type LostError struct {
 	Resumable bool
 	// Err is the cause of the interruption. It also wraps the error from the last attempt to resume, if any.
 	Err error
+
+	cache bool // whether the subscription read a cache's change log
 }
 
 func (e *LostError) Error() string {
 	if !e.Resumable {
 		return fmt.Sprintf("felix: subscription lost, and the stream has no offsets to resume from: %v", e.Err)
+	}
+	if codeOf(e.Err) == wire.CodeNotFound && e.cache {
+		return fmt.Sprintf("felix: watch lost, because the cache no longer exists: %v", e.Err)
 	}
 	if codeOf(e.Err) == wire.CodeNotFound {
 		return fmt.Sprintf("felix: subscription lost, because the stream no longer exists: %v", e.Err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -92,12 +93,20 @@ func (cn *conn) streamShards(ctx context.Context, request *wire.StreamShards) (*
 		return nil, unexpectedResponse("stream_shards", m)
 	}
 	if view.Shards == 0 {
-		return nil, &Error{
-			Code: wire.CodeNotFound, Retry: wire.RetryAfter,
-			Message: "stream not found: " + Stream{Namespace: request.Namespace, Name: request.Stream}.String(),
-		}
+		return nil, Stream{Namespace: request.Namespace, Name: request.Stream}.notFoundError()
 	}
 	return view, nil
+}
+
+func (s Stream) isCacheLog() bool { return strings.HasPrefix(s.Name, wire.CacheLogPrefix) }
+
+// notFoundError reports that s does not exist. For a cache's change log, it names the cache.
+func (s Stream) notFoundError() *Error {
+	e := &Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, Message: "stream not found: " + s.String()}
+	if name, ok := strings.CutPrefix(s.Name, wire.CacheLogPrefix); ok {
+		e.Message = fmt.Sprintf("cache %s/%s not found", s.Namespace, name)
+	}
+	return e
 }
 
 // Topology returns the brokers of the cluster. For a standalone broker it returns an *UnsupportedError.

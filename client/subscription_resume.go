@@ -230,5 +230,5 @@ func (s *Subscription) lostError(timedOut bool) error {
 	if timedOut {
 		err = fmt.Errorf("%w after %v: %w", ErrResumeTimeout, s.cfg.ResumeTimeout, err)
 	}
-	return &LostError{Position: s.Position(), Resumable: s.dec.hasExpected, Err: err}
+	return &LostError{Position: s.Position(), Resumable: s.dec.hasExpected, Err: err, cache: s.target.stream.isCacheLog()}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -154,5 +155,19 @@ func TestSkipLostWaitsForRemovedShard(t *testing.T) {
 		e.setShards(2)
 		e.publishTo(1, 3)
 		expectPayloads(t, skipping, []string{"x", "x", "x"})
+	})
+}
+
+func TestWatchErrorNamesDeletedCache(t *testing.T) {
+	atBrokerAndRelay(t, func(t *testing.T, e *deviceEnv, at *simcluster.Node) {
+		_, _, err := e.admin.CreateCache(bounded(t), admin.CacheSpec{CacheName: admin.CacheName{Tenant: tenant, Namespace: namespace, Cache: "c"}}, "")
+		testkit.Must(t, err)
+		err = e.device(at).Cache(namespace, "c").Watch(outlasting(t, 0), client.WatchConfig{}, func(client.CacheEvent) error {
+			e.loseData(at, func() {})
+			return nil
+		})
+		if text := fmt.Sprint(err); !strings.Contains(text, "the cache no longer exists") || strings.Contains(text, "cache~") || strings.Contains(text, "stream not found") {
+			t.Errorf("got %q, want an error about the cache", text)
+		}
 	})
 }

@@ -147,13 +147,29 @@ var transportWording = []struct {
 	{regexp.MustCompile(`received a stateless reset`), "the broker no longer knows the connection, probably after a restart"},
 }
 
-// resumeCursorError reports that a running subscription could not resume, because its next record was removed.
+// resumeCursorError reports that a running subscription could not resume, because its position is out of range.
 type resumeCursorError struct {
 	error
 	shardFlag string // " --shard N" if the stream has several shards
 }
 
 func (e resumeCursorError) Unwrap() error { return e.error }
+
+// shardPositionsError reports that a subscription to several shards failed.
+type shardPositionsError struct {
+	error
+	flags []string // for each shard, the flags that continue at its position
+}
+
+func (e shardPositionsError) Unwrap() error { return e.error }
+
+// continueAdvice returns how to continue the subscription that err ended at the given offset.
+func continueAdvice(err error, offset uint64) string {
+	if e, ok := errors.AsType[shardPositionsError](err); ok {
+		return "run one command for each shard, with " + strings.Join(e.flags, ", ")
+	}
+	return fmt.Sprintf("use --from %d", offset)
+}
 
 // remedy returns a suggested fix for err, or "" if there is none.
 func remedy(err error) string {
@@ -183,6 +199,8 @@ func remedy(err error) string {
 		return cacheRemedy(err)
 	case errors.Is(err, client.ErrStreamRecreated):
 		return "use --from earliest to read the new stream"
+	case errors.As(err, &resuming) && errors.As(err, &cursor) && cursor.Reason != wire.CursorTooOld:
+		return fmt.Sprintf("use --from %d%s", cursor.Available, resuming.shardFlag)
 	case errors.As(err, &resuming) && errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d%s, or pass --skip-lost to continue after such a loss", cursor.Available, resuming.shardFlag)
 	case errors.As(err, &lost) && codeOf(err) == wire.CodeNotFound:
@@ -190,12 +208,12 @@ func remedy(err error) string {
 	case errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):
-		return fmt.Sprintf("use --from %d", lagged.ResumeFrom)
+		return continueAdvice(err, lagged.ResumeFrom)
 	case errors.As(err, &lost) && lost.Resumable:
 		if errors.As(err, &refused) && refused.Code == wire.CodeUnauthenticated {
-			return fmt.Sprintf("renew the token, then use --from %d", lost.Position)
+			return "renew the token, then " + continueAdvice(err, lost.Position)
 		}
-		return fmt.Sprintf("use --from %d", lost.Position)
+		return continueAdvice(err, lost.Position)
 	case errors.As(err, &refused) && refused.Reason == reasonNoGroup:
 		return "check the name with 'felix group list'"
 	case errors.As(err, &refused) && refused.Code == wire.CodeNotFound:

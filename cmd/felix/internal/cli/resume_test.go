@@ -197,3 +197,44 @@ func TestSubReportsChangesDuringOutage(t *testing.T) {
 		trimmed.expect(t, 2*time.Minute, 1, "", "use --from 1, or pass --skip-lost")
 	})
 }
+
+func TestShardedSubAfterOutage(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.New(t, testkit.Seed(t))
+		c.AddStandalone("n1").Start()
+		onDevice := func(args string) *simCommand { return startSimCommand(t, c, "device", args) }
+		run := func(commands ...string) {
+			for _, args := range commands {
+				if cmd := startSimCommand(t, c, simcluster.ClientHost, args); <-cmd.status != 0 {
+					t.Fatalf("felix %s: %s", args, cmd.err.String())
+				}
+			}
+		}
+		keys := map[uint32]string{}
+		for i := 0; len(keys) < 2; i++ {
+			key := strings.Repeat("k", i/2) + "ab"[i%2:][:1]
+			keys[wire.ShardOf([]byte(key), true, 2, wire.RoutingModulo)] = key
+		}
+		run("stream create shrunk --shards 2", "stream create kept --shards 2", "cache create gone")
+		skipping, single := onDevice("sub shrunk --device --skip-lost -n 3"), onDevice("sub shrunk --device --skip-lost --shard 1")
+		expiring, watch := onDevice("sub kept"), onDevice("cache watch gone --device")
+		time.Sleep(time.Second)
+		run("pub shrunk old --key "+keys[0], "pub kept a b --key "+keys[1])
+		time.Sleep(time.Second)
+		c.Net.Isolate("device")
+		time.Sleep(3 * time.Minute)
+		run("stream delete shrunk", "stream create shrunk", "pub shrunk new", "cache drop gone")
+		c.Net.Rejoin("device")
+		time.Sleep(3 * time.Minute)
+		run("stream update shrunk --shards 2", "pub shrunk added --key "+keys[1])
+
+		skipping.expect(t, time.Minute, 0, "old\nnew\nadded\n", "has no shard 1")
+		if text := skipping.err.String(); strings.Contains(text, "missing") {
+			t.Errorf("a loss was reported: %s", text)
+		}
+		single.expect(t, time.Minute, 1, "", "the new stream has fewer shards")
+		expiring.expect(t, time.Minute, 1, "a\nb\n", "--shard 0 --from 0, --shard 1 --from 2")
+		onDevice("sub kept --shard 1 --from 2 --timeout 1s").expect(t, time.Minute, 0, "")
+		watch.expect(t, time.Minute, 1, "", "the cache no longer exists")
+	})
+}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -25,6 +26,9 @@ var (
 	errCountReached = errors.New("record count reached")
 	errIdle         = errors.New("timed out waiting for a record")
 )
+
+// errShardRemoved ends a command that would otherwise wait for a shard that it cannot finish without.
+var errShardRemoved = fmt.Errorf("%w, and the new stream has fewer shards", client.ErrStreamRecreated)
 
 // shortReadError reports that the subscription ended before --count records arrived.
 type shortReadError struct {
@@ -44,6 +48,7 @@ type subRun struct {
 	begin     time.Time
 	endReason string // the reason that reading ended, for error messages
 
+	end     context.CancelCauseFunc // stops reading; set by run
 	retries retryNotices
 	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
 	gaps    atomic.Uint64 // number of missing records
@@ -57,13 +62,14 @@ type subRun struct {
 	bytes            uint64
 	// next is the offset after the last printed record, by shard.
 	next        map[uint32]uint64
-	idleTimer   *time.Timer // nil without a timeout
-	lastRetried error       // the last transient error, or nil if there was none
+	reading     map[uint32]*client.Subscription // the subscription of each shard that has been read
+	idleTimer   *time.Timer                     // nil without a timeout
+	lastRetried error                           // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
 	r := &subRun{
-		stream: stream, opts: o, app: a, next: map[uint32]uint64{},
+		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, reading: map[uint32]*client.Subscription{},
 		out: bufio.NewWriterSize(a.env.Stdout, 64<<10), printer: newPrinter(o.output),
 	}
 	r.retries.print = r.notice
@@ -93,6 +99,7 @@ func (r *subRun) withIdleTimeout(ctx context.Context) (context.Context, context.
 func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) error {
 	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
+	r.end = end
 	subs := make([]*client.Subscription, 0, len(shards))
 	defer func() {
 		for _, s := range subs {
@@ -116,7 +123,21 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	if r.opts.shard < 0 && !r.opts.toEnd {
 		group.Go(func() error { return r.followNewShards(groupCtx, c, group, uint32(len(shards))) })
 	}
-	return r.classifyEnd(ctx, group.Wait())
+	return r.withShardPositions(r.classifyEnd(ctx, group.Wait()))
+}
+
+// withShardPositions adds each shard's position to err if several shards were read, because --from then needs --shard.
+func (r *subRun) withShardPositions(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil || len(r.reading) < 2 {
+		return err
+	}
+	e := shardPositionsError{error: err}
+	for _, shard := range slices.Sorted(maps.Keys(r.reading)) {
+		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %d", shard, r.reading[shard].Position()))
+	}
+	return e
 }
 
 func (r *subRun) setLastRetried(err error) {
@@ -175,6 +196,8 @@ func (r *subRun) classifyEnd(ctx context.Context, err error) error {
 	case errors.Is(err, io.EOF):
 		r.endReason = "the stream was deleted"
 		r.notice("%s", r.endReason)
+	case errors.Is(cause, errShardRemoved):
+		return cause
 	case errors.Is(cause, errIdle):
 		r.endReason = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
 	case cancelled:
@@ -224,6 +247,13 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		OnRecreated: func() { // printed even with --quiet, because the output now mixes two streams
 			fmt.Fprintf(r.app.env.Stderr, "# warning: %s; continuing with the new stream%s\n", oneLine(client.ErrStreamRecreated), of())
 		},
+		OnShardRemoved: func() {
+			if r.opts.toEnd || r.opts.shard >= 0 {
+				r.end(errShardRemoved)
+				return
+			}
+			fmt.Fprintf(r.app.env.Stderr, "# warning: the recreated stream has no shard %d; it will be read if it is added\n", shard)
+		},
 	}
 }
 
@@ -247,10 +277,13 @@ func (r *subRun) startProgress(subs []*client.Subscription) {
 }
 
 func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard uint32) error {
+	r.mu.Lock()
+	r.reading[shard] = s
+	r.mu.Unlock()
 	live := s.LiveOffset()
 	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
-		if cursor, ok := errors.AsType[*client.CursorError](err); ok && cursor.Reason == wire.CursorTooOld {
+		if cursor, ok := errors.AsType[*client.CursorError](err); ok && !cursor.Recreated {
 			e := resumeCursorError{error: err}
 			if r.sharded.Load() || shard > 0 {
 				e.shardFlag = fmt.Sprintf(" --shard %d", shard)
