@@ -57,6 +57,7 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 		if err := c.proposeIgnoringStale(ctx, catalog.SetTargets{Targets: targets}); err != nil {
 			return true, fmt.Errorf("set targets: %w", err)
 		}
+		s.history.Store(s.history.Load().Applied(targets))
 	}
 	for _, m := range plan.Cancels {
 		c.cfg.Log.Info("cancelling the move of a shard", "stream", m.Name.String(), "shard", m.Shard, "to", m.To)

@@ -71,3 +71,19 @@ func TestTrafficIsContinuousAcrossAMove(t *testing.T) {
 		t.Errorf("the former owner's meter has %d entries", n)
 	}
 }
+
+func TestUnreachableBrokersSizeIsUsedOnlyAsALastResort(t *testing.T) {
+	st, _ := catalog.New().Apply(1, catalog.FoundCluster{Cluster: "c", Founder: catalog.Broker{NodeID: "a", Instance: "1", Peer: "a:1"}}, noon)
+	st, _ = st.Apply(2, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: "b:1"}}, noon)
+	st, _ = st.Apply(3, catalog.ReportGroup{ID: 1, Term: 1, Leader: "a", Members: []catalog.Member{
+		{Node: "a", Instance: "1", Voter: true}, {Node: "b", Instance: "1", Voter: true},
+	}}, noon)
+	stale := &loadReport{Measured: true, Units: []unitReport{{Group: 1, usageReport: usageReport{Bytes: 1 << 40}}}}
+	for want, reachable := range map[int64]*loadReport{0: {Measured: true}, 1 << 40: {}} {
+		reports := map[string]lastReport{"a": {report: report{Instance: "1", Load: reachable}}, "b": {report: report{Instance: "1", Load: stale}}}
+		load := loadOf(st, reports, func(b catalog.Broker) bool { return b.NodeID == "a" })
+		if got := load.Units[placement.Unit{Group: 1}].Bytes; got != want {
+			t.Errorf("%d bytes, want %d", got, want)
+		}
+	}
+}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/placement"
 )
@@ -101,10 +103,19 @@ func brokerLoad(r *report) placement.BrokerLoad {
 	return out
 }
 
-// loadOf combines the brokers' last reports. The sizes that an unreachable broker reported earlier are still used.
+// loadOf combines the brokers' last reports. The size that an unreachable broker reported earlier is used only if no
+// reachable broker knows the unit's size.
 func loadOf(st *catalog.State, lastReports map[string]lastReport, isUp func(catalog.Broker) bool) *placement.Load {
 	out := &placement.Load{Brokers: make(map[string]placement.BrokerLoad), Units: make(map[placement.Unit]placement.Usage)}
 	rates := make(map[placement.Unit]rateSource)
+	hasMeasuredVoter := func(group uint32) bool {
+		g, _ := st.Group(group)
+		return group != 0 && slices.ContainsFunc(g.Members, func(m catalog.Member) bool {
+			b, _ := st.Broker(m.Node)
+			r := lastReports[m.Node].report
+			return m.Voter && r.Instance == m.Instance && r.Load.measured() && isUp(b)
+		})
+	}
 	for _, b := range st.Brokers() {
 		r := lastReports[b.NodeID].report
 		if r.Instance != b.Instance {
@@ -122,7 +133,9 @@ func loadOf(st *catalog.State, lastReports map[string]lastReport, isUp func(cata
 			u := &r.Load.Units[i]
 			key := u.unit()
 			usage := out.Units[key]
-			usage.Bytes, usage.StateBytes = max(usage.Bytes, u.Bytes), max(usage.StateBytes, u.StateBytes)
+			if up || !hasMeasuredVoter(u.Group) {
+				usage.Bytes, usage.StateBytes = max(usage.Bytes, u.Bytes), max(usage.StateBytes, u.StateBytes)
+			}
 			source := u.Rates
 			if !up {
 				source = min(source, ratesFormer)

@@ -154,6 +154,42 @@ func TestCancelledRebalanceReturnsReplicas(t *testing.T) {
 	}
 }
 
+func TestCancelledRebalanceLeavesAManualMove(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1}, "", "", "", "")
+	w.setGroups(func(uint32) Usage { return Usage{Bytes: 20 * gib} })
+	w.do(catalog.SetTargets{Targets: []catalog.GroupTarget{{ID: 1, Nodes: []string{"n2", "n3", "n4"}}}})
+	w.step()
+	w.do(catalog.CancelRebalance{})
+	w.converge()
+	if g, _ := w.state.Group(1); !g.Has("n4") {
+		t.Errorf("group %+v", g)
+	}
+}
+
+func TestMovesOfLostShardsDoNotBlockOthers(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "")
+	for range 4 {
+		w.addShard(catalog.Durable, 0, hot)
+	}
+	w.addShard(catalog.Durable, 1, hot)
+	w.drain(0)
+	w.applyPlan(Plan(w.view()))
+	wiped := broker(0, "")
+	wiped.Instance = "other"
+	w.do(catalog.RegisterBroker{Broker: wiped, Replaces: "i1"})
+	w.do(catalog.SetDraining{Node: "n1"})
+	w.forget()
+	w.do(catalog.SetAutoRebalance{})
+	if len(w.blocked()) != 4 {
+		t.Errorf("blocked: %+v", w.blocked())
+	}
+	e := w.addShard(catalog.Durable, 0, hot)
+	w.drain(0)
+	if c := Plan(w.view()); len(c.Moves) != 1 || c.Moves[0].Name != e.Spec.Name {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestNewShardsGoToTheLeastLoaded(t *testing.T) {
 	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 3, Replicas: 1}, "", "", "")
 	w.addShard(catalog.Durable, 0, hot)

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -16,6 +17,9 @@ type History struct {
 	rest  time.Duration
 
 	departures map[subject][]departure // oldest first
+
+	// planned has the targets that a plan has set. A cancelled rebalance reverts only these, and not a manual move.
+	planned map[uint32][]string
 
 	cancelledShards   map[Unit]uint64     // the epoch of each unwanted shard move
 	cancelledReplicas map[uint32][]string // by group, the brokers that should keep their replicas
@@ -45,9 +49,19 @@ const (
 // the unit to a broker that the unit has left.
 func NewHistory(st *catalog.State, rest time.Duration) *History {
 	return &History{
-		state: st, rest: rest,
+		state: st, rest: rest, planned: map[uint32][]string{},
 		departures: map[subject][]departure{}, cancelledShards: map[Unit]uint64{}, cancelledReplicas: map[uint32][]string{},
 	}
+}
+
+// Applied returns the history after a plan's targets were set. Only the broker that set them knows of this.
+func (h *History) Applied(targets []catalog.GroupTarget) *History {
+	next := *h
+	next.planned = maps.Clone(h.planned)
+	for _, t := range targets {
+		next.planned[t.ID] = t.Nodes
+	}
+	return &next
 }
 
 // Observe returns the history after the catalog has reached v.State. It uses only that field, v.Load and v.Now.
@@ -65,7 +79,7 @@ func (h *History) Observe(v View) *History {
 	undrained := func(node string) bool { return draining(h.state, node) && !draining(st, node) }
 	cancelled := after.PausedUntil.After(before.PausedUntil) || after.Request.Cancelled && after.Request != before.Request
 	next.observeShards(h, &v, undrained)
-	next.observeGroups(h, &v, func(node string) bool { return undrained(node) || cancelled && !draining(st, node) })
+	next.observeGroups(h, &v, undrained, cancelled)
 	return next
 }
 
@@ -86,7 +100,7 @@ func (h *History) observeShards(previous *History, v *View, undrained func(node 
 		if change.Old == nil || change.New == nil || change.Old.Incarnation != change.New.Incarnation {
 			continue
 		}
-		for i, was := range change.Old.Places {
+		for i, was := range change.Old.Places[:min(len(change.Old.Places), len(change.New.Places))] {
 			s := subject{unit: shardUnit(change.New, uint32(i))}
 			if is := change.New.Places[i]; is.Owner != was.Owner {
 				h.record(previous, s, was.Owner, v.Now)
@@ -105,7 +119,7 @@ func (h *History) observeShards(previous *History, v *View, undrained func(node 
 	}
 }
 
-func (h *History) observeGroups(previous *History, v *View, keepsReplicas func(node string) bool) {
+func (h *History) observeGroups(previous *History, v *View, undrained func(node string) bool, cancelled bool) {
 	busy := v.Load != nil && v.Load.busy(h.state)
 	for _, g := range h.state.Groups() {
 		unit := Unit{Group: g.ID}
@@ -119,8 +133,12 @@ func (h *History) observeGroups(previous *History, v *View, keepsReplicas func(n
 			}
 		}
 		if joining, leaving := replicaMoves(&g); len(joining) > 0 {
+			planned := sameTarget(previous.planned[g.ID], g.Target)
+			if planned {
+				h.planned[g.ID] = g.Target
+			}
 			for _, node := range leaving {
-				if !draining(h.state, node) && (keepsReplicas(node) || previous.cancelsReplica(g.ID, node) && slices.Equal(was.Target, g.Target)) {
+				if !draining(h.state, node) && (undrained(node) || cancelled && planned || previous.cancelsReplica(g.ID, node) && slices.Equal(was.Target, g.Target)) {
 					h.cancelledReplicas[g.ID] = append(h.cancelledReplicas[g.ID], node)
 				}
 			}

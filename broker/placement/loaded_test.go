@@ -157,6 +157,7 @@ func (w *loadedEnv) step() bool {
 		w.changes[subject{unit: Unit{Incarnation: m.Incarnation, Shard: m.Shard}}]++
 	}
 	w.applyPlan(c)
+	w.history = w.history.Applied(c.Targets)
 	w.view() // the controller observes every state that it creates
 	w.now = w.now.Add(tick)
 	return w.advanceCopies() || !c.Empty()

@@ -44,7 +44,10 @@ func (p *planner) scheduleShards() {
 		reason := map[catalog.MoveCause]Reason{catalog.CauseDrain: ReasonDrain, catalog.CauseRebalance: ReasonBalance, catalog.CauseManual: ReasonPin}[s.place.Cause]
 		m := s.move(to, reason, MoveRunning)
 		m.Copied = min(p.load.Brokers[to].Copies[s.unit], m.Bytes)
-		if m.Cause = p.downCause(m.From, to); m.Cause == "" && !s.volatile() { // a stalled copy must not block the others
+		if m.Cause = p.downCause(m.From, to); !s.volatile() && p.v.State.ShardLost(s.entry, s.unit.Shard) {
+			m.State, m.Cause = MoveBlocked, "the shard was lost with the volume of broker "+m.From
+		}
+		if m.Cause == "" && !s.volatile() { // a stalled copy must not block the others
 			copies.take(reason == ReasonDrain)
 		}
 		p.moves = append(p.moves, m)
