@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/raft"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wal"
@@ -93,6 +94,9 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 					break
 				}
 			}
+			if statemem.NotLoaded(err) {
+				return fmt.Errorf("stream %s, shard %d: %w; raise the broker's memory limit, then start again to resume", e.Spec.Name, shard, err)
+			}
 			if err != nil {
 				return fmt.Errorf("stream %s, shard %d: %w; check the data directory with 'felix inspect', then start again to resume", e.Spec.Name, shard, err)
 			}
@@ -129,6 +133,9 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 	}
 	st := m.b.streams.Status(backend.Key(e, shard))
 	if st.Shard == nil {
+		if st.Problem != nil && statemem.NotLoaded(st.Problem.Err) { // the shard would open later, without the gap
+			return st.Problem.Err
+		}
 		log.Error("a Durable shard cannot be opened and was not recovered")
 		return nil
 	}

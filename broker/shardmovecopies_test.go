@@ -123,12 +123,12 @@ func TestOldCopyIsKeptWhileTheOwnerLacksMemory(t *testing.T) {
 			n.Start()
 		}
 		f.settle()
-		for i := range 10 * keysPerMiB {
+		for i := range 13 * keysPerMiB {
 			f.commit(fmt.Sprint("key", i), 63<<10)
 		}
 		m := f.moveAndStopFormerOwner(func(testMove) {})
 		m.to.Stop()
-		m.from.Config.Limits.MemoryBytes, m.to.Config.Limits.MemoryBytes = lowMemory, lowMemory
+		m.from.Config.Limits.MemoryBytes, m.to.Config.Limits.MemoryBytes = tinyMemory, tinyMemory
 		testkit.Must(t, m.from.Disk().Remove(f.dir()+"/HANDED")) // the former owner must measure a state that it cannot load
 		m.to.Launch()
 		f.expectKept(m.from)

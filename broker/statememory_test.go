@@ -21,9 +21,9 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// With lowMemory, a broker admits 5.7 MiB of state, loads 8.6 MiB and unloads above 10 MiB.
 const (
-	lowMemory  = 24 << 20
+	tinyMemory = 16 << 20 // admits 3.8 MiB of state, loads 11.5 MiB and unloads above 12.1 MiB
+	lowMemory  = 24 << 20 // admits 5.7 MiB of state
 	highMemory = 256 << 20
 	// keysPerMiB is the number of values from memoryValue that use 1 MiB.
 	keysPerMiB = 16
@@ -191,13 +191,13 @@ func TestStandaloneBrokerStartsWithMoreStateThanMemory(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := newCluster(t).AddStandalone("core", withMemory(highMemory)).Start()
-		const keys = 5 * keysPerMiB
+		const keys = 7 * keysPerMiB
 		for _, name := range []string{"x", "y"} {
 			createStream(t, n, cacheSpec(name, "Durable", 1))
 			putKeys(t, n.Client().Cache("default", name), 0, keys)
 		}
 		n.PowerOff()
-		n.Config.Limits.MemoryBytes = lowMemory
+		n.Config.Limits.MemoryBytes = tinyMemory
 		n.Start()
 		testkit.Eventually(t, "one cache is loaded", func() bool { return isUnloaded(n, "x") != isUnloaded(n, "y") })
 		loaded, unloaded := "x", "y"
@@ -225,7 +225,7 @@ func TestStandaloneBrokerStartsWithMoreStateThanMemory(t *testing.T) {
 		n.Start()
 		putKeys(t, n.Client().Cache("default", unloaded), keys, 2*keys)
 		n.Stop()
-		n.Config.Limits.MemoryBytes = lowMemory
+		n.Config.Limits.MemoryBytes = tinyMemory
 		if n.Start(); !isUnloaded(n, unloaded) {
 			t.Fatal("the enlarged cache was loaded")
 		}
@@ -264,12 +264,12 @@ func TestLeaderRefusesStateThatFollowerCannotStore(t *testing.T) {
 func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 	t.Parallel()
 	// The state is in the Raft log or in the state files.
-	for _, snapshotAt := range []int{0, 12 * keysPerMiB} {
+	for _, snapshotAt := range []int{0, 14 * keysPerMiB} {
 		t.Run(fmt.Sprint("snapshot after ", snapshotAt, " keys"), func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
 				c, a, b, z := startOneGroup(t, highMemory)
-				const keys = 12 * keysPerMiB
+				const keys = 14 * keysPerMiB
 				for _, name := range []string{"small", "large"} {
 					createStream(t, a, cacheSpec(name, "Quorum", 1))
 				}
@@ -296,7 +296,7 @@ func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 					_, _, err := a.Client().Cache("default", "large").Get(ctx, "0")
 					expectReason(t, err, stream.ReasonStateNotLoaded)
 				}
-				restart(lowMemory)
+				restart(tinyMemory)
 				checkUnloaded()
 				testkit.Eventually(t, "the cluster status counts the unloaded shard", func() bool {
 					status, err := a.Admin().ClusterStatus(t.Context())
@@ -310,7 +310,7 @@ func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 				restart(highMemory)
 				expectKeys(t, a.Client().Cache("default", "large"), keys)
 
-				restart(lowMemory)
+				restart(tinyMemory)
 				checkUnloaded()
 				end := cacheStatus(a, "large").Shard.Mark()
 				deleteCache(t, a, "large")
@@ -328,14 +328,14 @@ func TestUnloadedFollowerAppliesDeferredEntriesOnceStateFits(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, a, b, z := startOneGroup(t, highMemory)
-		const keys = 5 * keysPerMiB
+		const keys = 7 * keysPerMiB
 		for _, name := range []string{"x", "y"} {
 			createStream(t, a, cacheSpec(name, "Quorum", 1))
 			putKeys(t, a.Client().Cache("default", name), 0, keys)
 		}
 		testkit.Must(t, snapshotCache(t, "x", z))
 		z.Stop()
-		z.Config.Limits.MemoryBytes = lowMemory
+		z.Config.Limits.MemoryBytes = tinyMemory
 		z.Start()
 		c.AwaitInSync()
 		testkit.Eventually(t, "one cache is loaded", func() bool { return isUnloaded(z, "x") != isUnloaded(z, "y") })
@@ -368,10 +368,10 @@ func TestUnloadedFollowerAppliesDeferredEntriesOnceStateFits(t *testing.T) {
 func TestSnapshotInstallStaysWithinMemory(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		_, a, b, z := startOneGroup(t, lowMemory)
+		_, a, b, z := startOneGroup(t, tinyMemory)
 		createStream(t, a, cacheSpec("c", "Quorum", 1))
 		cache := a.Client().Cache("default", "c")
-		const keys = 4 * keysPerMiB
+		const keys = 3 * keysPerMiB
 		putKeys(t, cache, 0, keys)
 		awaitSameState(t, "c", a, z)
 		missWrites := func(upTo int) {
@@ -381,15 +381,15 @@ func TestSnapshotInstallStaysWithinMemory(t *testing.T) {
 			testkit.Must(t, snapshotCache(t, "c", a, b))
 			z.Start()
 		}
-		missWrites(6 * keysPerMiB) // the new state fits, but not together with the old state
+		missWrites(9 * keysPerMiB) // the new state fits, but not together with the old state
 		awaitSameState(t, "c", a, z)
 
-		missWrites(10 * keysPerMiB)
+		missWrites(13 * keysPerMiB)
 		time.Sleep(30 * time.Second)
-		if st := cacheStatus(z, "c"); st.Shard.Mark() >= cacheStatus(a, "c").Shard.Mark() || stateMemory(z) > 9<<20 {
+		if st := cacheStatus(z, "c"); st.Shard.Mark() >= cacheStatus(a, "c").Shard.Mark() || stateMemory(z) > 12<<20 {
 			t.Fatalf("z is at offset %d with %d bytes of state", st.Shard.Mark(), stateMemory(z))
 		}
-		for key := keys; key < 10*keysPerMiB; key++ {
+		for key := keys; key < 13*keysPerMiB; key++ {
 			_, _, err := cache.Delete(t.Context(), strconv.Itoa(key))
 			testkit.Must(t, err)
 		}

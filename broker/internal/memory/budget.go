@@ -92,18 +92,24 @@ func (b *Budget) Admit(p Purpose, n int64) error {
 		return nil
 	}
 	u := b.Usage()
-	return b.check(&u, p, n)
+	return b.check(&u, p, n, false)
 }
 
 // Reserve is like Admit, but charges the bytes if it succeeds. The caller must release them.
-func (b *Budget) Reserve(p Purpose, n int64) error {
+func (b *Budget) Reserve(p Purpose, n int64) error { return b.reserve(p, n, false) }
+
+// ReserveEstablished is like Reserve, but has a higher limit. It is for work on a connection that is already admitted,
+// which must continue while new connections are refused.
+func (b *Budget) ReserveEstablished(p Purpose, n int64) error { return b.reserve(p, n, true) }
+
+func (b *Budget) reserve(p Purpose, n int64, established bool) error {
 	if b == nil || n <= 0 {
 		return nil
 	}
 	before := b.used[p].Add(n) - n // added first, so that concurrent callers see the reservation
 	u := b.Usage()
 	u[p] = before
-	if err := b.check(&u, p, n); err != nil {
+	if err := b.check(&u, p, n, established); err != nil {
 		b.used[p].Add(-n)
 		return err
 	}
@@ -113,8 +119,11 @@ func (b *Budget) Reserve(p Purpose, n int64) error {
 	return nil
 }
 
-func (b *Budget) check(u *Usage, p Purpose, n int64) error {
+func (b *Budget) check(u *Usage, p Purpose, n int64, established bool) error {
 	limit := u.limitFor(p, b.limit)
+	if established {
+		limit += max(percent(limit, 40), 2*b.Guaranteed())
+	}
 	if n <= limit-u[p] {
 		return nil
 	}

@@ -129,3 +129,16 @@ func TestSmallestLimitApplies(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadedStateLeavesClientsTheirShareWhileMemoryLasts(t *testing.T) {
+	for state, want := range map[int64]int64{400: 250, 900: 250, 1000: 150, 1200: 50} {
+		b := New(1000, nil)
+		b.Charge(State, state)
+		if err := b.Reserve(Connections, want); err != nil || b.Reserve(Connections, 1) == nil {
+			t.Errorf("state %d: the limit is %d, want %d", state, b.LimitFor(Connections), want)
+		}
+		if err := b.ReserveEstablished(Connections, 100); err != nil || b.ReserveEstablished(Connections, 1) == nil {
+			t.Errorf("state %d: established connections must get exactly 100 more bytes: %v", state, err)
+		}
+	}
+}

@@ -21,8 +21,15 @@ const (
 	numTiers
 )
 
-// floorPercent is the part of the budget that the caches of each tier keep together under any pressure.
+// floorPercent is the part of the budget that the caches of each tier keep together. See Budget.floor.
 var floorPercent = [numTiers]int64{Derived: 5, Reloadable: 10, Volatile: 10}
+
+// floor returns the bytes that the caches of a tier keep together. The floors take a quarter of the budget, and shrink
+// to a tenth of their size as stored data fills that quarter.
+func (b *Budget) floor(t Tier) int64 {
+	u := b.Usage()
+	return percent(max(4*min(b.limit-u.Stored(), b.limit/4), b.limit/10), floorPercent[t])
+}
 
 // A Cache is memory that the budget can shrink. Its methods follow the rules of a Reclaimer.
 type Cache interface {

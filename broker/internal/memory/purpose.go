@@ -36,6 +36,8 @@ const (
 	lastingPercent = 65
 	// backlogPercent limits Backlog, which is separate from stored data because subscribers control its size.
 	backlogPercent = 15
+	// overfullPercent replaces lastingPercent for clients of a broker that has loaded more than storedPercent.
+	overfullPercent = 115
 	// guaranteedPercent is available to each purpose except State and Retained, whatever the others use.
 	guaranteedPercent = 5
 )
@@ -68,7 +70,8 @@ func (u *Usage) limitFor(p Purpose, budget int64) int64 {
 	case Shards:
 		free = min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting)
 	case Connections, Subscriptions:
-		free = percent(budget, lastingPercent) - lasting
+		excess := max(stored-percent(budget, storedPercent), 0)
+		free = min(percent(budget, lastingPercent)+excess, percent(budget, overfullPercent)) - lasting
 	case Rings, Shapes:
 		free = budget - u.Total()
 	default:

@@ -88,7 +88,7 @@ func (b *Budget) runPass(target int64) (shrank bool) {
 			free(x.reclaim)
 		}
 		if t < numTiers {
-			free(func(bytes int64) { shrank = b.tiers[t].shrink(bytes, percent(b.limit, floorPercent[t])) || shrank })
+			free(func(bytes int64) { shrank = b.tiers[t].shrink(bytes, b.floor(t)) || shrank })
 		}
 	}
 	return shrank

@@ -20,6 +20,7 @@ const (
 	// the client can retry at another broker and this broker may be partitioned.
 	multiplexLeaderWait = time.Second
 	// Once a batch has busyBatch calls, the stream's read buffer grows to busyReadBuffer, which allows larger batches.
+	// It stays small if the broker is short of memory.
 	busyBatch, busyReadBuffer = 4, 32 << 10
 )
 
@@ -32,6 +33,7 @@ type multiplexer struct {
 	// batches holds calls that are admitted but not started. Only the read loop uses it. A request can join a batch
 	// only if it is already in the read buffer, so no batch waits for the network.
 	batches service.Batches
+	busy    bool // a batch has had busyBatch calls; owned by the read loop
 
 	mu    sync.Mutex
 	polls map[uint64]context.CancelFunc // long polls in flight, by ID
@@ -43,9 +45,6 @@ func (s *session) multiplex(*wire.Multiplex) error {
 	defer s.conn.multiplexed.Add(-1)
 	if s.conn.multiplexed.Add(1) > maxMultiplexed {
 		return &fatalError{s.svc.Overloaded("request_streams", "the connection has too many multiplexed streams")}
-	}
-	if e := s.ReserveBuffers(busyReadBuffer + maxSpareBytes); e != nil {
-		return &fatalError{e}
 	}
 	x := &multiplexer{s: s, idle: make(chan func()), polls: make(map[uint64]context.CancelFunc)}
 	defer x.workers.Wait()
@@ -126,8 +125,10 @@ func (x *multiplexer) startCall(polls context.Context, c *service.Call) {
 
 func (x *multiplexer) startBatches() {
 	for _, batch := range x.batches {
-		if len(batch) >= busyBatch {
-			x.s.frames.Grow(busyReadBuffer)
+		if len(batch) >= busyBatch && !x.busy {
+			if x.busy = true; x.s.ReserveBuffers(busyReadBuffer + maxSpareBytes) {
+				x.s.frames.Grow(busyReadBuffer)
+			}
 		}
 		x.dispatch(func() { x.runBatch(batch) })
 	}

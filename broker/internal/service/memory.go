@@ -31,11 +31,17 @@ func (s *Service) newTenantBlocked() Budget {
 	return Budget{limit: s.blocked.limit / 2, shared: &sharedMemory{budget: s.Memory}}
 }
 
-// ReserveBuffers charges n bytes to the memory budget until the session is closed. A peer broker is never refused.
-func (s *Session) ReserveBuffers(n int64) *stream.Error {
+// ReserveBuffers charges n bytes of optional buffers to the memory budget until the session is closed, and reports
+// whether it succeeded. It fails when a new connection would.
+func (s *Session) ReserveBuffers(n int64) bool {
+	return s.reserveMemory(n, s.svc.Memory.Reserve) == nil
+}
+
+// reserveMemory charges n bytes with reserve until the session is closed. A peer broker is never refused.
+func (s *Session) reserveMemory(n int64, reserve func(memory.Purpose, int64) error) *stream.Error {
 	if s.conn.IsPeer() {
 		s.svc.Memory.Charge(memory.Connections, n)
-	} else if err := s.svc.Memory.Reserve(memory.Connections, n); err != nil {
+	} else if err := reserve(memory.Connections, n); err != nil {
 		return stream.NoMemory(err)
 	}
 	s.reservedBytes += n

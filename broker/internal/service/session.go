@@ -36,7 +36,7 @@ type Session struct {
 	home      *tenant         // the principal's home tenant; nil until authenticated, then constant
 	tenant    *tenant         // the tenant that requests address; nil until a request is authorized
 
-	reservedBytes   int64 // memory that ReserveBuffers has charged
+	reservedBytes   int64 // memory that reserveMemory has charged
 	routes          routeCache
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
@@ -75,7 +75,7 @@ func (s *Session) Authenticate(tenant, token string) *stream.Error {
 // tenant. It fails if that tenant has reached its connection limit, or if the broker has no memory for the session.
 func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
 	if s.reservedBytes == 0 {
-		if e = s.ReserveBuffers(sessionBytes); e != nil {
+		if e = s.reserveMemory(sessionBytes, s.svc.Memory.ReserveEstablished); e != nil {
 			return e
 		}
 	}

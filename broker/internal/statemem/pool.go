@@ -10,8 +10,10 @@ import (
 
 // Limits, in percent of memory.Budget.StoredLimit.
 const (
-	loadPercent   = 150
-	unloadPercent = 175
+	// loadPercent is 72% of the broker's memory limit, which is about as much state as a process can hold. Releases
+	// without a memory budget may have stored that much.
+	loadPercent   = 300
+	unloadPercent = 315
 	// pinnedPercent is the memory of earlier states above which scans lose their snapshots.
 	pinnedPercent = 25
 )
