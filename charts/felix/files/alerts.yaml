@@ -136,6 +136,14 @@ groups:
           summary: The write-ahead log of {{ $labels.namespace }}/{{ $labels.pod }} no longer accepts writes.
           description: A write or fsync failed. Check the disk, then delete the pod to restart the broker.
           runbook: docs/operations/alerts.md#felixwriteaheadlogpoisoned
+      - alert: FelixStateNotLoaded
+        expr: sum by (namespace, pod) (felix_shard_problems{problem="memory"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.namespace }}/{{ $labels.pod }} has no memory to load the state of {{ $value }} shards.
+          description: Raise the memory limit in spec.resources of the FelixBroker, or delete caches or streams.
+          runbook: docs/operations/alerts.md#felixstatenotloaded
       - alert: FelixPostgresStreamStopped
         expr: sum by (namespace, pod) (felix_shard_problems{problem="database"}) > 0
         for: 2m
