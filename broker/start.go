@@ -126,6 +126,12 @@ func (b *Broker) openWAL(context.Context) error {
 	return nil
 }
 
+// walOverfull reports whether the write-ahead log has twice the size at which it asks its users to release records.
+func (b *Broker) walOverfull() bool {
+	st := b.wal.Stats()
+	return st.Bytes/2 > st.MaxBytes
+}
+
 func (b *Broker) observeWALSync(took time.Duration, _ error) {
 	b.metrics.Log.WALSync.Observe(took.Seconds())
 }

@@ -82,6 +82,8 @@ type Config struct {
 	DiskFull func() bool
 	// StateMemory, if set, is reported to the peers, which then propose no state that this broker cannot store.
 	StateMemory *statemem.Pool
+	// WALOverfull, if set, reports whether the write-ahead log is far above its size limit.
+	WALOverfull func() bool
 	// Clock is the wall clock to compare with the peers' clocks. The caller must run its background loop. The default
 	// clock reads Now and persists nothing.
 	Clock *wallclock.Clock

@@ -20,6 +20,7 @@ type peerMonitor struct {
 	anyDiskFull atomic.Bool // whether any peer's last report has DiskFull set
 	// leastStateMemory is the least free memory for shard state that any peer has reported.
 	leastStateMemory atomic.Pointer[int64]
+	anyWALBlocked    atomic.Bool // whether any peer's last report has StateMemory.WALBlocked set
 
 	mu      sync.Mutex
 	reports map[string]lastReport // by node

@@ -26,6 +26,40 @@ func (c *Cluster) AdmitState(group uint32, need int64) error {
 	return nil
 }
 
+// CheckWAL returns a *statemem.WALError if the write-ahead log of this broker, or of another reachable member of a group,
+// is blocked. It takes no lock while no log is blocked.
+func (c *Cluster) CheckWAL(group uint32) error {
+	if err := c.cfg.StateMemory.CheckWAL(); err != nil || !c.peers.anyWALBlocked.Load() {
+		return err
+	}
+	g, _ := c.State().Group(group)
+	for _, m := range g.Members {
+		u := c.peers.stateMemory(m.Node)
+		if u != nil && u.WALBlocked && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
+			return &statemem.WALError{Node: m.Node}
+		}
+	}
+	return nil
+}
+
+// updateWALBlocked decides whether deferred entries block this broker's write-ahead log, and tells the peers of a change.
+func (c *Cluster) updateWALBlocked() {
+	blocked := false
+	if c.cfg.WALOverfull != nil && c.cfg.WALOverfull() {
+		for _, r := range c.replicas.list() {
+			m, ok := r.machine.(interface{ DefersEntries() bool })
+			blocked = blocked || ok && m.DefersEntries()
+		}
+	}
+	if !c.cfg.StateMemory.SetWALBlocked(blocked) {
+		return
+	}
+	c.ReportNow()
+	if blocked {
+		c.cfg.Log.Error("rejecting publishes to protect the disk", "error", c.cfg.StateMemory.CheckWAL())
+	}
+}
+
 // stateMemory returns a peer's last reported memory for shard state, or nil if it has reported none.
 func (n *peerMonitor) stateMemory(node string) *statemem.Usage {
 	n.mu.Lock()
@@ -33,15 +67,16 @@ func (n *peerMonitor) stateMemory(node string) *statemem.Usage {
 	return n.reports[node].report.StateMemory
 }
 
-// updateLeastStateMemory recomputes leastStateMemory. The caller must hold mu.
+// updateLeastStateMemory recomputes leastStateMemory and anyWALBlocked. The caller must hold mu.
 func (n *peerMonitor) updateLeastStateMemory() {
-	least := int64(math.MaxInt64)
+	least, blocked := int64(math.MaxInt64), false
 	for node := range n.reports {
 		if u := n.reports[node].report.StateMemory; u != nil {
-			least = min(least, u.Free())
+			least, blocked = min(least, u.Free()), blocked || u.WALBlocked
 		}
 	}
 	n.leastStateMemory.Store(&least)
+	n.anyWALBlocked.Store(blocked)
 }
 
 // unloadedShards returns the number of a replica's shards whose state does not fit in memory.
@@ -64,6 +99,7 @@ func (c *Cluster) WatchStateMemory(ctx context.Context) {
 		case <-c.cfg.StateMemory.Changed():
 			c.ReportNow()
 		case <-ticker.C:
+			c.updateWALBlocked()
 			c.shedUnloaded(ctx)
 		}
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"math"
+	"slices"
 )
 
 // UnknownEnd is the result of Seal for a shard that has deferred entries, whose offsets this replica does not know.
@@ -116,4 +117,21 @@ func (s *shard) unload(cause error) error {
 	defer s.g.cfg.Changed()
 	c.Tables = nil
 	return s.restoreCheckpoint(c)
+}
+
+// DefersEntries reports whether an unloaded shard has deferred entries, which prevent the group's snapshots.
+func (g *Group) DefersEntries() bool {
+	g.mu.RLock()
+	var unloaded []*shard
+	for _, s := range g.bySlot {
+		if s.notLoaded() != nil {
+			unloaded = append(unloaded, s)
+		}
+	}
+	g.mu.RUnlock()
+	return slices.ContainsFunc(unloaded, func(s *shard) bool {
+		s.positionMu.Lock()
+		defer s.positionMu.Unlock()
+		return s.backlog.last != 0
+	})
 }

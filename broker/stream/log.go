@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
@@ -39,6 +40,9 @@ func (s segments) Reader(from uint64) Reader {
 // appendError converts an append failure into an error for publishers. Nothing was written and a retry is safe, unless
 // the log is poisoned or reports an unknown outcome.
 func appendError(err error) *Error {
+	if blocked, ok := errors.AsType[*statemem.WALError](err); ok {
+		return NoMemory(blocked)
+	}
 	switch {
 	case errors.Is(err, ErrOutcomeUnknown):
 		return commitError(err)

@@ -143,6 +143,7 @@ func (l *Log) errLocked() error {
 type Stats struct {
 	Files         int
 	Bytes         int64  // total size of the files, excluding preallocated space
+	MaxBytes      int64  // Config.MaxBytes, or its default
 	Commits       uint64 // batches written and synced
 	Syncs         uint64 // file syncs, including those of new file headers
 	SyncTime      time.Duration
@@ -156,7 +157,8 @@ type Stats struct {
 // Stats returns the log's statistics. The fields are not read atomically as a group.
 func (l *Log) Stats() Stats {
 	st := Stats{
-		Commits: l.commits.Load(), Syncs: l.syncs.Load(), SyncTime: time.Duration(l.syncNanos.Load()),
+		MaxBytes: l.cfg.MaxBytes,
+		Commits:  l.commits.Load(), Syncs: l.syncs.Load(), SyncTime: time.Duration(l.syncNanos.Load()),
 		Appends: l.appends.Load(), AppendedBytes: l.appendedBytes.Load(), Dropped: l.droppedFiles.Load(),
 	}
 	l.mu.Lock()

@@ -30,6 +30,17 @@ func (e *LoadError) Error() string {
 		brokerName(e.Node), size(e.Need), size(e.Used), size(e.Limit))
 }
 
+// WALError rejects a write that would enlarge a write-ahead log which an unloaded shard keeps from shrinking.
+type WALError struct {
+	// Node is the broker with the unloaded shard. It may be a follower.
+	Node string
+}
+
+func (e *WALError) Error() string {
+	return "the write-ahead log of " + brokerName(e.Node) + " is full of entries for a shard whose state does not fit in its memory; " +
+		"raise that broker's memory limit, or delete caches or streams"
+}
+
 // NotLoaded reports whether err is or wraps a *LoadError.
 func NotLoaded(err error) bool {
 	_, ok := errors.AsType[*LoadError](err)

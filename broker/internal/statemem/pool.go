@@ -29,6 +29,8 @@ const minReportStep = 32 << 10
 type Usage struct {
 	Used  int64 `json:"used"`
 	Limit int64 `json:"limit"`
+	// WALBlocked is set by Pool.Report. See Pool.SetWALBlocked.
+	WALBlocked bool `json:"wal_blocked,omitempty"`
 }
 
 // Free returns the bytes that new state may use.
@@ -41,6 +43,8 @@ type Pool struct {
 	pinned atomic.Int64 // the part of the charged memory that only earlier states use
 
 	loadMu sync.Mutex // makes checking and charging a load atomic
+
+	walBlocked atomic.Bool
 
 	signalledFree atomic.Int64
 	changed       chan struct{}
@@ -62,7 +66,23 @@ func (p *Pool) Report() *Usage {
 	if p == nil {
 		return nil
 	}
-	return new(p.usage())
+	u := p.usage()
+	u.WALBlocked = p.walBlocked.Load()
+	return &u
+}
+
+// SetWALBlocked records whether the deferred entries of unloaded shards keep the write-ahead log far above its size
+// limit. It reports whether the value changed.
+func (p *Pool) SetWALBlocked(blocked bool) bool {
+	return p != nil && p.walBlocked.Swap(blocked) != blocked
+}
+
+// CheckWAL returns a *WALError while this broker's write-ahead log is blocked.
+func (p *Pool) CheckWAL() error {
+	if p == nil || !p.walBlocked.Load() {
+		return nil
+	}
+	return &WALError{Node: p.node}
 }
 
 // Changed receives a value when the free memory has changed by a quarter, so peers should be told.

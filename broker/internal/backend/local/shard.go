@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/inventory"
@@ -139,7 +140,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 			journal.detach()
 			k.Health.InventoryUpdated(b.cfg.RecordClosed(listed))
 		})
-		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k, copied, cfg.StateMemory)
+		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health, b.cfg.StateMemory}, e, i, k, copied, cfg.StateMemory)
 	})
 	if err != nil {
 		cfg.StateMemory.Close()
@@ -171,11 +172,19 @@ type spaceCheckedLog struct {
 	stream.Log
 
 	health *backend.Health
+	memory *statemem.Pool
+}
+
+func (l spaceCheckedLog) checkSpace() error {
+	if err := l.memory.CheckWAL(); err != nil {
+		return err
+	}
+	return l.health.CheckSpace()
 }
 
 func (l spaceCheckedLog) Append(records []seglog.Record) error {
 	if slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind != seglog.KindGap }) {
-		if err := l.health.CheckSpace(); err != nil {
+		if err := l.checkSpace(); err != nil {
 			return err
 		}
 	}

@@ -93,7 +93,7 @@ func (l *statefulLog) TakeState() (state *shardstate.State) {
 }
 
 func (l *statefulLog) CommitState(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
-	if err := l.health.CheckSpace(); err != nil {
+	if err := l.checkSpace(); err != nil {
 		return err
 	}
 	err := l.state.Commit(state, changes, records, mark)

@@ -15,9 +15,13 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space. Rejecting it early
-// keeps the group's leader in place, so subscriptions, deletions and retention continue.
+// admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space, or if a
+// member's write-ahead log is blocked. Rejecting it early keeps the group's leader in place, so subscriptions,
+// deletions and retention continue.
 func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
+	if err := b.cfg.Store.Cluster.CheckWAL(id); err != nil {
+		return stream.NoMemory(err)
+	}
 	if !b.cfg.Store.Cluster.LacksSpace(id) {
 		return nil
 	}
