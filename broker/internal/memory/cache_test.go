@@ -60,10 +60,14 @@ func TestVolatileCachesShrinkLastAndKeepTheirFloor(t *testing.T) {
 	if b.Charge(State, 500); volatile.size != 1600 || reloadable.size != 1000 || b.Exhausted() {
 		t.Fatalf("volatile %d, reloadable %d", volatile.size, reloadable.size)
 	}
-	if b.Charge(State, 5000); volatile.size != 320 || reloadable.size != 320 || !b.Exhausted() {
+	if b.Charge(Ingress, 5000); volatile.size != 320 || reloadable.size != 320 || !b.Exhausted() {
 		t.Fatalf("volatile %d, reloadable %d", volatile.size, reloadable.size)
 	}
-	if b.Release(State, 5000); b.Exhausted() {
+	b.Release(Ingress, 5000)
+	if b.Charge(State, 6000); volatile.size != 30 || reloadable.size != 30 {
+		t.Fatalf("with stored data above the budget: volatile %d, reloadable %d", volatile.size, reloadable.size)
+	}
+	if b.Release(State, 6000); b.Exhausted() {
 		t.Error("the budget is still exhausted")
 	}
 }
