@@ -155,7 +155,9 @@ func (a RemoveBroker) String() string { return "remove broker " + a.Node + " fro
 func (a SetQuorum) String() string {
 	return fmt.Sprintf("set replication factor to %d and metadata voters to %d (0 means unchanged)", a.Replicas, a.Voters)
 }
+
 func (a AddGroups) String() string { return fmt.Sprintf("raise the number of groups to %d", a.Total) }
+
 func (a SetAutoRebalance) String() string {
 	if a.Enabled {
 		return "turn automatic rebalancing on"

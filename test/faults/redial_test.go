@@ -135,8 +135,10 @@ func TestShardFollowersSpreadTheirRedials(t *testing.T) {
 			testkit.Must(t, err)
 			followers.Go(func() { _, _ = sub.Next(ctx) })
 			followers.Go(func() {
-				for range c.FollowShards(ctx, linkStream, 1, func(uint32) client.SubscribeConfig { return cfg }) {
-					return
+				for added, err := range c.FollowShards(ctx, linkStream, 1, func(uint32) client.SubscribeConfig { return cfg }) {
+					if ctx.Err() == nil {
+						t.Errorf("FollowShards yielded %v, %v for an unchanged stream", added, err)
+					}
 				}
 			})
 		}

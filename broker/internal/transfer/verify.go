@@ -21,7 +21,7 @@ func (r *refusal) Error() string { return r.Refusal }
 func (s *Service) onVerify(_ context.Context, c *call) (any, error) {
 	next, err := s.Local.Verify(c.shard, c.Extent, c.From, maxPageBytes)
 	if err != nil {
-		return verifyResponse{Refusal: err.Error(), Behind: errors.Is(err, local.ErrBehind)}, nil //nolint:nilerr // the response carries the error
+		return verifyResponse{Refusal: err.Error(), Behind: errors.Is(err, local.ErrBehind)}, nil
 	}
 	return verifyResponse{Next: next}, nil
 }
