@@ -109,10 +109,12 @@ func TestCacheWatchResetsAfterDataLoss(t *testing.T) {
 			err := cache.Watch(ctx, client.WatchConfig{Snapshot: true}, func(event client.CacheEvent) error {
 				mu.Lock()
 				defer mu.Unlock()
-				if event.Kind == client.CacheReset {
+				switch event.Kind {
+				case client.CacheReset:
 					clear(view)
-				} else if event.Kind == client.CachePut {
+				case client.CachePut:
 					view[event.Key] = true
+				default:
 				}
 				return nil
 			})
