@@ -151,7 +151,7 @@ class Cluster(Broker):
             anywhere = settings.get("durability", self.durability) != "Quorum" or settings.get("shards", 1) > 1
             if anywhere or self.leader(namespace, name) is not self.entry:
                 return name
-            self.delete(namespace, name)
+            # The stream is not deleted, because the next one would go to the same least loaded group.
             if i % 5 == 4:  # elections may have made one broker lead every group
                 self._spread()
         raise BrokerError(f"broker {self.entry.name} leads every group")
