@@ -98,7 +98,7 @@ func addedRules(before, after object) []string {
 	}
 	return slices.DeleteFunc(rules(after), func(rule string) bool {
 		// The conditional operator binds less tightly than ||, so it would change what the alternatives are.
-		if first, rest, ok := strings.Cut(rule, " || "); ok && !strings.Contains(rule, "?") &&
+		if first, rest, ok := strings.Cut(rule, " || "); ok && !strings.Contains(outsideParentheses(rule), "?") &&
 			(first == "oldSelf.hasValue()" || slices.Contains(rules(before), rest)) {
 			return true
 		}
@@ -108,6 +108,16 @@ func addedRules(before, after object) []string {
 		guard := guardedRule.FindStringSubmatch(rule)
 		return slices.Contains(rules(before), rule) || guard != nil && as[object](before["properties"])[guard[1]] == nil
 	})
+}
+
+var innermostParentheses = regexp.MustCompile(`\([^()]*\)`)
+
+// outsideParentheses returns a rule without its parenthesized parts.
+func outsideParentheses(rule string) string {
+	for innermostParentheses.MatchString(rule) {
+		rule = innermostParentheses.ReplaceAllString(rule, "")
+	}
+	return rule
 }
 
 func TestSchemaBreaks(t *testing.T) {
@@ -130,6 +140,7 @@ func TestSchemaBreaks(t *testing.T) {
 		{"rule at creation", `{}`, `{x-kubernetes-validations: [{rule: "oldSelf.hasValue() || a", optionalOldSelf: true}]}`, 0},
 		{"rule at update", `{}`, `{x-kubernetes-validations: [{rule: "!oldSelf.hasValue() || a", optionalOldSelf: true}]}`, 1},
 		{"rule relaxed", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: "b || a"}]}`, 0},
+		{"rule relaxed by a conditional", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: "(f(b) ? c : d) || a"}, {rule: "(b) ? (c) : d || a"}]}`, 1},
 		{"rule tightened", `{x-kubernetes-validations: [{rule: a}]}`, `{x-kubernetes-validations: [{rule: "b ? c : d || a"}, {rule: "b && a"}]}`, 2},
 		{"pattern with another alternative", `{pattern: a}`, `{pattern: "a|b"}`, 0},
 		{"pattern narrowed", `{pattern: a}`, `{pattern: ab}`, 1},

@@ -1889,7 +1889,9 @@ spec:
             - fieldPath: .quorum
               message: quorum.groups cannot be decreased (default 8)
               rule: '(has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups
-                : 8) >= (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
+                : 8) > (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
+                : 8) || (has(self.quorum) && has(self.quorum.groups) ? self.quorum.groups
+                : 8) == (has(oldSelf.quorum) && has(oldSelf.quorum.groups) ? oldSelf.quorum.groups
                 : 8)'
             - message: upstream cannot be added or removed after creation; create
                 a separate FelixBroker instead
@@ -1903,7 +1905,7 @@ spec:
             - fieldPath: .autoRebalance
               message: autoRebalance must not be set for a relay pool (upstream is
                 set)
-              rule: '!has(self.upstream) || !has(self.autoRebalance)'
+              rule: '!has(self.autoRebalance) || !has(self.upstream)'
             - fieldPath: .storage
               message: storage must not be set for a relay pool (upstream is set)
               rule: '!has(self.upstream) || !has(self.storage)'
