@@ -29,7 +29,7 @@ type Account struct {
 // pin is an earlier state that is still in use.
 type pin struct {
 	memory, retired int64
-	unrelated       bool // the current state was loaded anew, so the two share no memory
+	unrelated       bool // the current state was reloaded, so the two share no memory
 }
 
 // NewAccount returns an empty account, which needs no Close until it is used.
