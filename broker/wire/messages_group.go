@@ -55,6 +55,11 @@ const (
 	GroupActionNack    GroupAction = "nack"
 	GroupActionExtend  GroupAction = "extend"
 	GroupActionRelease GroupAction = "release" // like a nack, but does not count as a delivery attempt
+
+	// These actions require FeatureHiGroupPolicy.
+	GroupActionRetry  GroupAction = "retry"   // a failed attempt; redelivered after Millis, or else the group's backoff
+	GroupActionGiveUp GroupAction = "give_up" // makes the record a dead letter now
+	GroupActionStart  GroupAction = "start"   // a handler starts the record alone, so an expiry of its claim counts
 )
 
 // GroupRange applies an action to Count consecutive offsets.
@@ -65,6 +70,8 @@ type GroupRange struct {
 	Attempts uint32      `json:"attempts,omitempty"`
 	// Millis is the redelivery delay for a nack, or the new claim duration for an extend, in milliseconds.
 	Millis uint64 `json:"ms,omitempty"`
+	// Reason is the handler's error for a retry or give_up. The broker truncates it to MaxGroupReason bytes.
+	Reason string `json:"reason,omitempty"`
 }
 
 // GroupRecord is a claimed record. Payload must not be nil.
@@ -95,6 +102,9 @@ type GroupPoll struct {
 	Metadata    bool   `json:"metadata,omitempty"`
 	Packed      bool   `json:"packed,omitempty"`
 	RequestID   uint64 `json:"request_id"`
+	// Prefetch declares that claimed records may wait for a handler, and that the client sends GroupActionStart for
+	// each of GroupRecords.Suspects. It requires FeatureHiGroupPolicy.
+	Prefetch bool `json:"prefetch,omitempty"`
 }
 
 // MessageType returns "group_poll".
@@ -168,6 +178,8 @@ type GroupDeadLetter struct {
 	GroupRef
 	Offset    uint64 `json:"offset"`
 	RequestID uint64 `json:"request_id"`
+	// Reason is stored with the dead letter, truncated to MaxGroupReason bytes. It requires FeatureHiGroupPolicy.
+	Reason string `json:"reason,omitempty"`
 }
 
 // MessageType returns "group_dead_letter".
@@ -220,6 +232,9 @@ type GroupSeek struct {
 	Start     Start  `json:"start"`
 	IfNew     bool   `json:"if_new,omitempty"`
 	RequestID uint64 `json:"request_id"`
+	// MustExist makes the request fail with ReasonGroupNotFound instead of creating the group. It requires
+	// FeatureHiGroupPolicy.
+	MustExist bool `json:"must_exist,omitempty"`
 }
 
 // MessageType returns "group_seek".
@@ -259,6 +274,16 @@ type GroupRecords struct {
 	RequestID uint64        `json:"request_id"`
 	// Incarnation distinguishes the stream from earlier streams with the same name. It requires FeatureHiGroupBatch.
 	Incarnation string `json:"incarnation,omitempty"`
+
+	// The remaining fields require FeatureHiGroupPolicy.
+
+	// Policy is the group's policy, with defaults applied. It is nil if the shard's broker does not apply policies.
+	Policy  *GroupPolicy `json:"policy,omitempty"`
+	Ordered bool         `json:"ordered,omitempty"`
+	// Suspects lists the offsets of the records that may have crashed a consumer, in ascending order.
+	Suspects []uint64 `json:"suspects,omitempty"`
+	// Lost counts the records that were removed before the group finished them, and that no earlier poll reported.
+	Lost uint64 `json:"lost,omitempty"`
 }
 
 // MessageType returns "group_records".
@@ -266,7 +291,9 @@ func (*GroupRecords) MessageType() string { return "group_records" }
 
 func (m *GroupRecords) withDefaults() Message {
 	if m.Records == nil {
-		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}, Packed: m.Packed, Incarnation: m.Incarnation}
+		c := *m
+		c.Records = []GroupRecord{}
+		return &c
 	}
 	return m
 }
@@ -285,6 +312,10 @@ func (*GroupExtended) MessageType() string { return "group_extended" }
 type GroupSettled struct {
 	Stale     []uint64 `json:"stale,omitempty"`
 	RequestID uint64   `json:"request_id"`
+	// Deferred lists the offsets of give_up actions that exceeded a limit on dead letters. Those records are retried
+	// after the group's maximum backoff. DeferredReason names the limit.
+	Deferred       []uint64 `json:"deferred,omitempty"`
+	DeferredReason string   `json:"deferred_reason,omitempty"`
 }
 
 // MessageType returns "group_settled".
@@ -327,6 +358,21 @@ type GroupInfo struct {
 	// Lag is the number of records that the group has not finished. It requires FeatureHiGroupBatch.
 	Lag       uint64 `json:"lag,omitempty"`
 	RequestID uint64 `json:"request_id"`
+
+	// The remaining fields require FeatureHiGroupPolicy.
+
+	// Policy is the group's policy, with defaults applied. It is also set on an added shard that the group has not
+	// polled yet, where Committed is nil. It is nil if the group does not exist or the broker does not apply policies.
+	Policy  *GroupPolicy `json:"policy,omitempty"`
+	Ordered bool         `json:"ordered,omitempty"`
+	// Lost counts all records that retention or a trim removed before the group finished them.
+	Lost uint64 `json:"lost,omitempty"`
+	// Waiting counts the records of an ordered group that were read and wait for an earlier record of their key.
+	Waiting uint64 `json:"waiting,omitempty"`
+	// Held reports that an ordered group delivers no new records from this shard until earlier records are finished.
+	Held bool `json:"held,omitempty"`
+	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
+	DeadLetterBytes uint64 `json:"dead_letter_bytes,omitempty"`
 }
 
 // MessageType returns "group_info".

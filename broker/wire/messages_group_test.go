@@ -22,4 +22,12 @@ var _ = examples(
 	&GroupPosition{Moved: true},
 	&GroupInfo{Committed: new(uint64(0))},
 	&GroupDeleted{},
+	&GroupConfigure{GroupRef: exampleGroup, Mode: GroupCreate, Policy: GroupPolicy{MaxAttempts: 3}, Ordered: new(true), Start: new(StartAt(1))},
+	&GroupConfigured{Created: true, Policy: GroupPolicy{MaxAttempts: 1, BackoffMS: 2, MaxBackoffMS: 3, VisibilityMS: 4}},
+	&GroupDeadLetterRead{GroupRef: exampleGroup, From: 1, MaxRecords: 2},
+	&GroupDeadLetterPage{DeadLetters: []GroupDeadLetterEntry{{Offset: 1, Reason: "r", Record: &GroupRecord{Payload: []byte{1}}}}, Next: new(uint64(2))},
+	&GroupResolve{GroupRef: exampleGroup, Action: GroupResolveRedrive, All: true},
+	&GroupResolved{Count: 1},
+	&GroupSync{GroupRef: exampleGroup},
+	&GroupSettings{Exists: true, Revision: 1},
 )

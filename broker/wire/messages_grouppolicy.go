@@ -1,0 +1,184 @@
+package wire
+
+// FeatureHiGroupPolicy enables retry policies, ordered groups, and dead letters that store their reason and record.
+const FeatureHiGroupPolicy FeaturesHi = 0x0001_0000
+
+// MaxGroupReason is the size in bytes to which the broker truncates the reason of a dead letter.
+const MaxGroupReason = 1024
+
+// Reasons for the errors of consumer group requests.
+const (
+	ReasonGroupNotFound      = "group_not_found"
+	ReasonTooManyDeadLetters = "too_many_dead_letters"
+	ReasonDeadLetterBytes    = "dead_letter_bytes"
+)
+
+var _ = register(
+	func() Message { return new(GroupConfigure) },
+	func() Message { return new(GroupConfigured) },
+	func() Message { return new(GroupDeadLetterRead) },
+	func() Message { return new(GroupDeadLetterPage) },
+	func() Message { return new(GroupResolve) },
+	func() Message { return new(GroupResolved) },
+	func() Message { return new(GroupSync) },
+	func() Message { return new(GroupSettings) },
+)
+
+// GroupPolicy is a group's retry policy. Durations are in milliseconds, up to 12 hours. A zero field is unset.
+type GroupPolicy struct {
+	// MaxAttempts is the number of failed attempts after which a record becomes a dead letter. Defaults to 15.
+	MaxAttempts uint32 `json:"max_attempts,omitempty"`
+	// BackoffMS is the delay after the first failure. It doubles with each further failure. Defaults to 1 s, or to
+	// MaxBackoffMS if that is lower.
+	BackoffMS uint64 `json:"backoff_ms,omitempty"`
+	// MaxBackoffMS limits the delay. Defaults to 1 min, or to BackoffMS if that is higher.
+	MaxBackoffMS uint64 `json:"max_backoff_ms,omitempty"`
+	// VisibilityMS is the length of a claim, at least 100 ms. Defaults to 30 s.
+	VisibilityMS uint64 `json:"visibility_ms,omitempty"`
+}
+
+// GroupMode selects how GroupConfigure treats existing and missing groups.
+type GroupMode string
+
+// The modes of GroupConfigure.
+const (
+	GroupCreate GroupMode = "create" // creates a missing group, and leaves an existing group unchanged
+	GroupUpdate GroupMode = "update" // changes the fields that are set; fails with ReasonGroupNotFound for a missing group
+	GroupApply  GroupMode = "apply"  // creates the group or replaces its settings; unset fields return to their defaults
+)
+
+// GroupConfigure creates or updates a group on all shards of a stream. Shard must be 0. The response is GroupConfigured.
+type GroupConfigure struct {
+	GroupRef
+	Mode    GroupMode   `json:"mode"`
+	Policy  GroupPolicy `json:"policy,omitzero"`
+	Ordered *bool       `json:"ordered,omitempty"`
+	// Start is the position of a new group. It defaults to the oldest record. An offset requires a stream with one shard.
+	Start     *Start `json:"start,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_configure".
+func (*GroupConfigure) MessageType() string { return "group_configure" }
+
+// Target implements ShardRequest.
+func (m *GroupConfigure) Target() Target { return m.groupTarget(true) }
+
+// GroupConfigured is the response to GroupConfigure. It has the group's settings, with defaults applied.
+type GroupConfigured struct {
+	Created   bool        `json:"created"`
+	Policy    GroupPolicy `json:"policy"`
+	Ordered   bool        `json:"ordered,omitempty"`
+	RequestID uint64      `json:"request_id"`
+}
+
+// MessageType returns "group_configured".
+func (*GroupConfigured) MessageType() string { return "group_configured" }
+
+// GroupDeadLetterRead requests the dead letters at or above the offset From. The response is GroupDeadLetterPage.
+type GroupDeadLetterRead struct {
+	GroupRef
+	From uint64 `json:"from,omitempty"`
+	// MaxRecords defaults to 100. A page has at most 1,000 dead letters and about 4 MiB.
+	MaxRecords uint32 `json:"max_records,omitempty"`
+	// OmitRecords leaves GroupDeadLetterEntry.Record nil.
+	OmitRecords bool   `json:"omit_records,omitempty"`
+	RequestID   uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_dead_letter_read".
+func (*GroupDeadLetterRead) MessageType() string { return "group_dead_letter_read" }
+
+// Target implements ShardRequest.
+func (m *GroupDeadLetterRead) Target() Target { return m.groupTarget(true) }
+
+// GroupDeadLetterEntry describes a dead letter. One that an earlier release created has no reason, attempts or time.
+type GroupDeadLetterEntry struct {
+	Offset   uint64 `json:"offset"`
+	Reason   string `json:"reason,omitempty"`
+	Attempts uint32 `json:"attempts,omitempty"`
+	// TimeMicros is the Unix time at which the record became a dead letter.
+	TimeMicros int64 `json:"time_micros,omitempty"`
+	// Stored reports that the group has a copy of the record, which retention and trims do not remove.
+	Stored bool `json:"stored,omitempty"`
+	// Record has the payload and all metadata. It is nil if the record is not stored and is too large or was removed.
+	Record *GroupRecord `json:"record,omitempty"`
+}
+
+// GroupDeadLetterPage lists dead letters in offset order. Next is the From of the next page, or nil on the last page.
+type GroupDeadLetterPage struct {
+	DeadLetters []GroupDeadLetterEntry `json:"dead_letters,omitempty"`
+	Next        *uint64                `json:"next,omitempty"`
+	RequestID   uint64                 `json:"request_id"`
+}
+
+// MessageType returns "group_dead_letter_page".
+func (*GroupDeadLetterPage) MessageType() string { return "group_dead_letter_page" }
+
+// GroupResolveAction is the operation that GroupResolve applies to dead letters.
+type GroupResolveAction string
+
+// The actions of GroupResolve.
+const (
+	GroupResolveRedrive GroupResolveAction = "redrive"
+	GroupResolveDiscard GroupResolveAction = "discard"
+)
+
+// GroupResolve atomically redrives or discards the listed dead letters of a shard, or all of them. Exactly one of
+// Offsets and All must be set. The response is GroupResolved.
+type GroupResolve struct {
+	GroupRef
+	Action    GroupResolveAction `json:"action"`
+	Offsets   []uint64           `json:"offsets,omitempty"`
+	All       bool               `json:"all,omitempty"`
+	RequestID uint64             `json:"request_id"`
+}
+
+// MessageType returns "group_resolve".
+func (*GroupResolve) MessageType() string { return "group_resolve" }
+
+// Target implements ShardRequest.
+func (m *GroupResolve) Target() Target { return m.groupTarget(false) }
+
+// GroupResolved is the response to GroupResolve. Count is the number of dead letters that were redriven or discarded.
+type GroupResolved struct {
+	Count     uint64 `json:"count"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_resolved".
+func (*GroupResolved) MessageType() string { return "group_resolved" }
+
+// GroupSync is sent between the shards of a stream, and requests a group's settings. With Pull, the shard first copies
+// the settings from shard 0, and creates the group at Start if it is missing. The response is GroupSettings.
+type GroupSync struct {
+	GroupRef
+	Pull      bool   `json:"pull,omitempty"`
+	Start     *Start `json:"start,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_sync".
+func (*GroupSync) MessageType() string { return "group_sync" }
+
+// Target implements ShardRequest.
+func (m *GroupSync) Target() Target { return m.groupTarget(true) }
+
+// GroupSettings is the response to GroupSync.
+type GroupSettings struct {
+	Exists bool `json:"exists,omitempty"`
+	// Revision increases with each change of Policy or Ordered. Policy has no defaults applied.
+	Revision uint64      `json:"revision,omitempty"`
+	Policy   GroupPolicy `json:"policy,omitzero"`
+	Ordered  bool        `json:"ordered,omitempty"`
+	// CreatedShards is the stream's shard count when the group was created.
+	CreatedShards uint32 `json:"created_shards,omitempty"`
+	// RoutedShards is the shard count whose key routing an ordered group follows on this shard. The shard has finished
+	// the records that were published before the stream had DrainedShards shards.
+	RoutedShards  uint32 `json:"routed_shards,omitempty"`
+	DrainedShards uint32 `json:"drained_shards,omitempty"`
+	RequestID     uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_settings".
+func (*GroupSettings) MessageType() string { return "group_settings" }
