@@ -16,6 +16,9 @@ const (
 	MachineTrim      MachineID = 4
 	MachineGroups    MachineID = 5
 	MachineCache     MachineID = 6
+
+	MachinePublishWithIDs MachineID = 16
+	MachineExpireIDs      MachineID = 17
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

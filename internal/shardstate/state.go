@@ -23,8 +23,11 @@ const (
 	TableCache       Table = 5
 	TableCacheExpiry Table = 6
 	TableCounters    Table = 7
+	// TableMessageIDs and TableMessageIDAges store offsets of the shard's records as their entries' versions.
+	TableMessageIDs    Table = 8
+	TableMessageIDAges Table = 9
 	// Tables is the number of tables.
-	Tables Table = 8
+	Tables Table = 10
 )
 
 // The keys of the entries in TableShard.
@@ -43,7 +46,7 @@ func (t Table) String() string {
 	if t >= Tables {
 		return fmt.Sprintf("table %d", uint8(t))
 	}
-	return [Tables]string{"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters"}[t]
+	return [Tables]string{"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters", "message_ids", "message_id_ages"}[t]
 }
 
 // Size limits. A command that exceeds one fails with ErrLimit. Replicas must agree on the limits, so they are part of

@@ -34,6 +34,7 @@ const (
 	ShardState
 	RecordMetadata
 	Rebalancing
+	MessageIDs
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -53,6 +54,7 @@ var table = [...]struct {
 	ShardState:      {"consumer groups, commits and trims", 6},
 	RecordMetadata:  {"record keys, headers and publishers", 6},
 	Rebalancing:     {"rebalancing, pins and added groups", 7},
+	MessageIDs:      {"message IDs", 7},
 	Test:            {"the test capability", testVersion},
 }
 
