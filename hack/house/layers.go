@@ -100,6 +100,7 @@ var layers = map[string]int{
 	"broker": 11,
 
 	"cmd/felix": 12,
+	"felixtest": 12,
 
 	// The operator reaches brokers only through their admin API.
 	"api/v1alpha1": 0,
@@ -139,6 +140,8 @@ var allowedPackages = map[string][]string{
 	// logs and generates keys offline.
 	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
+
+	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
 
 	"api/v1alpha1":            {},
 	"controllers/autoscale":   {"api/v1alpha1", "broker/admin"},
@@ -191,6 +194,7 @@ var testOnlyPackages = []string{
 	"go.uber.org/goleak",
 	"pgregory.net/rapid",
 	"github.com/rogpeppe/go-internal",
+	module + "/felixtest",
 	module + "/internal/testkit",
 	module + "/broker/vfs/faultfs",
 	module + "/broker/peer/faultnet",
@@ -237,7 +241,7 @@ func isLayered(path string) bool {
 		return false
 	}
 	first, _, _ := strings.Cut(path, "/")
-	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers", "internal"}, first)
+	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers", "felixtest", "internal"}, first)
 }
 
 // layerKey returns the longest key of the layers map that is path or a parent of path. The keys "broker" and
@@ -255,6 +259,9 @@ func layerKey(path string) (string, bool) {
 // importViolation returns why a package must not have an import, or "" if it may. fromKey is the package's layerKey,
 // or the path of a leaf package.
 func importViolation(fromKey, imported string, standard map[string]bool) string {
+	if fromKey == "felixtest" && imported == "testing" { // users' tests import felixtest
+		return ""
+	}
 	for _, t := range testOnlyPackages {
 		if imported == t || strings.HasPrefix(imported, t+"/") {
 			return "it is for tests"
