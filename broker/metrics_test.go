@@ -323,6 +323,9 @@ func publishes(t *testing.T, w *metricsTracker) {
 	}
 	n.want(series{`felix_publish_requests_total{result="ok"}`: 5, "felix_publish_records_total": 5})
 	answered(9)
+	publishIDs(t, n.dial(), "demo", 0, 2)
+	publishIDs(t, n.dial(), "demo", 0, 3)
+	n.want(series{"felix_publish_records_total": 8, "felix_publish_duplicates_total": 2})
 }
 
 // diskErrors triggers every disk error that a publisher can see.

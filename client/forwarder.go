@@ -17,7 +17,7 @@ type Forward struct {
 	// Shards is the shard count and routing that the broker uses to map Key, even if shards were added since. If Count
 	// is 0, or the broker does not support pin_shards, the broker uses the stream's current count.
 	Shards Shards
-	// Shard, if set, selects the shard instead of Key. Records must then have no headers.
+	// Shard, if set, selects the shard instead of Key. Records must then have no headers or message IDs.
 	Shard *uint32
 	// Records contains the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
@@ -27,6 +27,9 @@ type Forward struct {
 	// Done is called exactly once, from any goroutine, with the offset of the first record or an error. The error is
 	// usually an *Error, a *RefusedError or ErrClosed. Done must not block.
 	Done func(offset uint64, err error)
+	// Duplicates is set before Done is called. It lists the records that were not stored because of their message IDs.
+	// The offset then applies to the other records.
+	Duplicates wire.Duplicates
 
 	id           uint64
 	queuedAt     time.Time
@@ -92,8 +95,8 @@ func (f *Forwarder) OnShardsChanged(changed func(Shards)) {
 
 // Send queues a batch without blocking. The Forwarder owns b until it calls b.Done.
 func (f *Forwarder) Send(b *Forward) {
-	if b.Shard != nil && b.Records.Meta.HasHeaders() {
-		b.Done(0, &UnsupportedError{What: "headers in a publish to an explicit shard"})
+	if b.Shard != nil && (b.Records.Meta.HasHeaders() || b.Records.Meta.HasIDs()) {
+		b.Done(0, &UnsupportedError{What: "headers or message IDs in a publish to an explicit shard"})
 		return
 	}
 	f.mu.Lock()
@@ -155,7 +158,7 @@ func (f *Forwarder) Close() {
 }
 
 // encodeQueued appends to out the frames of all batches that can be sent now, and marks those batches as sent.
-func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
+func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.leaveReason == nil && f.next < len(f.queue) && f.inflight < maxInflightForwards {
@@ -168,11 +171,10 @@ func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 			break
 		}
 		records := b.Records
-		if !hasMetadata {
-			// The broker does not support headers. writeLoop fails this batch with errNoHeaders on its next iteration.
-			if records.Meta.HasHeaders() {
-				break
-			}
+		if st.unsupported(records.Meta) != nil {
+			break // writeLoop fails this batch on its next iteration
+		}
+		if !st.hasMetadata {
 			records.Meta = nil
 		}
 		if b.Keyed || b.Shards.Count != 0 {
@@ -242,7 +244,11 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		f.mu.Unlock()
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
-	f.gotResponse = true
+	if err := checkDuplicates(a.duplicates, b.Records.Count); err != nil {
+		f.mu.Unlock()
+		return err
+	}
+	f.gotResponse, b.Duplicates = true, a.duplicates
 	// At the in-flight limit, writeLoop is blocked until this response frees a slot.
 	throttled := f.inflight >= maxInflightForwards && f.next < len(f.queue)
 	var err error

@@ -103,13 +103,16 @@ func (f *Forwarder) writeLoop(st *publishStream) error {
 	lastWrite := time.Now()
 	var out []byte
 	for {
+		if !st.hasMessageIDs {
+			f.failMatching(func(b *Forward) bool { return b.Records.Meta.HasIDs() }, errNoMessageIDs)
+		}
 		if !st.hasMetadata {
 			f.failMatching(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
 		}
 		if !st.canNameShard {
 			f.failMatching(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
 		}
-		if out = f.encodeQueued(out[:0], st.hasMetadata); len(out) > 0 {
+		if out = f.encodeQueued(out[:0], st); len(out) > 0 {
 			lastWrite = time.Now()
 			_ = st.stream.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the transport stream is closed
 			if _, err := st.stream.Write(out); err != nil {

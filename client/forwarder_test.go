@@ -179,7 +179,7 @@ func TestForwarderResumesAfterFullWindow(t *testing.T) {
 	f.send(w, 0, maxInflightForwards+1, false)
 	<-w.wake
 	for id, want := range []int{1, 0} {
-		for len(w.encodeQueued(nil, true)) > 0 {
+		for len(w.encodeQueued(nil, &publishStream{hasMetadata: true})) > 0 {
 			continue
 		}
 		if err := w.handleResponse(publishResponse{id: uint64(id + 1)}, ""); err != nil {

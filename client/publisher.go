@@ -157,7 +157,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 		return nil, err
 	}
 	var attributes wire.Attributes
-	if m.keyed() || len(m.Headers) > 0 {
+	if m.keyed() || len(m.Headers) > 0 || m.ID != "" {
 		var err error
 		if attributes, err = p.encodeAttributes(&m); err != nil {
 			return nil, err
@@ -188,7 +188,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 
 // recordSize returns the bytes that a record counts towards the batch and in-flight limits.
 func recordSize(m *Message, a *wire.Attributes) int {
-	return 4 + len(m.Payload) + len(a.Key) + len(a.Headers)
+	return 4 + len(m.Payload) + len(a.Key) + len(a.Headers) + len(a.ID)
 }
 
 func (p *Publisher) checkSize(m *Message) error {
@@ -332,7 +332,8 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	if !b.hasOffset {
 		return Receipt{}, nil
 	}
-	return Receipt{Offset: b.offset + uint64(p.index), HasOffset: true}, nil
+	offset, duplicate := b.duplicates.Locate(b.offset, p.index)
+	return Receipt{Offset: offset, HasOffset: true, Duplicate: duplicate}, nil
 }
 
 // maxSharedPublishers limits the publishers that Client.Publish caches. Beyond it, the least recently used is closed.

@@ -16,6 +16,8 @@ type publishResponse struct {
 	offset    uint64
 	hasOffset bool
 	forwarded bool
+	// duplicates lists the records that were not stored because of their message IDs.
+	duplicates wire.Duplicates
 	// At most one of failure and refused is set. Both are nil on success.
 	failure *Error
 	refused *wire.PublishRefused
@@ -33,7 +35,7 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 		case !a.OK:
 			return publishResponse{id: a.RequestID, failure: errorOfAck(&a)}, nil
 		}
-		return publishResponse{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner}, nil
+		return publishResponse{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner, duplicates: a.Duplicates.Decode()}, nil
 	}
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
@@ -72,8 +74,11 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	if a.failure == nil && a.refused == nil {
+		if err := checkDuplicates(a.duplicates, b.count); err != nil {
+			return err
+		}
 		q.failures, q.redirects = 0, 0
-		b.offset, b.hasOffset = a.offset, a.hasOffset
+		b.offset, b.hasOffset, b.duplicates = a.offset, a.hasOffset, a.duplicates
 		q.finish(b, nil)
 		q.lastStored = max(q.lastStored, b.id)
 		// The response to an idempotent batch does not show whether the batch was forwarded, so assume that it was.
@@ -117,10 +122,10 @@ func (q *publishQueue) failOverAfter(failed *Error) {
 	}
 }
 
-// decrementInflight records that a batch is no longer in flight. If a switch of brokers is waiting for the last batch
-// in flight, decrementInflight wakes the write loop. The caller holds q.p.mu.
+// decrementInflight records that a batch is no longer in flight. If a switch of brokers or a batch can be waiting for
+// the last batch in flight, decrementInflight wakes the write loop. The caller holds q.p.mu.
 func (q *publishQueue) decrementInflight() {
-	if q.inflight--; q.inflight == 0 && q.leaveReason != nil {
+	if q.inflight--; q.inflight == 0 && (q.leaveReason != nil || q.p.cfg.usesSequences() && q.next < len(q.batches)) {
 		q.wakeWriter()
 	}
 }

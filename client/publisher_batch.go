@@ -30,6 +30,8 @@ type batch struct {
 	created time.Time
 	// sealed is set when the batch accepts no more records.
 	sealed bool
+	// hasIDs is set if the records have message IDs.
+	hasIDs bool
 
 	// sendCount counts the writes of the batch to a transport stream. If it is not 0, the batch may have been stored.
 	sendCount int
@@ -45,6 +47,8 @@ type batch struct {
 	offset    uint64
 	hasOffset bool
 	err       error
+
+	duplicates wire.Duplicates
 
 	// pendings is the current chunk of Pending values, which avoids an allocation per record. The array named first is
 	// the storage for the initial chunk.
@@ -84,22 +88,26 @@ func (p *Publisher) recycle(b *batch) {
 
 var errNoHeaders = &UnsupportedError{What: "record headers"}
 
-// encodeAttributes validates and encodes m's key and headers. It omits the key if that would make the record too large.
+// encodeAttributes validates and encodes m's key, headers and ID. It omits the key if that would make the record too large.
 func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) {
+	if err := checkMessageID(m.ID); err != nil {
+		return a, err
+	}
+	a.ID = []byte(m.ID)
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
 	}
 	const frameOverhead = 64 // upper bound on the size of a frame's fixed fields and length prefixes
 	// The key counts twice, because the frame contains it both as the routing key and in the record's metadata.
-	limit := wire.MaxRecordsWithMetadata - frameOverhead - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers)
+	limit := wire.MaxRecordsWithMetadata - frameOverhead - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers) - len(a.ID)
 	if len(m.Payload) <= limit {
 		a.Keyed, a.Key = m.keyed(), m.Key
 	}
-	if len(a.Headers) == 0 {
+	if len(a.Headers) == 0 && len(a.ID) == 0 {
 		return a, nil
 	}
 	if err = a.Headers.Check(); err == nil && len(m.Payload) > limit {
-		err = fmt.Errorf("%w: the payload has %d bytes, the limit with these headers is %d", wire.ErrMetadataLimit, len(m.Payload), limit)
+		err = fmt.Errorf("%w: the payload has %d bytes, the limit with its metadata is %d", wire.ErrMetadataLimit, len(m.Payload), limit)
 	}
 	if err == nil {
 		return a, nil
@@ -120,6 +128,10 @@ type batchMetadata struct {
 }
 
 func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
+	if len(a.ID) > 0 { // each ID needs its own run
+		m.encoded = m.encoded.Append(1, *a)
+		return
+	}
 	if len(m.encoded) == 0 {
 		if !a.Keyed && len(a.Headers) == 0 {
 			return

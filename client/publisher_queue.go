@@ -55,6 +55,8 @@ type publishQueue struct {
 	lateResponses int
 	// lastStored is the highest id of an acknowledged batch.
 	lastStored uint64
+	// lastSentHadIDs is set if the most recently sent batch has message IDs.
+	lastSentHadIDs bool
 
 	// These fields identify an idempotent queue's producer. Sequence numbers start at 0 for each producer ID.
 	producer     uint64
@@ -105,6 +107,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	if fresh {
 		b = &batch{
 			id: q.base + uint64(len(q.batches)), records: q.p.takeBuffer(), created: time.Now(), done: make(chan struct{}),
+			hasIDs: m.ID != "",
 		}
 		if m.keyed() {
 			q.p.refreshRouting(b.created)
@@ -123,7 +126,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	b.meta.add(b.count, a)
 	b.size += size
 	b.count++
-	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes {
+	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes || b.hasIDs && b.count >= wire.MaxBatchIDs {
 		b.sealed = true
 		q.openBatches[slot] = nil
 	}
@@ -150,7 +153,7 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 
 // accepts reports whether m can be added to b, the open batch of its slot.
 func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool {
-	if b.size+size > q.p.cfg.MaxBatchBytes {
+	if b.size+size > q.p.cfg.MaxBatchBytes || b.hasIDs != (m.ID != "") {
 		return false
 	}
 	if r := q.p.routing; r != nil && !r.known {
@@ -173,7 +176,7 @@ func (q *publishQueue) sendDelay(now time.Time) time.Duration {
 	}
 	p := q.p
 	switch {
-	case q.next == len(q.batches) || q.leaveReason != nil || q.batches[q.next].blocked():
+	case q.next == len(q.batches) || q.leaveReason != nil || q.batches[q.next].blocked() || q.mustSendAlone(q.batches[q.next]):
 		return -1
 	case q.stopErr != nil && q.batches[q.next].sendCount == 0:
 		return -1
@@ -202,17 +205,17 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			break
 		}
 		meta := b.meta.encoded
-		if len(meta) > 0 && !q.stream.hasMetadata {
-			if meta.HasHeaders() {
-				if !q.rejectHeaders(b) {
-					return out[:0]
-				}
-				continue
+		if err := q.stream.unsupported(meta); err != nil {
+			if !q.rejectUnsupported(b, err) {
+				return out[:0]
 			}
+			continue
+		}
+		if len(meta) > 0 && !q.stream.hasMetadata {
 			meta = nil
 		}
 		q.seal(b)
-		if p.cfg.usesSequences() && !b.sequenced {
+		if q.lastSentHadIDs = b.hasIDs; p.cfg.usesSequences() && !b.sequenced && !b.hasIDs {
 			b.sequenced, b.sequence = true, q.nextSequence
 			q.nextSequence++
 		}
@@ -327,17 +330,17 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 	}
 }
 
-// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the transport stream is usable.
-func (q *publishQueue) rejectHeaders(b *batch) bool {
+// rejectUnsupported fails a batch that the broker does not support. It reports whether the transport stream is usable.
+func (q *publishQueue) rejectUnsupported(b *batch, cause error) bool {
 	switch {
 	case b.sequenced:
 		// The batch's sequence number would never be stored and would block later batches, so abandon the producer ID.
-		q.stream.fail(q.abandonProducer(unknownOutcome(errNoHeaders)))
+		q.stream.fail(q.abandonProducer(unknownOutcome(cause)))
 		return false
 	case b.sendCount > 0:
-		q.finish(b, unknownOutcome(errNoHeaders))
+		q.finish(b, unknownOutcome(cause))
 	default:
-		q.finish(b, errNoHeaders)
+		q.finish(b, cause)
 	}
 	return true
 }

@@ -28,6 +28,8 @@ type publishStream struct {
 	canNameShard bool
 	// hasMetadata reports whether the broker accepts keys and headers of records.
 	hasMetadata bool
+	// hasMessageIDs reports whether the broker accepts message IDs.
+	hasMessageIDs bool
 	// allowsDirect reports whether the publisher may switch from this broker to the shards' leaders.
 	allowsDirect bool
 }
@@ -35,9 +37,10 @@ type publishStream struct {
 func newPublishStream(cn *conn, st *controlStream) *publishStream {
 	return &publishStream{
 		controlStream: st, addr: cn.Addr, failed: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
-		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
-		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
-		allowsDirect: cn.allowsDirectPublish(),
+		canNameShard:  cn.featuresHi.Has(wire.FeatureHiExplicitShard),
+		hasMetadata:   cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
+		hasMessageIDs: cn.featuresHi.Has(wire.FeatureHiRecordMetadata | wire.FeatureHiMessageIDs),
+		allowsDirect:  cn.allowsDirectPublish(),
 	}
 }
 

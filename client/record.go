@@ -19,6 +19,13 @@ type Message struct {
 	Payload []byte
 	// Headers are stored with the record: up to 64, of 64 KiB in total. If the broker cannot store them, the batch fails.
 	Headers []Header
+	// ID, if not empty, makes the publish safe to repeat, even from another process. A shard that has recently stored a
+	// record with the same ID acknowledges the message as a duplicate and does not store it. A repeated message must
+	// have the same Key, because each shard remembers its own IDs: for 15 minutes, up to 500,000 of them.
+	//
+	// An ID has at most MaxMessageID bytes and is not delivered to subscribers. If the broker cannot deduplicate by ID,
+	// the publish fails.
+	ID string
 }
 
 func (m *Message) keyed() bool { return m.Keyed || len(m.Key) > 0 }
@@ -29,6 +36,9 @@ type Receipt struct {
 	// Unacked publisher.
 	Offset    uint64
 	HasOffset bool
+	// Duplicate reports that the shard already had a record with the same Message.ID, possibly from an earlier attempt
+	// of the same publisher. Offset is then the offset of that record.
+	Duplicate bool
 }
 
 // Event is one delivered record.

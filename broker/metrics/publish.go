@@ -42,6 +42,8 @@ type Publish struct {
 	Bytes    *Total
 	Shed     Counters[ShedReason]
 	Ack      prometheus.Histogram // time from receiving a publish to acknowledging it, in seconds
+
+	Duplicates prometheus.Counter
 }
 
 func newPublish(b *builder) Publish {
@@ -52,6 +54,8 @@ func newPublish(b *builder) Publish {
 		Shed: newCounters(b, "felix_publish_shed_total", "Publish requests rejected because a capacity limit was reached, by limit.", "reason",
 			[]ShedReason{ShedProcessBytes, ShedConnectionBytes, ShedShardQueue, ShedReaders, ShedStreamFull, ShedPartialFrames}),
 		Ack: b.latencyHistogram("felix_publish_ack_seconds", "Time from receiving the last byte of a publish to its acknowledgement."),
+
+		Duplicates: b.counter("felix_publish_duplicates_total", "Records that were acknowledged but not stored, because their shard knew their message ID."),
 	}
 }
 

@@ -18,7 +18,8 @@ func (sh *shard) Publish(p *stream.Publish) {
 // Propose implements stream.Proposer. It forwards the batch upstream unchanged.
 func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 	sh.inFlight.Add(1)
-	sh.forwarder.Send(&client.Forward{
+	var f *client.Forward
+	f = &client.Forward{
 		Key: p.Key, Keyed: p.Keyed, Shard: p.Shard, Records: p.Records,
 		Shards:     client.Shards{Count: p.PinnedShards, Routing: sh.stream.Routing},
 		Idempotent: p.HasProducer, Producer: p.Producer, Sequence: p.Sequence,
@@ -26,13 +27,18 @@ func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 			sh.touch()
 			sh.inFlight.Add(-1)
 			sh.countPublish(err)
+			if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported && p.Records.Meta.HasIDs() && !errors.Is(err, client.ErrOutcomeUnknown) {
+				p.Done(stream.Result{Err: stream.MessageIDError(wire.CodeFeatureNotEnabled, "message IDs require the relay's upstream to be upgraded")})
+				return
+			}
 			if err != nil {
 				p.Done(stream.Result{Err: publishError(err)})
 				return
 			}
-			p.Done(stream.Result{Offset: offset})
+			p.Done(stream.Result{Offset: offset, Duplicates: f.Duplicates.Encode()})
 		},
-	})
+	}
+	sh.forwarder.Send(f)
 }
 
 func (sh *shard) countPublish(err error) {

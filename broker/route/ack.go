@@ -20,7 +20,7 @@ const maxErrorText = 512
 func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 	a := wire.Ack{RequestID: id, OK: r.Err == nil}
 	if a.OK {
-		a.HasOffset, a.Offset = true, r.Offset
+		a.HasOffset, a.Offset, a.Duplicates = true, r.Offset, r.Duplicates
 		return a
 	}
 	a.HasCode, a.HasDetail = true, true
@@ -51,7 +51,7 @@ func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 	switch {
 	case a.OK:
-		return stream.Result{Offset: a.Offset, Owner: owner}
+		return stream.Result{Offset: a.Offset, Duplicates: a.Duplicates, Owner: owner}
 	case a.Code == codeRefused:
 		e := &stream.RefusedError{Reason: stream.Refusal(a.Reason)}
 		switch e.Reason {

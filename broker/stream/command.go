@@ -36,9 +36,29 @@ type commandQueue struct {
 	// preempting is set while commands wait for the sequencer, which then stops after publishesAhead more publishes.
 	preempting     bool
 	publishesAhead int
+	// ordered counts the publishes with message IDs that wait for the sequencer. While there are any, ordinary publishes
+	// join this queue, so that they keep their order and still share a commit.
+	ordered int
 }
 
-func commandBytes(p *Publish) int { return len(p.Command.Data) + commandOverhead }
+// commandBytes returns the size of a queued command, whose data is in Records, or of a publish.
+func commandBytes(p *Publish) int { return p.Records.Size() + commandOverhead }
+
+func (c *commandQueue) add(p *Publish) {
+	c.waiting = append(c.waiting, p)
+	c.waitingBytes += commandBytes(p)
+	if p.hasMessageIDs() {
+		c.ordered++
+	}
+}
+
+// hasMessageIDs reports whether p is the command of a publish with message IDs.
+func (p *Publish) hasMessageIDs() bool {
+	return p.Command != nil && p.Command.Machine == shardstate.MachinePublishWithIDs
+}
+
+// appends reports whether p, a command or a publish, may append records.
+func (p *Publish) appends() bool { return p.Command == nil || p.Command.Appends }
 
 func (w *sequencer) submit(p *Publish) {
 	q := &w.shard.queue
@@ -51,8 +71,7 @@ func (w *sequencer) submit(p *Publish) {
 	case w.commands.waitingBytes+commandBytes(p) > commandQueueBytes:
 		err = &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: "too many writes are waiting for the shard; nothing was written"}
 	default:
-		w.commands.waiting = append(w.commands.waiting, p)
-		w.commands.waitingBytes += commandBytes(p)
+		w.commands.add(p)
 		if !w.commands.running {
 			w.commands.running = true
 			w.shard.tasks.Go(w.runCommands)
@@ -88,9 +107,9 @@ func (w *sequencer) runCommands() {
 		if len(commands) == 0 {
 			return
 		}
-		appends := slices.ContainsFunc(commands, func(p *Publish) bool { return p.Command.Appends })
+		appends := slices.ContainsFunc(commands, (*Publish).appends)
 		if err == nil && appends {
-			err = w.preempt()
+			err = w.preempt(commands)
 		}
 		if err != nil {
 			for _, p := range commands {
@@ -120,7 +139,8 @@ func (w *sequencer) runCommands() {
 }
 
 // preempt makes the caller the sequencer once the currently queued publishes are written, ahead of later publishes.
-func (w *sequencer) preempt() error {
+// The caller must then write the given commands.
+func (w *sequencer) preempt(commands []*Publish) error {
 	q := &w.shard.queue
 	q.mu.Lock()
 	w.commands.preempting, w.commands.publishesAhead = true, len(q.waiting)
@@ -132,8 +152,35 @@ func (w *sequencer) preempt() error {
 	err := w.becomeSequencer(context.Background()) // needs no timeout, because Close ends the wait
 	q.mu.Lock()
 	w.commands.preempting = false
+	if err == nil {
+		w.releasePublishes(commands)
+	}
 	q.mu.Unlock()
 	return err
+}
+
+// releasePublishes returns the ordinary publishes in the command queue to the sequencer's queue, if the given commands
+// include the last publish with message IDs. The caller is the sequencer and holds queue.mu.
+func (w *sequencer) releasePublishes(commands []*Publish) {
+	c, q := &w.commands, &w.shard.queue
+	if c.ordered == 0 {
+		return
+	}
+	for _, p := range commands {
+		if p.hasMessageIDs() {
+			c.ordered--
+		}
+	}
+	if c.ordered > 0 {
+		return
+	}
+	c.waiting = slices.DeleteFunc(c.waiting, func(p *Publish) bool {
+		if p.Command == nil {
+			c.waitingBytes -= commandBytes(p)
+			q.waiting, q.waitingBytes = append(q.waiting, p), q.waitingBytes+p.Records.Size()
+		}
+		return p.Command == nil
+	})
 }
 
 // writeCommands executes a batch of commands and calls the done callback when the batch has committed or failed. If any
@@ -157,6 +204,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	clear(g.publishes)
 	g.end, g.publishes = w.next, append(g.publishes[:0], &Publish{Done: done})
 	if err := w.store.reserveOffsets(g.end); err != nil {
+		w.producers.discardPending()
 		w.unstage(from, before)
 		g.fail(err)
 		return
@@ -167,29 +215,61 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 // executeCommands runs commands in g.stateBatch and adds those that append records to g. It returns their timestamp.
 func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
-	var blocked error
+	var blocked, noMemory error
 	maxBytes, free := w.shard.maxBytes.Load(), int64(0)
 	if appends {
 		blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
-		in.Next, free = w.next, w.freeBytes(commands, maxBytes)
+		in.Next, free, noMemory = w.next, w.freeBytes(commands, maxBytes), w.shard.tail.admit(commands)
 	}
 	in.TimeMicros = w.shard.Now().UnixMicro()
 	for i, p := range commands {
-		if blocked != nil && p.Command.Appends {
+		if blocked != nil && p.appends() {
 			results[i].Err = blocked
 			continue
 		}
-		in.Full = p.Room() > free
-		if results[i] = runCommand(g.stateBatch, p.Command, in, p); errors.Is(results[i].Err, ErrNoRoom) {
+		fits := p.Room() <= free
+		in.Full = !fits || noMemory != nil && (p.Command == nil || p.hasMessageIDs())
+		var stores bool
+		if p.Command == nil {
+			results[i], stores = w.admitAmongCommands(p, in)
+		} else {
+			results[i] = runCommand(g.stateBatch, p.Command, in, p)
+			stores = p.Records.Count > 0
+		}
+		switch {
+		case !errors.Is(results[i].Err, ErrNoRoom):
+		case fits:
+			results[i].Err = noMemory
+		default:
 			results[i].Err = NoRoom(maxBytes)
 		}
-		if p.Records.Count > 0 {
+		if stores {
 			free -= p.Room()
 			in.Next += uint64(p.Records.Count)
 			g.publishes = append(g.publishes, p)
 		}
 	}
 	return in.TimeMicros
+}
+
+// admitAmongCommands returns the result that an ordinary publish has if its batch of commands commits, and reports
+// whether its records must be stored. No other write is in flight, so the original of a duplicate is committed by then.
+func (w *sequencer) admitAmongCommands(p *Publish, in shardstate.Input) (_ Result, stores bool) {
+	if p.HasProducer {
+		switch first, err := w.producers.check(p); {
+		case err != nil:
+			return Result{Err: err}, false
+		case first != nil:
+			return Result{Offset: first.offset}, false
+		}
+	}
+	if in.Full && !p.isControl {
+		return Result{Err: ErrNoRoom}, false
+	}
+	if p.offset = in.Next; p.HasProducer {
+		w.producers.addPending(p)
+	}
+	return Result{Offset: p.offset}, true
 }
 
 // commitChanges commits a batch of state changes that appends no records. It does not block publishes.

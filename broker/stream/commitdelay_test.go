@@ -55,7 +55,7 @@ func TestCommandsDoNotOvertakeDelayedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, l, _ := delayedShard(t)
 		l.release()
-		testkit.Must(t, durableOf(t, s).preempt())
+		testkit.Must(t, durableOf(t, s).preempt(nil))
 		wantWritten(t, l, 17)
 		durableOf(t, s).run()
 	})

@@ -40,4 +40,6 @@ type Result struct {
 	Err    error
 	Owner  *Owner
 	Value  any // the result of a command
+	// Duplicates lists the records that were not stored because of their message IDs. Offset applies to the others.
+	Duplicates wire.EncodedDuplicates
 }

@@ -68,6 +68,11 @@ func (w *sequencer) publish(p *Publish) {
 		p.Done(Result{Err: err})
 		return
 	}
+	if w.commands.ordered > 0 {
+		w.commands.add(p)
+		q.mu.Unlock()
+		return
+	}
 	q.waiting = append(q.waiting, p)
 	q.waitingBytes += p.Records.Size()
 	if w.delay.Active() {

@@ -25,6 +25,7 @@ type Shard struct {
 	state committedState
 	fence commitFence
 
+	idExpiry      idExpiry
 	retention     retention
 	maxBytes      atomic.Int64  // size at which publishes are rejected, or 0; see Config.MaxBytes and Retain
 	compress      atomic.Bool   // the current Config.Compress
@@ -75,7 +76,13 @@ func newShard(cfg Config) *Shard {
 }
 
 // Publish queues a batch without waiting for a subscriber or a commit. The caller must limit the queued bytes.
-func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
+func (s *Shard) Publish(p *Publish) {
+	if p.Records.Meta.HasIDs() {
+		s.publishWithIDs(p)
+		return
+	}
+	s.writer.publish(p)
+}
 
 // StartGeneration appends a generation-start record. It takes one offset, which subscribers see only as a skipped
 // offset. The done callback follows the rules of Publish.Done.

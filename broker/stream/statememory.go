@@ -33,12 +33,14 @@ func (s *Shard) PinState(state *shardstate.State) (unpin func()) {
 func (s *Shard) setState(state *shardstate.State) {
 	s.state.current.Store(state)
 	s.StateMemory().Set(state)
+	s.scheduleIDExpiry(idExpiryInterval)
 }
 
 // replaceState makes a loaded state current.
 func (s *Shard) replaceState(state *shardstate.State) {
 	if s.state.current.Swap(state) != state {
 		s.StateMemory().Replace(state)
+		s.scheduleIDExpiry(idExpiryInterval)
 	}
 }
 
@@ -58,6 +60,7 @@ func (s *Shard) admitCommand(sub *submission) bool {
 // releaseState stops charging the state of a closed shard. It also frees the state of a deleted shard, because a
 // publisher's session can reference the shard until it disconnects.
 func (s *Shard) releaseState() {
+	s.idExpiry.stop()
 	s.subs.mu.Lock()
 	deleted := s.subs.end == EndDeleted
 	s.subs.mu.Unlock()

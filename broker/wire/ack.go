@@ -22,6 +22,9 @@ type Ack struct {
 
 	HasOffset bool   // Offset is present; only for a successful publish
 	Offset    uint64 // the first record's offset; record i is at Offset+i
+
+	// Duplicates lists the records that were not stored, if HasOffset is set. Offset then applies to the other records.
+	Duplicates EncodedDuplicates
 }
 
 // DecodeAck decodes the payload of an ack frame. It preserves an unknown code, and maps an unknown retry class to
@@ -67,6 +70,10 @@ func DecodeAck(f Flags, payload []byte) (Ack, error) {
 		a.HasOffset = true
 		a.Offset = c.u64("offset")
 	}
+	if f.Has(FlagAckDuplicates) {
+		a.Duplicates = EncodedDuplicates(c.b)
+		c.readDuplicates()
+	}
 	if c.invalidField != "" {
 		return Ack{}, malformed("ack", "bad "+c.invalidField)
 	}
@@ -99,7 +106,10 @@ func AppendAck(dst []byte, a *Ack) []byte {
 	}
 	if a.OK && a.HasOffset {
 		f |= FlagAckOffset
-		n += 8
+		n += 8 + len(a.Duplicates)
+		if a.Duplicates != "" {
+			f |= FlagAckDuplicates
+		}
 	}
 	dst = AppendHeader(dst, f, n)
 	status := byte(1)
@@ -123,7 +133,7 @@ func AppendAck(dst []byte, a *Ack) []byte {
 		dst = binary.BigEndian.AppendUint64(dst, a.Generation)
 	}
 	if f.Has(FlagAckOffset) {
-		dst = binary.BigEndian.AppendUint64(dst, a.Offset)
+		dst = append(binary.BigEndian.AppendUint64(dst, a.Offset), a.Duplicates...)
 	}
 	return dst
 }

@@ -85,6 +85,9 @@ func (f Flags) Kind() (Kind, error) {
 		}
 	case FlagAck:
 		kind, allowed = KindAck, lead|ackModifiers
+		if f.Has(FlagAckOffset) {
+			allowed |= FlagAckDuplicates
+		}
 	default:
 		return 0, flagsErr(f, "more than one kind of frame")
 	}

@@ -34,6 +34,8 @@ type Attributes struct {
 	Headers    Headers
 	// Private is stored by the broker for its own use, and never sent to or accepted from a client.
 	Private []byte
+	// ID, if not empty, is the message ID of all records of the run. It occurs only in a publish, and is not stored.
+	ID []byte
 }
 
 // Metadata is the run-length encoded attributes of a batch. Each run covers a number of consecutive records, and
@@ -48,8 +50,9 @@ const (
 	runKey
 	runHeaders
 	runPrivate
+	runID
 
-	runFields = runTime | runPublisher | runKey | runHeaders | runPrivate
+	runFields = runTime | runPublisher | runKey | runHeaders | runPrivate | runID
 )
 
 // Append adds a run of count records. If the time is zero or the publisher is nil, the previous run's value carries
@@ -71,6 +74,9 @@ func (m Metadata) Append(count uint32, a Attributes) Metadata {
 	if len(a.Private) > 0 {
 		fields |= runPrivate
 	}
+	if len(a.ID) > 0 {
+		fields |= runID
+	}
 	return m.appendRun(count, fields, &a)
 }
 
@@ -90,6 +96,9 @@ func (m Metadata) appendRun(count uint32, fields byte, a *Attributes) Metadata {
 	}
 	if fields&runPrivate != 0 {
 		m = appendVar(m, a.Private)
+	}
+	if fields&runID != 0 {
+		m = appendVar(m, a.ID)
 	}
 	return m
 }
@@ -152,7 +161,7 @@ func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
 		c.invalidField = "fields"
 	}
 	count = c.uvarint("count")
-	a.Keyed, a.Key, a.Headers, a.Private = fields&runKey != 0, nil, nil, nil
+	a.Keyed, a.Key, a.Headers, a.Private, a.ID = fields&runKey != 0, nil, nil, nil, nil
 	if fields&runTime != 0 {
 		a.TimeMicros = int64(c.u64("time"))
 	}
@@ -168,17 +177,23 @@ func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
 	if fields&runPrivate != 0 {
 		a.Private = c.bytesVar("private")
 	}
+	if fields&runID != 0 {
+		a.ID = c.bytesVar("message ID")
+	}
 	return count, fields
 }
 
 // check verifies that m is well formed and covers exactly count records.
 func (m Metadata) check(count uint32) error {
 	var a Attributes
-	total := uint64(0)
+	total, hasIDs := uint64(0), m.HasIDs()
 	for c := (cursor{b: m}); len(c.b) > 0; {
 		n, fields := c.readRun(&a)
 		if fields&runPublisher != 0 && (len(a.Publisher) > MaxPublisher || !utf8.Valid(a.Publisher)) {
 			c.invalidField = "publisher"
+		}
+		if has := fields&runID != 0; has != (hasIDs && n > 0) || has && len(a.ID) == 0 {
+			c.invalidField = "message ID: either all records of a batch have one or none has"
 		}
 		if c.invalidField != "" {
 			return malformed("metadata", "bad "+c.invalidField)
@@ -192,7 +207,16 @@ func (m Metadata) check(count uint32) error {
 }
 
 // CheckMetadata returns an error if r.Meta is malformed, exceeds a limit or sets a field that only brokers may set.
+// It also rejects message IDs, which only an ordinary publish can have.
 func (r Records) CheckMetadata() error {
+	if r.Meta.HasIDs() {
+		return errors.New("this request does not support message IDs")
+	}
+	return r.CheckPublishMetadata()
+}
+
+// CheckPublishMetadata is like CheckMetadata, but permits message IDs. Metadata.CheckIDs checks their limits.
+func (r Records) CheckPublishMetadata() error {
 	if len(r.Meta) == 0 {
 		return nil
 	}

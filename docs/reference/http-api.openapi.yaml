@@ -20,6 +20,10 @@ paths:
           in: query
           description: Selects the shard of all records in the body. Without it, they go to shard 0.
           schema: {type: string, maxLength: 65535}
+        - name: Idempotency-Key
+          in: header
+          description: Message ID of the whole body. A repeat with the same key parameter is not stored while the shard remembers the ID.
+          schema: {type: string, minLength: 1, maxLength: 255}
       requestBody:
         content:
           application/x-ndjson:
@@ -128,6 +132,7 @@ components:
         shard: {type: integer}
         offset: {type: integer, format: int64, description: Offset of the first record.}
         count: {type: integer, description: Number of records.}
+        duplicate: {type: boolean, description: Present if nothing was stored because of Idempotency-Key. The offset is then that of the original.}
     Page:
       type: object
       required: [records, next, end]

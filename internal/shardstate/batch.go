@@ -26,6 +26,11 @@ type Change struct {
 	Deleted bool
 }
 
+// IsMessageID reports whether c belongs to the message IDs. Its Version is then the offset of a record.
+func (c Change) IsMessageID() bool {
+	return c.Table == TableMessageIDs || c.Table == TableMessageIDAges
+}
+
 // Input is the context that a store supplies to a command.
 type Input struct {
 	Next       uint64 // the shard's next offset

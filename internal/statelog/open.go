@@ -28,7 +28,9 @@ type Config struct {
 	Memory shardstate.Reserver
 	// Pinner, if set, accounts for the state that a snapshot is writing.
 	Pinner shardstate.Pinner
-	Log    *slog.Logger
+	// OnRecover, if set, receives each record that Open restores to Records.
+	OnRecover func(seglog.Record)
+	Log       *slog.Logger
 }
 
 // Open recovers a shard's state, and restores the records that the shard's log lost in a crash. For a shard without
@@ -94,7 +96,13 @@ func (l *Log) redo(records []seglog.Record) error {
 	if err != nil {
 		return err
 	}
-	return l.cfg.Records.AppendLogged(records)
+	if err := l.cfg.Records.AppendLogged(records); err != nil || l.cfg.OnRecover == nil {
+		return err
+	}
+	for _, r := range records {
+		l.cfg.OnRecover(r)
+	}
+	return nil
 }
 
 func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -34,6 +35,12 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 	}
 	if err := a.Capabilities.Require(capability.ShardState); err != nil {
 		return admin.ImportResult{}, adminError(err)
+	}
+	if disabled := a.Capabilities.Require(capability.MessageIDs); disabled != nil {
+		changes, _ := shardstate.ParseChanges(entries) // the shard rejects malformed entries
+		if slices.ContainsFunc(changes, shardstate.Change.IsMessageID) {
+			return admin.ImportResult{}, adminError(disabled)
+		}
 	}
 	req.Records = entries
 	resp, err := a.dispatch(ctx, req)

@@ -27,6 +27,7 @@ type upload struct {
 	body       io.Reader
 	length     int64 // size of the body in bytes, or -1 if it is unknown
 	splitLines bool  // whether each line is a separate record (NDJSON)
+	messageID  []byte
 }
 
 // receipt is the position of a committed batch.
@@ -34,6 +35,8 @@ type receipt struct {
 	Shard  uint32 `json:"shard"`
 	Offset uint64 `json:"offset"`
 	Count  uint32 `json:"count"`
+	// Duplicate is set if the batch was not stored again, because the shard knew its Idempotency-Key.
+	Duplicate bool `json:"duplicate,omitempty"`
 }
 
 func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Values) error {
@@ -53,6 +56,10 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	if len(key) > maxKeyBytes {
 		return invalid("the key exceeds the limit of %d bytes", maxKeyBytes)
 	}
+	id, err := idempotencyKey(r.Header)
+	if err != nil {
+		return err
+	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
 	req, err := h.openRequest(ctx, abort, r, auth.StreamPublish)
@@ -61,7 +68,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	}
 	defer req.close()
 	req.Interrupt = func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }
-	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, splitLines: mediaType == "application/x-ndjson"}, key)
+	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, splitLines: mediaType == "application/x-ndjson", messageID: id}, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
@@ -77,7 +84,7 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	if err != nil {
 		return result, err
 	}
-	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}}
+	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}, MessageID: u.messageID}
 	var place stream.Place
 	var received time.Time
 	err = req.Receive(uint32(size), func() (err error) {
@@ -97,6 +104,7 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	}
 	result = receipt{Shard: wire.ShardOf(key, p.Keyed, p.Pin.Shards, p.Pin.Routing), Count: p.Records.Count}
 	result.Offset, err = req.Commit(p, place, received)
+	result.Duplicate = p.Duplicate
 	return result, err
 }
 

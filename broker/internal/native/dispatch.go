@@ -19,7 +19,7 @@ var (
 	features = wire.ClusterFeatures | wire.IdempotentFeatures | wire.FeaturePublishPipeline | wire.FeatureStreamPublishWindow |
 		wire.FeatureAckOnCommit | wire.FeatureSubscribeQueue | wire.FeatureCacheShards | wire.FeatureCacheWatch | wire.FeatureCacheWatchRetained
 	featuresHi = wire.FeatureHiStreamDeleted | wire.FeatureHiPublishWidth | wire.FeatureHiExplicitShard | wire.FeatureHiResharding |
-		wire.FeatureHiMultiplex | wire.FeatureHiFollow
+		wire.FeatureHiMultiplex | wire.FeatureHiFollow | wire.FeatureHiMessageIDs
 )
 
 func init() {

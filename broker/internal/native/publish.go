@@ -140,7 +140,7 @@ func (s *session) shedFrame(h wire.Header, reason metrics.ShedReason) error {
 // done responds to a publish and frees it, without blocking. It is called once, on commit or rejection.
 func (p *publish) done(r stream.Result) {
 	svc := p.session.svc
-	svc.CountPublish(p.Records, r.Err)
+	svc.CountResult(p.Records, &r)
 	if p.form != ackNone {
 		p.acknowledge(r)
 		svc.Metrics.Publish.Ack.Observe(time.Since(p.received).Seconds())
@@ -163,7 +163,7 @@ func (p *publish) acknowledge(r stream.Result) {
 	if p.form == ackBinary {
 		p.ack = wire.Ack{RequestID: p.id, OK: r.Err == nil}
 		if r.Err == nil {
-			p.ack.HasOffset, p.ack.Offset = withOffset, r.Offset
+			p.ack.HasOffset, p.ack.Offset, p.ack.Duplicates = withOffset, r.Offset, r.Duplicates
 			if o := r.Owner; o != nil && s.Offer.Flags.Has(wire.FlagAckOwner) {
 				p.ack.HasOwner, p.ack.OwnerNode, p.ack.OwnerAddr, p.ack.Generation = true, o.NodeID, o.Addr, o.Generation
 			}

@@ -21,8 +21,8 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 }
 
 // prepareMetadata validates the keys and headers of a publish, and adds its routing key and publisher to the records'
-// metadata. If the metadata cannot be stored, a publish with headers is rejected. A publish with only keys is accepted
-// without its keys, because such publishes were valid before brokers stored keys.
+// metadata. If the metadata cannot be stored, a publish with headers or message IDs is rejected. A publish with only keys
+// is accepted without its keys, because such publishes were valid before brokers stored keys.
 func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
 	// Storing metadata prevents a downgrade, so a key that an older client sends only for routing must not enable it.
@@ -33,11 +33,11 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 	if len(r.Meta) == 0 && !s.RecordPublishers {
 		return nil
 	}
-	switch err := r.CheckMetadata(); {
+	switch err := r.CheckPublishMetadata(); {
 	case err == nil:
 	case !errors.Is(err, wire.ErrMetadataLimit):
 		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
-	case r.Meta.HasHeaders():
+	case r.Meta.HasHeaders() || r.Meta.HasIDs():
 		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
 	default:
 		r.Meta = nil
@@ -47,7 +47,7 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 		return nil
 	}
 	if err := s.requireMetadata(); err != nil {
-		if r.Meta.HasHeaders() {
+		if r.Meta.HasHeaders() || r.Meta.HasIDs() {
 			return stream.MetadataError(wire.CodeFeatureNotEnabled, err.Error())
 		}
 		r.Meta = nil

@@ -27,6 +27,10 @@ func (p Pin) Fits(st *stream.Stream) bool {
 type Publish struct {
 	stream.Publish
 	Pin Pin
+	// MessageID, if not empty, deduplicates the batch as a whole. Records must then have no metadata.
+	MessageID []byte
+	// Duplicate is set by Session.Commit if nothing was stored because the shard knew MessageID.
+	Duplicate bool
 
 	cost int64 // bytes charged to each budget below that is not nil
 
@@ -65,6 +69,9 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	}
 	r, e := s.publishRoute(tenant, namespace, name)
 	if e != nil {
+		return nil, e
+	}
+	if e := s.svc.prepareIDs(p); e != nil {
 		return nil, e
 	}
 	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.StoreKeys, s.principal.Subject); e != nil {
@@ -137,13 +144,14 @@ func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (ui
 	result := make(chan stream.Result, 1)
 	p.Done = func(r stream.Result) {
 		s.svc.Metrics.Publish.Ack.Observe(time.Since(received).Seconds())
-		s.svc.CountPublish(p.Records, r.Err)
+		s.svc.CountResult(p.Records, &r)
 		p.Release()
 		result <- r
 	}
 	place.Publish(&p.Publish)
 	select {
 	case r := <-result:
+		r.Offset, p.Duplicate = r.Duplicates.Decode().Locate(r.Offset, 0)
 		return r.Offset, r.Err
 	case <-s.conn.ctx.Done():
 		return 0, Errorf(wire.CodeUnacknowledged, "the request ended before the commit")

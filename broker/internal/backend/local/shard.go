@@ -140,7 +140,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 			journal.detach()
 			k.Health.InventoryUpdated(b.cfg.RecordClosed(listed))
 		})
-		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health, b.cfg.StateMemory}, e, i, k, copied, cfg.StateMemory)
+		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health, b.cfg.StateMemory}, e, i, k, copied, cfg.StateMemory, h.OnRecover)
 	})
 	if err != nil {
 		cfg.StateMemory.Close()

@@ -67,9 +67,11 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 
 // withState opens the shard's state log and combines it with the record log. If that fails, it closes the record log.
 // If copied is not nil, it is the stored state.
-func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Shard, copied *copiedState, memory *statemem.Account) (stream.Log, error) {
+func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Shard, copied *copiedState, memory *statemem.Account,
+	onRecover func(seglog.Record),
+) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, k.Segments)
-	cfg.Memory, cfg.Pinner = memory.ReserveLoad, memory
+	cfg.Memory, cfg.Pinner, cfg.OnRecover = memory.ReserveLoad, memory, onRecover
 	l := &statefulLog{spaceCheckedLog: log, changes: &k.changes, detach: detach}
 	switch {
 	case err != nil:

@@ -27,6 +27,7 @@ type input struct {
 	keyed     bool
 	headers   []client.Header
 	separator string // if set, splits each record into key and payload at its first occurrence
+	id        string // if set, the message ID of the first record; see numberIDs
 }
 
 // inputRecord is a record and its position in the input, for error messages.
@@ -38,6 +39,9 @@ type inputRecord struct {
 
 // forEachRecord passes every record to the yield callback, which may retain it, until the input ends or a call fails.
 func (in *input) forEachRecord(yield func(inputRecord) error) error {
+	if in.id != "" {
+		yield = numberIDs(in.id, yield)
+	}
 	for i, arg := range in.args {
 		if err := in.emit([]byte(arg), fmt.Sprintf("record argument %d", i+1), yield); err != nil {
 			return err
@@ -53,6 +57,20 @@ func (in *input) forEachRecord(yield func(inputRecord) error) error {
 		}
 	}
 	return nil
+}
+
+// maxIDPrefix is the longest --id. It leaves space for the record's number.
+const maxIDPrefix = client.MaxMessageID - len("#9223372036854775807")
+
+// numberIDs gives the first record the message ID id, and the following ones id#2, id#3 and so on.
+func numberIDs(id string, yield func(inputRecord) error) func(inputRecord) error {
+	n := 0
+	return func(r inputRecord) error {
+		if n, r.ID = n+1, id; n > 1 {
+			r.ID = fmt.Sprintf("%s#%d", id, n)
+		}
+		return yield(r)
+	}
 }
 
 func (in *input) readFile(name string, yield func(inputRecord) error) error {

@@ -31,6 +31,10 @@ Without RECORD arguments or --file, each line of standard input is one record. T
 acknowledge every record, unless you pass --unacked. It stops at the first failure and names its line. All earlier
 lines are stored. If that line is not stored, neither is any later line for the same shard.
 
+With --id, repeating the command does not store its records twice. The first record has the given message ID, and the
+following ones ID#2, ID#3 and so on, so the same input resumes after an interruption. A shard remembers an ID for 15
+minutes, up to 500,000 IDs. Payloads are not compared: use a new ID for different input.
+
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
 Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the input are ignored, unless you pass
@@ -41,6 +45,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   felix pub images --file cat.png --whole             # one record per file
   felix pub orders --key customer-7 '{"n":1}'         # the key chooses the shard
   felix pub orders --header trace=4bf9 hello
+  felix pub orders --id order-1042 '{"n":1}'          # safe to repeat
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}
@@ -52,6 +57,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.BoolVar(&o.exact, "exact", false, "split at LF only and keep all other bytes and all empty lines")
 	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
 	f.StringVar(&key, "key", "", "routing key for all records")
+	f.StringVar(&o.id, "id", "", "message ID; records that were recently published with it are not stored again")
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
@@ -68,6 +74,9 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		o.key, o.keyed = []byte(key), cmd.Flags().Changed("key")
 		if o.headers, err = parseHeaders(*headers); err != nil {
 			return err
+		}
+		if cmd.Flags().Changed("id") && (o.id == "" || len(o.id) > maxIDPrefix) {
+			return usagef("--id must have 1 to %d bytes", maxIDPrefix)
 		}
 		o.stdin = a.env.Stdin
 		if err := o.validate(); err != nil {

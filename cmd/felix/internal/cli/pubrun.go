@@ -27,6 +27,7 @@ type pubRun struct {
 	// The collectAcks goroutine writes the remaining fields. Read them only after the wait method returns.
 	acked                int
 	bytes                uint64 // payload bytes of the acknowledged records
+	duplicates           int    // acknowledged records that were not stored again
 	failed               int
 	firstErr             error // error of the first record that failed
 	firstErrLocation     string
@@ -140,6 +141,9 @@ func (t *pubRun) collectAcks() {
 		}
 		t.bytes += uint64(p.bytes)
 		t.progress.Add(1)
+		if receipt.Duplicate {
+			t.duplicates++
+		}
 		if !receipt.HasOffset {
 			continue
 		}
@@ -177,6 +181,9 @@ func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
 		fmt.Fprintf(&b, ", offset %d", t.minOffset)
 	default:
 		fmt.Fprintf(&b, ", offsets %d to %d", t.minOffset, t.maxOffset)
+	}
+	if t.duplicates > 0 {
+		fmt.Fprintf(&b, ", %s not stored again", term.Plural(t.duplicates, "duplicate"))
 	}
 	if took >= time.Second && t.acked > 1 {
 		fmt.Fprintf(&b, ", %.0f records/s", float64(t.acked)/took.Seconds())

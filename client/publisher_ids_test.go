@@ -1,0 +1,44 @@
+package client
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/fakebroker"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestMessageIDsFailAtAnEarlierBroker(t *testing.T) {
+	b := startBroker(t, fakebroker.Config{})
+	c := dial(t, configFor(b))
+	for i, cfg := range []PublisherConfig{{}, {Idempotent: true}, {AtLeastOnce: true}} {
+		p := newPublisher(t, c, demo, cfg)
+		withID, err := p.Publish(t.Context(), Message{ID: "a"})
+		testkit.Must(t, err)
+		without, err := p.Publish(t.Context(), Message{})
+		testkit.Must(t, err)
+		if _, err := withID.Wait(t.Context()); !isA[*UnsupportedError](err) || errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("%+v: %v", cfg, err)
+		}
+		if r, err := without.Wait(t.Context()); err != nil || r.Offset != uint64(i) {
+			t.Errorf("%+v: the next record: %+v, %v", cfg, r, err)
+		}
+	}
+	records, done := wire.RecordsOf(nil), make(chan error, 1)
+	records.Meta = records.Meta.Append(1, wire.Attributes{ID: []byte("a")})
+	newForwarder(t, c).Send(&Forward{Records: records, Done: func(_ uint64, err error) { done <- err }})
+	if err := <-done; !isA[*UnsupportedError](err) {
+		t.Errorf("forwarded: %v", err)
+	}
+}
+
+func TestMessageIDLimits(t *testing.T) {
+	for _, m := range []Message{{ID: strings.Repeat("x", MaxMessageID+1)}, {ID: "a", Payload: make([]byte, wire.MaxRecordsWithMetadata)}} {
+		_, err := new(Publisher).Publish(t.Context(), m)
+		if e, ok := errors.AsType[*Error](err); !ok || e.Code != wire.CodeLimitExceeded {
+			t.Errorf("ID of %d bytes: %v", len(m.ID), err)
+		}
+	}
+}
