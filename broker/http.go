@@ -2,9 +2,12 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/http"
+	"slices"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/httpapi"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
@@ -40,6 +43,11 @@ func (b *Broker) HTTPURL() string {
 		return "http://" + dialAddr(b.HTTPAddr())
 	}
 	return "https://" + dialAddr(b.HTTPAddr())
+}
+
+// readyForHTTP is the result of the readiness probe.
+func (b *Broker) readyForHTTP() bool {
+	return !slices.ContainsFunc(b.readiness(context.Background()), func(c admin.Check) bool { return !c.Ready })
 }
 
 // dataAPI returns the HTTP data API handler for the admin port. It rejects requests while the broker is not serving.

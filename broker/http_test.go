@@ -95,7 +95,7 @@ func TestHTTPAcrossLeaderChangesAndAddedShards(t *testing.T) {
 				s.expect(t, published-12, published)
 			}
 		}
-		if id := sources[0].id; strings.Count(id, ",") != 2 || strings.HasSuffix(id, ",") {
+		if id := sources[0].id; strings.Count(id, ",") != 2 || strings.HasSuffix(offsetsOf(id), ",") {
 			t.Errorf("the id %q does not cover the added shards", id)
 		}
 		(&eventSource{c: c.Cluster, at: c.a, id: firstID}).expect(t, 12, published)

@@ -183,7 +183,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokenVerifier(b.verifier), b.streams, b.engine
 	cfg.SessionSecret = server.SecretOf(b.cert, b.publicCert)
-	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
+	cfg.Describe, cfg.Watch, cfg.Ready = b.describe, b.streams.Watch, b.readyForHTTP
 	cfg.Inspector, cfg.Capabilities = b.api, b.capabilities
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {

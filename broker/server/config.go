@@ -69,6 +69,8 @@ type Config struct {
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
+	// Ready, if set, reports whether the health checks of the HTTP listener succeed. They also fail during a shutdown.
+	Ready func() bool
 	// Inspector serves shard_inspect and subscriptions_list. If it is nil, these requests are not advertised.
 	Inspector Inspector
 	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.

@@ -57,7 +57,8 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 		return nil
 	}
 	cfg := &httpapi.ListenerConfig{
-		Addr: h.Listen, Network: s.cfg.Network, Handler: s.httpHandler, AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
+		Addr: h.Listen, Network: s.cfg.Network, Handler: httpapi.WithHealthChecks(s.ready, s.httpHandler),
+		AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
 		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.cfg.Log,
 	}
 	if !h.Plaintext {
@@ -74,6 +75,8 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 	})
 	return nil
 }
+
+func (s *Server) ready() bool { return !s.svc.Draining() && (s.cfg.Ready == nil || s.cfg.Ready()) }
 
 func (s *Server) admitHTTP(ctx context.Context, remote net.Addr) error {
 	ctx, err := s.connLimiter.admit(ctx, remote)

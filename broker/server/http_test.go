@@ -16,6 +16,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -418,4 +419,40 @@ func TestHTTPResumesFromAnIDWithUnknownShards(t *testing.T) {
 	(<-watches)(grown)
 	c.want("", "added", "1,2,7")
 	testkit.Must(t, c.Close())
+}
+
+func TestHTTPRecognizesLineDelimitedJSON(t *testing.T) {
+	t.Parallel()
+	f := startHTTPFixture(t, "plain", egress.Config{})
+	f.memory("s", 1, nil)
+	post := func(contentType, body string, status int, want string) {
+		t.Helper()
+		f.check("POST s/records", strings.NewReader(body), status, want, "Content-Type:"+contentType)
+	}
+	const lines = "{\"n\":1}\r\n{\"n\":2}\r\n"
+	for _, contentType := range []string{
+		"application/x-ndjson", "application/ndjson", "Application/JSONL", "application/x-jsonlines", "application/jsonlines",
+		"application/x-json-stream", "application/stream+json", "application/x-ndjson; charset", "application/x-ndjson, application/x-ndjson",
+	} {
+		post(contentType, lines, 200, `"count":2`)
+	}
+	post("application/json; charset=utf-8", lines, 415, "application/x-ndjson")
+	post("application/json-seq", "\x1e{}\n", 415, "application/x-ndjson")
+	post("application/json", "[\n{}\n]\n", 200, `"offset":18,"count":1`)
+	post("application/octet-stream", lines, 200, `"count":1`)
+}
+
+// During an upgrade, an EventSource can reconnect to a broker that would reject a tag.
+func TestHTTPEventIDsHaveTagsOnlyOnceFinalized(t *testing.T) {
+	t.Parallel()
+	gate := capability.NewGate(capability.Latest)
+	gate.Advance(capability.Implicit)
+	f := startHTTPFixture(t, "plain", egress.Config{}, func(c *Config) { c.Capabilities = gate })
+	st := f.memory("s", 1, nil)
+	st.GroupIncarnation, st.FirstOffsets = "test", []uint64{0}
+	f.post("a")
+	f.events("?from=earliest", "0").want("", "a", "1")
+	gate.Advance(capability.Latest)
+	f.post("b")
+	f.events("?from=earliest&lastEventId=0", "1@vjbcmrsh", "Last-Event-ID:1").want("", "b", "2@vjbcmrsh")
 }

@@ -1,5 +1,10 @@
 package stream
 
+import "strings"
+
+// RestoredPrefix begins the Identity.Incarnation of a stream that was restored from a backup.
+const RestoredPrefix = "restored@"
+
 // Identity distinguishes a shard from the same shard of another stream that had the same name. All brokers and relays
 // that serve the shard report the same Identity.
 type Identity struct {
@@ -8,6 +13,9 @@ type Identity struct {
 	// First is the offset of the shard's first record. No control record precedes it.
 	First uint64
 }
+
+// Restored reports whether the stream was restored from a backup, which preserves the offsets of the original records.
+func (id Identity) Restored() bool { return strings.HasPrefix(id.Incarnation, RestoredPrefix) }
 
 // Identifier is a Place that learns its Identity from another broker.
 type Identifier interface {

@@ -2,7 +2,7 @@ openapi: 3.0.3
 info:
   title: Felix HTTP data API
   version: v1
-  description: Publish, read and subscribe on any broker or relay. http-api.md describes the behaviour in detail.
+  description: Publish, read, subscribe and use caches on any broker or relay. http-api.md describes the behaviour in detail.
 servers:
   - url: http://127.0.0.1:5080
     description: felix serve --dev --http :5080
@@ -20,6 +20,10 @@ paths:
           in: query
           description: Selects the shard of all records in the body. Without it, they go to shard 0.
           schema: {type: string, maxLength: 65535}
+        - name: Felix-Headers
+          in: header
+          description: Headers of all records in the body, as comma-separated NAME=VALUE pairs that are percent-encoded.
+          schema: {type: string, example: "trace=4bf92f35, raw=%00%FF"}
         - name: Idempotency-Key
           in: header
           description: Message ID of the whole body. A repeat with the same key parameter is not stored while the shard remembers the ID.
@@ -53,6 +57,10 @@ paths:
           in: query
           description: earliest, latest or an offset.
           schema: {type: string, default: earliest}
+        - name: since
+          in: query
+          description: Starts at the first record that was appended at or after this time. Cannot be combined with from.
+          schema: {type: string, format: date-time}
         - name: limit
           in: query
           description: Maximum number of records. A page also ends at 1 MiB.
@@ -86,20 +94,122 @@ paths:
           in: query
           description: With text, an event's data is the payload. With json, it is a Record.
           schema: {type: string, enum: [text, json], default: text}
-        - name: Last-Event-ID
-          in: header
-          description: Resumes after this event and overrides from.
-          schema: {type: string, example: "42,0,17"}
+        - $ref: "#/components/parameters/LastEventIDQuery"
+        - $ref: "#/components/parameters/LastEventID"
       responses:
         "200":
           description: >-
             Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap)
-            and end (an Error). An id lists the next offset of each shard. If the Accept header names text/event-stream,
+            and end (an Error). An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
             a retryable error also has this status, with an end event.
           content:
             text/event-stream:
               schema: {type: string}
-              example: "data: hello\nid: 42,0,17\n\n"
+              example: "data: hello\nid: 42,0,17@kqdmtbsh\n\n"
+        default:
+          $ref: "#/components/responses/Error"
+  /v1/caches/{tenant}/{namespace}/{cache}/value:
+    get:
+      operationId: getValue
+      summary: Read a key
+      security: [{bearer: []}, {query: []}, {cookie: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Cache"
+        - $ref: "#/components/parameters/Key"
+      responses:
+        "200":
+          description: The value. An absent key has status 404 with the reason key_not_found.
+          headers:
+            ETag: {description: The version in quotes., schema: {type: string}}
+            Felix-Expires-At: {description: Set if the value has a TTL., schema: {type: string, format: date-time}}
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        default:
+          $ref: "#/components/responses/Error"
+    put:
+      operationId: putValue
+      summary: Set a key
+      security: [{bearer: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Cache"
+        - $ref: "#/components/parameters/Key"
+        - name: ttl
+          in: query
+          description: Time to live, at least 1ms. Without it, the value does not expire.
+          schema: {type: string, example: 30s}
+        - $ref: "#/components/parameters/IfMatch"
+        - name: If-None-Match
+          in: header
+          description: Writes only if the key is absent.
+          schema: {type: string, enum: ["*"]}
+      requestBody:
+        content:
+          "*/*":
+            schema: {type: string, format: binary, description: The value.}
+      responses:
+        "200":
+          description: The value is committed.
+          headers:
+            ETag: {description: The version in quotes., schema: {type: string}}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PutResult"}
+        default:
+          $ref: "#/components/responses/Error"
+    delete:
+      operationId: deleteValue
+      summary: Remove a key
+      security: [{bearer: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Cache"
+        - $ref: "#/components/parameters/Key"
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "200":
+          description: The key is now absent.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/DeleteResult"}
+        default:
+          $ref: "#/components/responses/Error"
+  /v1/caches/{tenant}/{namespace}/{cache}/events:
+    get:
+      operationId: watch
+      summary: Watch a cache with Server-Sent Events
+      security: [{bearer: []}, {query: []}, {cookie: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Cache"
+        - name: key
+          in: query
+          description: Watches one key. Cannot be combined with prefix.
+          schema: {type: string}
+        - name: prefix
+          in: query
+          description: Watches the keys with this prefix, in all shards. Defaults to all keys.
+          schema: {type: string}
+        - name: snapshot
+          in: query
+          description: Whether to begin with the current values.
+          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/LastEventIDQuery"
+        - $ref: "#/components/parameters/LastEventID"
+      responses:
+        "200":
+          description: >-
+            Events of the types start, message (a Change), reset (discard the keys of a shard, or of all shards if it names
+            none), synced (a shard's snapshot is complete) and end (an Error).
+          content:
+            text/event-stream:
+              schema: {type: string}
         default:
           $ref: "#/components/responses/Error"
 components:
@@ -111,11 +221,28 @@ components:
     Tenant: {name: tenant, in: path, required: true, schema: {type: string}}
     Namespace: {name: namespace, in: path, required: true, schema: {type: string}}
     Stream: {name: stream, in: path, required: true, schema: {type: string}}
+    Cache: {name: cache, in: path, required: true, schema: {type: string}}
+    Key: {name: key, in: query, required: true, description: UTF-8 of at most 4096 bytes., schema: {type: string}}
+    IfMatch:
+      name: If-Match
+      in: header
+      description: Writes only if the key has this version.
+      schema: {type: string, example: '"42"'}
+    LastEventIDQuery:
+      name: lastEventId
+      in: query
+      description: Like the Last-Event-ID header, which takes precedence.
+      schema: {type: string}
+    LastEventID:
+      name: Last-Event-ID
+      in: header
+      description: Resumes after this event, instead of at the position that other parameters specify.
+      schema: {type: string, example: "42,0,17@kqdmtbsh"}
   responses:
     Error:
       description: >-
         400, 405 or 415 for an invalid request, 401 for an invalid token, 403 for a missing permission, 404 for an unknown
-        stream, 413 for an oversized body, 416 for an offset out of range, 429 for a limit, 503 for a temporary failure,
+        stream, cache or key, 412 for a failed condition, 413 for an oversized body or key, 416 for an offset out of range, 429 for a limit, 503 for a temporary failure,
         and 500 for a permanent failure or an unknown outcome.
       headers:
         Retry-After:
@@ -167,6 +294,29 @@ components:
         shard: {type: integer}
         from: {type: integer, format: int64, description: First offset that is no longer retained.}
         to: {type: integer, format: int64, description: Offset at which delivery continues.}
+        reason: {type: string, enum: [recreated, truncated], description: Set if the offsets were not simply removed.}
+    PutResult:
+      type: object
+      required: [version]
+      properties:
+        version: {type: integer, format: int64}
+    DeleteResult:
+      type: object
+      required: [deleted]
+      properties:
+        deleted: {type: boolean, description: Whether the key existed.}
+    Change:
+      type: object
+      description: A put, whose value appears as text or as base64, or a delete.
+      required: [shard, key, version]
+      properties:
+        shard: {type: integer}
+        key: {type: string}
+        version: {type: integer, format: int64, description: Offset of the change in its shard's log.}
+        deleted: {type: boolean, description: Set if the key was deleted or has expired.}
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+        expires_at: {type: string, format: date-time}
     Error:
       type: object
       required: [code, message, retry]

@@ -12,7 +12,8 @@ async function startNginx(sandbox, preferred, others) {
   const servers = [preferred.http, ...others.map((broker) => `${broker.http} backup`)];
   const blankPage = 'location / { default_type text/html; return 200 "<!doctype html>"; }';
   const [, documented] = /```nginx\n([^`]*)```/.exec(readFileSync(join(root, "docs/guides/http-proxies.md"), "utf8"));
-  const site = documented.replace(/server \S+;/g, () => `server ${servers.shift()};`).replace(/listen .*/, `listen ${address}; ${blankPage}`);
+  const site = documented.replace(/server \S+;/g, () => `server ${servers.shift()};`).replace(/listen 443(.*?);/, `listen ${address}$1; ${blankPage}`).replaceAll("/etc/nginx", sandbox.dir);
+  sandbox.run("openssl", ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=nginx", "-keyout", "tls.key", "-out", "tls.crt"]);
   writeFileSync(
     join(sandbox.dir, "nginx.conf"),
     `daemon off;
@@ -26,8 +27,8 @@ async function startNginx(sandbox, preferred, others) {
     }`,
   );
   const nginx = sandbox.start(which("nginx", "/usr/sbin"), ["-p", sandbox.dir, "-c", "nginx.conf", "-e", "stderr"]);
-  await eventually(() => fetch(`http://${address}/`, { method: "HEAD" }).catch(() => assert.fail(nginx.output)));
-  return `http://${address}/`;
+  await eventually(() => fetch(`http://${address}/`, { method: "HEAD" }).catch(() => assert.fail(nginx.output))); // any status will do
+  return `https://${address}/`;
 }
 
 describe("three-broker cluster", () => {
@@ -71,6 +72,15 @@ describe("three-broker cluster", () => {
     assert.doesNotMatch(subs("--local"), /images/);
     assert.equal(subs("--broker", owner, "--end", id), `ended subscription ${owner}/${id}`);
     await Promise.all(subscribers.map((child) => child.stop()));
+  });
+
+  test("a page holds more than six event streams through nginx", async (t) => {
+    const token = sandbox.run(felix, ["token", "mint", "--key", "cluster/key.pem", "--tenant", "dev", "--subscribe", "orders"]);
+    const page = await open(t, browser, await startNginx(sandbox, brokers[0], brokers.slice(1)));
+    await page.evaluate((token) => {
+      window.sources = Array.from({ length: 10 }, () => new EventSource(`/v1/streams/dev/default/orders/events?access_token=${token}`));
+    }, token);
+    await page.waitForFunction(() => window.sources.every((source) => source.readyState === EventSource.OPEN));
   });
 
   test("EventSource receives every record once through nginx across a leader kill", async (t) => {

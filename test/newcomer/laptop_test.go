@@ -42,8 +42,8 @@ var expectedOutput = map[string][][]string{
 		{`HTTP +http://127\.0\.0\.1:5080`},
 		{`\{"shard":0,"offset":0,"count":1\}\n\{"shard":0,"offset":1,"count":2\}`},
 		{`"payload":"hello"\},\{.*\}\],"next":2,"end":3\}`},
-		{`id: 0\n\ndata: hello\nid: 1\n\ndata: \{"n":1\}\nid: 2\n\n`},
-		{`"shards":1\}\nid: 2\n\ndata: \{"n":2\}\nid: 3\n\n`},
+		{`id: 0@\w+\n\ndata: hello\nid: 1@\w+\n\ndata: \{"n":1\}\nid: 2@\w+\n\n`},
+		{`"shards":1\}\nid: 2@\w+\n\ndata: \{"n":2\}\nid: 3@\w+\n\n`},
 	},
 	"docs/start/python-client.md": {
 		devBrokerOutput,

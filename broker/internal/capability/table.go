@@ -35,6 +35,7 @@ const (
 	RecordMetadata
 	Rebalancing
 	MessageIDs
+	EventTags
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -55,6 +56,7 @@ var table = [...]struct {
 	RecordMetadata:  {"record keys, headers and publishers", 6},
 	Rebalancing:     {"rebalancing, pins and added groups", 7},
 	MessageIDs:      {"message IDs", 7},
+	EventTags:       {"incarnation tags in HTTP event ids", 7},
 	Test:            {"the test capability", testVersion},
 }
 

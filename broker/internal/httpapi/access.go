@@ -29,29 +29,47 @@ type request struct {
 	service.Session
 	conn   *service.Conn
 	name   stream.Name
-	source service.Source // the stream to read from; unset for a publish
+	target wire.Target
+	source service.Source // the target to read from; unset for a write
 }
 
-// openRequest authenticates and authorizes a request. abort must cancel ctx. The caller must close the result.
-func (h *handler) openRequest(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (_ *request, err error) {
+// openRequest authenticates a request for a stream and authorizes the action. abort must cancel ctx. The caller must
+// close the result.
+func (h *handler) openRequest(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (*request, error) {
+	return h.openTarget(ctx, abort, r, action, streamTarget(r))
+}
+
+func streamTarget(r *http.Request) wire.Target {
+	return wire.Target{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Name: r.PathValue("stream")}
+}
+
+func isRead(action auth.Action) bool {
+	return action == auth.StreamSubscribe || action == auth.CacheRead
+}
+
+// openTarget is like openRequest for a stream or for keys of a cache.
+func (h *handler) openTarget(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action, target wire.Target) (_ *request, err error) {
 	principal, _ := r.Context().Value(principalKey{}).(*auth.Principal)
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	subscribeOnly := false
 	if token = strings.TrimSpace(token); !strings.EqualFold(scheme, "Bearer") {
 		// Accept a cookie or query token only for reads, so that another site cannot publish with the user's cookie.
-		if token, subscribeOnly = "", action == auth.StreamSubscribe && principal == nil; subscribeOnly {
+		if token, subscribeOnly = "", isRead(action) && principal == nil; subscribeOnly {
 			token = browserToken(r)
 		}
 	}
 	if token == "" && principal == nil {
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
-	req := &request{name: stream.Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}}
+	req := &request{target: target, name: stream.Name{Tenant: target.Tenant, Namespace: target.Namespace, Stream: target.Name}}
 	if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, &requestTransport{ctx.Done(), abort}); err != nil {
 		return nil, err
 	}
 	req.Session = req.conn.NewSession()
 	req.StoreKeys = true
+	if target.Cache {
+		req.Offer = cacheOffer
+	}
 	e := req.authorize(principal, token, action)
 	if e == nil && subscribeOnly {
 		e = req.requireSubscribeOnly()
@@ -82,20 +100,24 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 	}
 	switch {
 	case e != nil:
-	case action == auth.StreamSubscribe:
-		r.source, e = r.OpenSource(service.StreamTarget(r.name))
-	default: // authorize a publish now, to reject it before its body is read
-		_, e = r.Authorize(action, service.StreamTarget(r.name))
+	case isRead(action):
+		r.source, e = r.OpenSource(r.target)
+	default: // authorize a write now, to reject it before its body is read
+		_, e = r.Authorize(action, r.target)
 	}
 	return e
 }
 
 // requireSubscribeOnly rejects a cookie or query token that grants more than subscribing, because proxies log URLs. An
-// external authorizer cannot list a token's permissions, so for its tokens only this stream is checked.
+// external authorizer cannot list a token's permissions, so for its tokens only this stream or cache is checked.
 func (r *request) requireSubscribeOnly() *stream.Error {
-	only := r.Principal().GrantsOnly(auth.StreamSubscribe)
-	for _, action := range []auth.Action{auth.StreamPublish, auth.StreamManage} {
-		if _, e := r.Authorize(action, service.StreamTarget(r.name)); e == nil {
+	only := r.Principal().GrantsOnly(auth.StreamSubscribe) || r.Principal().GrantsOnly(auth.CacheRead)
+	writes := []auth.Action{auth.StreamPublish, auth.StreamManage}
+	if r.target.Cache {
+		writes = []auth.Action{auth.CacheWrite, auth.CacheManage}
+	}
+	for _, action := range writes {
+		if _, e := r.Authorize(action, r.target); e == nil {
 			only = false
 		} else if e.Code != wire.CodeForbidden {
 			return e

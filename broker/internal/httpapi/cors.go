@@ -42,11 +42,12 @@ func allowOrigins(origins []string, next http.Handler) http.Handler {
 			header.Set("Access-Control-Allow-Origin", anyOrigin)
 		}
 		if r.Method != http.MethodOptions {
+			header.Set("Access-Control-Expose-Headers", "ETag, Retry-After, "+expiresHeader)
 			next.ServeHTTP(w, r)
 			return
 		}
-		header.Set("Access-Control-Allow-Methods", "GET, POST")
-		header.Set("Access-Control-Allow-Headers", "Authorization, Cache-Control, Content-Type, Idempotency-Key, Last-Event-ID")
+		header.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
+		header.Set("Access-Control-Allow-Headers", "Authorization, Cache-Control, Content-Type, Idempotency-Key, Last-Event-ID, If-Match, If-None-Match, "+recordHeaders)
 		header.Set("Access-Control-Max-Age", "600")
 		w.WriteHeader(http.StatusNoContent)
 	})

@@ -1,17 +1,61 @@
 package httpapi
 
 import (
+	"crypto/sha256"
 	"strconv"
 	"strings"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 var earliest = wire.Start{Kind: wire.StartEarliest}
 
-// cursor is the next position in each shard. Its text form is the event id: the offsets, separated by commas. A shard
-// whose offset is empty or missing has not been read yet, and starts at its oldest record.
+const (
+	tagSeparator = "@"
+	// tagAlphabet has no digits, because shardWriter reads an offset by collecting the digits of an id line.
+	tagAlphabet = "bcdfghjkmnpqrstv"
+	tagLetters  = 8
+)
+
+// eventID is a position in one incarnation of a stream. Its text form is the cursor followed by the tag.
+type eventID struct {
+	cursor cursor
+	tag    string // a result of tagOf; empty if the incarnation is unknown
+}
+
+// tagOf returns tagSeparator and a digest of an incarnation, or "" if the incarnation is empty.
+func tagOf(incarnation string) string {
+	if incarnation == "" {
+		return ""
+	}
+	sum, tag := sha256.Sum256([]byte(incarnation)), []byte(tagSeparator)
+	for _, b := range sum[:tagLetters] {
+		tag = append(tag, tagAlphabet[int(b)%len(tagAlphabet)])
+	}
+	return string(tag)
+}
+
+func parseEventID(text string) (id eventID, ok bool) {
+	offsets, letters, tagged := strings.Cut(text, tagSeparator)
+	if tagged && (len(letters) != tagLetters || strings.Trim(letters, tagAlphabet) != "") {
+		return id, false
+	}
+	id.tag = text[len(offsets):]
+	id.cursor, ok = parseCursor(offsets)
+	return id, ok
+}
+
+// outdated reports whether the id is known to be from another incarnation than the current one.
+func (id eventID) outdated(current stream.Identity) bool {
+	return id.tag != "" && current.Incarnation != "" && id.tag != tagOf(current.Incarnation)
+}
+
+func (id eventID) append(dst []byte) []byte { return append(id.cursor.append(dst), id.tag...) }
+
+// cursor is the next position in each shard. Its text form is the offsets, separated by commas. A shard whose offset is
+// empty or missing has not been read yet, and starts at its oldest record.
 type cursor []wire.Start
 
 func parseCursor(id string) (c cursor, ok bool) {
@@ -51,16 +95,16 @@ func (c cursor) extend(n int, at wire.Start) cursor {
 }
 
 // parseFrom parses the "from" query parameter into the positions that it lists and the position of all other shards.
-func parseFrom(from string) (listed cursor, others wire.Start, err error) {
+func parseFrom(from string) (listed eventID, others wire.Start, err error) {
 	switch from {
 	case "latest":
-		return nil, wire.Start{}, nil
+		return listed, wire.Start{}, nil
 	case "earliest":
-		return nil, earliest, nil
+		return listed, earliest, nil
 	}
-	listed, ok := parseCursor(from)
+	listed, ok := parseEventID(from)
 	if !ok {
-		return nil, earliest, invalid("position %.32q: must be earliest, latest, an offset or an event id", from)
+		return eventID{}, earliest, invalid("position %.32q: must be earliest, latest, an offset or an event id", from)
 	}
 	return listed, earliest, nil
 }

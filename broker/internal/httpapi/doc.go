@@ -1,11 +1,12 @@
-// Package httpapi implements the HTTP data API: publishing, page reads and Server-Sent Events.
+// Package httpapi implements the HTTP data API: publishing, page reads, caches and Server-Sent Events.
 //
 // It parses requests and formats responses. Package service applies the tokens, permissions and limits.
 //
 // # Invariants
 //
-//   - A record's event is encoded once for all subscribers and ends with the shard's next offset as its id. A response
-//     that covers several shards adds the other shards' offsets while it copies the event.
+//   - A record's event is encoded once for all subscribers and ends with the shard's next offset and the stream's tag
+//     as its id. A response that covers several shards adds the other shards' offsets while it copies the event.
+//   - A response has records of one incarnation of its stream.
 //   - Events are written whole, one at a time, so every id describes exactly the records before it.
 //   - An EventSource never receives an error status for a retryable error, because it would stop reconnecting.
 //   - URLs and headers are not logged, because they contain tokens.

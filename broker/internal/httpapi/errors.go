@@ -27,11 +27,13 @@ var (
 		wire.CodeLimitExceeded:   http.StatusTooManyRequests,
 	}
 	statusByReason = map[string]int{
-		reasonTooLarge:      http.StatusRequestEntityTooLarge,
-		reasonMethod:        http.StatusMethodNotAllowed,
-		reasonEncoding:      http.StatusUnsupportedMediaType,
-		wire.CursorTooOld:   http.StatusRequestedRangeNotSatisfiable,
-		wire.CursorInFuture: http.StatusRequestedRangeNotSatisfiable,
+		reasonTooLarge:              http.StatusRequestEntityTooLarge,
+		wire.ReasonCacheKeyTooLarge: http.StatusRequestEntityTooLarge,
+		reasonConditionFailed:       http.StatusPreconditionFailed,
+		reasonMethod:                http.StatusMethodNotAllowed,
+		reasonEncoding:              http.StatusUnsupportedMediaType,
+		wire.CursorTooOld:           http.StatusRequestedRangeNotSatisfiable,
+		wire.CursorInFuture:         http.StatusRequestedRangeNotSatisfiable,
 	}
 )
 

@@ -20,17 +20,39 @@ const (
 	// reconnectDelay is the minimum reconnect delay sent to SSE clients. Jitter of up to the same length is added.
 	reconnectDelay = 500 * time.Millisecond
 	allShards      = -1
+	// lastEventIDParam replaces the Last-Event-ID header for clients that cannot set it, such as event-source-polyfill.
+	lastEventIDParam = "lastEventId"
 )
 
 // selection is a parsed request for events.
 type selection struct {
 	shard   int // a shard number, or allShards
 	asJSON  bool
-	from    cursor
-	others  wire.Start // start position of the shards that the cursor above does not list
-	resumed bool       // whether the cursor was taken from the Last-Event-ID header
-	// hasPosition reports whether the request lists offsets, as opposed to "earliest" or "latest".
-	hasPosition bool
+	keys    *wire.CacheFilter // the keys of a watch; nil for a stream
+	id      eventID           // the requested position; its cursor is nil for "earliest" and "latest"
+	others  wire.Start        // start position of the shards that id does not list
+	resumed bool              // whether a broker issued id, so that an unavailable position is a gap and not an error
+}
+
+func (s *selection) noun() string {
+	if s.keys != nil {
+		return "cache"
+	}
+	return "stream"
+}
+
+// permission returns the action that the request performs, and its target.
+func (s *selection) permission(r *http.Request) (auth.Action, wire.Target) {
+	if s.keys != nil {
+		return auth.CacheRead, (&wire.CacheScan{CacheRef: cacheRef(r), Filter: *s.keys}).Target()
+	}
+	return auth.StreamSubscribe, streamTarget(r)
+}
+
+// lastEventID returns the id after which a request resumes, or "". The header takes precedence, because EventSource
+// updates the header, but not the URL, when it reconnects.
+func lastEventID(r *http.Request, query url.Values) string {
+	return cmp.Or(r.Header.Get("Last-Event-ID"), query.Get(lastEventIDParam))
 }
 
 func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
@@ -41,30 +63,34 @@ func parseSelection(query url.Values, lastEventID string) (sel selection, err er
 	if sel.asJSON = format == "json"; !sel.asJSON && format != "text" {
 		return sel, invalid("format %.32q: must be text or json", format)
 	}
-	sel.resumed = lastEventID != ""
-	sel.from, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
-	sel.hasPosition = len(sel.from) > 0
-	if sel.shard != allShards && len(sel.from) > 1 {
-		return sel, invalid("the position has %d offsets, but the request is for one shard", len(sel.from))
+	sel.id, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
+	sel.resumed = lastEventID != "" || sel.id.tag != ""
+	if sel.shard != allShards && len(sel.id.cursor) > 1 {
+		return sel, invalid("the position has %d offsets, but the request is for one shard", len(sel.id.cursor))
 	}
 	return sel, err
 }
 
 func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Values) error {
-	sel, err := parseSelection(query, r.Header.Get("Last-Event-ID"))
+	sel, err := parseSelection(query, lastEventID(r, query))
 	if err != nil {
 		return err
 	}
-	err = h.streamEvents(w, r, sel)
+	return h.serveEvents(w, r, sel)
+}
+
+// serveEvents serves an event stream. It reports a retryable error to an EventSource as an "end" event.
+func (h *handler) serveEvents(w http.ResponseWriter, r *http.Request, sel selection) error {
+	err := h.streamEvents(w, r, sel)
 	if err == nil || !retryable(err) || !strings.Contains(r.Header.Get("Accept"), eventStreamType) {
 		return err
 	}
 	if !sel.resumed {
-		sel.from = nil
+		sel.id = eventID{}
 	}
 	setEventHeaders(w)
-	w.Header().Set("Connection", "close")                                                            // lets the client's next attempt reach another broker
-	_, _ = w.Write(appendNotice(retryField(classify(err).RetryAfter), "end", bodyOf(err), sel.from)) // fails only if the client has disconnected
+	w.Header().Set("Connection", "close")                                                          // lets the client's next attempt reach another broker
+	_, _ = w.Write(appendNotice(retryField(classify(err).RetryAfter), "end", bodyOf(err), sel.id)) // fails only if the client has disconnected
 	return nil
 }
 
@@ -75,7 +101,8 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	control := http.NewResponseController(w) // errors from control are ignored below: they mean that the connection is closed
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Now().Add(transferTimeout))
-	req, err := h.openRequest(ctx, abort, r, auth.StreamSubscribe)
+	action, target := sel.permission(r)
+	req, err := h.openTarget(ctx, abort, r, action, target)
 	if err != nil {
 		abort()
 		return err

@@ -16,24 +16,31 @@ type eventWriter struct {
 	sink  sink
 
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
-	cursor    cursor
+	eventID
 	shards    int  // number of shards in the response; a resumed cursor can list more
 	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 }
 
-// gap reports that the offsets in [From, To) are no longer retained.
+// Values of gap.Reason.
+const (
+	reasonRecreated = "recreated" // From is an offset of an earlier stream with the same name
+	reasonTruncated = "truncated" // the log has lost its end, so To is below From
+)
+
+// gap reports that delivery continues at To instead of From. Without a reason, the offsets between them were removed.
 type gap struct {
-	Shard uint32 `json:"shard"`
-	From  uint64 `json:"from"`
-	To    uint64 `json:"to"`
+	Shard  uint32 `json:"shard"`
+	From   uint64 `json:"from"`
+	To     uint64 `json:"to"`
+	Reason string `json:"reason,omitempty"`
 }
 
-// appendNotice appends an event that is not a record. A nil id omits the id line.
-func appendNotice(dst []byte, name string, data any, id cursor) []byte {
+// appendNotice appends an event that is not a record. An id without a cursor omits the id line.
+func appendNotice(dst []byte, name string, data any, id eventID) []byte {
 	text, _ := json.Marshal(data) // cannot fail, because data contains only strings and numbers
 	dst = fmt.Appendf(dst, "event: %s\ndata: %s\n", name, text)
-	if id == nil {
+	if id.cursor == nil {
 		return append(dst, '\n')
 	}
 	return append(id.append(append(dst, idField...)), eventEnd...)
@@ -73,12 +80,13 @@ func (w *eventWriter) write(b []byte) error {
 	return err
 }
 
-func (w *eventWriter) open(to sink, head []byte, at cursor, keepAlive time.Duration) {
+// open sends head, which ends with the first events. at is the id of the last of them.
+func (w *eventWriter) open(to sink, head []byte, at eventID, keepAlive time.Duration) {
 	w.writeLock <- struct{}{}
 	defer w.unlock()
-	w.sink, w.cursor = to, at
+	w.sink, w.eventID = to, at
 	w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
-	_ = w.write(appendNotice(append(head, retryField(0)...), "start", map[string]int{"shards": w.shards}, at))
+	_ = w.write(head)
 }
 
 func (w *eventWriter) sendKeepAlive(interval time.Duration) {
@@ -103,11 +111,12 @@ func (w *eventWriter) addShards(n int) int {
 	return first
 }
 
-func (w *eventWriter) sendGap(i int, g gap) {
+// sendNotice sends an event that moves shard i to the given position.
+func (w *eventWriter) sendNotice(i int, to wire.Start, name string, data any) {
 	if w.lock() {
 		defer w.unlock()
-		w.cursor[i] = wire.StartAt(g.To)
-		_ = w.write(appendNotice(nil, "gap", g, w.cursor))
+		w.cursor[i] = to
+		_ = w.write(appendNotice(nil, name, data, w.eventID))
 	}
 }
 
@@ -116,7 +125,7 @@ func (w *eventWriter) sendEnd(cause error) {
 		return
 	}
 	defer w.unlock()
-	if w.write(appendNotice(nil, "end", bodyOf(cause), w.cursor)) == nil {
+	if w.write(appendNotice(nil, "end", bodyOf(cause), w.eventID)) == nil {
 		w.sink.finish(w.ctx)
 	}
 	w.abort()

@@ -29,43 +29,68 @@ type follower struct {
 	svc           *service.Service
 	request       *request
 	out           eventWriter
-	incarnation   string         // the stream when the response began
+	from          cursor         // where each shard starts
+	tag           string         // the tag of the response's event ids
+	incarnation   string         // Stream.Incarnation when the response began
+	identity      string         // Identity.Incarnation when the response began
+	recreated     bool           // whether the requested position is in an earlier stream with the same name
+	holdsLog      bool           // whether this broker's log is the only one, so that no event id can be ahead of it
 	initialShards int            // shard count when the response began
 	unwatch       func()         // stops watching for added shards; nil if there is no watch
 	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
 	tasks         sync.WaitGroup // feeders and attempts to subscribe
 }
 
+// subscription is a subscription to a shard of a stream or cache.
+type subscription struct {
+	*service.Subscription
+	watch *service.Watch // nil for a stream
+}
+
+// Cancel releases a subscription that has not started.
+func (s *subscription) Cancel() {
+	s.watch.Release()
+	s.Subscription.Cancel()
+}
+
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
 // subscribeAll fills in f.from and subscribes at those positions. It returns a nil subscription for an unavailable
-// shard, so that the other shards can start. If the unavailable shard must start at the latest offset, the request
-// fails instead, because an event id cannot express that position.
-func (f *follower) subscribeAll() ([]*service.Subscription, error) {
+// shard, so that the other shards can start. The request fails instead if the unavailable shard must start at the latest
+// offset, which an event id cannot express, or if the shard's first offset is needed to report a recreation.
+func (f *follower) subscribeAll() ([]*subscription, error) {
 	st, err := f.request.source.Stream()
 	if err != nil {
 		return nil, err
 	}
-	shards := len(st.Places())
 	f.incarnation = st.Incarnation
-	switch {
-	case f.resumed: // accept a cursor with more shards, because the previous broker may have known of added shards
-	case f.shard >= shards || len(f.from) > shards:
-		return nil, noSuchShard(max(f.shard, len(f.from)-1), shards)
+	f.holdsLog = !f.svc.Cluster && f.svc.RelayID == "" && st.Durability != stream.Postgres
+	total, shards := len(st.Places()), 1
+	if f.keys != nil && f.keys.Exact {
+		f.shard = int(wire.ShardOf([]byte(f.keys.Prefix), true, uint32(total), st.Routing))
+	} else if f.shard == allShards {
+		shards = total
 	}
-	if f.shard != allShards {
-		shards = 1
+	if err := f.identify(st); err != nil {
+		return nil, err
+	}
+	if f.from = slices.Clone(f.id.cursor); f.recreated {
+		f.from = nil
+	}
+	// A resumed cursor may have more shards, because the previous broker may have known of added shards.
+	if (!f.resumed || f.recreated) && (f.shard >= total || len(f.from) > total) {
+		return nil, noSuchShard(max(f.shard, len(f.from)-1), total)
 	}
 	f.from = f.from.extend(shards, f.others)
-	if len(f.from) > shards { // the cursor has shards unknown here; addShards subscribes to them once they appear
+	if len(f.from) > shards && f.keys == nil { // the cursor has shards unknown here; addShards subscribes to them once they appear
 		f.svc.RefreshShards(f.request.name)
 	}
-	subs, errs := make([]*service.Subscription, shards), make([]error, shards)
+	subs, errs := make([]*subscription, shards), make([]error, shards)
 	for i, from := range f.from[:shards] {
 		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
 	}
 	f.tasks.Wait()
-	partial := f.others == earliest && slices.Contains(errs, nil)
+	partial := f.others == earliest && !f.recreated && slices.Contains(errs, nil)
 	for _, err := range errs {
 		if err == nil || partial && unavailable(err) {
 			continue
@@ -89,18 +114,20 @@ func unavailable(err error) bool {
 }
 
 // subscribe subscribes to shard i, and retries for up to the wait duration while the shard is unavailable. When
-// resuming, it skips records that are no longer retained.
-func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*service.Subscription, error) {
-	var shape stream.Shape = textShape{}
-	if f.asJSON {
-		shape = jsonShape{f.shardAt(i)}
-	}
+// resuming, it moves a position that the log does not have to one that it has.
+func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*subscription, error) {
 	deadline := time.Now().Add(wait)
 	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
-		sub, err := f.request.source.Subscribe(f.shardAt(i), from, shape)
+		sub, err := f.subscribeOnce(f.shardAt(i), from)
+		if f.replaced() {
+			if sub != nil {
+				sub.Cancel()
+			}
+			return nil, f.recreatedError()
+		}
 		if c, ok := errors.AsType[*stream.CursorError](err); ok && resuming {
-			if c.Reason == stream.TooOld && c.Available > from.Offset && time.Now().Before(deadline) {
-				from = wire.StartAt(c.Available)
+			if next, ok := f.fallback(from, c); ok && time.Now().Before(deadline) {
+				from = next
 				continue
 			}
 			// Retry, because this broker may be a deposed leader that is behind the broker that issued the event id.
@@ -110,6 +137,24 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 			return sub, err
 		}
 	}
+}
+
+func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, error) {
+	var sub subscription
+	var err error
+	switch src := &f.request.source; {
+	case f.keys != nil:
+		shape := changeShape{shard, f.tag, *f.keys}
+		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
+	case f.asJSON:
+		sub.Subscription, err = src.Subscribe(shard, from, jsonShape{shard, f.tag})
+	default:
+		sub.Subscription, err = src.Subscribe(shard, from, textShape{f.tag})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &sub, nil
 }
 
 // sleep waits for d. It returns false if the response ends first.
@@ -124,15 +169,21 @@ func (f *follower) sleep(d time.Duration) bool {
 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
 // before it has received a record.
-func (f *follower) start(to sink, head []byte, subs []*service.Subscription, keepAlive time.Duration) {
-	at := slices.Clone(f.from)
+func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive time.Duration) {
+	at := eventID{slices.Clone(f.from), f.tag}
 	for i, sub := range subs {
-		if sub != nil && at[i].Kind != wire.StartOffset {
-			at[i] = wire.StartAt(sub.StartOffset())
+		if sub != nil && at.cursor[i].Kind != wire.StartOffset && !sub.watch.HasSnapshot() {
+			at.cursor[i] = wire.StartAt(sub.StartOffset())
 		}
 	}
 	f.liveShards.Store(int32(len(subs)))
 	f.initialShards, f.out.shards = len(subs), len(subs)
+	head, started := append(head, retryField(0)...), map[string]int{"shards": len(subs)}
+	if f.recreated { // repeat the old id, so that a client that is cut off here still learns of the recreation
+		head = f.appendRecreation(appendNotice(head, "start", started, f.id), at)
+	} else {
+		head = appendNotice(head, "start", started, at)
+	}
 	f.out.open(to, head, at, keepAlive)
 	for i, sub := range subs {
 		if sub == nil {
@@ -141,7 +192,7 @@ func (f *follower) start(to sink, head []byte, subs []*service.Subscription, kee
 			f.startFeeder(i, f.from[i], sub)
 		}
 	}
-	if f.shard != allShards {
+	if f.shard != allShards || f.keys != nil { // a cache has a fixed number of shards
 		return
 	}
 	if watch := f.svc.Watch; watch != nil {
@@ -192,39 +243,29 @@ func (f *follower) resumeShard(i int, from wire.Start) {
 	})
 }
 
-func (f *follower) startFeeder(i int, from wire.Start, sub *service.Subscription) {
-	if from == earliest && (f.hasPosition || i >= f.initialShards) { // the shard was added after the client began to read
-		from = f.firstRecord(i)
+func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
+	if sub.watch.HasSnapshot() {
+		f.startSnapshot(i, sub)
+		return
 	}
-	if from.Kind == wire.StartOffset && from.Offset < sub.StartOffset() {
-		f.out.sendGap(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
-	}
+	f.reportGap(i, from, sub.StartOffset())
 	f.tasks.Add(1)
 	sub.Start(&shardWriter{out: &f.out, index: i}, nil, func(end stream.End) {
 		defer f.tasks.Done()
-		f.handleEnd(i, end)
+		f.handleEnd(i, end, wire.StartAt(end.Next))
 	})
 }
 
-// firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.
-func (f *follower) firstRecord(i int) wire.Start {
-	if st, err := f.request.source.Stream(); err == nil {
-		if id := st.Identity(f.shardAt(i)); id.Incarnation != "" {
-			return wire.StartAt(id.First)
-		}
-	}
-	return earliest
-}
-
-func (f *follower) handleEnd(i int, end stream.End) {
+// handleEnd resumes shard i at next, or ends the response, depending on why the shard's subscription ended.
+func (f *follower) handleEnd(i int, end stream.End, next wire.Start) {
 	switch reason := end.Reason.String(); end.Reason {
 	case stream.EndMoved, stream.EndDeposed, stream.EndShutdown, stream.EndTooOld:
-		f.resumeShard(i, wire.StartAt(end.Next))
+		f.resumeShard(i, next)
 	case stream.EndCancelled, stream.EndSlow:
 		f.out.abort()
 	case stream.EndDeleted:
 		if f.liveShards.Add(-1) == 0 { // end the response only after every shard has delivered its remaining records
-			f.out.sendEnd(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
+			f.out.sendEnd(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the " + f.noun() + " was deleted"})
 		}
 	case stream.EndForbidden:
 		f.out.sendEnd(f.request.source.RevokedError())

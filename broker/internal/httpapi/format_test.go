@@ -21,6 +21,8 @@ import (
 	"felix.dev/felix/internal/testkit/ssetest"
 )
 
+var testTag = tagOf("test")
+
 type bufferSink struct{ bytes.Buffer }
 
 func (*bufferSink) writable() bool           { return true }
@@ -35,7 +37,7 @@ func (s *bufferSink) write(_ context.Context, b []byte) error {
 func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
 	ctx, abort := context.WithCancel(t.Context())
 	w, out := &eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}, new(bufferSink)
-	w.open(out, nil, cursor(nil).extend(shards, wire.StartAt(7)), time.Hour)
+	w.open(out, nil, eventID{cursor(nil).extend(shards, wire.StartAt(7)), testTag}, time.Hour)
 	t.Cleanup(w.close)
 	w.lock()
 	defer w.unlock()
@@ -52,7 +54,7 @@ func payloadOf(t *testing.T, shape stream.Shape, e ssetest.Event) []byte {
 		return b
 	case e.Type != "":
 		t.Fatalf("forged event %+v", e)
-	case shape == textShape{}:
+	case shape == textShape{testTag}:
 		return []byte(e.Data)
 	}
 	if testkit.Must(t, json.Unmarshal([]byte(e.Data), &r)); r.Payload != nil {
@@ -75,7 +77,7 @@ func FuzzEventRoundTrip(f *testing.F) {
 		f.Add(bytes.Repeat([]byte("9\n"), 20000), uint16(65535), last)
 	}
 	f.Fuzz(func(t *testing.T, payload []byte, step uint16, last uint8) {
-		for _, shape := range []stream.Shape{textShape{}, jsonShape{}} {
+		for _, shape := range []stream.Shape{textShape{testTag}, jsonShape{0, testTag}} {
 			encoded, err := shape.Append(nil, &stream.Frame{Base: 98, Records: wire.RecordsOf(payload, payload)})
 			testkit.Must(t, err)
 			w, out := testWriter(t, int(last)+1)
@@ -87,7 +89,7 @@ func FuzzEventRoundTrip(f *testing.F) {
 			events := ssetest.NewReader(out)
 			for _, next := range []string{"99", "100"} {
 				e, err := events.Next()
-				if err != nil || e.ID != strings.Repeat("7,", int(last))+next || !bytes.Equal(payloadOf(t, shape, e), payload) {
+				if err != nil || e.ID != strings.Repeat("7,", int(last))+next+testTag || !bytes.Equal(payloadOf(t, shape, e), payload) {
 					t.Fatalf("%T: got %+v, %v", shape, e, err)
 				}
 			}
@@ -122,16 +124,36 @@ func TestKeepAlive(t *testing.T) {
 	})
 }
 
-func FuzzCursor(f *testing.F) {
-	for _, id := range []string{"0", "1,,3", ",", "-1", "18446744073709551616", "1\nid: 2", strings.Repeat(",", 300)} {
+func FuzzEventID(f *testing.F) {
+	for _, id := range []string{"0", "1,,3", ",", "-1", "18446744073709551616", "1\nid: 2", strings.Repeat(",", 300), "1@", "1@bbb\n\nbbb"} {
 		f.Add(id)
+		f.Add(id + testTag)
 	}
-	f.Fuzz(func(t *testing.T, id string) {
-		if c, ok := parseCursor(id); ok {
-			again, _ := parseCursor(string(c.append(nil)))
-			if !slices.Equal(c, again) || len(c) != strings.Count(id, ",")+1 || strings.Trim(id, "0123456789,") != "" {
-				t.Fatalf("%q was parsed as %v, then %v", id, c, again)
+	f.Fuzz(func(t *testing.T, text string) {
+		if id, ok := parseEventID(text); ok {
+			again, _ := parseEventID(string(id.append(nil)))
+			if !slices.Equal(id.cursor, again.cursor) || id.tag != again.tag || len(id.cursor) != strings.Count(text, ",")+1 ||
+				strings.Trim(text, "0123456789,@"+tagAlphabet) != "" || addDigits(0, []byte(id.tag)) != 0 {
+				t.Fatalf("%q was parsed as %v, then %v", text, id, again)
 			}
+		}
+	})
+}
+
+// Brokers of different releases must derive the same tag.
+func TestTagIsStable(t *testing.T) {
+	if want := "@vjbcmrsh"; testTag != want {
+		t.Errorf("got %q, want %q", testTag, want)
+	}
+}
+
+func FuzzValidJSONIsOneDocument(f *testing.F) {
+	for _, body := range []string{"{\n\"a\": [\n{}\n]}\n", "[\n{}\n]", "{}\n{}", "", "\n"} {
+		f.Add([]byte(body))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if err := checkOneDocument(body); err != nil && json.Valid(body) {
+			t.Fatalf("%q: %v", body, err)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 const (
 	streamPath = "/v1/streams/{tenant}/{namespace}/{stream}"
+	cachePath  = "/v1/caches/{tenant}/{namespace}/{cache}"
 	// transferTimeout is how long a client has to send a request or read a response. It does not limit event streams.
 	transferTimeout = time.Minute
 )
@@ -34,10 +35,18 @@ type operation struct {
 var routes = map[string]map[string]operation{
 	streamPath + "/records": {
 		http.MethodPost: {(*handler).publish, []string{"key"}},
-		http.MethodGet:  {(*handler).readPage, []string{"shard", "from", "limit", tokenParam}},
+		http.MethodGet:  {(*handler).readPage, []string{"shard", "from", "since", "limit", tokenParam}},
 	},
 	streamPath + "/events": {
-		http.MethodGet: {(*handler).events, []string{"shard", "from", "format", tokenParam}},
+		http.MethodGet: {(*handler).events, []string{"shard", "from", "format", lastEventIDParam, tokenParam}},
+	},
+	cachePath + "/value": {
+		http.MethodGet:    {(*handler).getValue, []string{"key", tokenParam}},
+		http.MethodPut:    {(*handler).putValue, []string{"key", "ttl"}},
+		http.MethodDelete: {(*handler).deleteValue, []string{"key"}},
+	},
+	cachePath + "/events": {
+		http.MethodGet: {(*handler).watch, []string{"key", "prefix", "snapshot", lastEventIDParam, tokenParam}},
 	},
 }
 
@@ -53,7 +62,7 @@ func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events", streamPath)
+		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events, or %s/value or /events", streamPath, cachePath)
 		e.Retry = wire.RetryFatal
 		WriteError(w, e)
 	})

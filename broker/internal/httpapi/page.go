@@ -5,11 +5,14 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 const defaultLimit, maxLimit = 100, 1000
@@ -23,11 +26,13 @@ type pageBody struct {
 func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Values) error {
 	shard, shardErr := intParam(query, "shard", 0, 0, catalog.MaxShards-1)
 	limit, limitErr := intParam(query, "limit", defaultLimit, 1, maxLimit)
-	from, others, fromErr := parseFrom(cmp.Or(query.Get("from"), "earliest"))
-	if err := cmp.Or(shardErr, limitErr, fromErr); err != nil {
+	id, others, fromErr := parseFrom(cmp.Or(query.Get("from"), "earliest"))
+	since, sinceErr := parseSince(query)
+	if err := cmp.Or(shardErr, limitErr, fromErr, sinceErr); err != nil {
 		return err
 	}
-	if from = from.extend(1, others); len(from) > 1 {
+	from := id.cursor.extend(1, others)
+	if len(from) > 1 {
 		return invalid("the position has %d offsets, but a page is from one shard", len(from))
 	}
 	ctx, abort := context.WithCancel(r.Context())
@@ -44,6 +49,15 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	if shard >= shards {
 		return noSuchShard(shard, shards)
 	}
+	switch {
+	case id.tag != "":
+		from[0], err = req.pageStart(uint32(shard), id)
+	case query.Has("since"):
+		from[0], err = req.startAtTime(ctx, uint32(shard), since)
+	}
+	if err != nil {
+		return err
+	}
 	return req.source.Read(uint32(shard), from[0], limit, func(p *service.Page) {
 		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End}
 		for i := range p.Records {
@@ -52,4 +66,51 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
 		writeJSON(w, http.StatusOK, body)
 	})
+}
+
+// pageStart returns the position of a tagged event id. It fails if the id is from an earlier stream with the same name.
+func (r *request) pageStart(shard uint32, id eventID) (wire.Start, error) {
+	sub, err := r.source.Subscribe(shard, earliest, nil) // lets a relay learn the stream's identity
+	if err != nil {
+		return earliest, err
+	}
+	defer sub.Cancel()
+	st, err := r.source.Stream()
+	if err == nil && id.outdated(st.Identity(shard)) && !st.Identity(shard).Restored() {
+		err = &stream.CursorError{Reason: stream.TooOld, Requested: id.cursor[0].Offset, Available: sub.StartOffset()}
+	}
+	return id.cursor[0], err
+}
+
+func parseSince(query url.Values) (time.Time, error) {
+	if !query.Has("since") {
+		return time.Time{}, nil
+	}
+	if query.Has("from") {
+		return time.Time{}, invalid("a page cannot have both from and since")
+	}
+	since, err := time.Parse(time.RFC3339, strings.ReplaceAll(query.Get("since"), " ", "+")) // an unescaped + arrives as a space
+	if err != nil {
+		return since, invalid("since %.40q: must be an RFC 3339 time, such as 2026-01-05T09:30:00Z", query.Get("since"))
+	}
+	return since, nil
+}
+
+// startAtTime returns the position of the first record that was appended at or after t, or else the end of the shard.
+func (r *request) startAtTime(ctx context.Context, shard uint32, t time.Time) (wire.Start, error) {
+	// Read the end first, so that a record that is appended during the search is not skipped.
+	sub, err := r.source.Subscribe(shard, wire.Start{}, nil)
+	if err != nil {
+		return earliest, err
+	}
+	defer sub.Cancel()
+	ref := wire.StreamRef{TenantID: r.name.Tenant, Namespace: r.name.Namespace, Stream: r.name.Stream}
+	found, err := call[*wire.OffsetValue](ctx, r, &wire.OffsetForTime{StreamRef: ref, Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))}, 0)
+	switch {
+	case err != nil:
+		return earliest, err
+	case found.Offset == nil:
+		return wire.StartAt(sub.StartOffset()), nil
+	}
+	return wire.StartAt(*found.Offset), nil
 }

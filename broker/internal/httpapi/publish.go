@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"mime"
 	"net/http"
 	"net/url"
 	"strings"
@@ -22,12 +21,13 @@ import (
 // maxKeyBytes is the longest key that the native protocol can carry.
 const maxKeyBytes = 1<<16 - 1
 
-// upload is the unread body of a publish.
+// upload is the unread body of a publish or a cache write.
 type upload struct {
-	body       io.Reader
-	length     int64 // size of the body in bytes, or -1 if it is unknown
-	splitLines bool  // whether each line is a separate record (NDJSON)
-	messageID  []byte
+	body      io.Reader
+	length    int64 // size of the body in bytes, or -1 if it is unknown
+	format    bodyFormat
+	headers   wire.Headers // the headers of every record
+	messageID []byte
 }
 
 // receipt is the position of a committed batch.
@@ -39,16 +39,33 @@ type receipt struct {
 	Duplicate bool `json:"duplicate,omitempty"`
 }
 
-func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Values) error {
+// beginUpload checks the body's encoding and sets the request's deadlines. interrupt aborts a read of the body. The
+// caller must call done before its handler returns.
+func beginUpload(w http.ResponseWriter, r *http.Request) (interrupt, done func(), err error) {
 	if enc := r.Header.Get("Content-Encoding"); enc != "" && !strings.EqualFold(enc, "identity") {
-		return newError(wire.CodeInvalidRequest, reasonEncoding, "Content-Encoding %.32q is not supported", enc)
+		return nil, nil, newError(wire.CodeInvalidRequest, reasonEncoding, "Content-Encoding %.32q is not supported", enc)
 	}
 	control := http.NewResponseController(w) // errors from control are ignored below: they mean that the connection is closed
 	_ = control.SetReadDeadline(time.Now().Add(transferTimeout))
 	_ = control.SetWriteDeadline(time.Now().Add(2 * transferTimeout))
-	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // a malformed type is treated like any non-NDJSON type
-	var interrupt sync.Once
-	defer interrupt.Do(func() {}) // disables req.Interrupt, because control is invalid after the handler returns
+	var once sync.Once // done disables interrupt, because control is invalid after the handler returns
+	return func() { once.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }, func() { once.Do(func() {}) }, nil
+}
+
+func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Values) error {
+	interrupt, done, err := beginUpload(w, r)
+	if err != nil {
+		return err
+	}
+	defer done()
+	headers, err := parseRecordHeaders(r.Header.Values(recordHeaders))
+	if err != nil {
+		return err
+	}
+	format, err := parseContentType(r.Header.Get("Content-Type"))
+	if err != nil {
+		return err
+	}
 	var key []byte
 	if query.Has("key") {
 		key = []byte(query.Get("key"))
@@ -67,8 +84,8 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 		return err
 	}
 	defer req.close()
-	req.Interrupt = func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }
-	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, splitLines: mediaType == "application/x-ndjson", messageID: id}, key)
+	req.Interrupt = interrupt
+	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id}, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
@@ -77,7 +94,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 
 func (h *handler) commitUpload(req *request, u *upload, key []byte) (result receipt, err error) {
 	limit := h.svc.MaxRecordBytes
-	if u.splitLines {
+	if u.format == recordPerLine {
 		limit = h.svc.MaxBatchBytes
 	}
 	size, err := u.size(service.UncountedFrame, limit)
@@ -90,6 +107,9 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(limit); err == nil {
 			received = time.Now()
+			if len(u.headers) > 0 && p.Records.Count > 0 {
+				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers})
+			}
 			place, err = h.admitPublish(req, p) // inside Receive, so the body's memory stays reserved meanwhile
 		}
 		return err
@@ -146,16 +166,27 @@ func (u *upload) size(peek, limit int) (int, error) {
 
 // records reads a body of at most limit bytes.
 func (u *upload) records(limit int) (wire.Records, error) {
-	body, err := u.read(limit + 1)
+	body, err := u.all(limit)
 	switch {
 	case err != nil:
 		return wire.Records{}, err
-	case len(body) > limit:
-		return wire.Records{}, tooLarge(limit)
-	case u.splitLines:
+	case u.format == recordPerLine:
 		return splitLines(body)
+	case u.format == oneDocument:
+		if err := checkOneDocument(body); err != nil {
+			return wire.Records{}, err
+		}
 	}
 	return wire.RecordsOf(body), nil
+}
+
+// all returns the whole body, or an error if it exceeds limit bytes.
+func (u *upload) all(limit int) ([]byte, error) {
+	body, err := u.read(limit + 1)
+	if len(body) > limit {
+		return nil, tooLarge(limit)
+	}
+	return body, err
 }
 
 func (u *upload) read(limit int) ([]byte, error) {

@@ -13,14 +13,14 @@ const (
 	eventEnd = "\n\n"
 
 	// These are the approximate sizes of the event for an empty record, in each format.
-	textOverhead, jsonOverhead = 32, 128
+	textOverhead, jsonOverhead = 40, 136
 )
 
 // textShape is the stream.Shape of events whose data is the payload. Every line of a payload gets its own data field, so
 // a payload cannot forge a field or an event.
-type textShape struct{}
+type textShape struct{ tag string }
 
-func (textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
+func (s textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	for r := range f.All() {
 		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // SSE clients would convert CR to LF, so it needs base64
 			for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
@@ -29,7 +29,7 @@ func (textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 		} else {
 			dst = append(base64.StdEncoding.AppendEncode(append(dst, "event: base64\ndata: "...), r.Payload), '\n')
 		}
-		dst = appendID(dst, r.Offset)
+		dst = appendID(dst, r.Offset+1, s.tag)
 	}
 	return dst, nil
 }
@@ -39,7 +39,10 @@ func (textShape) EncodedSize(r stream.Record) int {
 }
 
 // jsonShape is the stream.Shape of events whose data is the record as JSON.
-type jsonShape struct{ shard uint32 }
+type jsonShape struct {
+	shard uint32
+	tag   string
+}
 
 func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	out := bytes.NewBuffer(dst)
@@ -49,14 +52,15 @@ func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 		if err := encoder.Encode(recordOf(s.shard, &r)); err != nil {
 			return nil, err
 		}
-		out.Write(appendID(out.AvailableBuffer(), r.Offset))
+		out.Write(appendID(out.AvailableBuffer(), r.Offset+1, s.tag))
 	}
 	return out.Bytes(), nil
 }
 
 func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }
 
-// appendID appends the id line that ends a record's event. The id is last, so shardWriter finds it at a write's end.
-func appendID(dst []byte, offset uint64) []byte {
-	return append(strconv.AppendUint(append(dst, idField...), offset+1, 10), eventEnd...)
+// appendID appends the id line that ends an event. The id is last, so shardWriter finds it at a write's end.
+func appendID(dst []byte, next uint64, tag string) []byte {
+	dst = strconv.AppendUint(append(dst, idField...), next, 10)
+	return append(append(dst, tag...), eventEnd...)
 }

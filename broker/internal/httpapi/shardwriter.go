@@ -59,8 +59,8 @@ func (s *shardWriter) TryWriteAll(b []byte) error {
 // send writes events. The caller holds the write lock, which send releases unless b ends inside an event.
 func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
-	if events, whole := bytes.CutSuffix(b, []byte(eventEnd)); whole && !s.inEvent && len(w.cursor) == 1 {
-		w.cursor[0] = wire.StartAt(addDigits(0, events[bytes.LastIndexByte(events, ' '):]))
+	if id := finalID(b); id != nil && !s.inEvent && len(w.cursor) == 1 {
+		w.cursor[0] = wire.StartAt(addDigits(0, id))
 		err = w.write(b)
 	} else {
 		err = s.rewriteIDs(b)
@@ -69,6 +69,18 @@ func (s *shardWriter) send(b []byte) (err error) {
 		w.unlock()
 	}
 	return err
+}
+
+// finalID returns the id of the event that ends b. It returns nil if b ends inside an event, or that event has no id.
+func finalID(b []byte) []byte {
+	events, whole := bytes.CutSuffix(b, []byte(eventEnd))
+	if !whole {
+		return nil
+	}
+	if id, ok := bytes.CutPrefix(events[bytes.LastIndexByte(events, '\n')+1:], []byte(idField)); ok {
+		return id
+	}
+	return nil
 }
 
 func (s *shardWriter) rewriteIDs(b []byte) error {
@@ -86,7 +98,7 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 			out = append(out, line...)
 		} else if s.id = addDigits(s.id, line); complete {
 			w.cursor[s.index], s.id = wire.StartAt(s.id), 0
-			out = append(w.cursor.append(append(out, idField...)), '\n')
+			out = append(w.eventID.append(append(out, idField...)), '\n')
 		}
 		if complete {
 			s.field = 0

@@ -59,6 +59,8 @@ func (s *Stream) setHandles(handles []stream.Place) {
 		s.serving.FirstOffsets = s.Entry.FirstOffsets
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
+		} else if s.Entry.Restore.Source != "" {
+			s.serving.GroupIncarnation = stream.RestoredPrefix + s.Entry.Incarnation
 		}
 	}
 }

@@ -22,6 +22,7 @@ type Watch struct {
 	Started wire.CacheWatchStarted
 
 	retained bool
+	shape    stream.Shape // encodes the changes; nil for native messages
 	encode   func(*wire.CachePage) []byte
 	scan     wire.CacheScan
 	scanCall *Call
@@ -92,6 +93,9 @@ func (a *readAccess) registerChangeLog(at *Location, o stream.SubscribeOptions, 
 
 func (w *Watch) register(a *readAccess, at *Location, o stream.SubscribeOptions) (*Subscription, error) {
 	o.Shape, o.Deleted, o.Skips = cache.EventShape{Filter: w.scan.Filter}, false, false
+	if w.shape != nil {
+		o.Shape = w.shape
+	}
 	w.Started.SubscriptionID = o.ID
 	if !w.retained {
 		sub, err := a.register(at, o)

@@ -111,6 +111,10 @@ type Subscription struct {
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
 // are still valid, and uses a mirror if another broker leads the shard.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
+	return src.subscribe(index, from, shape, nil)
+}
+
+func (src *Source) subscribe(index uint32, from wire.Start, shape stream.Shape, w *Watch) (*Subscription, error) {
 	svc := src.opened.conn.svc
 	if svc.Draining() { // checked first, so that a shutdown is reported instead of a lookup error
 		return nil, DrainingError()
@@ -133,7 +137,7 @@ func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) 
 	if at.Shard == nil {
 		return nil, notServedError(at.Leader)
 	}
-	sub, err := src.Register(&at, stream.SubscribeOptions{Start: from, Shape: shape, Offsets: true, Lagged: true}, nil)
+	sub, err := src.Register(&at, stream.SubscribeOptions{Start: from, Shape: shape, Offsets: true, Lagged: true}, w)
 	if errors.Is(err, stream.ErrNotLeader) {
 		return nil, notServedError(at.NewLeader())
 	}

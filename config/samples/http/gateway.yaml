@@ -24,7 +24,7 @@ spec:
     - name: events
   rules:
     - matches:
-        - path: {type: PathPrefix, value: /v1/streams}
+        - path: {type: PathPrefix, value: /v1}
       timeouts:
         request: 0s # disabled, because an event stream does not end
       backendRefs:

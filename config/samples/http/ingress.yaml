@@ -17,7 +17,7 @@ spec:
     - host: events.example.com
       http:
         paths:
-          - path: /v1/streams
+          - path: /v1
             pathType: Prefix
             backend:
               service:

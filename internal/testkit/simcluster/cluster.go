@@ -47,6 +47,7 @@ type Cluster struct {
 	t     testing.TB
 	seed  uint64
 	dir   string
+	key   auth.SigningKey // signs tokens
 	nodes []*Node
 	tasks sync.WaitGroup // tracks the goroutines that run the nodes' brokers
 }
@@ -62,15 +63,12 @@ func New(t testing.TB, seed uint64) *Cluster {
 	keys, err := auth.NewKeySet(key.Public())
 	testkit.Must(t, err)
 	testkit.Must(t, auth.WriteJWKS(vfs.OS, c.path("keys.jwks"), keys))
-	const streams, caches, year = ":stream:" + Tenant + "/*", ":cache:" + Tenant + "/*", 365 * 24 * time.Hour
-	c.Token, err = auth.Mint(key, auth.Claims{
-		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(year),
-		Permissions: []string{
-			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams,
-			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*", "tenant.manage:cluster",
-		},
-	})
-	testkit.Must(t, err)
+	const streams, caches = ":stream:" + Tenant + "/*", ":cache:" + Tenant + "/*"
+	c.key = key
+	c.Token = c.Mint(
+		"stream.publish"+streams, "stream.subscribe"+streams, "stream.manage"+streams,
+		"cache.read"+caches, "cache.write"+caches, "cache.manage"+caches, "node.view:cluster:*", "tenant.manage:cluster",
+	)
 	testkit.Must(t, os.WriteFile(c.path("token"), []byte(c.Token), 0o600))
 	t.Cleanup(func() {
 		for _, n := range c.nodes {
@@ -90,6 +88,16 @@ func Start(t testing.TB, brokers int, change ...func(*broker.Config)) *Cluster {
 	}
 	c.AwaitInSync()
 	return c
+}
+
+// Mint returns a token for Subject in Tenant with the given permissions.
+func (c *Cluster) Mint(permissions ...string) string {
+	const year = 365 * 24 * time.Hour
+	token, err := auth.Mint(c.key, auth.Claims{
+		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(year), Permissions: permissions,
+	})
+	testkit.Must(c.t, err)
+	return token
 }
 
 func (c *Cluster) path(name string) string { return filepath.Join(c.dir, name) }

@@ -20,7 +20,7 @@ export function launch() {
 
 /** Opens a page for one test, which fails on an uncaught error, a policy violation or a request to another host. */
 export async function open(t, browser, url) {
-  const page = await browser.newPage({ viewport: { width: 1200, height: 720 } });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 720 }, ignoreHTTPSErrors: true });
   const problems = [];
   page.setDefaultTimeout(timeout);
   page.on("pageerror", (error) => problems.push(error.stack));

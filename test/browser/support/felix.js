@@ -38,8 +38,8 @@ class Broker {
 }
 
 /** Starts a development broker, and takes its address and token from the console link that it prints. */
-export async function startBroker(sandbox, adminPort) {
-  const child = sandbox.start(felix, ["serve", "--dev", "--listen", "127.0.0.1:0", "--admin", `127.0.0.1:${adminPort}`]);
+export async function startBroker(sandbox, adminPort, ...flags) {
+  const child = sandbox.start(felix, ["serve", "--dev", "--listen", "127.0.0.1:0", "--admin", `127.0.0.1:${adminPort}`, ...flags]);
   const link = /(http:\S+)\/ui\/#token=(\S+)\n/;
   await eventually(() => assert.match(child.output, link));
   const [, admin, token] = link.exec(child.output);
