@@ -112,7 +112,7 @@ type CreateCacheRequest struct {
 	Spec CacheSpec `json:"spec"`
 }
 
-// CacheList is one page of caches, ordered by tenant, namespace and name.
+// CacheList is one page of caches, ordered by tenant, namespace and name unless the request specifies a sort.
 type CacheList struct {
 	// Caches visible to the caller.
 	Caches []Cache `json:"caches"`

@@ -30,7 +30,7 @@ func TestAmbientCredentials(t *testing.T) {
 		{operator, "Origin", "https://other.test", http.StatusUnauthorized},
 		{nil, "Cookie", "felix_token=x", http.StatusUnauthorized},
 	} {
-		for _, path := range []string{"/v1/streams", "/v1/streams/t1/default/s/events?access_token=x"} {
+		for _, path := range []string{"/v1/streams", "/v1/streams/t1/default/s/events?access_token=x", "/v1/caches/t1/default/c/events?access_token=x"} {
 			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://broker.test"+path, nil)
 			r.TLS = c.tls
 			r.Header.Set(c.header, c.value)

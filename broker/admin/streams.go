@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 )
 
@@ -22,7 +21,7 @@ type DeleteRequest struct {
 	If StreamCondition `json:"if,omitzero"`
 }
 
-// StreamList is one page of streams, ordered by tenant, namespace and name.
+// StreamList is one page of streams, ordered by tenant, namespace and name unless the request specifies a sort.
 type StreamList struct {
 	// Streams visible to the caller.
 	Streams []Stream `json:"streams"`
@@ -122,22 +121,16 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 	if err != nil {
 		return StreamList{}, err
 	}
-	var after Name // the page starts after this name; the zero Name sorts before all others
-	if text := q.Get("after"); text != "" {
-		if after, err = parseName(text); err != nil {
-			return StreamList{}, err
-		}
+	query, err := parseListQuery(q, caches)
+	if err != nil {
+		return StreamList{}, err
 	}
 	all, err := s.cfg.Streams.Streams(r.Context())
 	if err != nil {
 		return StreamList{}, err
 	}
-	tenant, namespace := q.Get("tenant"), q.Get("namespace")
+	all = query.apply(all)
 	page := StreamList{Streams: []Stream{}}
-	all = slices.DeleteFunc(slices.Clone(all), func(st Stream) bool {
-		n := st.Spec.Name
-		return n.IsCache() != caches || compareNames(n, after) <= 0 || tenant != "" && n.Tenant != tenant || namespace != "" && n.Namespace != namespace
-	})
 	for len(all) > 0 && page.Next == "" {
 		next := all[:min(len(all), limit+1)] // authorize in page-sized batches; the extra entry shows whether another page follows
 		all = all[len(next):]
@@ -154,7 +147,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 				continue
 			}
 			if len(page.Streams) == limit {
-				page.Next = page.Streams[limit-1].Spec.String()
+				page.Next = query.cursorOf(&page.Streams[limit-1])
 				break
 			}
 			page.Streams = append(page.Streams, st)

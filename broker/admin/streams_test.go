@@ -212,7 +212,7 @@ func TestListStreamsInPages(t *testing.T) {
 	if strings.Contains(third, `"next":`) {
 		t.Errorf("got %s", third)
 	}
-	for _, bad := range []string{"limit=0", "limit=x", "after=x"} {
+	for _, bad := range []string{"limit=0", "limit=x", "after=x", "sort=x", "sort=size&after=t1/default/2"} {
 		if status, _, body := h.request(http.MethodGet, "/v1/streams?"+bad, token, ""); status != 400 {
 			t.Errorf("%s: got %d %s", bad, status, body)
 		}

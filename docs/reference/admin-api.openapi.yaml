@@ -69,6 +69,14 @@ paths:
           in: query
           description: Filter by namespace.
           schema: {type: string}
+        - name: search
+          in: query
+          description: Text that TENANT/NAMESPACE/NAME must contain, ignoring case.
+          schema: {type: string}
+        - name: sort
+          in: query
+          description: Order of the list. Figures are sorted largest first. For a cache, records means keys.
+          schema: {type: string, enum: [name, size, records, subscriptions], default: name}
         - name: after
           in: query
           description: The `next` value of the previous page.
@@ -311,6 +319,14 @@ paths:
           in: query
           description: Filter by namespace.
           schema: {type: string}
+        - name: search
+          in: query
+          description: Text that TENANT/NAMESPACE/NAME must contain, ignoring case.
+          schema: {type: string}
+        - name: sort
+          in: query
+          description: Order of the list. Figures are sorted largest first. For a cache, records means keys.
+          schema: {type: string, enum: [name, size, records, subscriptions], default: name}
         - name: after
           in: query
           description: The `next` value of the previous page.
@@ -1123,7 +1139,7 @@ components:
           description: Settings of the new cache.
           $ref: '#/components/schemas/CacheSpec'
     CacheList:
-      description: One page of caches, ordered by tenant, namespace and name.
+      description: One page of caches, ordered by tenant, namespace and name unless the request specifies a sort.
       type: object
       properties:
         caches:
@@ -1175,7 +1191,7 @@ components:
           description: Expected owner. Not checked if unset; an empty value requires no owner.
           $ref: '#/components/schemas/Owner'
     StreamList:
-      description: One page of streams, ordered by tenant, namespace and name.
+      description: One page of streams, ordered by tenant, namespace and name unless the request specifies a sort.
       type: object
       properties:
         streams:

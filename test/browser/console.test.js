@@ -127,6 +127,70 @@ describe("console on a standalone broker", () => {
     assert.equal((await column(page, "Records", "Offset")).length, 100);
   });
 
+  test("seek by time, layouts and settings", async (t) => {
+    await broker.create("layouts", { retention: { max_age: "24h", max_bytes: 1 << 30 } });
+    const payload = `{ "id": 12345678901234567890,\n"note": ${JSON.stringify(html.repeat(2))} }`;
+    await broker.publish("layouts", payload, "customer-7");
+    const page = await openStream(t, "layouts");
+    await showsColumn(page, "Records", "Payload", [payload]);
+    await page.getByLabel("Layout").selectOption("compact");
+    await showsColumn(page, "Records", "Payload", [`{"id":12345678901234567890,"note":${JSON.stringify(html.repeat(2))}}`]);
+    await screenshot(page, "compact");
+    await page.getByLabel("Layout").selectOption("pretty");
+    await shows(page, /{\n {2}"id": 12345678901234567890,\n {2}"note": "<img/);
+    await shows(page, /retention\.max_bytes\s+1 GiB\s+retention\.max_age\s+24h/);
+    await page.getByLabel("Time").fill("2999-01-01T00:00");
+    await click(page, "Seek");
+    await shows(page, /at the end of the shard/);
+    await page.getByLabel("Time").fill("2001-01-01T00:00");
+    await click(page, "Seek");
+    await showsColumn(page, "Records", "Offset", ["0"]);
+    await screenshot(page, "pretty");
+  });
+
+  test("the broker pages, sorts and filters the stream list", async (t) => {
+    const names = range(100, 160).map((i) => `many-${i}`);
+    for (const name of names) {
+      await broker.create(name, { durability: "Memory", tail_bytes: 65536 });
+    }
+    await broker.publishLines("many-157", range(0, 3));
+    const page = await open(t, browser, broker.link);
+    const showsNames = (list) => showsColumn(page, "Streams", "Stream", list.map((name) => `dev/default/${name}`));
+    await page.getByLabel("Filter streams").fill("MANY-");
+    await showsNames(names.slice(0, 50));
+    await click(page, "Next");
+    await showsNames(names.slice(50));
+    await screenshot(page, "paging");
+    await click(page, "Previous");
+    await showsNames(names.slice(0, 50));
+    await page.getByLabel("Sort").selectOption("records");
+    await showsNames(["many-157", ...names.slice(0, 49)]);
+    await page.getByLabel("Filter streams").fill(html);
+    await shows(page, /No name contains “<img/);
+  });
+
+  test("a watch links to its cache, whose keys appear as text", async (t) => {
+    sandbox.run(felix, ["cache", "create", "sessions", "--shards", "2"]);
+    sandbox.run(felix, ["cache", "put", "sessions", "user/1", "online", "--ttl", "1h"]);
+    sandbox.run(felix, ["cache", "put", "sessions", html, html]);
+    const watch = sandbox.start(felix, ["cache", "watch", "sessions", "--prefix", "user/"]);
+    const page = await open(t, browser, broker.link);
+    await page.keyboard.press("2");
+    await page.getByRole("link", { name: "cache~sessions" }).first().click();
+    await showsColumn(page, "Keys", "Key", [html, "user/1"]);
+    await showsColumn(page, "Keys", "Value", [html, "online"]);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await screenshot(page, "cache");
+    await page.getByLabel("Key prefix").fill("user/");
+    await click(page, "Load");
+    await showsColumn(page, "Keys", "Key", ["user/1"]);
+    await watch.stop();
+    await page.getByRole("link", { name: "Caches" }).click();
+    await showsColumn(page, "Caches", "Keys", ["2"]);
+    await showsColumn(page, "Caches", "Watches", ["0"]);
+    await screenshot(page, "caches");
+  });
+
   test("consumer groups, highest lag first", async (t) => {
     const page = await open(t, browser, broker.link);
     await page.keyboard.press("3");

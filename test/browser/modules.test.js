@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventParser } from "../../broker/internal/console/ui/events.js";
+import { layOut } from "../../broker/internal/console/ui/layout.js";
 import { rateHistory, sample } from "../../broker/internal/console/ui/rates.js";
 
 test("fuzz: events survive arbitrary text and chunk boundaries", () => {
@@ -32,4 +33,12 @@ test("rates ignore unavailable shards and skipped offsets", () => {
   ];
   states.forEach((shard, i) => sample([{ incarnation: "a", shards: [shard] }], 2000 * i));
   assert.deepEqual(rateHistory({ incarnation: "a" }).map((p) => p.rate), [10, 5, 1]);
+});
+
+test("layouts change only the white space of JSON", () => {
+  const value = { a: [1, {}, [], [[null]], { "b c": 'd, "e": [\\' }], f: true };
+  assert.equal(layOut(JSON.stringify(value), "pretty"), JSON.stringify(value, null, 2));
+  assert.equal(layOut(JSON.stringify(value, null, 4), "compact"), JSON.stringify(value));
+  assert.equal(layOut('{ "n": 12345678901234567890, "n": 1.0 }', "compact"), '{"n":12345678901234567890,"n":1.0}');
+  assert.equal(layOut("{ not: json }", "pretty"), "{ not: json }");
 });

@@ -5,7 +5,7 @@ import { signOut, token } from "./session.js";
 /** @import { ErrorBody } from "./types.js" */
 
 const timeoutMs = 15_000;
-const offsetFields = new Set(["offset", "oldest_offset", "next_offset", "gap_offsets", "next", "end", "from", "to"]);
+const offsetFields = new Set(["offset", "oldest_offset", "next_offset", "gap_offsets", "next", "end", "from", "to", "version", "committed", "tail"]);
 
 /** An error that the broker reported. Other errors mean that it did not respond. */
 export class BrokerError extends Error {

@@ -1,6 +1,7 @@
 // The page frame and navigation.
 
 import { brokersPage } from "./brokers.js";
+import { cachePage, cachesPage } from "./caches.js";
 import { h, update } from "./dom.js";
 import { groupsPage } from "./groups.js";
 import { session, signIn, signOut, takeLinkToken, token } from "./session.js";
@@ -16,6 +17,7 @@ const sections = [
   { id: "subscribers", title: "Subscribers", page: subscribersPage },
   { id: "groups", title: "Groups", page: groupsPage },
   { id: "brokers", title: "Brokers", page: brokersPage },
+  { id: "caches", title: "Caches", page: cachesPage },
 ];
 
 const nav = h("nav");
@@ -38,9 +40,12 @@ function route() {
  * @param {AbortSignal} signal
  */
 function openPage([id, ...rest], signal) {
+  const [tenant, namespace, stream] = rest;
   if (id === "streams" && rest.length === 3) {
-    const [tenant, namespace, stream] = rest;
     return streamPage(signal, { tenant, namespace, stream });
+  }
+  if (id === "caches" && rest.length === 3) {
+    return cachePage(signal, { tenant, namespace, stream });
   }
   const section = sections.find((s) => s.id === id);
   return section && rest.length === 0 ? section.page(signal) : [empty("Page not found", "Choose a section above.")];

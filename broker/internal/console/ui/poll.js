@@ -23,22 +23,27 @@ export function poll(signal, load, render) {
   const content = h("div", { class: "stack" });
   /** @type {Data | undefined} */
   let data;
-
-  function redraw() {
-    if (data) {
-      update(content, ...render(data));
-    }
-  }
+  let latest = 0;
 
   async function refresh() {
+    const attempt = ++latest;
     try {
-      data = await load();
+      const result = await load();
+      if (attempt !== latest) {
+        return; // the user has changed the query meanwhile
+      }
+      data = result;
       update(status);
     } catch (error) {
+      if (attempt !== latest) {
+        return;
+      }
       update(status, notice("bad", `${describe(error)} Retrying…`));
     }
     content.classList.toggle("stale", status.hasChildNodes());
-    redraw();
+    if (data) {
+      update(content, ...render(data));
+    }
   }
 
   async function run() {
@@ -51,5 +56,5 @@ export function poll(signal, load, render) {
   }
 
   run();
-  return { element: h("div", { class: "stack" }, status, content), redraw };
+  return { element: h("div", { class: "stack" }, status, content), refresh };
 }

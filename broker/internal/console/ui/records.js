@@ -1,4 +1,4 @@
-// The record view: a live tail, or pages of history from an offset.
+// The record view: a live tail, or pages of history from an offset or a time.
 
 import { describe, request } from "./api.js";
 import { h, update } from "./dom.js";
@@ -6,12 +6,14 @@ import { preview, recordTable } from "./recordtable.js";
 import { tail } from "./tail.js";
 import { badge, button, empty, form, notice } from "./widgets.js";
 
+/** @import { Layout } from "./layout.js" */
 /** @import { Preview } from "./recordtable.js" */
 /** @import { Stream, StreamRecord } from "./types.js" */
 
 const pageSize = 100;
 const recentRecords = 20;
 const redrawMs = 100;
+const layouts = { raw: "As published", compact: "Compact", pretty: "Pretty JSON" };
 const tones = /** @type {const} */ ({ loading: "muted", live: "good", reconnecting: "warn", failed: "bad", paused: "muted", history: "muted" });
 
 export class RecordView {
@@ -34,8 +36,10 @@ export class RecordView {
   #list = h("div", { class: "stack" });
   #shard = h("select", { "aria-label": "Shard" });
   #offset = h("input", { "aria-label": "Offset", placeholder: "Offset", size: "9", pattern: "\\s*(\\d*|earliest)\\s*", title: "An offset, or empty for the earliest record" });
+  #time = h("input", { "aria-label": "Time", type: "datetime-local", step: "1", title: "A local time to seek to, instead of an offset" });
+  #layout = h("select", { "aria-label": "Layout" }, ...Object.entries(layouts).map(([value, label]) => h("option", { value }, label)));
   #toggle = button("Pause", () => (this.#following ? this.#pause() : this.#follow()));
-  #next = button("Next page", () => this.#seek(this.#nextOffset));
+  #next = button("Next page", () => this.#seek({ from: this.#nextOffset }));
 
   /**
    * @param {string} path
@@ -44,9 +48,13 @@ export class RecordView {
   constructor(path, signal) {
     this.#path = path;
     this.#pageSignal = signal;
-    const seek = () => this.#seek(this.#offset.value.trim() || "earliest");
-    const controls = form("row", seek, h("h2", {}, "Records"), this.#status, this.#shard, this.#offset, h("button", {}, "Seek"), this.#next, this.#toggle);
-    this.element = h("section", { class: "card stack records" }, controls, this.#list);
+    const seek = () => this.#seek(this.#time.value ? { since: new Date(this.#time.value).toISOString() } : { from: this.#offset.value.trim() || "earliest" });
+    const title = h("div", { class: "row" }, h("h2", {}, "Records"), this.#status, this.#layout, this.#toggle);
+    const controls = form("row", seek, this.#shard, this.#offset, this.#time, h("button", {}, "Seek"), this.#next);
+    this.element = h("section", { class: "card stack records" }, title, controls, this.#list);
+    this.#offset.addEventListener("input", () => (this.#time.value = ""));
+    this.#time.addEventListener("input", () => (this.#offset.value = ""));
+    this.#layout.addEventListener("change", () => this.#draw());
     this.#shard.addEventListener("change", () => (this.#state === "history" && this.#shard.value ? seek() : this.#follow()));
     document.addEventListener("visibilitychange", () => this.#following && this.#follow(), { signal });
   }
@@ -107,11 +115,11 @@ export class RecordView {
     });
   }
 
-  /** @param {string} from */
-  async #seek(from) {
+  /** @param {{from: string} | {since: string}} start */
+  async #seek(start) {
     const signal = this.#restart(false);
     this.#shard.value ||= "0"; // offsets are per shard
-    const query = new URLSearchParams({ shard: this.#shard.value, from, limit: String(pageSize) });
+    const query = new URLSearchParams({ shard: this.#shard.value, ...start, limit: String(pageSize) });
     try {
       /** @type {{records: StreamRecord[], next: bigint, end: bigint}} */
       const page = await request(`${this.#path}/records?${query}`, signal);
@@ -140,12 +148,12 @@ export class RecordView {
     this.#next.hidden = !this.#nextOffset;
     update(this.#status, badge(tones[this.#state], this.#state));
     const settled = this.#state === "live" || this.#state === "history";
-    const advice = this.#following ? "Records appear here as they are published." : "This offset is at the end of the shard.";
+    const advice = this.#following ? "Records appear here as they are published." : "This position is at the end of the shard.";
     update(
       this.#list,
       this.#problem && notice("bad", this.#problem),
       this.#warning && notice("warn", this.#warning),
-      this.#records.length > 0 ? recordTable(this.#records) : settled && empty("No records", advice),
+      this.#records.length > 0 ? recordTable(this.#records, /** @type {Layout} */ (this.#layout.value)) : settled && empty("No records", advice),
     );
   }
 }

@@ -2,8 +2,10 @@
 
 import { h } from "./dom.js";
 import { bytes, count } from "./format.js";
+import { layOut } from "./layout.js";
 import { table } from "./widgets.js";
 
+/** @import { Layout } from "./layout.js" */
 /** @import { StreamRecord } from "./types.js" */
 /** @typedef {ReturnType<typeof preview>} Preview */
 
@@ -11,7 +13,7 @@ const maxCharacters = 4096;
 const maxBinaryBytes = 64;
 
 /** @param {string} text */
-function truncate(text) {
+export function truncate(text) {
   if (text.length <= maxCharacters) {
     return text;
   }
@@ -20,7 +22,7 @@ function truncate(text) {
 }
 
 /** @param {string} base64 */
-function hex(base64) {
+export function hex(base64) {
   const binary = atob(base64);
   const digits = [...binary.slice(0, maxBinaryBytes)].map((c) => c.charCodeAt(0).toString(16).padStart(2, "0"));
   return digits.join(" ") + (binary.length > maxBinaryBytes ? ` … (${bytes(binary.length)})` : "");
@@ -38,12 +40,15 @@ export function preview(record) {
   return { shard: record.shard, offset: record.offset, time: record.time, payload: truncate(payload), notes: truncate(notes.filter(Boolean).join(" · ")) };
 }
 
-/** @param {Preview[]} records */
-export function recordTable(records) {
+/**
+ * @param {Preview[]} records
+ * @param {Layout} layout
+ */
+export function recordTable(records, layout) {
   return table("Records", records, [
     { title: "Shard", numeric: true, cell: (r) => String(r.shard) },
     { title: "Offset", numeric: true, cell: (r) => String(r.offset) },
     { title: "Time", cell: (r) => (r.time ? h("time", { datetime: r.time, title: r.time }, new Date(r.time).toTimeString().slice(0, 8)) : "–") },
-    { title: "Payload", cell: (r) => h("div", { class: "row" }, h("pre", { class: "grow" }, r.payload), r.notes && h("small", { class: "muted" }, r.notes)) },
+    { title: "Payload", cell: (r) => h("div", { class: `row ${layout}` }, h("pre", { class: "grow" }, layOut(r.payload, layout)), r.notes && h("small", { class: "muted" }, r.notes)) },
   ]);
 }

@@ -8,6 +8,7 @@ import { poll } from "./poll.js";
 import { publishForm } from "./publish.js";
 import { rateHistory, sample } from "./rates.js";
 import { RecordView } from "./records.js";
+import { settings } from "./settings.js";
 import { health, summarize } from "./summary.js";
 import { hint, stats, table } from "./widgets.js";
 
@@ -33,7 +34,7 @@ export function streamPage(signal, name) {
   const summary = poll(signal, load, (stream) => {
     tools.hidden = false;
     records.setStream(stream);
-    update(shards, h("h2", {}, "Shards"), shardTable(stream.shards));
+    update(shards, h("h2", {}, "Shards"), shardTable(stream.shards), ...settings(stream.spec));
     return [overview(stream)];
   });
   return [h("h1", {}, fullName(name)), summary.element, tools, shards];

@@ -85,10 +85,11 @@ async function readUntilOverrun(path, query, signal, listener) {
 }
 
 /**
+ * Yields the events of one response.
  * @param {string} url
  * @param {AbortSignal} signal
  */
-async function* connect(url, signal) {
+export async function* connect(url, signal) {
   const connection = new AbortController();
   const close = () => connection.abort();
   let watchdog = setTimeout(close, silenceMs);

@@ -12,6 +12,20 @@ export interface Stream {
   shards: Shard[];
 }
 
+export interface Cache {
+  spec: { tenant: string; namespace: string; cache: string; durability: string };
+  shards: Shard[];
+}
+
+export interface CacheChange {
+  shard: number;
+  key: string;
+  version: bigint;
+  value?: string;
+  value_base64?: string;
+  expires_at?: string;
+}
+
 export interface Shard {
   shard: number;
   oldest_offset: bigint;
@@ -20,6 +34,8 @@ export interface Shard {
   log_bytes: number;
   tail_bytes: number;
   subscriptions: number;
+  keys?: number;
+  cache_bytes?: number;
   leader?: string;
   owner?: string;
   replicas?: string[];

@@ -37,7 +37,16 @@ export const hint = (text) => h("p", { class: "muted" }, text);
 export const empty = (title, advice) => h("div", { class: "empty" }, h("h2", {}, title), hint(advice));
 
 /** @type {(name: Name) => HTMLElement} */
-export const streamLink = (name) => h("a", { href: `#/streams/${encodeName(name)}` }, fullName(name));
+export const cacheLink = (name) => h("a", { href: `#/caches/${encodeName(name)}` }, fullName(name));
+
+/**
+ * Links to a stream, or to a cache if the name is that of its change log.
+ * @param {Name} name
+ */
+export function streamLink(name) {
+  const [, cache] = /^cache~(.*)/.exec(name.stream) ?? [];
+  return h("a", { href: cache ? `#/caches/${encodeName({ ...name, stream: cache })}` : `#/streams/${encodeName(name)}` }, fullName(name));
+}
 
 /** @param {Record<string, string>} values */
 export function stats(values) {
