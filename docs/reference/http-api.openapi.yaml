@@ -215,8 +215,8 @@ paths:
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer, bearerFormat: JWT}
-    query: {type: apiKey, in: query, name: access_token, description: A token that grants only stream.subscribe.}
-    cookie: {type: apiKey, in: cookie, name: felix_token, description: A token that grants only stream.subscribe.}
+    query: {type: apiKey, in: query, name: access_token, description: A token that grants only stream.subscribe or only cache.read.}
+    cookie: {type: apiKey, in: cookie, name: felix_token, description: A token that grants only stream.subscribe or only cache.read.}
   parameters:
     Tenant: {name: tenant, in: path, required: true, schema: {type: string}}
     Namespace: {name: namespace, in: path, required: true, schema: {type: string}}

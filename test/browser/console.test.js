@@ -203,6 +203,12 @@ describe("console on a standalone broker", () => {
     await showsColumn(page, "Consumer groups", "Group", ["shipping", "billing"]);
     await showsColumn(page, "Consumer groups", "Lag", ["40", "3"]);
     await screenshot(page, "groups");
+    await page.getByRole("link", { name: "shipping" }).click();
+    await showsColumn(page, "Shards", "Next offset", ["40"]);
+    await showsColumn(page, "Shards", "Dead letters", ["0"]);
+    await screenshot(page, "group");
+    await go(page, `groups/dev/default/parcels/${encodeURIComponent(html)}`);
+    await shows(page, /Group <img[^]*No such group/);
   });
 
   test("errors and the token's permissions", async (t) => {

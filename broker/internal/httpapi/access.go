@@ -126,7 +126,7 @@ func (r *request) requireSubscribeOnly() *stream.Error {
 	if only {
 		return nil
 	}
-	return newError(wire.CodeForbidden, "", "a token in a cookie or the query must grant only stream.subscribe; send other tokens in the Authorization header")
+	return newError(wire.CodeForbidden, "", "a token in a cookie or the query must grant only stream.subscribe or only cache.read; send other tokens in the Authorization header")
 }
 
 func (r *request) shardCount() (int, error) {

@@ -3,6 +3,7 @@
 import { brokersPage } from "./brokers.js";
 import { cachePage, cachesPage } from "./caches.js";
 import { h, update } from "./dom.js";
+import { groupPage } from "./group.js";
 import { groupsPage } from "./groups.js";
 import { session, signIn, signOut, takeLinkToken, token } from "./session.js";
 import { signInPage } from "./signin.js";
@@ -43,6 +44,9 @@ function openPage([id, ...rest], signal) {
   const [tenant, namespace, stream] = rest;
   if (id === "streams" && rest.length === 3) {
     return streamPage(signal, { tenant, namespace, stream });
+  }
+  if (id === "groups" && rest.length === 4) {
+    return groupPage(signal, { tenant, namespace, stream }, rest[3]);
   }
   if (id === "caches" && rest.length === 3) {
     return cachePage(signal, { tenant, namespace, stream });

@@ -72,7 +72,13 @@ export interface ConsumerGroup extends Name {
   lag: number;
   in_flight: number;
   dead_letters: number;
-  shards: { shard: number; lag: number }[];
+  shards: { shard: number; broker?: string; committed: bigint; tail: bigint; lag: number; in_flight: number; dead_letters: number }[];
+}
+
+export interface GroupList {
+  groups: ConsumerGroup[] | null;
+  unreachable?: string[];
+  missing_shards?: number;
 }
 
 export interface Cluster {
