@@ -111,7 +111,7 @@ func (m *member) open(ctx context.Context) error {
 		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Clock: b.clock, Log: b.log,
 		Measure:     m.measure,
 		StateMemory: b.env.StateMemory,
-		WALOverfull: b.walOverfull,
+		WALFill:     b.walFill,
 		CheckShards: func() error { return raft.CheckReplicas(b.cfg.FS, b.cfg.DataDir) },
 	})
 	if err != nil {

@@ -1,13 +1,10 @@
 package broker_test
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
-	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/statemem"
@@ -105,51 +102,4 @@ func TestForcedRecoveryFailsWhileStateDoesNotFit(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestDeferredEntriesCannotFillTheDisk(t *testing.T) {
-	t.Parallel()
-	testkit.Simulate(t, func(t *testing.T) {
-		const walBytes = 1 << 20
-		c, ctx := newCluster(t), t.Context()
-		smallWAL := func(cfg *broker.Config) {
-			cfg.Cluster.Groups, cfg.Tuning.TrailingBytes, cfg.Tuning.WALFileBytes, cfg.Tuning.WALMaxBytes = 1, 64<<10, walBytes/4, walBytes
-		}
-		z := addMember(c, "z", withMemory(highMemory), smallWAL).Start()
-		createStream(t, z, admin.StreamSpec{Name: named("durable"), Durability: "Durable"})
-		a := addMember(c, "a", withMemory(highMemory), smallWAL).Start()
-		addMember(c, "b", withMemory(highMemory), smallWAL).Start()
-		c.AwaitInSync()
-		createStream(t, a, admin.StreamSpec{Name: named("quorum"), Durability: "Quorum"})
-		createStream(t, a, cacheSpec("c", "Quorum", 1))
-		cache := a.Client().Cache("default", "c")
-		putKeys(t, cache, 0, 13*keysPerMiB)
-		testkit.Must(t, snapshotCache(t, "c", z))
-		z.Stop()
-		z.Config.Limits.MemoryBytes = tinyMemory
-		z.Start()
-		c.AwaitInSync()
-		testkit.Eventually(t, "z has not loaded the cache", func() bool { return isUnloaded(z, "c") })
-
-		var err error
-		for i := 0; err == nil && i < 5*keysPerMiB; i++ {
-			time.Sleep(time.Second)
-			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			_, err = cache.Put(ctx, "0", []byte(memoryValue(0)), 0)
-			cancel()
-		}
-		expectReason(t, err, stream.ReasonMemoryFull, "write-ahead log of broker z")
-		if size := z.Broker().WAL().Stats().Bytes; size < 2*walBytes || size > 3*walBytes {
-			t.Errorf("the write-ahead log has %d bytes", size)
-		}
-		if _, ok := errors.AsType[*statemem.WALError](publishOnce(z.Broker(), "durable")); !ok {
-			t.Error("a Durable publish on z was not rejected")
-		}
-		deleteCache(t, a, "c")
-		testkit.Eventually(t, "publishes resume and the log shrinks", func() bool {
-			return z.Broker().WAL().Stats().Bytes <= walBytes && publishOnce(z.Broker(), "durable") == nil
-		})
-		_, err = a.Client().Publish(ctx, streamOf("quorum"), client.Message{Payload: []byte("x")})
-		testkit.Must(t, err)
-	})
 }

@@ -126,10 +126,10 @@ func (b *Broker) openWAL(context.Context) error {
 	return nil
 }
 
-// walOverfull reports whether the write-ahead log has twice the size at which it asks its users to release records.
-func (b *Broker) walOverfull() bool {
+// walFill implements cluster.Config.WALFill.
+func (b *Broker) walFill() float64 {
 	st := b.wal.Stats()
-	return st.Bytes/2 > st.MaxBytes
+	return float64(st.Bytes) / float64(st.MaxBytes)
 }
 
 func (b *Broker) observeWALSync(took time.Duration, _ error) {

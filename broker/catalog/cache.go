@@ -61,6 +61,14 @@ func CacheName(tenant, namespace, cache string) Name {
 // IsCache reports whether n names a cache rather than a stream.
 func (n Name) IsCache() bool { return strings.HasPrefix(n.Stream, cachePrefix) }
 
+// Display is like String, but names a cache as Describe does.
+func (n Name) Display() string {
+	if n.IsCache() {
+		return n.Describe()
+	}
+	return n.String()
+}
+
 // Base returns the name of the stream or cache within its namespace, as users write it.
 func (n Name) Base() string { return strings.TrimPrefix(n.Stream, cachePrefix) }
 

@@ -36,6 +36,7 @@ type Cluster struct {
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
 	resigned            atomic.Bool               // set by Resign
+	walBlock            atomic.Pointer[walBlock]  // nil unless the write-ahead log is blocked
 
 	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc

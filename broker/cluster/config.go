@@ -82,8 +82,8 @@ type Config struct {
 	DiskFull func() bool
 	// StateMemory, if set, is reported to the peers, which then propose no state that this broker cannot store.
 	StateMemory *statemem.Pool
-	// WALOverfull, if set, reports whether the write-ahead log is far above its size limit.
-	WALOverfull func() bool
+	// WALFill, if set, returns the size of the write-ahead log divided by its size limit.
+	WALFill func() float64
 	// Clock is the wall clock to compare with the peers' clocks. The caller must run its background loop. The default
 	// clock reads Now and persists nothing.
 	Clock *wallclock.Clock

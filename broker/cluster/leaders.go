@@ -83,7 +83,7 @@ func (c *Cluster) leadAndClockCheck() func(group uint32, node string) bool {
 }
 
 // leadCheck returns a function that reports whether a broker can lead a group. The broker must be reachable, not
-// draining or shutting down, and have a working, caught-up replica. To lead a data group, it also needs free disk space.
+// draining or shutting down, and have a working, caught-up replica. To lead a data group, it must also be able to store records.
 func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 	st := c.State()
 	lastReports := c.peers.lastReports()
@@ -94,7 +94,7 @@ func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 			return false
 		}
 		own := lastReports[node].report.group(group)
-		if own == nil || own.Stuck != "" || own.Unloaded > 0 || group != catalog.MetadataGroup && lastReports[node].report.DiskFull {
+		if own == nil || own.Stuck != "" || own.Unloaded > 0 || group != catalog.MetadataGroup && lastReports[node].report.rejectsRecords() {
 			return false
 		}
 		leader, _, ok := c.Leader(group)

@@ -24,12 +24,13 @@ type ShardSample struct {
 	Group       uint32 // the group of a Quorum shard; otherwise 0
 	Serving     bool   // this broker owns or leads the shard
 	Volatile    bool   // the shard belongs to a Memory stream
+	Unloaded    bool   // the shard's state does not fit in memory, and StateBytes is a lower bound
 
 	Bytes, StateBytes    int64
 	Published, Delivered uint64 // bytes since the shard was opened
 
 	incoming bool // the sample is of an incomplete copy that is moving to this broker
-	refused  bool // the copy has stopped for lack of disk space
+	refused  bool // the copy has stopped for lack of disk space or memory
 }
 
 // The meter's periods, in status exchange intervals.
@@ -42,7 +43,7 @@ const (
 // Limits on the shards that a report lists one by one. The others are summed, so that the size of a report does not
 // depend on the number of streams.
 const (
-	maxListedShards  = 32 // by size, by traffic, and among the shards that have left
+	maxListedShards  = 32 // by size, by traffic, among the unloaded shards, and among the shards that have left
 	maxListedMemory  = 4  // Memory shards, which are listed only to explain an imbalance
 	minListedBytes   = 64 << 10
 	minListedTraffic = 64 // bytes per second
@@ -64,8 +65,8 @@ type shardCounters struct {
 
 // unitMeter is the size and the moving average of the traffic of a group or an unreplicated shard.
 type unitMeter struct {
-	bytes, stateBytes           int64
-	volatile, incoming, refused bool
+	bytes, stateBytes                     int64
+	volatile, incoming, refused, unloaded bool
 
 	in, out, seconds float64 // exponentially decaying sums; a rate is a sum divided by seconds
 
@@ -124,10 +125,11 @@ func (m *loadMeter) addShard(now time.Time, s *ShardSample) {
 		return
 	}
 	if !u.seenAt.Equal(now) {
-		u.seenAt, u.bytes, u.stateBytes, u.newIn, u.newOut = now, 0, 0, 0, 0
+		u.seenAt, u.bytes, u.stateBytes, u.newIn, u.newOut, u.unloaded = now, 0, 0, 0, 0, false
 	}
 	u.bytes, u.stateBytes = u.bytes+s.Bytes, u.stateBytes+s.StateBytes
 	u.volatile, u.incoming, u.refused = s.Volatile, s.incoming, s.refused
+	u.unloaded = u.unloaded || s.Unloaded
 	if !s.Serving {
 		return
 	}
@@ -156,7 +158,7 @@ func increase(before, after uint64) uint64 {
 func (m *loadMeter) unitReport(now time.Time, key placement.Unit, u *unitMeter) unitReport {
 	r := unitReport{
 		Group: key.Group, Incarnation: key.Incarnation, Shard: key.Shard, Gone: !u.seenAt.Equal(now), Incoming: u.incoming, Refused: u.refused,
-		usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
+		Unloaded: u.unloaded, usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
 	}
 	switch {
 	case u.seconds == 0 || now.Sub(u.servedAt) > handoverIntervals*m.interval:
@@ -174,7 +176,7 @@ func (m *loadMeter) unitReport(now time.Time, key placement.Unit, u *unitMeter) 
 
 func (m *loadMeter) report(now time.Time) *loadReport {
 	out := &loadReport{Measured: true, Steady: now.Sub(m.first) >= steadyIntervals*m.interval}
-	var durable, volatile, gone []unitReport
+	var durable, volatile, unloaded, gone []unitReport
 	for key, u := range m.units {
 		r := m.unitReport(now, key, u)
 		out.Total = out.Total.plus(r.current())
@@ -185,6 +187,8 @@ func (m *loadMeter) report(now time.Time) *loadReport {
 		case r.Group != 0, r.Gone && !significant:
 		case r.Gone:
 			gone = append(gone, r)
+		case r.Unloaded:
+			unloaded = append(unloaded, r)
 		case !significant:
 			out.addUnlisted(&r)
 		case u.volatile:
@@ -194,6 +198,7 @@ func (m *loadMeter) report(now time.Time) *loadReport {
 		}
 	}
 	out.listTop(gone, maxListedShards, unitReport.traffic)
+	durable = append(durable, out.listTop(unloaded, maxListedShards, unitReport.size)...)
 	durable = out.listTop(durable, maxListedShards, unitReport.size)
 	durable = out.listTop(durable, maxListedShards, unitReport.traffic)
 	for _, r := range append(durable, out.listTop(volatile, maxListedMemory, unitReport.traffic)...) {

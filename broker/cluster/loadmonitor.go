@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/placement"
 )
 
@@ -73,7 +74,7 @@ func (m *loadMonitor) run(ctx context.Context) {
 			for i := range incoming {
 				in := &incoming[i]
 				sample.Shards = append(sample.Shards, ShardSample{
-					Incarnation: in.Entry.Incarnation, Shard: in.Shard, Bytes: in.Copied, incoming: true, refused: errors.Is(in.Err, ErrNoSpace),
+					Incarnation: in.Entry.Incarnation, Shard: in.Shard, Bytes: in.Copied, incoming: true, refused: lacksCapacity(in.Err),
 				})
 			}
 			now := time.Now()
@@ -94,6 +95,12 @@ func (m *loadMonitor) run(ctx context.Context) {
 		case <-m.wake:
 		}
 	}
+}
+
+// lacksCapacity reports whether a copy failed for lack of this broker's disk space or memory.
+func lacksCapacity(err error) bool {
+	_, full := errors.AsType[*statemem.FullError](err)
+	return full || errors.Is(err, ErrNoSpace)
 }
 
 // report returns the latest load report, or nil if this broker does not measure its load.
@@ -139,26 +146,35 @@ func (c *Cluster) onMeasure(ctx context.Context, _ string, _ json.RawMessage) (a
 }
 
 // measureBrokers obtains new measurements from the given brokers, waiting up to Timings.Call. The last report of a
-// broker that does not respond stays in use.
-func (c *Cluster) measureBrokers(ctx context.Context, nodes []string) {
+// broker that does not respond stays in use. It returns the brokers that are known to be unreachable.
+func (c *Cluster) measureBrokers(ctx context.Context, nodes []string) (unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	lastReports := c.peers.lastReports()
 	var wg sync.WaitGroup
-	for _, node := range nodes {
+	failed := make([]bool, len(nodes))
+	for i, node := range nodes {
 		switch last := lastReports[node]; {
 		case node == c.cfg.Self.Node:
 			wg.Go(func() { c.loadMonitor.measure(ctx) })
-		case last.report.Load != nil && last.failure == "":
+		case last.failure != "":
+			failed[i] = true
+		case last.report.Load != nil:
 			wg.Go(func() {
 				var r report
-				if err := c.cfg.Peer.Call(ctx, node, methodMeasure, struct{}{}, &r); err == nil && r.Node == node {
+				if failed[i] = c.cfg.Peer.Call(ctx, node, methodMeasure, struct{}{}, &r) != nil; !failed[i] && r.Node == node {
 					c.peers.recordReport(&r)
 				}
 			})
 		}
 	}
 	wg.Wait()
+	for i, node := range nodes {
+		if failed[i] {
+			unreachable = append(unreachable, node)
+		}
+	}
+	return unreachable
 }
 
 // load returns the cluster's load according to the last reports, or nil if this broker does not measure load.

@@ -52,7 +52,8 @@ type unitReport struct {
 	Rates       rateSource `json:"rates,omitempty"`
 	Gone        bool       `json:"gone,omitempty"`     // the broker no longer stores the unit
 	Incoming    bool       `json:"incoming,omitempty"` // Bytes is the size of an incomplete copy
-	Refused     bool       `json:"refused,omitempty"`  // the copy has stopped for lack of disk space
+	Refused     bool       `json:"refused,omitempty"`  // the copy has stopped for lack of disk space or memory
+	Unloaded    bool       `json:"unloaded,omitempty"` // the state does not fit in the broker's memory
 }
 
 // rateSource ranks a broker's figures for a unit's traffic. After a move, the former broker's average is used until the
@@ -91,12 +92,18 @@ func brokerLoad(r *report) placement.BrokerLoad {
 		Usage: placement.Usage(l.Total), Measured: true, Steady: l.Steady && !r.Resigned,
 		DiskTotal: l.DiskTotal, DiskFree: l.DiskFree, DiskFull: r.DiskFull, StateLimit: l.StateLimit, StateFree: l.StateFree,
 		Unlisted: placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
-		Copies: make(map[placement.Unit]int64, len(l.Units)),
+		Copies: make(map[placement.Unit]int64, len(l.Units)), States: make(map[placement.Unit]int64),
 	}
 	for i := range l.Units {
 		if u := &l.Units[i]; !u.Gone {
 			if out.Copies[u.unit()] = u.Bytes; u.Refused {
 				out.Refused = append(out.Refused, u.unit())
+			}
+			if u.StateBytes > 0 {
+				out.States[u.unit()] = u.StateBytes
+			}
+			if u.Unloaded {
+				out.Unloaded = append(out.Unloaded, u.unit())
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/internal/capability"
@@ -46,11 +47,10 @@ func (c *Cluster) Rebalance(ctx context.Context, asRequested bool) (placement.Re
 	for _, b := range c.State().Brokers() {
 		nodes = append(nodes, b.NodeID)
 	}
-	c.measureBrokers(ctx, nodes)
-	return c.explain(asRequested), ctx.Err()
+	return c.explain(asRequested, c.measureBrokers(ctx, nodes)), ctx.Err()
 }
 
-func (c *Cluster) explain(asRequested bool) placement.Rebalance {
+func (c *Cluster) explain(asRequested bool, unreachable []string) placement.Rebalance {
 	v := c.planningView()
 	v.Requested = asRequested
 	if v.History != nil {
@@ -61,6 +61,10 @@ func (c *Cluster) explain(asRequested bool) placement.Rebalance {
 	lastReports[c.cfg.Self.Node] = lastReport{report: report{Moves: c.mover.failedMoves()}, receivedAt: time.Now()}
 	for i := range out.Moves {
 		m := &out.Moves[i]
+		// Placement counts a broker as down only after several intervals.
+		if m.Kind == placement.MoveOfLeader && m.State == placement.MoveRunning && slices.Contains(unreachable, m.To) {
+			m.State, m.Cause = placement.MoveBlocked, "broker "+m.To+" is down"
+		}
 		if m.Kind != placement.MoveOfShard || m.State != placement.MoveRunning || m.Cause != "" {
 			continue
 		}

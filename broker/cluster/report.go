@@ -19,6 +19,11 @@ func (c *Cluster) versionReport() report {
 
 func (r report) supported() capability.Version { return max(r.Supported, capability.Baseline) }
 
+// rejectsRecords reports whether the broker's disk is full or its write-ahead log is blocked.
+func (r report) rejectsRecords() bool {
+	return r.DiskFull || r.StateMemory != nil && r.StateMemory.WALBlocked
+}
+
 func (c *Cluster) buildReport() report {
 	out := c.versionReport()
 	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()

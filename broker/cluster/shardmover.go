@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -207,11 +208,17 @@ func (m *shardMover) failedMoves() []moveReport {
 	var out []moveReport
 	for _, p := range m.c.IncomingMoves() {
 		if p.Err != nil && len(out) < maxReportedMoves {
-			out = append(out, moveReport{Stream: p.Entry.Spec.Name.String(), Shard: p.Shard, From: p.From, Error: p.Err.Error()})
+			out = append(out, moveReport{Stream: p.Entry.Spec.Name.String(), Shard: p.Shard, From: p.From, Error: moveNote(p.Err)})
 		}
 	}
 	return out
 }
+
+// internalPrefix matches the parts of an error that name a package, a peer call or a generic error code.
+var internalPrefix = regexp.MustCompile(`(^|: )(?:(?:broker|peer|cluster|replica|stream|seglog|catalog|internal|call \S+ to \S+): )+`)
+
+// moveNote describes the error of a move for an administrator.
+func moveNote(err error) string { return internalPrefix.ReplaceAllString(err.Error(), "$1") }
 
 // maxReportedMoves limits the number of failed migrations in a status report. Further failures are omitted.
 const maxReportedMoves = 20

@@ -11,7 +11,8 @@ import (
 )
 
 // AdmitState returns a *statemem.FullError if another reachable member of a group has reported less than need bytes of free
-// memory for shard state. It takes no lock while every peer has that much.
+// memory for shard state. A member with a blocked write-ahead log counts as unreachable. AdmitState takes no lock while
+// every peer has that much.
 func (c *Cluster) AdmitState(group uint32, need int64) error {
 	if least := c.peers.leastStateMemory.Load(); least == nil || need <= *least {
 		return nil
@@ -19,45 +20,11 @@ func (c *Cluster) AdmitState(group uint32, need int64) error {
 	g, _ := c.State().Group(group)
 	for _, m := range g.Members {
 		u := c.peers.stateMemory(m.Node)
-		if u != nil && need > u.Free() && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
+		if u != nil && !u.WALBlocked && need > u.Free() && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
 			return &statemem.FullError{Node: m.Node, Need: need, Usage: *u}
 		}
 	}
 	return nil
-}
-
-// CheckWAL returns a *statemem.WALError if the write-ahead log of this broker, or of another reachable member of a group,
-// is blocked. It takes no lock while no log is blocked.
-func (c *Cluster) CheckWAL(group uint32) error {
-	if err := c.cfg.StateMemory.CheckWAL(); err != nil || !c.peers.anyWALBlocked.Load() {
-		return err
-	}
-	g, _ := c.State().Group(group)
-	for _, m := range g.Members {
-		u := c.peers.stateMemory(m.Node)
-		if u != nil && u.WALBlocked && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
-			return &statemem.WALError{Node: m.Node}
-		}
-	}
-	return nil
-}
-
-// updateWALBlocked decides whether deferred entries block this broker's write-ahead log, and tells the peers of a change.
-func (c *Cluster) updateWALBlocked() {
-	blocked := false
-	if c.cfg.WALOverfull != nil && c.cfg.WALOverfull() {
-		for _, r := range c.replicas.list() {
-			m, ok := r.machine.(interface{ DefersEntries() bool })
-			blocked = blocked || ok && m.DefersEntries()
-		}
-	}
-	if !c.cfg.StateMemory.SetWALBlocked(blocked) {
-		return
-	}
-	c.ReportNow()
-	if blocked {
-		c.cfg.Log.Error("rejecting publishes to protect the disk", "error", c.cfg.StateMemory.CheckWAL())
-	}
 }
 
 // stateMemory returns a peer's last reported memory for shard state, or nil if it has reported none.
@@ -88,7 +55,7 @@ func unloadedShards(machine quorum.Machine) int {
 }
 
 // WatchStateMemory tells the peers when this broker's free memory for shard state changes. It also transfers the leadership
-// of groups with unloaded shards to brokers that have loaded them. It returns when ctx ends.
+// of groups that this broker cannot serve for lack of memory. It returns when ctx ends.
 func (c *Cluster) WatchStateMemory(ctx context.Context) {
 	ticker := time.NewTicker(c.cfg.Timings.Exchange)
 	defer ticker.Stop()
@@ -100,15 +67,15 @@ func (c *Cluster) WatchStateMemory(ctx context.Context) {
 			c.ReportNow()
 		case <-ticker.C:
 			c.updateWALBlocked()
-			c.shedUnloaded(ctx)
+			c.shedForMemory(ctx)
 		}
 	}
 }
 
-func (c *Cluster) shedUnloaded(ctx context.Context) {
+func (c *Cluster) shedForMemory(ctx context.Context) {
 	var groups []catalog.Group
 	for _, r := range c.replicas.list() {
-		if r.group.Leadership().Leading && unloadedShards(r.machine) > 0 {
+		if r.group.Leadership().Leading && (unloadedShards(r.machine) > 0 || r.id != catalog.MetadataGroup && c.walBlock.Load() != nil) {
 			g, _ := c.State().Group(r.id)
 			groups = append(groups, g)
 		}

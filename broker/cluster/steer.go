@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/placement"
 )
 
 // SetAutoRebalance turns automatic rebalancing on or off. Moves in progress continue.
@@ -44,8 +45,14 @@ func (c *Cluster) AddGroups(ctx context.Context, total uint32) error {
 		return err
 	}
 	seeds, active := c.seedBrokers(ctx)
-	if needed := max(1, min(st.Settings().Replicas, active)); len(seeds) < needed {
+	needed := max(1, min(st.Settings().Replicas, active))
+	if len(seeds) < needed {
 		return retryableError(CodeBusy, "cannot add groups: they need %d brokers, but only %d are up and have disk space", needed, len(seeds))
+	}
+	view := c.View()
+	lacksMemory := func(node string) bool { return !placement.HasMemory(view, node) }
+	if roomy := slices.DeleteFunc(slices.Clone(seeds), lacksMemory); len(roomy) >= needed {
+		seeds = roomy
 	}
 	return resultError(c.Propose(ctx, catalog.AddGroups{Groups: total, Seeds: seeds}))
 }

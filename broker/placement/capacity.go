@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -16,6 +17,9 @@ const (
 	growthSeconds = 10
 	// smallCopy is the size below which a replica is copied without waiting for a measurement or for other copies.
 	smallCopy = 1 << 20
+	// A broker counts as full if at most 1/fullMemoryDivisor of its memory for shard state is free. A move that only
+	// improves the balance leaves twice as much.
+	fullMemoryDivisor = 20
 )
 
 // capacity tracks the disk space and memory that each broker has left after the moves to it. Space that a move will
@@ -45,9 +49,8 @@ func newCapacity(st *catalog.State, load *Load) *capacity {
 	}
 	for unit, usage := range load.Units { // shards that arrived after their owner's measurement
 		if e := st.ByIncarnation(unit.Incarnation); e != nil && int(unit.Shard) < len(e.Places) {
-			if owner := e.Places[unit.Shard].Owner; load.Brokers[owner].Copies[unit] < usage.Bytes {
-				c.add(owner, unit, Usage{Bytes: usage.Bytes})
-			}
+			owner := e.Places[unit.Shard].Owner
+			c.add(owner, unit, Usage{Bytes: usage.Bytes, StateBytes: max(usage.StateBytes-load.Brokers[owner].States[unit], 0)})
 		}
 	}
 	return c
@@ -92,7 +95,7 @@ func (c *capacity) check(node string, unit Unit, u Usage, optional bool) shortag
 	need.Bytes += min(u.In*growthSeconds, u.Bytes)
 	disk, memory := b.DiskFree-c.pending[node].Bytes-reserve(&b), b.StateFree-c.pending[node].StateBytes
 	if optional {
-		disk, memory = disk-reserve(&b), memory-b.StateLimit/10
+		disk, memory = disk-reserve(&b), memory-2*b.StateLimit/fullMemoryDivisor
 	}
 	switch {
 	case !c.load.measured(node) && need.Bytes+need.StateBytes >= smallCopy:
@@ -101,7 +104,8 @@ func (c *capacity) check(node string, unit Unit, u Usage, optional bool) shortag
 		return shortage{lacksDisk, need.Bytes, 0}
 	case b.DiskTotal > 0 && need.Bytes > max(disk, 0):
 		return shortage{lacksDisk, need.Bytes, max(disk, 0)}
-	case b.StateLimit > 0 && need.StateBytes > max(memory, 0):
+	// A unit without state can receive some later, and a group's state is limited by its fullest replica.
+	case b.StateLimit > 0 && (need.StateBytes > max(memory, 0) || optional && memory <= 0):
 		return shortage{lacksMemory, need.StateBytes, max(memory, 0)}
 	}
 	return shortage{}
@@ -114,7 +118,20 @@ func (c *capacity) fits(node string, unit Unit, u Usage, optional bool) bool {
 // hasSpace reports whether a broker should receive new, empty shards.
 func (c *capacity) hasSpace(node string) bool {
 	b := c.load.Brokers[node]
-	return !b.DiskFull && (b.DiskTotal == 0 || b.DiskFree-c.pending[node].Bytes > reserve(&b)) && (b.StateLimit == 0 || b.StateFree > b.StateLimit/20)
+	return !b.DiskFull && (b.DiskTotal == 0 || b.DiskFree-c.pending[node].Bytes > reserve(&b)) && c.hasMemory(node)
+}
+
+// hasMemory reports whether the state of a broker's shards can grow.
+func (c *capacity) hasMemory(node string) bool {
+	b := c.load.Brokers[node]
+	return b.StateLimit == 0 || b.StateFree-c.pending[node].StateBytes > b.StateLimit/fullMemoryDivisor
+}
+
+// outgrown reports whether a unit that is being copied to a broker no longer fits beside that broker's other state. It
+// does not use StateFree, which may already exclude the memory of the copy.
+func (c *capacity) outgrown(node string, unit Unit, u Usage) bool {
+	b := c.load.Brokers[node]
+	return b.StateLimit > 0 && u.StateBytes > max(b.StateLimit-(b.StateBytes-b.States[unit]), 0)
 }
 
 // exhausted reports whether a broker has used half of its reserve, or will have once it has stored more bytes. The
@@ -147,6 +164,8 @@ func (s shortage) describe(node string) string {
 	switch {
 	case s.kind == lacksMeasurement:
 		return fmt.Sprintf("broker %s has not reported its free space", node)
+	case s.kind == lacksMemory && s.need == 0:
+		return fmt.Sprintf("the memory of broker %s for shard state is full or nearly full", node)
 	case s.kind == lacksMemory:
 		return fmt.Sprintf("broker %s has %s of memory available for shard state and needs %s", node, formatBytes(s.have), formatBytes(s.need))
 	case s.need == 0:
@@ -166,12 +185,21 @@ func CheckCapacity(v View, unit Unit, to string) error {
 		if e.Spec.Durability == catalog.Memory {
 			return nil
 		}
-		_, u = v.Load.shardUsage(unit, e.Places[unit.Shard].Owner)
+		owner := e.Places[unit.Shard].Owner
+		if cause := v.Load.unloadedCause(unit, owner); cause != "" {
+			return errors.New(cause)
+		}
+		_, u = v.Load.shardUsage(unit, owner)
 	}
 	if s := newCapacity(v.State, v.Load).check(to, unit, u, false); s.kind != lacksNothing {
 		return fmt.Errorf("the copy does not fit: %s", s.describe(to))
 	}
 	return nil
+}
+
+// HasMemory reports whether the state of a broker's shards can grow. It is true if the broker's memory is unknown.
+func HasMemory(v View, node string) bool {
+	return v.Load == nil || (&capacity{load: v.Load}).hasMemory(node)
 }
 
 func formatBytes(n int64) string {

@@ -153,11 +153,16 @@ func (s *scale) evensOwnKind(it item, from, to string) bool {
 	return gap >= it.weight+it.weight/2
 }
 
+// balanced reports whether two brokers are too close to each other or to the mean for a move between them.
+func (s *scale) balanced(from, to string) bool {
+	return s.level(from) <= s.high && s.level(to) >= s.low || s.gain(1, from, to) == 0
+}
+
 // find returns the first transfer that best offers for a pair of brokers, starting with the most uneven pair.
 func (s *scale) find(byTotal []string, best func(from, to string) transfer) transfer {
 	for _, from := range byTotal {
 		for _, to := range slices.Backward(byTotal) {
-			if s.level(from) <= s.high && s.level(to) >= s.low || s.gain(1, from, to) == 0 {
+			if s.balanced(from, to) {
 				break
 			}
 			if t := best(from, to); t.merit > 0 {

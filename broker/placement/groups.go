@@ -94,7 +94,7 @@ func (p *planner) repairGroups() {
 }
 
 // cancelReplicaMoves returns a replica to the voter that still stores it, if its move was cancelled or its destination
-// has run out of space.
+// has run out of disk space or memory.
 func (p *planner) cancelReplicaMoves(g *groupPlan) {
 	joining, leaving := replicaMoves(&g.Group)
 	g.copying = len(joining)+len(leaving) > 0
@@ -104,7 +104,8 @@ func (p *planner) cancelReplicaMoves(g *groupPlan) {
 		}
 		i := slices.IndexFunc(joining, func(to string) bool {
 			// An empty group may move to a broker that has used its reserve, so that alone must not cancel a small copy.
-			full := p.load.Brokers[to].DiskFull || g.usage.Bytes >= smallCopy && p.capacity.exhausted(to, 0)
+			full := p.load.Brokers[to].DiskFull || g.usage.Bytes >= smallCopy && p.capacity.exhausted(to, 0) ||
+				p.capacity.outgrown(to, g.unit, g.usage)
 			return p.v.History.cancelsReplica(g.ID, from) || g.ID != catalog.MetadataGroup && full
 		})
 		if i < 0 {
@@ -133,7 +134,7 @@ func (p *planner) repairGroup(g *groupPlan) {
 	}
 	sized := p.sizeKnown(g)
 	wanted := voterCount(settings.Replicas, len(p.nodes))
-	set, lacking := p.resize(staying, wanted, p.replicas, setRules{pin: g.Pin, fits: func(node string) bool {
+	set, lacking := p.resize(staying, wanted, p.replicas, setRules{pin: g.Pin, prefers: p.capacity.hasMemory, fits: func(node string) bool {
 		return votes(&g.Group, node) || sized && p.capacity.fits(node, g.unit, g.usage, false)
 	}})
 	for _, node := range without(set, g.set) {
@@ -156,6 +157,7 @@ func (p *planner) repairGroup(g *groupPlan) {
 	unknown := !sized
 	if m.Cause = "no replica has reported the group's size"; sized {
 		m.Cause, unknown = p.capacity.explain(lacking, g.unit, g.usage, false)
+		p.noteMemoryLimit(item{group: g}, false, lacking...)
 	}
 	if unknown {
 		m.State = MoveWaiting

@@ -46,6 +46,7 @@ func (p *planner) explainLimits(out *Rebalance) {
 		add(LimitGroups, "", "at most %d of the %d brokers can lead Quorum shards, because that is the number of groups: add groups", groups, len(p.nodes))
 	}
 	out.Limits = append(out.Limits, p.zoneLimits()...)
+	out.Limits = append(out.Limits, p.explainMemory()...)
 	traffic := p.trafficScale()
 	if !p.busy || traffic.mean == 0 {
 		return
@@ -68,7 +69,7 @@ func (it item) String() string {
 	if it.group != nil {
 		return fmt.Sprintf("group %d", it.group.ID)
 	}
-	return fmt.Sprintf("shard %d of %s", it.shard.unit.Shard, it.shard.entry.Spec.Name)
+	return fmt.Sprintf("shard %d of %s", it.shard.unit.Shard, it.shard.entry.Spec.Name.Display())
 }
 
 // obstacleTexts completes a sentence about the heaviest item that an obstacle keeps in place.
@@ -84,12 +85,14 @@ var obstacleTexts = map[LimitKind]string{
 // trafficLimits explains why a broker remains overloaded. settled is false if later plans may still help.
 func (p *planner) trafficLimits(s *scale, node string, settled bool) (out []Limit) {
 	add := func(kind LimitKind, cause string) {
-		out = append(out, Limit{Kind: kind, Broker: node, Message: fmt.Sprintf("broker %s has %.1f times the mean traffic: %s", node, s.level(node), cause)})
+		out = append(out, Limit{Kind: kind, Broker: node, Message: fmt.Sprintf("broker %s stays above the mean traffic: %s", node, cause)})
 	}
 	if items := s.items[node]; len(items) > 0 && float64(items[0].weight) > acceptedRatio*s.mean {
 		remedy := "add shards to the stream or spread its keys"
 		if items[0].group != nil {
-			remedy = "add groups, then add shards to its streams"
+			remedy = "add groups, then add shards to its streams or recreate its caches with more shards"
+		} else if items[0].shard.entry.Spec.Name.IsCache() { // a cache's shard count is fixed
+			remedy = "spread the requests over more keys, or recreate the cache with more shards"
 		}
 		add(LimitHotShard, fmt.Sprintf("%s alone has %s/s, so more brokers cannot help: %s", items[0], formatBytes(items[0].weight), remedy))
 	}

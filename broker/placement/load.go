@@ -1,6 +1,10 @@
 package placement
 
-import "felix.dev/felix/broker/catalog"
+import (
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+)
 
 // Unit identifies what placement can move: a data group, or one shard of a Memory or Durable stream.
 type Unit struct {
@@ -43,8 +47,12 @@ type BrokerLoad struct {
 	// Copies has the bytes that the broker stored of each listed unit when it measured DiskFree. It includes
 	// incomplete copies.
 	Copies map[Unit]int64
-	// Refused lists the shards whose copy to the broker has stopped for lack of disk space.
+	// States has the part of StateBytes that belongs to each listed unit.
+	States map[Unit]int64
+	// Refused lists the shards whose copy to the broker has stopped for lack of disk space or memory.
 	Refused []Unit
+	// Unloaded lists the units with state that the broker stores but cannot load into memory.
+	Unloaded []Unit
 	// Unlisted is the total usage of the broker's shards that are too small to appear in Load.Units. LargestUnlisted
 	// has the highest Bytes and StateBytes among them, and UnlistedShards is their number.
 	Unlisted, LargestUnlisted Usage
@@ -86,6 +94,15 @@ func (l *Load) busy(st *catalog.State) bool {
 func (l *Load) measured(node string) bool {
 	b, reports := l.Brokers[node]
 	return b.Measured || !reports
+}
+
+// unloadedCause explains why a Durable shard cannot be copied from its owner, or returns "" if its state is loaded.
+func (l *Load) unloadedCause(unit Unit, owner string) string {
+	if !slices.Contains(l.Brokers[owner].Unloaded, unit) {
+		return ""
+	}
+	return "the shard's state does not fit in the memory of broker " + owner + ", which must load it to send it: " +
+		"raise that broker's memory limit for the move, or delete its other caches or move them first"
 }
 
 // shardUsage returns a shard's expected usage, and the most that it can be. They differ for an unlisted shard.

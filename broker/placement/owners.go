@@ -139,6 +139,9 @@ func (p *planner) drainShards() {
 		blocked, owner := s.move("", ReasonDrain, MoveBlocked), s.place.Owner
 		unknown := false
 		switch {
+		case p.load.unloadedCause(s.unit, owner) != "":
+			blocked.Cause = p.load.unloadedCause(s.unit, owner)
+			p.measure(owner)
 		case len(up) == 0:
 			blocked.Cause = "every broker that could receive the shard is down"
 		case !s.volatile() && !p.load.measured(owner):
@@ -146,9 +149,10 @@ func (p *planner) drainShards() {
 			p.measure(owner)
 		case len(fitting) == 0:
 			blocked.Cause, unknown = p.capacity.explain(up, s.unit, s.most, false)
+			p.noteMemoryLimit(item{shard: s}, false, up...)
 			p.measure(up...)
 		default:
-			to := minBy(fitting, scores.of)
+			to := minBy(preferring(fitting, p.capacity.hasMemory), scores.of)
 			scores.add(to, s.usage)
 			p.moveShard(s, to, ReasonDrain)
 			continue

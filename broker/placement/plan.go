@@ -89,12 +89,16 @@ type planner struct {
 	// plannedShards is the number of shard moves that the plan has so far.
 	plannedShards int
 
+	// memoryLimits has an explanation for each broker whose memory prevents a move to it.
+	memoryLimits map[string]string
+
 	moves   []Move
 	changes Changes
 }
 
 func newPlanner(v *View) *planner {
 	p := &planner{brokers: brokersOf(v), v: v, load: v.Load, replicas: make(map[string]int), byUnit: make(map[Unit]*shardPlan)}
+	p.memoryLimits = make(map[string]string)
 	if p.load == nil {
 		p.load = &Load{}
 	}

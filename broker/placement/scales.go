@@ -19,8 +19,9 @@ var (
 
 // Obstacles that are not reported as limits.
 const (
-	obstacleMoving LimitKind = "moving" // the unit is already moving, or the destination already has it
-	obstacleOther  LimitKind = "other"  // the move would unbalance the traffic or the replica counts
+	obstacleMoving   LimitKind = "moving"   // the unit is already moving, or the destination already has it
+	obstacleOther    LimitKind = "other"    // the move would unbalance the traffic or the replica counts
+	obstacleUnloaded LimitKind = "unloaded" // the owner has not loaded the shard's state, and so cannot send it
 )
 
 func storageWeight(u Usage) int64 { return u.Bytes + u.In*writeHorizon }
@@ -89,7 +90,7 @@ func (p *planner) leadFrom(g *groupPlan, to string) (set []string, obstacle Limi
 		return nil, LimitPins
 	case g.fixed || g.byLoad:
 		return nil, obstacleMoving
-	case p.load.Brokers[to].DiskFull:
+	case p.load.Brokers[to].DiskFull, slices.Contains(p.load.Brokers[to].Unloaded, g.unit):
 		return nil, LimitSpace
 	case p.coolingDown(g.unit, true, to):
 		return nil, LimitCoolDown
@@ -128,6 +129,8 @@ func (p *planner) shardObstacle(s *shardPlan, to string) LimitKind {
 		return LimitUnfinalized
 	case s.node != s.place.Owner || s.cancelled || s.entry.Restore.Pending || p.v.State.ShardLost(s.entry, s.unit.Shard):
 		return obstacleMoving
+	case p.load.unloadedCause(s.unit, s.place.Owner) != "":
+		return obstacleUnloaded
 	case !p.capacity.fits(to, s.unit, s.most, true):
 		return LimitSpace
 	case p.coolingDown(s.unit, false, to):

@@ -46,6 +46,8 @@ func (p *planner) scheduleShards() {
 		m.Copied = min(p.load.Brokers[to].Copies[s.unit], m.Bytes)
 		if m.Cause = p.downCause(m.From, to); !s.volatile() && p.v.State.ShardLost(s.entry, s.unit.Shard) {
 			m.State, m.Cause = MoveBlocked, "the shard was lost with the volume of broker "+m.From
+		} else if cause := p.load.unloadedCause(s.unit, m.From); cause != "" {
+			m.State, m.Cause = MoveBlocked, cause
 		}
 		if m.Cause == "" && !s.volatile() { // a stalled copy must not block the others
 			copies.take(reason == ReasonDrain)
@@ -165,6 +167,9 @@ func (p *planner) listRunning(g *groupPlan, copies *slots) {
 	}
 	if m.Cause = p.downCause(m.To); m.Cause == "" && p.load.Brokers[m.To].DiskFull {
 		m.Cause = shortage{kind: lacksDisk}.describe(m.To)
+	}
+	if m.Cause == "" && slices.Contains(p.load.Brokers[m.To].Unloaded, g.unit) {
+		m.Cause = "the group's state does not fit in the memory of broker " + m.To
 	}
 	if m.Cause != "" {
 		m.State = MoveBlocked

@@ -9,6 +9,8 @@ import (
 type setRules struct {
 	pin  string                 // the pinned leader, which is removed last
 	fits func(node string) bool // reports whether a broker has capacity for a replica
+	// prefers, if set, selects the brokers to choose first among those that have capacity.
+	prefers func(node string) bool
 }
 
 // resize returns a replica set of n brokers that is spread over the zones as evenly as possible, with the
@@ -113,6 +115,9 @@ func (b *brokers) inEmptiestZones(set, candidates []string) (out []string) {
 // pickBrokerToAdd returns the candidate with the fewest replicas among those with capacity, or "".
 func pickBrokerToAdd(candidates []string, load map[string]int, rules setRules) string {
 	fitting := slices.DeleteFunc(slices.Clone(candidates), func(n string) bool { return !rules.fits(n) })
+	if rules.prefers != nil {
+		fitting = preferring(fitting, rules.prefers)
+	}
 	return minBy(fitting, func(n string) int { return load[n] })
 }
 

@@ -217,13 +217,18 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
+// rejectedEntryError is an error of NodeConfig.Admit. No entry of the write was stored or sent.
+type rejectedEntryError struct{ error }
+
+func (e rejectedEntryError) Unwrap() error { return e.error }
+
 // write appends logs to the store. offered reports whether the entries may already have been sent to followers.
 func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	batch := make([]wal.Entry, len(logs))
 	for i, l := range logs {
 		if admit := s.g.n.cfg.Admit; admit != nil && l.Type == raft.LogCommand {
 			if err := admit(s.g.id, l.Data); err != nil {
-				return 0, false, err
+				return 0, false, rejectedEntryError{err}
 			}
 		}
 		batch[i] = wal.Entry{Index: l.Index, Term: l.Term, Type: uint8(l.Type), Data: l.Data}

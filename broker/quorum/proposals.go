@@ -159,7 +159,7 @@ func proposalError(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, ErrOutcomeUnknown):
 		return err
-	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors):
+	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors), errors.As(err, new(rejectedEntryError)):
 		// Nothing of the failed write was stored.
 		return fmt.Errorf("%w: %w", ErrStuck, err)
 	default: // leadership was lost, the log failed, or the group is closing

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"math"
-	"slices"
 )
 
 // UnknownEnd is the result of Seal for a shard that has deferred entries, whose offsets this replica does not know.
@@ -119,19 +118,16 @@ func (s *shard) unload(cause error) error {
 	return s.restoreCheckpoint(c)
 }
 
-// DefersEntries reports whether an unloaded shard has deferred entries, which prevent the group's snapshots.
-func (g *Group) DefersEntries() bool {
-	g.mu.RLock()
-	var unloaded []*shard
-	for _, s := range g.bySlot {
+// EachShard calls visit for every shard. defers is true for an unloaded shard with deferred entries, which prevent the
+// group's snapshots.
+func (g *Group) EachShard(visit func(incarnation string, sealed, defers bool)) {
+	for _, s := range g.shardsBySlot() {
+		defers := false
 		if s.notLoaded() != nil {
-			unloaded = append(unloaded, s)
+			s.positionMu.Lock()
+			defers = s.backlog.last != 0
+			s.positionMu.Unlock()
 		}
+		visit(s.key.Incarnation, s.sealed.Load(), defers)
 	}
-	g.mu.RUnlock()
-	return slices.ContainsFunc(unloaded, func(s *shard) bool {
-		s.positionMu.Lock()
-		defer s.positionMu.Unlock()
-		return s.backlog.last != 0
-	})
 }

@@ -153,7 +153,7 @@ func (a Cluster) addBlockedDrains(ctx context.Context, brokers []admin.ClusterBr
 		}
 		subject := fmt.Sprintf("group %d", m.Group)
 		if m.Kind == placement.MoveOfShard {
-			subject = fmt.Sprintf("shard %d of %s", m.Shard, m.Stream)
+			subject = fmt.Sprintf("shard %d of %s", m.Shard, m.Stream.Display())
 		}
 		brokers[k].DrainBlocked = append(brokers[k].DrainBlocked, subject+" is blocked: "+m.Cause)
 	}

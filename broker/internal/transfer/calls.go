@@ -48,9 +48,10 @@ type pageResponse struct {
 }
 
 type statusResponse struct {
-	LogBytes   int64 `json:"log_bytes"` // size of the records from pageRequest.From on
-	StateBytes int64 `json:"state_bytes"`
-	Appended   int64 `json:"appended"` // bytes written since the owner opened the shard
+	LogBytes    int64 `json:"log_bytes"` // size of the records from pageRequest.From on
+	StateBytes  int64 `json:"state_bytes"`
+	StateMemory int64 `json:"state_memory,omitempty"` // memory that the state uses when it is loaded
+	Appended    int64 `json:"appended"`               // bytes written since the owner opened the shard
 	// Producers is a snapshot of the idempotent producers that covers the offsets below ProducersAt.
 	Producers   []byte `json:"producers,omitempty"`
 	ProducersAt uint64 `json:"producers_at,omitempty"`

@@ -57,6 +57,7 @@ type copier struct {
 	appended      int64 // statusResponse.Appended of the last status
 	logBytes      int64 // bytes of records left to copy
 	stateBytes    int64 // bytes of state left to copy
+	stateMemory   int64 // memory that the state left to copy will use
 	needProducers bool  // whether the next status must include the owner's producer state
 	tracking      bool  // whether the state is installed and the owner records its changes
 }
@@ -288,7 +289,7 @@ func (c *copier) copyState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.tracking, c.stateBytes = true, 0
+	c.tracking, c.stateBytes, c.stateMemory = true, 0, 0
 	return c.installState(ctx, begun.Revision > 0)
 }
 
@@ -384,7 +385,7 @@ func (c *copier) refreshStatus(ctx context.Context) error {
 	}
 	c.appended, c.logBytes = st.Appended, st.LogBytes
 	if !c.tracking {
-		c.stateBytes = st.StateBytes
+		c.stateBytes, c.stateMemory = st.StateBytes, max(st.StateMemory, st.StateBytes)
 	}
 	if st.Producers == nil {
 		return nil
@@ -399,7 +400,7 @@ func (c *copier) reportProgress() {
 
 // checkSpace returns an error if the rest of the shard does not fit on the disk or in memory.
 func (c *copier) checkSpace() error {
-	if err := c.Env.StateMemory.AdmitMove(c.stateBytes); err != nil {
+	if err := c.Env.StateMemory.AdmitMove(c.stateMemory); err != nil {
 		return err
 	}
 	if c.Env.Reserve.Full() {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
@@ -58,7 +57,10 @@ func (s *Service) handle(method string, serve func(context.Context, *call) (any,
 			}
 		}
 		if !ready() {
-			return nil, backend.NotReady("the shard is not on this broker, or is not moving to "+from, nil)
+			if err := s.Local.NotLoaded(c.key()); err != nil {
+				return nil, fmt.Errorf("%w; raise that broker's memory limit for the move", err)
+			}
+			return nil, errors.New("the shard is not open on its owner, or is not moving to " + from)
 		}
 		if c.shard.Tables().Revision() > 0 && !c.State {
 			return nil, errNoStateSupport(from)
@@ -98,6 +100,7 @@ func onStatus(_ context.Context, c *call) (any, error) {
 	k := c.shard
 	response := statusResponse{
 		LogBytes: k.Segments.BytesAfter(max(c.From, k.Oldest())), StateBytes: k.Tables().Size(), Appended: k.Segments.Stats().AppendedBytes,
+		StateMemory: k.Tables().Memory(),
 	}
 	if c.Producers {
 		snapshot, at := k.ProducerSnapshot()

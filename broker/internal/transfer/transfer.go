@@ -82,7 +82,7 @@ func (s *Service) Pull(ctx context.Context, m cluster.ShardMove) error {
 	if ctx.Err() == nil {
 		s.Env.Metrics.Moves.Failures.Inc()
 	}
-	return fmt.Errorf("broker: move shard %d of %s from %s: %w", m.Shard, m.Entry.Spec.Name, m.From, err)
+	return fmt.Errorf("copy from broker %s: %w", m.From, err)
 }
 
 func (s *Service) pull(ctx context.Context, m *cluster.ShardMove) (err error) {

@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/route"
 )
 
@@ -74,6 +75,18 @@ func (b *Backend) slot(key route.Key) (*localStream, *slot) {
 func (b *Backend) Shard(key route.Key) *Shard {
 	if _, sl := b.slot(key); sl != nil {
 		return sl.shard.Load()
+	}
+	return nil
+}
+
+// NotLoaded returns a *statemem.LoadError if a shard is closed because its state does not fit in memory, or else nil.
+func (b *Backend) NotLoaded(key route.Key) error {
+	if _, sl := b.slot(key); sl != nil {
+		if p := sl.problem.Load(); p != nil {
+			if e, ok := errors.AsType[*statemem.LoadError](p.Err); ok {
+				return e
+			}
+		}
 	}
 	return nil
 }

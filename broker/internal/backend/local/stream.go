@@ -173,10 +173,10 @@ func (s *localStream) Status(shard int) (st backend.Status) {
 		st.Route.Reason = stream.ReasonOwnerUnavailable
 	case k != nil && !k.fenced.Load():
 		st.Route.Local = k.Shard.Shard
-	case p.Moving != "":
-		st.Route.Reason = stream.ReasonMoving
 	case st.Problem != nil && statemem.NotLoaded(st.Problem.Err):
 		st.Route.Reason = stream.ReasonStateNotLoaded
+	case p.Moving != "":
+		st.Route.Reason = stream.ReasonMoving
 	default:
 		st.Route.Reason = stream.ReasonNotReady
 	}

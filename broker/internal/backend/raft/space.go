@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space, or if a
-// member's write-ahead log is blocked. Rejecting it early keeps the group's leader in place, so subscriptions,
+// admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space or has a
+// blocked write-ahead log. Rejecting it early keeps the group's leader in place, so subscriptions,
 // deletions and retention continue.
 func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
 	if err := b.cfg.Store.Cluster.CheckWAL(id); err != nil {
@@ -32,12 +32,16 @@ func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
 }
 
 // AdmitEntry implements quorum.NodeConfig.Admit. It rejects entries with records when disk space is low, so that the
-// replica falls behind instead of consuming the space that the metadata group needs.
+// replica falls behind instead of consuming the space that the metadata group needs. It does the same while the
+// write-ahead log is blocked.
 func (b *Backend) AdmitEntry(id uint32, data []byte) error {
-	if id != catalog.MetadataGroup && b.cfg.Reserve.Low() && replica.CarriesRecords(data) {
+	switch {
+	case id == catalog.MetadataGroup || !replica.CarriesRecords(data):
+		return nil
+	case b.cfg.Reserve.Low():
 		return fmt.Errorf("%w: %w", wal.ErrDiskFull, datadir.ErrFull)
 	}
-	return nil
+	return b.cfg.Store.Cluster.AdmitRecords(id)
 }
 
 // Reclaim frees space on a full disk by trimming follower logs to the catalog's retention limits. The leader normally

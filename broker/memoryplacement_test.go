@@ -1,0 +1,113 @@
+package broker_test
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func currentPlan(t *testing.T, n *simcluster.Node) admin.Rebalance {
+	t.Helper()
+	plan, err := n.Admin().Rebalance(t.Context(), false)
+	testkit.Must(t, err)
+	return plan
+}
+
+func oneReplicaOf(groups uint32) func(*broker.Config) {
+	return func(cfg *broker.Config) { cfg.Cluster.Groups, cfg.Cluster.Replicas = groups, 1 }
+}
+
+// Small entries use several times their stored size.
+func TestGroupsDoNotMoveToBrokerWithTooLittleMemory(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := addMember(c, "a", withMemory(highMemory), oneReplicaOf(2)).Start()
+		c.AwaitInSync()
+		createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
+		createStream(t, a, admin.StreamSpec{Name: named("t"), Durability: "Quorum"})
+		commit := func(stream string, from, to int) {
+			for ; from < to; from += 100 {
+				var changes []client.StateChange
+				for key := from; key < from+100; key++ {
+					changes = append(changes, client.StateChange{Key: strconv.Itoa(key), Value: []byte("v")})
+				}
+				_, err := a.Client().Commit(t.Context(), streamOf(stream), client.Commit{Event: []byte("e"), Changes: changes})
+				testkit.Must(t, err)
+			}
+		}
+		const keys = 30_000
+		commit("s", 0, keys)
+		commit("t", 0, keys)
+		z := addMember(c, "z", withMemory(tinyMemory), oneReplicaOf(2)).Start()
+		time.Sleep(time.Minute)
+		if stateMemory(z) != 0 {
+			t.Fatalf("z has %d bytes of state", stateMemory(z))
+		}
+		commit("s", keys, keys+100)
+		commit("t", keys, keys+100)
+		if plan := currentPlan(t, a); !slices.ContainsFunc(plan.Limits, func(l admin.RebalanceLimit) bool {
+			return l.Kind == admin.LimitSpace && l.Broker == "z" && strings.Contains(l.Message, "memory")
+		}) {
+			t.Errorf("the plan is %+v", plan)
+		}
+	})
+}
+
+func TestUnloadedShardBlocksItsDrainUntilItFits(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const keys = 13 * keysPerMiB
+		c, ctx := newCluster(t), t.Context()
+		a := addMember(c, "a", withMemory(highMemory), oneReplicaOf(1)).Start()
+		c.AwaitInSync()
+		spec := cacheSpec("c", "Durable", 1)
+		createStream(t, a, spec)
+		putKeys(t, a.Client().Cache("default", "c"), 0, keys)
+		restart := func(bytes int64) {
+			a.Stop()
+			a.Config.Limits.MemoryBytes = bytes
+			a.Start()
+		}
+		restart(tinyMemory)
+		z := addMember(c, "z", withMemory(highMemory), oneReplicaOf(1)).Start()
+		c.AwaitInSync()
+		const cause = "does not fit in the memory of broker a"
+		wantSteeringError(t, z.Admin().PinShard(ctx, spec.Name, 0, admin.PinRequest{To: "z"}), admin.CodeRefused, cause)
+		testkit.Must(t, z.Admin().DrainBroker(ctx, "a", ""))
+		time.Sleep(30 * time.Second)
+		moves := currentPlan(t, z).Moves
+		if len(moves) != 1 || moves[0].State != admin.MoveBlocked || !strings.Contains(moves[0].Problem, cause) || moves[0].Bytes < 12<<20 {
+			t.Errorf("the moves are %+v", moves)
+		}
+		if blocked := steeredStatus(t, z).Brokers[0].DrainBlocked; len(blocked) != 1 || !strings.Contains(blocked[0], "shard 0 of cache ") || !strings.Contains(blocked[0], cause) {
+			t.Errorf("the drain is blocked by %q", blocked)
+		}
+		restart(highMemory)
+		testkit.Eventually(t, "the shard has moved", func() bool { return cacheStatus(z, "c").Route.Local != nil })
+		expectKeys(t, z.Client().Cache("default", "c"), keys)
+	})
+}
+
+func TestLeaderMoveToKilledBrokerIsBlocked(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := startCluster(t)
+		a := c.Node("a")
+		testkit.Must(t, a.Admin().PinLeader(t.Context(), 1, "z", ""))
+		c.Node("z").Kill()
+		time.Sleep(3 * time.Second)
+		moves := slices.DeleteFunc(currentPlan(t, a).Moves, func(m admin.RebalanceMove) bool { return m.Group != 1 })
+		if len(moves) != 1 || moves[0].State != admin.MoveBlocked || moves[0].Problem != "broker z is down" {
+			t.Errorf("the moves are %+v", moves)
+		}
+	})
+}
