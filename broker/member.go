@@ -119,6 +119,7 @@ func (m *member) open(ctx context.Context) error {
 	}
 	store.Cluster, b.upgrades = m.cluster, adminapi.Cluster{Cluster: m.cluster}
 	m.transfers.Cluster = m.cluster
+	b.nodeInfo.SetOldCopies(m.transfers.OldCopies)
 	m.consistency = consistency.New(consistency.Config{
 		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
 		DeleteQuarantined: m.deleteQuarantined,
@@ -165,7 +166,7 @@ func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 		return ok && leader == m.self.Node
 	}
 	m.replicas = raft.New(raft.Config{Env: b.env, Node: m.self.Node, Store: store, Fetches: fetches, Dial: m.dialer(peer.KindFetch)})
-	m.transfers = transfer.New(b.env, m.peers, b.cfg.Cluster.MoveBytesPerSecond)
+	m.transfers = transfer.New(b.env, m.self.Node, m.peers, b.cfg.Cluster.MoveBytesPerSecond)
 	owned := local.New(local.Config{
 		Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: imported,
 		Node: m.self.Node, Instance: m.self.Instance, Tombstoned: m.tombstoned, Moves: m.transfers,

@@ -59,6 +59,42 @@ func TestOldCopyIsKeptIfTheOwnersLogIsCorrupt(t *testing.T) {
 		f.corruptSegment(m.to)
 		m.to.Launch()
 		f.expectKept(m.from)
+		if unconfirmed, retained := m.from.Broker().Transfers().OldCopies(); unconfirmed != 0 || retained != 1 {
+			t.Errorf("%d unconfirmed and %d retained copies", unconfirmed, retained)
+		}
+	})
+}
+
+// At this rate, the verification of the old copy takes longer than the owner keeps an idle connection open.
+func TestShardMovesBackDuringASlowVerification(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(9 << 20)
+		m := f.begin()
+		time.Sleep(30 * time.Second)
+		f.await("the new owner serves", func() bool { return f.shard(m.to) != nil })
+		time.Sleep(time.Second)
+		reportedCopies := func() (n int) {
+			for _, b := range steeredStatus(t, m.to).Brokers {
+				n += b.Facts.UnconfirmedCopies
+			}
+			return n
+		}
+		if n := reportedCopies(); n != 1 {
+			t.Errorf("%d unconfirmed copies are reported", n)
+		}
+		m.from.Stop()
+		m.from.Config.Cluster.MoveBytesPerSecond = 48 << 10
+		m.from.Start()
+		f.beginTo(m.from)
+		time.Sleep(4 * time.Minute)
+		if f.shard(m.from) == nil {
+			t.Fatalf("the shard has not moved back: %v", f.progress(m.from).Err)
+		}
+		f.settle()
+		if n := reportedCopies(); n != 0 {
+			t.Errorf("%d unconfirmed copies remain", n)
+		}
+		f.verify(0)
 	})
 }
 

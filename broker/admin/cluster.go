@@ -143,6 +143,10 @@ type BrokerFacts struct {
 	Load *Load `json:"load,omitempty"`
 	// Health of the shards on the broker's disk. Older releases and relays omit it.
 	Shards *ShardHealth `json:"shards,omitempty"`
+	// Number of old copies of moved shards that the broker deletes once their new owners have verified their logs.
+	UnconfirmedCopies int `json:"unconfirmed_copies,omitempty"`
+	// Number of old copies that the broker retains, because they may be the only intact ones.
+	RetainedCopies int `json:"retained_copies,omitempty"`
 }
 
 // ShardHealth counts the shards that a broker stores but cannot serve. It is complete once the broker is ready.

@@ -94,7 +94,7 @@ const (
 
 // RebalanceLimit is a reason why a cluster cannot be balanced further.
 type RebalanceLimit struct {
-	// One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, disabled.
+	// One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
 	Kind string `json:"kind"`
 	// Node id of the broker that the limit concerns, if there is one.
 	Broker string `json:"broker,omitempty"`
@@ -113,6 +113,7 @@ const (
 	LimitShardSizes   = "shard_sizes"   // the shards are too few or too uneven to divide more equally
 	LimitCoolDown     = "cool_down"     // a useful move would reverse a recent one
 	LimitPaused       = "paused"        // a broker is down, restarting or on an older release
+	LimitUnfinalized  = "unfinalized"   // Durable shards are rebalanced only after the upgrade is finalized
 	LimitDisabled     = "disabled"      // automatic rebalancing is off
 )
 

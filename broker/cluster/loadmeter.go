@@ -31,6 +31,7 @@ type ShardSample struct {
 
 	incoming bool // the sample is of an incomplete copy that is moving to this broker
 	refused  bool // the copy has stopped for lack of disk space or memory
+	outrun   bool // the copy has stopped because it cannot catch up with the shard's writes
 }
 
 // The meter's periods, in status exchange intervals.
@@ -65,8 +66,8 @@ type shardCounters struct {
 
 // unitMeter is the size and the moving average of the traffic of a group or an unreplicated shard.
 type unitMeter struct {
-	bytes, stateBytes                     int64
-	volatile, incoming, refused, unloaded bool
+	bytes, stateBytes                             int64
+	volatile, incoming, refused, outrun, unloaded bool
 
 	in, out, seconds float64 // exponentially decaying sums; a rate is a sum divided by seconds
 
@@ -128,7 +129,7 @@ func (m *loadMeter) addShard(now time.Time, s *ShardSample) {
 		u.seenAt, u.bytes, u.stateBytes, u.newIn, u.newOut, u.unloaded = now, 0, 0, 0, 0, false
 	}
 	u.bytes, u.stateBytes = u.bytes+s.Bytes, u.stateBytes+s.StateBytes
-	u.volatile, u.incoming, u.refused = s.Volatile, s.incoming, s.refused
+	u.volatile, u.incoming, u.refused, u.outrun = s.Volatile, s.incoming, s.refused, s.outrun
 	u.unloaded = u.unloaded || s.Unloaded
 	if !s.Serving {
 		return
@@ -158,7 +159,7 @@ func increase(before, after uint64) uint64 {
 func (m *loadMeter) unitReport(now time.Time, key placement.Unit, u *unitMeter) unitReport {
 	r := unitReport{
 		Group: key.Group, Incarnation: key.Incarnation, Shard: key.Shard, Gone: !u.seenAt.Equal(now), Incoming: u.incoming, Refused: u.refused,
-		Unloaded: u.unloaded, usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
+		Outrun: u.outrun, Unloaded: u.unloaded, usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
 	}
 	switch {
 	case u.seconds == 0 || now.Sub(u.servedAt) > handoverIntervals*m.interval:

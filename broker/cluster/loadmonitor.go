@@ -75,6 +75,7 @@ func (m *loadMonitor) run(ctx context.Context) {
 				in := &incoming[i]
 				sample.Shards = append(sample.Shards, ShardSample{
 					Incarnation: in.Entry.Incarnation, Shard: in.Shard, Bytes: in.Copied, incoming: true, refused: lacksCapacity(in.Err),
+					outrun: errors.Is(in.Err, ErrOutrun),
 				})
 			}
 			now := time.Now()

@@ -53,6 +53,7 @@ type unitReport struct {
 	Gone        bool       `json:"gone,omitempty"`     // the broker no longer stores the unit
 	Incoming    bool       `json:"incoming,omitempty"` // Bytes is the size of an incomplete copy
 	Refused     bool       `json:"refused,omitempty"`  // the copy has stopped for lack of disk space or memory
+	Outrun      bool       `json:"outrun,omitempty"`   // the copy has stopped because it cannot catch up
 	Unloaded    bool       `json:"unloaded,omitempty"` // the state does not fit in the broker's memory
 }
 
@@ -101,6 +102,9 @@ func brokerLoad(r *report) placement.BrokerLoad {
 			}
 			if u.StateBytes > 0 {
 				out.States[u.unit()] = u.StateBytes
+			}
+			if u.Outrun {
+				out.Outrun = append(out.Outrun, u.unit())
 			}
 			if u.Unloaded {
 				out.Unloaded = append(out.Unloaded, u.unit())

@@ -230,3 +230,23 @@ func TestAddedGroupsReceiveNewShards(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiesThatCannotCatchUpDoNotBlockOthers(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
+	for range 5 {
+		w.addShard(catalog.Durable, 0, hot)
+	}
+	w.drain(0)
+	first := Plan(w.view())
+	w.applyPlan(first)
+	w.adjust = func(v *View) {
+		b := v.Load.Brokers["n2"]
+		for _, m := range first.Moves {
+			b.Outrun = append(b.Outrun, Unit{Incarnation: m.Incarnation})
+		}
+		v.Load.Brokers["n2"] = b
+	}
+	if c := Plan(w.view()); len(first.Moves) != 4 || len(c.Moves) != 1 || len(w.blocked()) != 4 {
+		t.Errorf("plan %+v, blocked %+v", c, w.blocked())
+	}
+}

@@ -51,6 +51,8 @@ type BrokerLoad struct {
 	States map[Unit]int64
 	// Refused lists the shards whose copy to the broker has stopped for lack of disk space or memory.
 	Refused []Unit
+	// Outrun lists the shards whose copy to the broker has paused, because it cannot catch up with their writes.
+	Outrun []Unit
 	// Unloaded lists the units with state that the broker stores but cannot load into memory.
 	Unloaded []Unit
 	// Unlisted is the total usage of the broker's shards that are too small to appear in Load.Units. LargestUnlisted

@@ -48,6 +48,8 @@ func (p *planner) scheduleShards() {
 			m.State, m.Cause = MoveBlocked, "the shard was lost with the volume of broker "+m.From
 		} else if cause := p.load.unloadedCause(s.unit, m.From); cause != "" {
 			m.State, m.Cause = MoveBlocked, cause
+		} else if slices.Contains(p.load.Brokers[to].Outrun, s.unit) {
+			m.State, m.Cause = MoveBlocked, "the shard is written faster than it can be copied: reduce the write rate, add shards or choose a faster broker"
 		}
 		if m.Cause == "" && !s.volatile() { // a stalled copy must not block the others
 			copies.take(reason == ReasonDrain)

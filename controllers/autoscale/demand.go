@@ -99,7 +99,15 @@ func averageDemand(metric Metric, values spread) metricDemand {
 // withPeak corrects an average demand for the busiest broker. Brokers that more brokers cannot relieve count once each,
 // whatever their load.
 func (d metricDemand) withPeak(in *Input, values spread) metricDemand {
-	d.down = max(d.down, values.fewestBrokers(d.Target*headroom))
+	limit := d.Target * headroom
+	divisible := slices.DeleteFunc(slices.Clone(values), func(b brokerValue) bool {
+		return b.value > limit && in.Placement.trafficLimit(d.Type, b.pod) != ""
+	})
+	d.down = max(int32(len(values)-len(divisible))+brokersFor(divisible.total()/limit), values.fewestBrokers(limit))
+	if d.Type == StorageUsed && in.Placement.Cleaning {
+		d.up = min(d.up, in.Current)
+		return d
+	}
 	var relievable spread
 	least := values.least()
 	for _, b := range values {
@@ -117,8 +125,8 @@ func (d metricDemand) withPeak(in *Input, values spread) metricDemand {
 		return d // new brokers still receive new shards and group replicas
 	}
 	up := int32(len(values)-len(relievable)) + brokersFor(float64(len(relievable))*relievable.peak()/d.Target)
-	if !in.Placement.settled() || int32(len(values)) < in.Current {
-		// The peak may yet fall, so it justifies no more brokers than the average does.
+	if !in.Placement.settled() || int32(len(values)) != in.Current {
+		// While brokers join, drain or rebalance, the peak may yet fall, so it justifies no more brokers than the average does.
 		d.up = min(d.up, up)
 		return d
 	}

@@ -8,6 +8,8 @@ type Placement struct {
 	Unsupported bool
 	// Rebalancing reports that moves are running or planned, or that a new broker is about to receive some.
 	Rebalancing bool
+	// Cleaning reports that brokers have yet to delete the old copies of moved shards, so their disk usage will fall.
+	Cleaning bool
 	// Unknown reports that the rebalance plan could not be read.
 	Unknown bool
 	// Limits are the reasons why the cluster cannot be balanced further.
@@ -20,15 +22,12 @@ type Limit struct {
 	Pod  string // empty if the limit concerns the whole cluster
 }
 
-// limitUnfinalized is the kind of limit that keeps Durable shards in place until an upgrade is finalized.
-const limitUnfinalized = "unfinalized"
-
 // trafficLimits lists the limits that keep traffic on a broker however many brokers are added, most specific first.
 var trafficLimits = []struct{ kind, cause string }{
-	{admin.LimitHotShard, "one shard or group has most of its traffic; add shards to the stream or spread its keys"},
+	{admin.LimitHotShard, "one shard or group has most of its traffic; spread its keys, or give the stream or cache more shards"},
 	{admin.LimitMemoryShards, "its traffic is on Memory shards, which move only on request"},
 	{admin.LimitPins, "its shards or leaders are pinned; unpin them"},
-	{limitUnfinalized, "Durable shards are not rebalanced until the upgrade is finalized"},
+	{admin.LimitUnfinalized, "Durable shards are not rebalanced until the upgrade is finalized"},
 }
 
 // spareLimits lists the limits that explain why a nearly idle broker receives no load.
@@ -53,10 +52,8 @@ func (p *Placement) obstacle(metric string, b brokerValue, least float64) string
 	case p.has(admin.LimitDisabled, ""):
 		return "automatic rebalancing is off or was cancelled; turn it on or run 'kubectl felix rebalance'"
 	}
-	for _, l := range trafficLimits {
-		if metric != StorageUsed && p.has(l.kind, b.pod) {
-			return l.cause
-		}
+	if cause := p.trafficLimit(metric, b.pod); cause != "" {
+		return cause
 	}
 	if b.value < spareRatio*least {
 		return ""
@@ -67,6 +64,16 @@ func (p *Placement) obstacle(metric string, b brokerValue, least float64) string
 		}
 	}
 	return "another broker already has spare capacity, and rebalancing cannot move this load to it"
+}
+
+// trafficLimit returns why a broker keeps its load however many brokers there are, or "".
+func (p *Placement) trafficLimit(metric, pod string) string {
+	for _, l := range trafficLimits {
+		if metric != StorageUsed && p.has(l.kind, pod) {
+			return l.cause
+		}
+	}
+	return ""
 }
 
 // has reports whether there is a limit of the given kind on a pod. An empty pod matches every limit of that kind.

@@ -12,8 +12,9 @@ import (
 
 // unevenCluster feeds Decide the loads of individual brokers.
 type unevenCluster struct {
-	in      Input
-	ingress [9]float64 // byte counters by ordinal
+	in       Input
+	ingress  [9]float64 // byte counters by ordinal
+	draining int32      // brokers that are still ready but no longer counted
 }
 
 // newUnevenCluster returns a cluster with targets of 100 for ingress and 0.8 for storage.
@@ -27,7 +28,7 @@ func newUnevenCluster(p *Placement) *unevenCluster {
 // run reports the loads for d, or until the broker count changes. It returns the last decision.
 func (c *unevenCluster) run(d time.Duration, loads []load) (out Decision) {
 	in := &c.in
-	in.Current = int32(len(loads))
+	in.Current = int32(len(loads)) - c.draining
 	for end := in.Now.Add(d); in.Now.Before(end) && out.Change == ""; in.Memory = out.Memory {
 		in.Now, in.Ready, in.Samples = in.Now.Add(saysEvery), nil, nil
 		for i, l := range loads {
@@ -69,33 +70,36 @@ func TestBusiestBrokerDecides(t *testing.T) {
 		target          int32
 		reason, message string
 	}{
-		"within the target":              {even, traffic(95, 70, 70), 3, keep, ""},
-		"traffic peak, mean below":       {even, traffic(120, 60, 60), 4, up, Ingress},
-		"disk peak, mean below":          {even, disksUsed(90, 60, 60), 4, up, StorageUsed},
-		"relays use the mean":            {nil, traffic(120, 60, 60), 3, keep, ""},
-		"hot shard":                      {limited(admin.LimitHotShard, "core-1"), traffic(90, 500, 90), 3, cannot, "core-1 is above the target for IngressBytesPerSecond, and more brokers cannot help: one shard"},
-		"hot shard and overloaded peers": {limited(admin.LimitHotShard, "core-1"), traffic(140, 500, 140), 4, up, ""},
-		"hot shard and full disks":       {limited(admin.LimitHotShard, "core-0"), disksUsed(90, 60, 60), 4, up, ""},
-		"Memory shards":                  {limited(admin.LimitMemoryShards, "core-0"), traffic(150, 70, 70), 3, cannot, "Memory shards"},
-		"pins":                           {limited(admin.LimitPins, "core-0"), traffic(150, 70, 70), 3, cannot, "pinned"},
-		"unfinalized":                    {limited(limitUnfinalized, "core-0"), traffic(150, 70, 70), 3, cannot, "finalized"},
-		"too few groups":                 {limited(admin.LimitGroups, ""), traffic(150, 150, 150, 0), 4, cannot, "spec.quorum.groups"},
-		"few groups, every broker busy":  {limited(admin.LimitGroups, ""), traffic(120, 120, 120, 120), 5, up, ""},
-		"rebalancing off":                {limited(admin.LimitDisabled, ""), traffic(150, 150, 150), 3, cannot, "rebalancing is off"},
-		"idle broker":                    {even, traffic(260, 20, 20, 0), 4, cannot, "spare capacity"},
-		"one full disk":                  {even, disksUsed(95, 10, 10), 3, cannot, StorageUsed},
-		"older brokers, mean above":      {&Placement{Unsupported: true}, traffic(260, 50, 50), 4, up, ""},
-		"older brokers, mean below":      {&Placement{Unsupported: true}, traffic(260, 50, 50, 0), 4, cannot, "does not rebalance"},
-		"rebalance before scale-up":      {&Placement{Rebalancing: true}, traffic(200, 200, 200, 0), 4, wait, ""},
-		"rebalance before scale-down":    {&Placement{Rebalancing: true}, traffic(9, 9, 9, 9), 4, wait, ""},
-		"rebalance, no change needed":    {&Placement{Rebalancing: true}, traffic(90, 90, 90, 90), 4, keep, ""},
-		"paused, mean above":             {limited(admin.LimitPaused, "core-2"), traffic(120, 120, 120), 4, up, ""},
-		"unknown plan, mean above":       {&Placement{Unknown: true}, traffic(120, 120, 120), 4, up, ""},
-		"unknown plan, low load":         {&Placement{Unknown: true}, traffic(9, 9, 9, 9), 4, v1alpha1.ReasonHeld, "rebalance plan"},
-		"scale-down":                     {even, traffic(60, 60, 60, 60, 60), 4, down, ""},
-		"scale-down of idle brokers":     {even, traffic(85, 0, 0, 0, 0), 3, down, ""},
-		"scale-down overloads one":       {even, traffic(85, 30, 30, 30), 4, keep, ""},
-		"scale-down fills one disk":      {even, disksUsed(70, 20, 20, 20), 4, keep, ""},
+		"within the target":               {even, traffic(95, 70, 70), 3, keep, ""},
+		"traffic peak, mean below":        {even, traffic(120, 60, 60), 4, up, Ingress},
+		"disk peak, mean below":           {even, disksUsed(90, 60, 60), 4, up, StorageUsed},
+		"relays use the mean":             {nil, traffic(120, 60, 60), 3, keep, ""},
+		"hot shard":                       {limited(admin.LimitHotShard, "core-1"), traffic(90, 500, 90), 3, cannot, "core-1 is above the target for IngressBytesPerSecond, and more brokers cannot help: one shard"},
+		"hot shard and overloaded peers":  {limited(admin.LimitHotShard, "core-1"), traffic(140, 500, 140), 4, up, ""},
+		"hot shard and full disks":        {limited(admin.LimitHotShard, "core-0"), disksUsed(90, 60, 60), 4, up, ""},
+		"Memory shards":                   {limited(admin.LimitMemoryShards, "core-0"), traffic(150, 70, 70), 3, cannot, "Memory shards"},
+		"pins":                            {limited(admin.LimitPins, "core-0"), traffic(150, 70, 70), 3, cannot, "pinned"},
+		"unfinalized":                     {limited(admin.LimitUnfinalized, "core-0"), traffic(150, 70, 70), 3, cannot, "finalized"},
+		"too few groups":                  {limited(admin.LimitGroups, ""), traffic(150, 150, 150, 0), 4, cannot, "spec.quorum.groups"},
+		"few groups, every broker busy":   {limited(admin.LimitGroups, ""), traffic(120, 120, 120, 120), 5, up, ""},
+		"rebalancing off":                 {limited(admin.LimitDisabled, ""), traffic(150, 150, 150), 3, cannot, "rebalancing is off"},
+		"idle broker":                     {even, traffic(260, 20, 20, 0), 4, cannot, "spare capacity"},
+		"one full disk":                   {even, disksUsed(95, 10, 10), 3, cannot, StorageUsed},
+		"older brokers, mean above":       {&Placement{Unsupported: true}, traffic(260, 50, 50), 4, up, ""},
+		"older brokers, mean below":       {&Placement{Unsupported: true}, traffic(260, 50, 50, 0), 4, cannot, "does not rebalance"},
+		"rebalance before scale-up":       {&Placement{Rebalancing: true}, traffic(200, 200, 200, 0), 4, wait, ""},
+		"rebalance before scale-down":     {&Placement{Rebalancing: true}, traffic(9, 9, 9, 9), 4, wait, ""},
+		"rebalance, no change needed":     {&Placement{Rebalancing: true}, traffic(90, 90, 90, 90), 4, keep, ""},
+		"paused, mean above":              {limited(admin.LimitPaused, "core-2"), traffic(120, 120, 120), 4, up, ""},
+		"unknown plan, mean above":        {&Placement{Unknown: true}, traffic(120, 120, 120), 4, up, ""},
+		"unknown plan, low load":          {&Placement{Unknown: true}, traffic(9, 9, 9, 9), 4, v1alpha1.ReasonHeld, "rebalance plan"},
+		"scale-down":                      {even, traffic(60, 60, 60, 60, 60), 4, down, ""},
+		"scale-down of idle brokers":      {even, traffic(85, 0, 0, 0, 0), 3, down, ""},
+		"scale-down beside a busy broker": {even, traffic(95, 0, 0, 0, 0, 0), 3, down, ""},
+		"scale-down beside a hot shard":   {limited(admin.LimitHotShard, "core-0"), traffic(500, 9, 9, 9, 9, 9), 3, down, ""},
+		"old copies await deletion":       {&Placement{Cleaning: true}, disksUsed(85, 85, 85, 70), 4, keep, ""},
+		"scale-down overloads one":        {even, traffic(85, 30, 30, 30), 4, keep, ""},
+		"scale-down fills one disk":       {even, disksUsed(70, 20, 20, 20), 4, keep, ""},
 	} {
 		cluster := newUnevenCluster(c.placement)
 		d := cluster.run(5*time.Minute, c.loads)
@@ -134,6 +138,14 @@ func TestPeakMustOutlastTheRebalance(t *testing.T) {
 		t.Errorf("%d brokers within a window of the rebalance", d.Target)
 	}
 	if d := c.run(time.Minute, traffic(120, 60, 60)); d.Target != 4 || !strings.Contains(d.Change, "120 on the busiest broker") {
+		t.Errorf("%d brokers: %s", d.Target, d.Change)
+	}
+}
+
+func TestDrainDoesNotReverseItsScaleDown(t *testing.T) {
+	c := newUnevenCluster(&Placement{})
+	c.draining = 1
+	if d := c.run(10*time.Minute, traffic(82, 82, 82, 14)); d.Target != 3 {
 		t.Errorf("%d brokers: %s", d.Target, d.Change)
 	}
 }

@@ -1,5 +1,7 @@
 package autoscale
 
+import "slices"
+
 // brokerValue is the value of one metric on one broker.
 type brokerValue struct {
 	pod   string
@@ -34,12 +36,14 @@ func (s spread) least() float64 {
 }
 
 // fewestBrokers returns the lowest count to which a scale-down keeps every broker within limit. It assumes that the
-// brokers with the highest ordinals leave, and that the others receive equal parts of their load.
+// brokers with the highest ordinals leave, and that the others receive equal parts of their load. A remaining broker
+// that is already above the limit receives nothing.
 func (s spread) fewestBrokers(limit float64) int32 {
 	n := len(s)
 	for ; n > 1; n-- {
-		stay, leave := s[:n-1], s[n-1:]
-		if brokersFor(max(stay.peak()+leave.total()/float64(len(stay)), leave.peak())/limit) > 1 {
+		leave := s[n-1:]
+		stay := slices.DeleteFunc(slices.Clone(s[:n-1]), func(b brokerValue) bool { return brokersFor(b.value/limit) > 1 })
+		if len(stay) == 0 || brokersFor(max(stay.peak()+leave.total()/float64(len(stay)), leave.peak())/limit) > 1 {
 			break
 		}
 	}

@@ -53,5 +53,10 @@ func placementOf(s *snapshot, rebalance *admin.Rebalance) *autoscale.Placement {
 		}
 		p.Limits = append(p.Limits, limit)
 	}
+	// A copy cannot be confirmed while its owner is down. A draining broker's disk is about to be removed.
+	p.Cleaning = !slices.ContainsFunc(s.cluster.Brokers, func(b admin.ClusterBroker) bool { return !b.Up }) &&
+		slices.ContainsFunc(s.cluster.Brokers, func(b admin.ClusterBroker) bool {
+			return !b.Draining && b.Facts != nil && b.Facts.UnconfirmedCopies > 0
+		})
 	return p
 }

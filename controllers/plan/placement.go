@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -84,6 +85,9 @@ func blockedDrain(b *admin.ClusterBroker) (Wait, bool) {
 	if len(b.DrainBlocked) == 0 {
 		return Wait{}, false
 	}
-	return stalledWait(v1alpha1.ReasonDrainBlocked, "cannot finish draining broker %s: %s; free or add capacity on the other brokers, or cancel the scale-down",
-		b.Node, b.DrainBlocked[0]), true
+	return stalledWait(v1alpha1.ReasonDrainBlocked, "cannot finish draining broker %s: %s; free or add capacity, or cancel the scale-down",
+		b.Node, liveFigures.ReplaceAllString(b.DrainBlocked[0], "has too little $1")), true
 }
+
+// liveFigures matches the sizes in the cause of a blocked move. They would change the condition on every reconcile.
+var liveFigures = regexp.MustCompile(`has [\d.]+ \w*B of ([\w ]+?) and needs [\d.]+ \w*B`)

@@ -77,6 +77,37 @@ func TestBlockedDrainIsReported(t *testing.T) {
 	}
 }
 
+func TestBlockedDrainMessageHasNoLiveFigures(t *testing.T) {
+	w, _ := blockedDrain(&admin.ClusterBroker{Node: "c", DrainBlocked: []string{
+		"group 1 is blocked: broker a has 3.5 GiB of disk space available and needs 4.0 GiB; broker b has 0 B of memory available for shard state and needs 1.5 MiB",
+	}})
+	if want := "broker a has too little disk space available; broker b has too little memory available for shard state; free"; !strings.Contains(w.Message, want) {
+		t.Errorf("got %q", w.Message)
+	}
+}
+
+func TestScaleDownKeepsOldCopiesOfShards(t *testing.T) {
+	for name, c := range map[string]struct {
+		facts   admin.BrokerFacts
+		actions []string
+		wait    string
+	}{
+		"confirmed":   {admin.BrokerFacts{}, []string{"mark PVC…", "set replicas from 4 to 3…"}, "ScalingDown"},
+		"unconfirmed": {admin.BrokerFacts{UnconfirmedCopies: 1}, nil, "Draining"},
+		"rejected":    {admin.BrokerFacts{RetainedCopies: 1}, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := settled(t, 4)
+			s.want.Replicas, s.want.DeleteScaled = 3, true
+			check(t, Next(observed(s, func(o *Observed) {
+				b := brokerOf(o, "felix-3")
+				b.Draining, b.Replicas, b.Leads, b.Shards, b.Voter, b.Facts = true, 0, 0, 0, false, &c.facts
+				o.Cluster.Groups = o.Cluster.Groups[:1]
+			}), s.want), c.actions, c.wait)
+		})
+	}
+}
+
 func TestRollWithUnloadedShards(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit    int64 // of felix-0, which is updated; the other pods have 2

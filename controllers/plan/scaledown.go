@@ -58,6 +58,9 @@ func (v *view) removeLastPod(last int32, progress Wait, cause string) decision {
 	// data, so a bound PVC is left for the user to inspect.
 	c := v.claim(last)
 	empty := c != nil && (v.brokers[last] != nil || c.Capacity.IsZero())
+	if b := v.brokers[last]; v.want.DeleteScaled && b != nil && b.Facts != nil && b.Facts.UnconfirmedCopies+b.Facts.RetainedCopies > 0 {
+		empty, cause = false, cause+"; its PVC is retained, because an old copy of a shard on it may be the only intact one"
+	}
 	if empty && v.want.DeleteScaled && !c.Drained && !c.Terminating {
 		r.addActions(MarkClaim{Claim: c.Name, UID: c.UID, Drained: true})
 	}

@@ -1798,6 +1798,14 @@ components:
         shards:
           description: Health of the shards on the broker's disk. Older releases and relays omit it.
           $ref: '#/components/schemas/ShardHealth'
+        unconfirmed_copies:
+          description: Number of old copies of moved shards that the broker deletes once their new owners have verified their logs.
+          type: integer
+          format: int64
+        retained_copies:
+          description: Number of old copies that the broker retains, because they may be the only intact ones.
+          type: integer
+          format: int64
     ShardHealth:
       description: Counts of the shards that a broker stores but cannot serve. It is complete once the broker is ready.
       type: object
@@ -2105,7 +2113,7 @@ components:
       type: object
       properties:
         kind:
-          description: One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, disabled.
+          description: One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
           type: string
         broker:
           description: Node id of the broker that the limit concerns, if there is one.

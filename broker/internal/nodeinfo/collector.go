@@ -21,7 +21,8 @@ type Collector struct {
 	probe   func() admin.BrokerFacts
 	started time.Time
 
-	clients    atomic.Pointer[statsSources] // source of connection and load statistics; nil until SetServer is called
+	clients    atomic.Pointer[statsSources]                       // source of connection and load statistics; nil until SetServer is called
+	oldCopies  atomic.Pointer[func() (unconfirmed, retained int)] // nil outside a cluster
 	lastSample atomic.Pointer[sample]
 	stop, done chan struct{} // channels that stop the sampling goroutine and report its exit; nil before Start
 }
@@ -47,6 +48,9 @@ func New(streams *registry.Registry, m *metrics.Metrics, probe func() admin.Brok
 func (c *Collector) SetServer(s *server.Server, e *egress.Engine) {
 	c.clients.Store(&statsSources{s, e})
 }
+
+// SetOldCopies adds the copies that shard moves have left to the reports. count must not block.
+func (c *Collector) SetOldCopies(count func() (unconfirmed, retained int)) { c.oldCopies.Store(&count) }
 
 // Start calls Sample in the background, immediately and then every sampleInterval, until Stop is called.
 func (c *Collector) Start() {
@@ -103,6 +107,9 @@ func (c *Collector) Report() admin.BrokerFacts {
 	last := c.lastSample.Load()
 	out := last.info
 	out.Started = c.started
+	if count := c.oldCopies.Load(); count != nil {
+		out.UnconfirmedCopies, out.RetainedCopies = (*count)()
+	}
 	if k := c.clients.Load(); k != nil {
 		n := k.server.Network()
 		out.Clients = k.server.Stats().Connections

@@ -30,6 +30,7 @@ type keptCopy struct {
 func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 	l, found, err := s.Local.FindLeftover(key)
 	if found {
+		s.oldCopies.LoadOrStore(key, copyUnconfirmed)
 		err = s.measure(ctx, key, &l)
 	}
 	if err != nil {
@@ -38,12 +39,16 @@ func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 	}
 	if !found {
 		delete(s.kept, key)
+		s.oldCopies.Delete(key)
 		return true
 	}
 	log, kept := s.Env.Log.With("stream", l.Entry.Spec.Name.String(), "shard", key.Shard, "owner", l.Place.Owner), s.kept[key]
 	if err := s.confirmUnused(ctx, key, &l, kept); err != nil {
 		_, refused := errors.AsType[*refusal](err)
 		lost := errors.Is(err, errShardLost)
+		if refused || lost || isUnknownMethod(err) {
+			s.oldCopies.Store(key, copyRetained)
+		}
 		if (refused || lost) && !kept.warned {
 			kept.warned = true
 			log.Warn("keeping an old copy of a shard, because it may be the only intact one; 'felix export' can read it", "error", err)
@@ -61,6 +66,7 @@ func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 	}
 	if removed {
 		delete(s.kept, key)
+		s.oldCopies.Delete(key)
 		s.Env.Metrics.Moves.Freed.Inc()
 		log.Info("deleted an unused copy of a shard")
 	}
@@ -93,7 +99,7 @@ func (s *Service) confirmUnused(ctx context.Context, key route.Key, l *local.Lef
 	if kept.behind != nil {
 		return kept.behind
 	}
-	if err := s.verify(ctx, key, l.Place.Owner, l.Place.Epoch, kept.extent); err != nil {
+	if err := s.verify(ctx, key, l.Place.Owner, l.Place.Epoch, kept.extent, nil); err != nil {
 		if r, ok := errors.AsType[*refusal](err); ok && r.Behind && l.Served {
 			kept.behind = err
 		}

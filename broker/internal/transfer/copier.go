@@ -364,8 +364,8 @@ func (c *copier) pace(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		c.throttledAt = time.Now()
-		if wait > statusInterval { // the owner closes an idle connection
-			if _, err := c.src.read(ctx, noRecords, 0); err != nil {
+		if wait > statusInterval {
+			if err := c.src.keepAlive(ctx); err != nil {
 				return err
 			}
 		}

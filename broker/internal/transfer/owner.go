@@ -65,6 +65,9 @@ func (s *Service) handle(method string, serve func(context.Context, *call) (any,
 		if c.shard.Tables().Revision() > 0 && !c.State {
 			return nil, errNoStateSupport(from)
 		}
+		if method == methodStatus { // a copy is in progress
+			s.oldCopies.Store(c.key(), copyUnconfirmed)
+		}
 		return serve(ctx, c)
 	})
 }

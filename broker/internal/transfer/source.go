@@ -48,6 +48,12 @@ func (s *source) read(ctx context.Context, from uint64, maxBytes int) (replica.P
 	return page, nil
 }
 
+// keepAlive uses the connection, which the owner closes when it is idle.
+func (s *source) keepAlive(ctx context.Context) error {
+	_, err := s.read(ctx, noRecords, 0)
+	return err
+}
+
 // fence stops the owner's writes and returns the offset after the shard's last record.
 func (s *source) fence(ctx context.Context) (uint64, error) {
 	page, err := s.call(ctx, methodFence, noRecords)

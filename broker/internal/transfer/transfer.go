@@ -38,22 +38,30 @@ type Service struct {
 	space          space
 	fenced, unused *worklist
 	kept           map[route.Key]*keptCopy // used only by cleanUp
+	oldCopies      sync.Map                // route.Key to oldCopyState
+	node           string
 }
 
 // New returns a Service that copies at most bytesPerSecond of existing data. There is no limit if it is not positive.
-func New(env *backend.Env, peers *peer.Transport, bytesPerSecond int64) *Service {
+func New(env *backend.Env, node string, peers *peer.Transport, bytesPerSecond int64) *Service {
 	return &Service{
-		Env: env, Peers: peers, throttle: throttle{bytesPerSecond: bytesPerSecond},
+		Env: env, node: node, Peers: peers, throttle: throttle{bytesPerSecond: bytesPerSecond},
 		space:  space{remaining: env.Metrics.Moves.Remaining, needed: make(map[route.Key]int64)},
 		fenced: newWorklist(), unused: newWorklist(), kept: make(map[route.Key]*keptCopy),
 	}
 }
 
 // Fenced implements local.MoveObserver.
-func (s *Service) Fenced(key route.Key) { s.fenced.add(key) }
+func (s *Service) Fenced(key route.Key) {
+	s.oldCopies.Store(key, copyUnconfirmed)
+	s.fenced.add(key)
+}
 
 // Unused implements local.MoveObserver.
-func (s *Service) Unused(key route.Key) { s.unused.add(key) }
+func (s *Service) Unused(key route.Key) {
+	s.oldCopies.LoadOrStore(key, copyUnconfirmed)
+	s.unused.add(key)
+}
 
 // Run cancels stalled handovers and deletes unused copies until ctx ends.
 func (s *Service) Run(ctx context.Context) {

@@ -27,8 +27,8 @@ func (s *Service) onVerify(_ context.Context, c *call) (any, error) {
 }
 
 // verify returns nil if the owner serves an intact shard that contains the extent. The owner reads those records, at
-// most at the configured rate of moves.
-func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch uint64, extent datadir.Extent) error {
+// most at the configured rate of moves. Meanwhile verify calls keepAlive, unless it is nil, at least every statusInterval.
+func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch uint64, extent datadir.Extent, keepAlive func(context.Context) error) error {
 	req := pageRequest{Incarnation: key.Incarnation, Shard: key.Shard, Epoch: epoch, State: true, Extent: extent}
 	pace := throttle{bytesPerSecond: s.throttle.bytesPerSecond}
 	for {
@@ -47,10 +47,27 @@ func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch
 			return fmt.Errorf("the owner verified no record at offset %d", req.From)
 		}
 		req.From = response.Next
+		if err := waitUntil(ctx, pace.charge(time.Now(), maxPageBytes), keepAlive); err != nil {
+			return err
+		}
+	}
+}
+
+// waitUntil waits for a time. It calls keepAlive, unless it is nil, after every statusInterval and at the end.
+func waitUntil(ctx context.Context, at time.Time, keepAlive func(context.Context) error) error {
+	for {
 		select {
-		case <-time.After(time.Until(pace.charge(time.Now(), maxPageBytes))):
+		case <-time.After(min(time.Until(at), statusInterval)):
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		}
+		if keepAlive != nil {
+			if err := keepAlive(ctx); err != nil {
+				return err
+			}
+		}
+		if !time.Now().Before(at) {
+			return nil
 		}
 	}
 }
@@ -58,7 +75,7 @@ func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch
 // confirmReplaceable returns nil if a move may overwrite or delete this broker's copy, which has the given extent. An
 // owner of an earlier release cannot verify its shard. Its moves proceed, so that upgrades can drain it.
 func (c *copier) confirmReplaceable(ctx context.Context, extent datadir.Extent) error {
-	err := c.verify(ctx, c.key, c.src.move.From, c.src.move.Epoch, extent)
+	err := c.verify(ctx, c.key, c.src.move.From, c.src.move.Epoch, extent, c.src.keepAlive)
 	if _, refused := errors.AsType[*refusal](err); refused {
 		return fmt.Errorf("this broker's copy may be the only intact one: %w; move the shard to another broker, "+
 			"or save the copy with 'felix export' and remove its directory", err)
