@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -21,7 +22,7 @@ func currentPlan(t *testing.T, n *simcluster.Node) admin.Rebalance {
 	return plan
 }
 
-func oneReplicaOf(groups uint32) func(*broker.Config) {
+func oneReplicaOf(groups int) func(*broker.Config) {
 	return func(cfg *broker.Config) { cfg.Cluster.Groups, cfg.Cluster.Replicas = groups, 1 }
 }
 
@@ -109,5 +110,21 @@ func TestLeaderMoveToKilledBrokerIsBlocked(t *testing.T) {
 		if len(moves) != 1 || moves[0].State != admin.MoveBlocked || moves[0].Problem != "broker z is down" {
 			t.Errorf("the moves are %+v", moves)
 		}
+	})
+}
+
+func TestNewShardsNeedMemoryOnEveryBrokerThatOpensThem(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		_, a, _, z := startOneGroup(t, tinyMemory)
+		spec := admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 256}
+		_, _, err := a.Admin().CreateStream(t.Context(), spec, "")
+		if err == nil || !strings.Contains(err.Error(), "broker z has memory for") {
+			t.Fatalf("got %v", err)
+		}
+		z.Broker().Env().Memory.Charge(memory.Shards, tinyMemory/4)
+		time.Sleep(10 * time.Second)
+		spec.Durability, spec.Shards = "Durable", 2
+		createStream(t, z, spec) // the full broker receives the request, but no shard
 	})
 }

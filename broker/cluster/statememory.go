@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -22,6 +23,36 @@ func (c *Cluster) AdmitState(group uint32, need int64) error {
 		u := c.peers.stateMemory(m.Node)
 		if u != nil && !u.WALBlocked && need > u.Free() && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
 			return &statemem.FullError{Node: m.Node, Need: need, Usage: *u}
+		}
+	}
+	return nil
+}
+
+// AdmitShards returns an error if a reachable broker lacks the memory to open its part of the new shards. A shard without
+// an owner or a group is opened by every broker.
+func (c *Cluster) AdmitShards(places []catalog.ShardPlace) error {
+	st, counts, everywhere := c.State(), make(map[string]int64), int64(0)
+	for _, p := range places {
+		switch {
+		case p.Owner != "":
+			counts[p.Owner]++
+		case p.Group != catalog.MetadataGroup:
+			g, _ := st.Group(p.Group)
+			for _, node := range g.Target {
+				counts[node]++
+			}
+		default:
+			everywhere++
+		}
+	}
+	for _, b := range st.Brokers() {
+		u := c.peers.stateMemory(b.NodeID)
+		if b.NodeID == c.cfg.Self.Node {
+			u = c.cfg.StateMemory.Report()
+		}
+		if n := counts[b.NodeID] + everywhere; u != nil && u.FreeShards != nil && n > *u.FreeShards && c.peers.isUp(serverOf(b)) {
+			return fmt.Errorf("broker %s has memory for %d more shards and would have to open %d; use fewer shards, delete data or raise that broker's memory limit",
+				b.NodeID, *u.FreeShards, n)
 		}
 	}
 	return nil

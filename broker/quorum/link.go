@@ -21,10 +21,12 @@ type link struct {
 	name       []byte // the server's raft id
 	senders    [numConnKinds]peerSender
 	heartbeats heartbeatBatcher
+	// loadSlots has a value for each large request that was read from the log and is not yet written to the connection.
+	loadSlots chan struct{}
 }
 
 func newLink(n *Node, to Server) *link {
-	l := &link{node: n, to: to, name: []byte(to.String())}
+	l := &link{node: n, to: to, name: []byte(to.String()), loadSlots: make(chan struct{}, maxLoadedRequests)}
 	for i := range l.senders {
 		l.senders[i] = peerSender{link: l, kind: connKind(i), calls: map[uint64]*call{}}
 	}

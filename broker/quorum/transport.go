@@ -172,7 +172,9 @@ type appendResult struct {
 
 func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntriesRequest) (pendingAppend, error) {
 	t.awaitRemoval(id, args)
-	parts, err := t.encodeAppend(args)
+	loaded := loadedEntries{link: l}
+	defer loaded.release()
+	parts, err := t.encodeAppend(args, &loaded)
 	if err != nil {
 		return pendingAppend{}, err
 	}
@@ -220,23 +222,31 @@ func (t *transport) awaitResponse(sent pendingAppend, resp *raft.AppendEntriesRe
 
 // encodeAppend loads the entries' data and encodes a request body in parts. It truncates args.Entries to the entries
 // that fit within maxRequestBytes.
-func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, error) {
+func (t *transport) encodeAppend(args *raft.AppendEntriesRequest, loaded *loadedEntries) ([][]byte, error) {
 	parts := make([][]byte, 1, 1+2*len(args.Entries))
 	size := 0
 	for i, e := range args.Entries {
 		if e.Term == 0 { // term 0 marks a deleted entry
 			return nil, raft.ErrLogNotFound
 		}
-		data := e.Data
-		if len(data) == 0 && e.Type == raft.LogCommand {
+		data, n := e.Data, len(e.Data)
+		stored := n == 0 && e.Type == raft.LogCommand
+		if stored {
+			m, _ := t.g.log.metaAt(e.Index) // if the entry is missing, load fails
+			n = int(m.size)
+		}
+		if size += n; i > 0 && size > maxRequestBytes {
+			args.Entries = args.Entries[:i]
+			break
+		}
+		if stored {
+			if !loaded.reserve(int64(n), t.g.closing) {
+				return nil, ErrClosed
+			}
 			var err error
 			if data, err = t.g.log.load(e.Index, e.Term); err != nil {
 				return nil, err
 			}
-		}
-		if size += len(data); i > 0 && size > maxRequestBytes {
-			args.Entries = args.Entries[:i]
-			break
 		}
 		parts = append(parts, appendEntryHeader(make([]byte, 0, 24), e, len(data)), data)
 	}

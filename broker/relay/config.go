@@ -28,7 +28,8 @@ type Config struct {
 
 	// IdleTimeout is how long an unused feed, stream or upstream client stays open. The default is 1 minute.
 	IdleTimeout time.Duration
-	// HistoryReaders is how many subscribers may read history from upstream at once. Others wait. The default is 256.
+	// HistoryReaders is how many subscribers may read history from upstream at once. Others wait. The default is 256,
+	// or fewer with a small memory budget.
 	HistoryReaders int
 	// Backfill is how many older records the relay fetches when it starts to follow a shard, so that subscribers that
 	// move from another relay find their offset in the tail ring. The default is 4096.
@@ -72,7 +73,7 @@ func (c *Config) Validate() error {
 
 func (c *Config) setDefaults() error {
 	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
-	c.HistoryReaders = cmp.Or(c.HistoryReaders, DefaultHistoryReaders)
+	c.HistoryReaders = cmp.Or(c.HistoryReaders, ScaledHistoryReaders(c.Shard.Memory))
 	c.Backfill = cmp.Or(c.Backfill, DefaultBackfill)
 	c.RingBytes = cmp.Or(c.RingBytes, DefaultRingBytes)
 	c.MaxStreams = cmp.Or(c.MaxStreams, DefaultMaxStreams)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -24,10 +25,14 @@ const (
 // feedMirror feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
 func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 	delay := minRetryDelay
+	buffer := feedMemory{account: sh.stream.relay.cfg.Shard.Memory.Account(memory.Ingress, 0)}
+	defer buffer.account.Clear()
 	for {
 		frames, err := sub.NextFrames(ctx)
 		if err == nil {
+			buffer.hold(frames)
 			err = sh.feedFrames(ctx, frames)
+			buffer.shrink()
 			delay = minRetryDelay
 		}
 		if err == nil {

@@ -2,7 +2,7 @@ package relay
 
 import "felix.dev/felix/client"
 
-// An upstream subscription buffers up to twice the size of its largest frame, outside the memory budget. If all history
+// An upstream subscription buffers up to twice the size of its largest frame, which historyReaderBytes omits. If all history
 // readers together could exceed 1/largeBufferDivisor of the budget, each reserves that memory from its feeder before it
 // reads, and closes its subscription after a large frame.
 const largeBufferDivisor = 6

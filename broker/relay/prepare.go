@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -109,9 +110,11 @@ func (sh *shard) openHistory(ctx context.Context, start client.Start) (*historyS
 		return nil, err
 	}
 	r.cfg.Metrics.Relay.History.Inc()
+	r.cfg.Shard.Memory.Charge(memory.Ingress, historyReaderBytes)
 	slot := r.slots.activate(tenant, func() {
 		_ = sub.Close() // a close error is irrelevant, because sub is no longer needed
 		r.cfg.Metrics.Relay.History.Dec()
+		r.cfg.Shard.Memory.Release(memory.Ingress, historyReaderBytes)
 	})
 	return &historySub{slots: r.slots, slot: slot, sub: sub, next: sub.StartOffset()}, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -34,6 +35,7 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		ConnWindow:          min(initialConnectionWindow, cfg.ConnectionWindow),
 		MaxConnWindow:       cfg.ConnectionWindow,
 		AllowWindowIncrease: w.allow,
+		OnBacklog:           func(change int64) { cfg.Memory.Charge(memory.Egress, change) },
 		MaxStreams:          int64(cfg.MaxStreams),
 		MaxUniStreams:       int64(cfg.MaxUniStreams),
 		KeepAlive:           cfg.IdleTimeout / 3,

@@ -9,7 +9,7 @@ import (
 
 const (
 	// shardBytes estimates the memory of an open shard and its log, without records and state.
-	shardBytes = 16 << 10
+	shardBytes = memory.ShardBytes
 	// chunkOverhead is the size of a chunk apart from its buffer and indexes, and indexEntryBytes that of an index entry.
 	chunkOverhead, indexEntryBytes = 160, 16
 	// backlogCheckInterval is how often a ring checks whether blocking subscribers still need its records.

@@ -28,6 +28,9 @@ var purposeNames = [NumPurposes]string{
 // String returns the name used in metrics and errors.
 func (p Purpose) String() string { return purposeNames[p] }
 
+// ShardBytes is charged to Shards for each open shard.
+const ShardBytes = 16 << 10
+
 // Percentages of the budget.
 const (
 	// storedPercent limits stored data.

@@ -53,6 +53,11 @@ func (s *Raft) Create(ctx context.Context, cmd catalog.CreateStream) (*catalog.E
 	if err != nil {
 		return nil, false, err
 	}
+	if s.Lookup(cmd.Spec.Name) == nil {
+		if err := s.admitShards(cmd.Spec, 0); err != nil {
+			return nil, false, err
+		}
+	}
 	r, err := s.proposeAssignment(ctx, func(v placement.View) catalog.Command {
 		cmd.Incarnation, cmd.Places = incarnation, placement.Shards(v, cmd.Spec, 0)
 		return cmd
@@ -69,6 +74,12 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 	if err := checkChange(&have.Spec, change); err != nil {
 		return nil, err
 	}
+	if grown := have.Spec; change.Shards != nil {
+		grown.Shards = *change.Shards
+		if err := s.admitShards(grown, have.Spec.Shards); err != nil {
+			return nil, err
+		}
+	}
 	r, err := s.proposeAssignment(ctx, func(v placement.View) catalog.Command {
 		cmd := catalog.UpdateStream{Name: n, Change: change}
 		if e, err := v.State.Get(n); err == nil && change.Shards != nil && *change.Shards > e.Spec.Shards {
@@ -82,6 +93,16 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 		return nil, err
 	}
 	return r.Entry, nil
+}
+
+// admitShards returns an error if a broker lacks the memory for the shards from an index on that it would receive.
+func (s *Raft) admitShards(spec catalog.StreamSpec, from uint32) error {
+	if err := s.Cluster.AdmitShards(placement.Shards(s.Cluster.View(), spec, from)); err != nil {
+		e := stream.NoMemory(err)
+		e.Err = nil // the admin API would repeat the cause after the message
+		return e
+	}
+	return nil
 }
 
 // Delete implements Store.

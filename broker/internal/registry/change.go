@@ -50,7 +50,7 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 		}
 	}
 	if r.cfg.Store.Lookup(spec.Name) == nil {
-		if err := r.admitShards(&spec, spec.Shards); err != nil {
+		if err := r.admitShards(spec.Shards); err != nil {
 			return nil, false, err
 		}
 	}
@@ -67,7 +67,7 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 // Update changes a stream's settings or owner, and waits a limited time until the change is in effect.
 func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
 	if e := r.cfg.Store.Lookup(name); e != nil && change.Shards != nil && *change.Shards > e.Spec.Shards && *change.Shards <= catalog.MaxShards {
-		if err := r.admitShards(&e.Spec, *change.Shards-e.Spec.Shards); err != nil {
+		if err := r.admitShards(*change.Shards - e.Spec.Shards); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"math"
 
 	"felix.dev/felix/broker/internal/memory"
@@ -54,5 +55,12 @@ func (s *Session) waitError(timedOut *stream.Error) *stream.Error {
 	if b == nil {
 		return timedOut
 	}
-	return stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.held, b.Used(), b.currentLimit()))
+	used, limit, whose := b.Used(), b.currentLimit(), "all tenants"
+	if b == s.Wait.tenantBlocked {
+		whose = "this tenant"
+	}
+	e := stream.NoMemory(s.svc.Memory.Refuse(memory.Ingress, s.Wait.held, used, limit))
+	e.Message = fmt.Sprintf("the broker has no memory for another waiting request: the waiting requests of %s use %d of the %d bytes "+
+		"allowed for them, and this one counts as %d; send less at a time or raise the broker's memory limit; nothing was written", whose, used, limit, s.Wait.held)
+	return e
 }

@@ -31,6 +31,9 @@ type Usage struct {
 	Limit int64 `json:"limit"`
 	// WALBlocked is set by Pool.Report. See Pool.SetWALBlocked.
 	WALBlocked bool `json:"wal_blocked,omitempty"`
+	// FreeShards is the number of further shards that the broker has memory to open. It is set by Pool.Report, and nil in
+	// the reports of earlier releases.
+	FreeShards *int64 `json:"free_shards,omitempty"`
 }
 
 // Free returns the bytes that new state may use.
@@ -68,6 +71,7 @@ func (p *Pool) Report() *Usage {
 	}
 	u := p.usage()
 	u.WALBlocked = p.walBlocked.Load()
+	u.FreeShards = new(max(p.budget.LimitFor(memory.Shards)-p.budget.Used(memory.Shards), 0) / memory.ShardBytes)
 	return &u
 }
 

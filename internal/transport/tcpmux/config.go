@@ -15,6 +15,9 @@ type Config struct {
 	// MaxConnWindow, if those are larger.
 	StreamWindow, MaxStreamWindow int64
 	ConnWindow, MaxConnWindow     int64
+	// OnBacklog, if set, is called with each change of the memory of the bytes that the kernel has not accepted. It must
+	// not block or use a connection.
+	OnBacklog func(change int64)
 	// AllowWindowIncrease, if set, is called before the connection window grows, and returns false to prevent the
 	// increase. It runs with the connection's mutex held, so it must not call methods of c.
 	AllowWindowIncrease func(c transport.Conn, delta uint64) bool

@@ -26,10 +26,11 @@ var errBacklogFull = errors.New("the peer does not read control frames")
 // that the kernel does not accept form a backlog, which a temporary goroutine sends.
 type socket struct {
 	net.Conn
-	direct   rawio.Writer
-	reader   rawio.Reader
-	drained  signal // notified when congested becomes false
-	openedAt time.Time
+	direct    rawio.Writer
+	reader    rawio.Reader
+	drained   signal // notified when congested becomes false
+	openedAt  time.Time
+	onBacklog func(change int64) // may be nil; see Config.OnBacklog
 
 	congested           atomic.Bool // set while there is a backlog, and after a failed write; changed under mu
 	corked              atomic.Bool // while set, Write only buffers, so that uncork sends everything in one system call
@@ -40,6 +41,8 @@ type socket struct {
 	mu      sync.Mutex
 	pending *[]byte // bytes not yet passed to the kernel; nil if there are none
 	err     error
+	// sending is the memory of the buffer that drain is writing. reported is the sum of the calls of onBacklog.
+	sending, reported int
 }
 
 func newSocket(conn net.Conn) *socket {
@@ -82,6 +85,7 @@ func (s *socket) Write(p []byte) (int, error) {
 		*s.pending = (*s.pending)[:0]
 	}
 	*s.pending = append(*s.pending, p...)
+	s.reportBacklog()
 	if !s.corked.Load() {
 		s.flush()
 	}
@@ -110,7 +114,21 @@ func (s *socket) flush() {
 		return
 	}
 	s.congested.Store(true)
+	s.sending = cap(*buf)
+	s.reportBacklog()
 	s.draining.Go(func() { s.drain(buf, n) })
+}
+
+// reportBacklog passes a change of the backlog's memory to onBacklog. The caller holds mu.
+func (s *socket) reportBacklog() {
+	n := s.sending
+	if n > 0 && s.pending != nil {
+		n += cap(*s.pending)
+	}
+	if n != s.reported && s.onBacklog != nil {
+		s.onBacklog(int64(n - s.reported))
+		s.reported = n
+	}
 }
 
 // drain sends buf[offset:] with blocking writes, followed by any bytes that were written in the meantime.
@@ -124,6 +142,10 @@ func (s *socket) drain(buf *[]byte, offset int) {
 			s.fail(err)
 		}
 		buf, offset, s.pending = s.pending, 0, nil
+		if s.sending = 0; buf != nil {
+			s.sending = cap(*buf)
+		}
+		s.reportBacklog()
 		s.congested.Store(buf != nil || s.err != nil)
 		s.mu.Unlock()
 	}

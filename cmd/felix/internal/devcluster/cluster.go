@@ -23,6 +23,8 @@ const (
 	defaultBrokers = 3
 	maxBrokers     = 9
 	defaultPort    = 5000
+	// minBrokerMemory is the least memory limit that a broker is given.
+	minBrokerMemory = 64 << 20
 	// readyTimeout is how long Start and Settled wait before they fail. After stopTimeout, Stop kills the brokers.
 	readyTimeout = 60 * time.Second
 	stopTimeout  = 20 * time.Second

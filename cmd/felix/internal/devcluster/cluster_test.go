@@ -44,6 +44,9 @@ func TestPrepare(t *testing.T) {
 		if err := cfg.Validate(); err != nil {
 			t.Error(err)
 		}
+		if n, host := cfg.Limits.MemoryBytes, (broker.Config{}).Effective().Limits.MemoryBytes; n == 0 || 5*n > host {
+			t.Errorf("each of five brokers may use %d of %d bytes", n, host)
+		}
 		if cfg.NodeID != b.Name || cfg.Listen != b.Addr || cfg.Admin.Listen != b.Admin || cfg.Cluster.Listen != b.Peer || cfg.Cluster.Zone != "zone-of-"+b.Name {
 			t.Errorf("broker %s has the configuration of another one: %+v", b.Name, cfg)
 		}

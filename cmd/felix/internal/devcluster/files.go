@@ -36,6 +36,8 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 	for i, b := range c.Brokers {
 		peers[i] = b.Peer
 	}
+	// The brokers share this host, and each would otherwise assume that it may use all of the memory.
+	memoryBytes := max(broker.Config{}.Effective().Limits.MemoryBytes/int64(len(c.Brokers)), minBrokerMemory)
 	for i, b := range c.Brokers {
 		files, err := ensureCertificate(filepath.Join(c.Dir, "ca"), filepath.Join(b.Dir, "peer"), b.Name, now)
 		if err != nil {
@@ -43,9 +45,10 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 		}
 		bc := broker.Config{
 			DataDir: b.DataDir(), NodeID: b.Name, Listen: b.Addr, Advertise: b.Addr, HTTP: b.HTTP,
-			TLS:   broker.TLS{CertFile: serving.Cert, KeyFile: serving.Key},
-			Admin: broker.Admin{Listen: b.Admin},
-			Auth:  broker.Auth{Keys: map[string]string{Tenant: jwks}, SystemTenant: Tenant},
+			TLS:    broker.TLS{CertFile: serving.Cert, KeyFile: serving.Key},
+			Admin:  broker.Admin{Listen: b.Admin},
+			Limits: broker.Limits{MemoryBytes: memoryBytes},
+			Auth:   broker.Auth{Keys: map[string]string{Tenant: jwks}, SystemTenant: Tenant},
 			Cluster: &broker.Cluster{
 				Listen: b.Peer, Advertise: b.Peer, Join: withoutIndex(peers, i), Found: i == 0,
 				CAFile: files.CA, CertFile: files.Cert, KeyFile: files.Key,
