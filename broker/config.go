@@ -245,7 +245,7 @@ func (c *Config) setDefaults() {
 		c.Cluster = &clusterConfig
 	}
 	c.Auth.Kubernetes = c.Auth.Kubernetes.withDefaults()
-	c.Relay = c.Relay.withDefaults()
+	c.Relay = c.Relay.withDefaults(c)
 	if c.Volume == nil {
 		c.Volume = vfs.OS
 	}

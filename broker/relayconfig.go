@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
@@ -52,14 +53,14 @@ type Upstream struct {
 
 func (r *Relay) pooled() bool { return r != nil && (len(r.Pool) > 0 || r.PoolSRV != "") }
 
-func (r *Relay) withDefaults() *Relay {
+func (r *Relay) withDefaults(c *Config) *Relay {
 	if r == nil {
 		return nil
 	}
 	out := *r
 	out.Upstream.Transport = cmp.Or(r.Upstream.Transport, client.TransportPreferTCP)
 	out.IdleTimeout = cmp.Or(r.IdleTimeout, Duration(relay.DefaultIdleTimeout))
-	out.HistoryReaders = cmp.Or(r.HistoryReaders, relay.DefaultHistoryReaders)
+	out.HistoryReaders = cmp.Or(r.HistoryReaders, relay.ScaledHistoryReaders(memory.New(c.memoryLimit().Budget(), nil)))
 	out.RingBytes = cmp.Or(r.RingBytes, defaultRingBytes())
 	out.Backfill = cmp.Or(r.Backfill, relay.DefaultBackfill)
 	return &out

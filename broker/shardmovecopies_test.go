@@ -83,10 +83,10 @@ func TestShardMovesBackDuringASlowVerification(t *testing.T) {
 			t.Errorf("%d unconfirmed copies are reported", n)
 		}
 		m.from.Stop()
-		m.from.Config.Cluster.MoveBytesPerSecond = 48 << 10
+		m.from.Config.Cluster.MoveBytesPerSecond = 64 << 10
 		m.from.Start()
 		f.beginTo(m.from)
-		time.Sleep(4 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		if f.shard(m.from) == nil {
 			t.Fatalf("the shard has not moved back: %v", f.progress(m.from).Err)
 		}

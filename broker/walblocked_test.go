@@ -19,16 +19,21 @@ const smallWALBytes = 1 << 20
 
 // startWithUnloadedFollower starts a, b and z with two groups, the Quorum stream "quorum" with a shard in each, and the
 // Durable stream "durable" on z. It fills a cache of each size, and restarts z with too little memory for all of them.
-func startWithUnloadedFollower(t *testing.T, cacheMiB map[string]int) (a, b, z *simcluster.Node) {
+// With compact, a and b retain so few entries that z needs a snapshot once it has fallen behind.
+func startWithUnloadedFollower(t *testing.T, compact bool, cacheMiB map[string]int) (a, b, z *simcluster.Node) {
 	t.Helper()
 	c := newCluster(t)
 	smallWAL := func(cfg *broker.Config) {
 		cfg.Cluster.Groups, cfg.Tuning.TrailingBytes, cfg.Tuning.WALFileBytes, cfg.Tuning.WALMaxBytes = 2, 64<<10, smallWALBytes/4, smallWALBytes
 	}
+	peerWAL := func(cfg *broker.Config) { cfg.Cluster.Groups = 2 }
+	if compact {
+		peerWAL = smallWAL
+	}
 	z = addMember(c, "z", withMemory(highMemory), smallWAL).Start()
 	createStream(t, z, admin.StreamSpec{Name: named("durable"), Durability: "Durable"})
-	a = addMember(c, "a", withMemory(highMemory), smallWAL).Start()
-	b = addMember(c, "b", withMemory(highMemory), smallWAL).Start()
+	a = addMember(c, "a", withMemory(highMemory), peerWAL).Start()
+	b = addMember(c, "b", withMemory(highMemory), peerWAL).Start()
 	c.AwaitInSync()
 	createStream(t, a, admin.StreamSpec{Name: named("quorum"), Durability: "Quorum", Shards: 2})
 	for _, name := range []string{"x", "y"}[:len(cacheMiB)] {
@@ -87,7 +92,7 @@ func TestFollowerWithBlockedLogDoesNotStopItsGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				a, b, z := startWithUnloadedFollower(t, map[string]int{"x": 13})
+				a, b, z := startWithUnloadedFollower(t, !majorityLost, map[string]int{"x": 13})
 				cache := a.Client().Cache("default", "x")
 				testkit.Must(t, overwriteSlowly(t, cache))
 				_, _, err := cache.Delete(t.Context(), "1")
@@ -109,8 +114,9 @@ func TestFollowerWithBlockedLogDoesNotStopItsGroups(t *testing.T) {
 func TestGroupThatNeedsBlockedFollowerRejectsOnlyWrites(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		a, b, z := startWithUnloadedFollower(t, map[string]int{"x": 13})
+		a, b, z := startWithUnloadedFollower(t, false, map[string]int{"x": 13})
 		b.Stop()
+		testkit.Eventually(t, "a leads the cache", func() bool { return cacheStatus(a, "x").Route.Local != nil })
 		cache := a.Client().Cache("default", "x")
 		expectReason(t, overwriteSlowly(t, cache), stream.ReasonMemoryFull, "write-ahead log of broker z")
 		time.Sleep(10 * time.Second)
@@ -124,7 +130,7 @@ func TestGroupThatNeedsBlockedFollowerRejectsOnlyWrites(t *testing.T) {
 func TestDeletingLoadedCacheUnblocksFollower(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		a, _, z := startWithUnloadedFollower(t, map[string]int{"x": 7, "y": 7})
+		a, _, z := startWithUnloadedFollower(t, false, map[string]int{"x": 7, "y": 7})
 		testkit.Eventually(t, "one cache is loaded", func() bool { return isUnloaded(z, "x") != isUnloaded(z, "y") })
 		loaded, unloaded := "x", "y"
 		if isUnloaded(z, "x") {

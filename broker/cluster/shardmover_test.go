@@ -79,3 +79,10 @@ func TestDrainMigratesShards(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveNoteOmitsInternalPrefixes(t *testing.T) {
+	err := errors.New("copy from broker a: peer: call shard.status to a: internal: broker: the shard is not open")
+	if got, want := moveNote(err), "copy from broker a: the shard is not open"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -131,9 +131,9 @@ func (v *view) drainRemainder(b *admin.ClusterBroker) string {
 			continue
 		}
 		if m.Problem != "" {
-			remaining = append(remaining, fmt.Sprintf("shard %d of %s cannot be moved: %s", m.Shard, m.Name, m.Problem))
+			remaining = append(remaining, fmt.Sprintf("shard %d of %s cannot be moved: %s", m.Shard, m.CatalogName().Display(), m.Problem))
 		} else if !b.Holds() {
-			remaining = append(remaining, fmt.Sprintf("shard %d of %s is being moved", m.Shard, m.Name))
+			remaining = append(remaining, fmt.Sprintf("shard %d of %s is being moved", m.Shard, m.CatalogName().Display()))
 		}
 	}
 	return strings.Join(remaining, "; ")

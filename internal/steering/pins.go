@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"felix.dev/felix/broker/admin"
@@ -56,11 +57,16 @@ func (p Pin) Fields() map[string]any {
 	return out
 }
 
-// Unpinned returns the JSON output and the text output for removed pins.
-func Unpinned(pins []Pin) (fields []map[string]any, text string) {
-	fields, lines := make([]map[string]any, len(pins)), make([]string, len(pins))
+// Unpinned returns the JSON output and the text output for removed pins. before is the status before their removal.
+func Unpinned(before *admin.ClusterStatus, pins []Pin) (fields []map[string]any, text string) {
+	fields, lines, listed := []map[string]any{}, make([]string, len(pins)), Pins(before)
 	for i, p := range pins {
-		fields[i], lines[i] = p.Fields(), usertext.Escape("unpinned "+p.String())
+		mayBeOmitted := p.Stream != (admin.Name{}) && len(before.PinnedShards) >= admin.MaxPinnedShards
+		if !mayBeOmitted && !slices.ContainsFunc(listed, func(q Pin) bool { return q.Group == p.Group && q.Stream == p.Stream && q.Shard == p.Shard }) {
+			lines[i] = usertext.Escape(p.String() + " was not pinned")
+			continue
+		}
+		fields, lines[i] = append(fields, p.Fields()), usertext.Escape("unpinned "+p.String())
 	}
 	return fields, cmp.Or(strings.Join(lines, "\n"), "nothing is pinned")
 }

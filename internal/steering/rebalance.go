@@ -2,8 +2,10 @@ package steering
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -137,6 +139,18 @@ func Outcome(r *admin.Rebalance) error {
 		return fmt.Errorf("the rebalance ended with blocked moves (%d)", n.blocked)
 	}
 	return nil
+}
+
+// CancelNote returns the line that precedes the output of a cancellation if there is no rebalance to cancel. It returns
+// "" if there is one, or if the plan cannot be read. Call it before cancelling.
+func CancelNote(ctx context.Context, c *admin.Client) string {
+	r, err := c.Rebalance(ctx, false)
+	if err != nil || r.Request != nil && r.Request.Active || slices.ContainsFunc(r.Moves, func(m admin.RebalanceMove) bool {
+		return !slices.Contains([]string{"drain", "repair", "pin"}, m.Reason)
+	}) {
+		return ""
+	}
+	return "no rebalance was running\n"
 }
 
 // State describes the state of rebalancing in one line.

@@ -142,7 +142,7 @@ func inProgressError(ctx context.Context, operation, lastLine string) error {
 		text += " (" + lastLine + ")"
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("%s: %w", text, context.DeadlineExceeded)
+		return stoppedWaitingError("stopped waiting after --timeout: " + text)
 	}
 	return &interruptedError{text}
 }

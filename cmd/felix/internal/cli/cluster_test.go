@@ -28,7 +28,7 @@ type fakeAdmin struct {
 
 func newFakeAdmin(t *testing.T, pages ...admin.ClusterStatus) *fakeAdmin {
 	t.Helper()
-	f := &fakeAdmin{statuses: pages}
+	f := &fakeAdmin{statuses: pages, plans: []admin.Rebalance{{}}}
 	f.Server = httptest.NewServer(http.HandlerFunc(f.serve))
 	t.Cleanup(f.Close)
 	return f
@@ -150,7 +150,7 @@ func TestClusterDrain(t *testing.T) {
 	}
 	f = newFakeAdmin(t, one)
 	_, errs = f.run(t, 1, "cluster", "drain", "c", "--timeout", "3s") // time for an answer
-	wantContains(t, errs, "drain c is still in progress and continues in the background (c still has", "try again later")
+	wantContains(t, errs, "drain c is still in progress and continues in the background (c still has", "; follow it with 'felix cluster status'\n")
 	if out, errs = f.run(t, 0, "cluster", "drain", "c", "--no-wait"); out != "draining c\n" || errs != "" {
 		t.Errorf("got %q, %q", out, errs)
 	}
@@ -165,7 +165,8 @@ func TestClusterChanges(t *testing.T) {
 		out   string
 		errs  string
 	}{
-		{[]string{"undrain", "c"}, nil, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""},
+		{[]string{"undrain", "c"}, []admin.ClusterStatus{{Brokers: []admin.ClusterBroker{{Node: "c", Draining: true}}}}, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""},
+		{[]string{"undrain", "c"}, []admin.ClusterStatus{healthyCluster()}, "POST /v1/cluster/brokers/c/undrain", "c was not draining\n", ""},
 		{[]string{"remove", "c"}, nil, "DELETE /v1/cluster/brokers/c", "removed c\n", ""},
 		{[]string{"remove", "c", "--force"}, nil, "DELETE /v1/cluster/brokers/c?force=true", "removed c\n", ""},
 		{[]string{"transfer", "4", "b"}, nil, "POST /v1/cluster/groups/4/pin  b", "group 4 is led by b\n", "the leader is pinned until you run 'felix cluster unpin 4'\n"},

@@ -100,7 +100,7 @@ func drainProgress(node string) progressFunc {
 		}
 		for _, m := range st.Moves {
 			if m.From == node && m.Problem != "" {
-				waits = append(waits, fmt.Sprintf("shard %d of %s: %s", m.Shard, m.Name, m.Problem))
+				waits = append(waits, steering.Shard(m.Name, m.Shard)+": "+m.Problem)
 			}
 		}
 		const maxShown = 3
@@ -150,10 +150,18 @@ func (a *app) clusterUndrain() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			before, err := q.clusterStatus(ctx)
+			if err != nil {
+				return fmt.Errorf("undrain %s: %w", node, err)
+			}
 			if err := a.changeCluster(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.env.Stdout, "undrained %s\n", node)
+			text := "undrained " + node
+			if b := findBroker(&before, node); b != nil && !b.Draining {
+				text = node + " was not draining"
+			}
+			_, err = fmt.Fprintln(a.env.Stdout, text)
 			return err
 		})
 	}

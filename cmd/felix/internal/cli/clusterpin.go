@@ -103,7 +103,7 @@ func (a *app) clusterUnpin() *cobra.Command {
 			return usagef("expected GROUP, STREAM SHARD or --all")
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			pins, err := q.selectPins(ctx, args, *cache)
+			before, pins, err := q.selectPins(ctx, args, *cache)
 			if err != nil {
 				return err
 			}
@@ -112,7 +112,7 @@ func (a *app) clusterUnpin() *cobra.Command {
 					return err
 				}
 			}
-			fields, text := steering.Unpinned(pins)
+			fields, text := steering.Unpinned(&before, pins)
 			return a.printResult(output.value, fields, text)
 		})
 	}
@@ -123,14 +123,17 @@ func cacheFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().Bool("cache", false, "STREAM names a cache")
 }
 
-// selectPins returns the pin that the arguments name, or all pins if there are no arguments.
-func (q adminClient) selectPins(ctx context.Context, args []string, cache bool) ([]steering.Pin, error) {
-	if len(args) > 0 {
-		pin, err := q.parsePin(args, cache)
-		return []steering.Pin{pin}, err
+// selectPins returns the cluster's status and the pin that the arguments name, or all pins if there are no arguments.
+func (q adminClient) selectPins(ctx context.Context, args []string, cache bool) (st admin.ClusterStatus, _ []steering.Pin, err error) {
+	if len(args) == 0 {
+		st, err = q.clusterStatus(ctx)
+		return st, steering.Pins(&st), err
 	}
-	st, err := q.clusterStatus(ctx)
-	return steering.Pins(&st), err
+	pin, err := q.parsePin(args, cache)
+	if err == nil {
+		st, err = q.clusterStatus(ctx)
+	}
+	return st, []steering.Pin{pin}, err
 }
 
 // parsePin parses the arguments GROUP or STREAM SHARD.

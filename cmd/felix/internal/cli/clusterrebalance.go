@@ -54,13 +54,15 @@ rebalancing for an hour. Replica changes that have begun still complete.`,
 				}
 				return a.showRebalance(&plan, output.value)
 			case *cancel:
-				return a.changeRebalancing(ctx, q, "cancel the rebalance", output.value, q.CancelRebalance)
+				planCtx, cancel := context.WithTimeout(ctx, adminTimeout)
+				defer cancel()
+				return a.changeRebalancing(ctx, q, "cancel the rebalance", output.value, steering.CancelNote(planCtx, q.Client), q.CancelRebalance)
 			case auto.value != "":
-				return a.changeRebalancing(ctx, q, "turn automatic rebalancing "+auto.value, output.value, func(ctx context.Context, id string) error {
+				return a.changeRebalancing(ctx, q, "turn automatic rebalancing "+auto.value, output.value, "", func(ctx context.Context, id string) error {
 					return q.SetCluster(ctx, admin.ClusterChange{AutoRebalance: new(auto.value == "on")}, id)
 				})
 			case wait.noWait:
-				return a.changeRebalancing(ctx, q, "rebalance", output.value, q.StartRebalance)
+				return a.changeRebalancing(ctx, q, "rebalance", output.value, "", q.StartRebalance)
 			}
 			return a.rebalance(ctx, q, wait, output.value)
 		})
@@ -77,8 +79,8 @@ func countTrue(values ...bool) (n int) {
 	return n
 }
 
-// changeRebalancing makes a change and prints the resulting state of rebalancing.
-func (a *app) changeRebalancing(ctx context.Context, q adminClient, operation, format string, change func(context.Context, string) error) error {
+// changeRebalancing makes a change and prints the resulting state of rebalancing. In text, the note precedes it.
+func (a *app) changeRebalancing(ctx context.Context, q adminClient, operation, format, note string, change func(context.Context, string) error) error {
 	if err := a.changeCluster(ctx, operation, change); err != nil {
 		return err
 	}
@@ -86,7 +88,7 @@ func (a *app) changeRebalancing(ctx context.Context, q adminClient, operation, f
 	if err != nil || st.Rebalancing == nil {
 		return err
 	}
-	return a.printResult(format, st.Rebalancing, steering.State(st.Rebalancing))
+	return a.printResult(format, st.Rebalancing, note+steering.State(st.Rebalancing))
 }
 
 func (a *app) rebalance(ctx context.Context, q adminClient, w *clusterWait, format string) error {

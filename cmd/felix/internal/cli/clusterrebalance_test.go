@@ -57,12 +57,14 @@ func TestClusterSteeringCommands(t *testing.T) {
 		asked  string
 		out    string
 	}{
-		{"rebalance --cancel", 0, "DELETE /v1/cluster/rebalance", "automatic rebalancing: off"},
+		{"rebalance --cancel", 0, "DELETE /v1/cluster/rebalance", "no rebalance was running\nautomatic rebalancing: off"},
 		{"rebalance --auto off -o json", 0, "PATCH /v1/cluster", `"automatic": false`},
 		{"move-shard orders 2 --to b", 0, "POST " + shard + "  b", "is on b and pinned there"},
 		{"move-shard orders 2 --to c", 1, "POST " + shard + "  c", "no longer pinned to c"},
 		{"pin --cache shop/carts 0", 0, "POST /v1/cluster/shards/system/shop/cache~carts/0/pin", "pinned shard 0 of cache system/shop/carts"},
 		{"unpin --all", 0, "DELETE /v1/cluster/groups/1/pin, DELETE " + shard, "unpinned leader of group 1"},
+		{"unpin 1", 0, "DELETE /v1/cluster/groups/1/pin", "unpinned leader of group 1"},
+		{"unpin 0", 0, "DELETE /v1/cluster/groups/0/pin", "leader of group 0 was not pinned"},
 		{"add-groups --total 1", 0, "PATCH /v1/cluster", "the cluster has 1 group"},
 		{"status", 0, "", "1 GiB of 8 GiB"},
 		{"status", 0, "", "leader of group 1"},

@@ -182,7 +182,7 @@ func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 func moveTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 	t := term.NewTable("MOVING", ">SHARD", "FROM", "TO", "?PROBLEM")
 	for _, m := range st.Moves {
-		t.Row(m.String(), m.Shard, m.From, m.To, term.Painted(style.Bad(usertext.Escape(m.Problem))))
+		t.Row(m.CatalogName().Display(), m.Shard, m.From, m.To, term.Painted(style.Bad(usertext.Escape(m.Problem))))
 	}
 	return t
 }

@@ -77,6 +77,12 @@ type interruptedError struct{ text string }
 func (e *interruptedError) Error() string        { return e.text }
 func (e *interruptedError) Is(target error) bool { return target == context.Canceled }
 
+// stoppedWaitingError reports that --timeout ended the wait for an operation that continues, so no retry is needed.
+type stoppedWaitingError string
+
+func (e stoppedWaitingError) Error() string        { return string(e) }
+func (e stoppedWaitingError) Is(target error) bool { return target == context.DeadlineExceeded }
+
 // wrapInterrupted replaces an error caused by the cancellation of ctx with an interruptedError. A user who pressed
 // Ctrl-C does not need to know which operation noticed first.
 func wrapInterrupted(ctx context.Context, err error) error {
@@ -191,6 +197,8 @@ func remedy(err error) string {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return ""
+	case errors.As(err, new(stoppedWaitingError)):
+		return "follow it with 'felix cluster status'"
 	case errors.As(err, &certificate), errors.As(err, &hostname):
 		return "check --ca-file and --server-name"
 	case errors.As(err, &lookup) && lookup.IsNotFound:

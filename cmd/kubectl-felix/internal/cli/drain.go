@@ -50,7 +50,7 @@ with the highest ordinal.`,
 				return err
 			}
 			if *undo {
-				return a.undrain(ctx, v, m.Node)
+				return a.undrain(ctx, v, m)
 			}
 			return a.drain(ctx, v, m, *pause, *yes, w)
 		})
@@ -96,12 +96,16 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	return do(ctx, &clusterView{api, b, q, c})
 }
 
-func (a *app) undrain(ctx context.Context, v *clusterView, node string) error {
-	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.UndrainBroker(ctx, node, "") })
+func (a *app) undrain(ctx context.Context, v *clusterView, m *admin.ClusterBroker) error {
+	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.UndrainBroker(ctx, m.Node, "") })
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.env.Stdout, "%s is back in service\n", node)
+	if m.Draining {
+		fmt.Fprintf(a.env.Stdout, "%s is back in service\n", m.Node)
+	} else {
+		fmt.Fprintf(a.env.Stdout, "%s was not draining\n", m.Node)
+	}
 	if v.broker.Spec.State == v1alpha1.StatePaused {
 		fmt.Fprintf(a.env.Stderr, "%s/%s is still paused; run 'kubectl felix resume %s' to resume reconciliation\n", v.broker.Namespace, v.broker.Name, v.broker.Name)
 	}

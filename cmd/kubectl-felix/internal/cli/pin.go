@@ -202,6 +202,6 @@ func (a *app) unpin(ctx context.Context, v *clusterView, format string, pins ...
 			return fmt.Errorf("unpin %s: %w", pin, err)
 		}
 	}
-	fields, text := steering.Unpinned(pins)
+	fields, text := steering.Unpinned(v.cluster, pins)
 	return a.printResult(format, fields, text)
 }

@@ -31,7 +31,8 @@ func (a *app) rebalanceCommand() *cobra.Command {
 move is left. Pinned shards and leaders and Memory shards stay where they are. The command fails if
 the rebalance is cancelled or leaves blocked moves.
 
-The cluster also rebalances automatically, unless you turn that off with --auto off.
+The cluster also rebalances automatically, unless you turn that off with --auto off. If the
+FelixBroker sets spec.autoRebalance, the operator reverts any other value that --auto sets.
 
 Ctrl-C stops waiting but does not cancel the rebalance. --cancel abandons its shard copies and
 pauses automatic rebalancing for an hour. Replica changes that have begun still complete.`,
@@ -86,8 +87,15 @@ func (a *app) rebalance(ctx context.Context, v *clusterView, o *rebalanceOptions
 		}
 		return a.printRebalance(*o.output, &plan)
 	}
+	if want := v.broker.Spec.AutoRebalance; o.auto != "" && want != nil && *want != (o.auto == "on") {
+		fmt.Fprintf(a.env.Stderr, "warning: the operator will revert this change, because spec.autoRebalance of FelixBroker %s is %t; change or remove that field\n", v.broker.Name, *want)
+	}
 	var state *admin.Rebalancing
+	note := ""
 	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error {
+		if o.cancel {
+			note = steering.CancelNote(ctx, c)
+		}
 		if err := o.request(ctx, c); err != nil {
 			return err
 		}
@@ -99,7 +107,7 @@ func (a *app) rebalance(ctx context.Context, v *clusterView, o *rebalanceOptions
 	case err != nil:
 		return fmt.Errorf("rebalance: %w", err)
 	case o.cancel || o.auto != "" || o.noWait:
-		return a.printResult(*o.output, state, steering.State(state))
+		return a.printResult(*o.output, state, note+steering.State(state))
 	}
 	err = a.pollBrokers(ctx, v, &o.waitOptions, "the rebalance", fetch, func() (string, bool) { return show.RebalanceText.Progress(&plan) })
 	if err != nil {

@@ -67,13 +67,27 @@ func TestSteeringOutput(t *testing.T) {
 	for text, parts := range map[string][]string{
 		w.ok("rebalance", "--dry-run"):               {"replica of group 2", "3 GiB", "no space"},
 		w.ok("rebalance", "--dry-run", "-o", "json"): {`"bytes": 3221225472`},
-		w.ok("status"): {"automatic rebalancing: on", "leader of group 1 is pinned to felix-2", "drain of felix-2: group 1 is blocked"},
-		drain:          {"discards the records in 1 Memory shard of shop/default/ticks"},
+		w.ok("unpin", "0"):                           {"leader of group 0 was not pinned"},
+		w.ok("status"):                               {"automatic rebalancing: on", "leader of group 1 is pinned to felix-2", "drain of felix-2: group 1 is blocked"},
+		drain:                                        {"discards the records in 1 Memory shard of shop/default/ticks"},
 	} {
 		for _, part := range parts {
 			if !strings.Contains(text, part) {
 				t.Errorf("%q is missing in\n%s", part, text)
 			}
+		}
+	}
+}
+
+func TestAutoRebalanceWarnsIfTheSpecOverridesIt(t *testing.T) {
+	w := newTestEnv(t)
+	w.supportsRebalancing()
+	b := w.broker()
+	b.Spec.AutoRebalance = new(true)
+	w.put(b)
+	for value, warns := range map[string]bool{"off": true, "on": false} {
+		if got := w.run("rebalance", "--auto", value).stderr; strings.Contains(got, "spec.autoRebalance") != warns {
+			t.Errorf("--auto %s: %q", value, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/steering"
 )
 
 // Drain returns a *Refusal if a broker must not be drained manually. Unless the FelixBroker is paused, the operator
@@ -79,7 +80,7 @@ func drainObstacles(c *admin.ClusterStatus, node string) string {
 	}
 	for _, m := range c.Moves {
 		if m.From == node && m.Problem != "" {
-			obstacles = append(obstacles, fmt.Sprintf("shard %d of %s: %s", m.Shard, m.Name, m.Problem))
+			obstacles = append(obstacles, steering.Shard(m.Name, m.Shard)+": "+m.Problem)
 		}
 	}
 	if len(obstacles) == 0 {

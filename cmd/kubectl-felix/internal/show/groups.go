@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/steering"
 )
 
 // printGroupTable prints the Raft groups that need attention, or all of them if wide is set, and any shard moves.
@@ -29,7 +30,7 @@ func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", plural(normal, "group"))
 	}
 	for _, m := range s.Cluster.Moves {
-		line := fmt.Sprintf("shard %d of %s is moving from %s to %s", m.Shard, m.Name, m.From, m.To)
+		line := fmt.Sprintf("%s is moving from %s to %s", steering.Shard(m.Name, m.Shard), m.From, m.To)
 		if m.Problem != "" {
 			line += ": " + m.Problem
 		}
