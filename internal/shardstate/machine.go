@@ -17,6 +17,8 @@ const (
 	MachineGroups    MachineID = 5
 	MachineCache     MachineID = 6
 
+	MachineGroupPatch MachineID = 24
+
 	MachinePublishWithIDs MachineID = 16
 	MachineExpireIDs      MachineID = 17
 )

@@ -34,6 +34,7 @@ const (
 	ShardState
 	RecordMetadata
 	Rebalancing
+	GroupPolicies
 	MessageIDs
 	EventTags
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
@@ -57,6 +58,7 @@ var table = [...]struct {
 	Rebalancing:     {"rebalancing, pins and added groups", 7},
 	MessageIDs:      {"message IDs", 7},
 	EventTags:       {"incarnation tags in HTTP event ids", 7},
+	GroupPolicies:   {"retry policies, ordering and stored dead letters of consumer groups", 7},
 	Test:            {"the test capability", testVersion},
 }
 

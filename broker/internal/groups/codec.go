@@ -3,48 +3,21 @@ package groups
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
-// formatVersion is the first byte of a stored group. See docs/internals/formats/consumer-group.md.
-const formatVersion = 1
-
-const redrivenFlag = 4
+// The first byte of a group's header. See docs/internals/formats/consumer-group.md.
+const (
+	formatV1 = 1
+	formatV2 = 2
+)
 
 var errCorrupt = errors.New("groups: the stored state is corrupt")
-
-// encode returns the stored form of g, or the zero value if the group does not exist.
-func (g *group) encode() encodedGroup {
-	if !g.exists {
-		return encodedGroup{}
-	}
-	b := appendUvarints([]byte{formatVersion}, g.next, g.skipped, uint64(len(g.open)))
-	var end uint64
-	for rest := g.open; len(rest) > 0; {
-		e, n := &rest[0], 1
-		for n < len(rest) && rest[n].offset == e.offset+uint64(n) && rest[n].delivery == e.delivery {
-			n++
-		}
-		flags := uint64(e.status)
-		if e.redriven {
-			flags |= redrivenFlag
-		}
-		b = appendUvarints(b, e.offset-end, uint64(n), flags, uint64(e.attempts), e.deadline, e.skipped, e.owner.member, e.owner.connection)
-		end, rest = e.offset+uint64(n), rest[n:]
-	}
-	b = appendUvarints(b, uint64(len(g.reclaims)))
-	for _, o := range g.reclaims {
-		b = appendUvarints(b, o.member, o.connection)
-	}
-	var dead []byte
-	end = 0
-	for _, offset := range g.deadLetters {
-		dead, end = appendUvarints(dead, offset-end), offset+1
-	}
-	return encodedGroup{progress: b, deadLetters: dead}
-}
 
 func appendUvarints(b []byte, values ...uint64) []byte {
 	for _, v := range values {
@@ -53,15 +26,24 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 	return b
 }
 
+func bit(set bool) uint64 {
+	if set {
+		return 1
+	}
+	return 0
+}
+
 type decoder struct {
 	rest   []byte
 	failed bool
 }
 
+func (d *decoder) fail() { d.rest, d.failed = nil, true }
+
 func (d *decoder) readAtMost(limit uint64) uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 || v > limit {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return 0
 	}
 	d.rest = d.rest[n:]
@@ -69,44 +51,165 @@ func (d *decoder) readAtMost(limit uint64) uint64 {
 }
 
 func (d *decoder) uint64() uint64 { return d.readAtMost(math.MaxUint64) }
+func (d *decoder) uint32() uint32 { return uint32(d.readAtMost(math.MaxUint32)) }
+func (d *decoder) bool() bool     { return d.readAtMost(1) == 1 }
 
-// decode replaces g with the stored group s. It reuses the memory of g.open.
-func (g *group) decode(s encodedGroup) error {
-	b := s.progress
-	*g = group{exists: len(b) > 0, open: g.open[:0]}
-	if !g.exists {
-		return nil
+func (d *decoder) fixed64() uint64 {
+	if len(d.rest) < 8 {
+		d.fail()
+		return 0
 	}
-	if b[0] != formatVersion {
-		return fmt.Errorf("groups: the stored state has version %d, but this release supports %d", b[0], formatVersion)
+	v := binary.BigEndian.Uint64(d.rest)
+	d.rest = d.rest[8:]
+	return v
+}
+
+func (d *decoder) field() []byte {
+	field, rest, ok := shardstate.CutField(d.rest)
+	if d.rest = rest; !ok {
+		d.fail()
 	}
-	d := decoder{rest: b[1:]}
-	g.next, g.skipped = d.uint64(), d.uint64()
-	left, end := d.readAtMost(maxOpen), uint64(0)
-	g.open = slices.Grow(g.open, int(left))
-	for left > 0 && !d.failed {
-		first := end + d.readAtMost(g.next-end)
-		n, flags := d.readAtMost(min(left, g.next-first)), d.readAtMost(redrivenFlag|uint64(reserved))
-		state := delivery{
-			status: status(flags &^ redrivenFlag), redriven: flags&redrivenFlag != 0,
-			attempts: uint32(d.readAtMost(math.MaxUint32)), deadline: d.uint64(), skipped: d.uint64(), owner: owner{d.uint64(), d.uint64()},
-		}
-		for i := range n {
-			g.open = append(g.open, entry{first + i, state})
-		}
-		left, end = left-n, first+n
-	}
-	for range d.readAtMost(maxReclaims) {
-		g.reclaims = append(g.reclaims, owner{d.uint64(), d.uint64()})
-	}
-	d.failed = d.failed || len(d.rest) > 0
-	for d.rest, end = s.deadLetters, 0; len(d.rest) > 0 && len(g.deadLetters) < maxDeadLetters; {
-		offset := end + d.uint64()
-		d.failed = d.failed || offset < end || offset == math.MaxUint64
-		g.deadLetters, end = append(g.deadLetters, offset), offset+1
-	}
+	return field
+}
+
+// end returns an error unless all input was decoded.
+func (d *decoder) end() error {
 	if d.failed || len(d.rest) > 0 {
 		return errCorrupt
 	}
 	return nil
+}
+
+func appendReclaims(b []byte, reclaims []owner) []byte {
+	b = appendUvarints(b, uint64(len(reclaims)))
+	for _, o := range reclaims {
+		b = appendUvarints(b, o.member, o.connection)
+	}
+	return b
+}
+
+func (d *decoder) reclaims() (reclaims []owner) {
+	for range d.readAtMost(maxReclaims) {
+		reclaims = append(reclaims, owner{d.uint64(), d.uint64()})
+	}
+	return reclaims
+}
+
+// encode returns the stored header. The cursor is stored for backups, which do not decode pages.
+func (h *header) encode(cursor uint64) []byte {
+	p, o := &h.policy, &h.handover
+	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
+		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
+		bit(h.draining), uint64(o.routed), uint64(o.target), o.fenceAt, o.fence, o.checkAt)
+	return appendReclaims(b, h.reclaims)
+}
+
+func decodeHeader(b []byte) (header, error) {
+	d := decoder{rest: b[1:]}
+	d.uint64() // the cursor
+	h := header{
+		next: d.uint64(), skipped: d.uint64(), lost: d.uint64(), unreported: d.uint64(), deadLetters: d.uint64(), copyBytes: d.uint64(),
+		settings: settings{
+			revision: d.uint64(),
+			policy: wire.GroupPolicy{
+				MaxAttempts: d.uint32(), BackoffMS: d.readAtMost(maxDelayMS), MaxBackoffMS: d.readAtMost(maxDelayMS), VisibilityMS: d.readAtMost(maxDelayMS),
+			},
+			ordered: d.bool(), createdShards: d.uint32(),
+		},
+		draining: d.bool(),
+		handover: handover{routed: d.uint32(), target: d.uint32(), fenceAt: d.uint64(), fence: d.uint64(), checkAt: d.uint64()},
+		reclaims: d.reclaims(),
+	}
+	return h, d.end()
+}
+
+// statusBits is the number of low bits that hold the status in a run's state. The next bit marks a run with keys, and
+// the flags follow.
+const statusBits = 3
+
+// appendPage appends the stored form of a page that has open records and no finished ones.
+func appendPage(b []byte, p *page) []byte {
+	s := p.summary()
+	b = appendUvarints(b, uint64(s.open), uint64(s.waiting), uint64(s.parked), uint64(s.reserved), uint64(s.uncopied), s.due+1)
+	for rest, end := p.entries, p.first; len(rest) > 0; {
+		e, n := &rest[0], 1
+		for n < len(rest) && rest[n].offset == e.offset+uint64(n) && rest[n].delivery == e.delivery && (rest[n].key == 0) == (e.key == 0) {
+			n++
+		}
+		state := uint64(e.status) | bit(e.key != 0)<<statusBits | uint64(e.flags)<<(statusBits+1)
+		b = appendUvarints(b, e.offset-end, uint64(n), state, uint64(e.attempts), uint64(e.failures), uint64(e.expiries), uint64(e.limit),
+			e.deadline, e.skipped, e.owner.member, e.owner.connection)
+		for i := 0; i < n && e.key != 0; i++ {
+			b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, rest[i].key), uint64(rest[i].followers))
+		}
+		end, rest = e.offset+uint64(n), rest[n:]
+	}
+	return b
+}
+
+func (d *decoder) summary() summary {
+	count := func() int { return int(d.readAtMost(pageSpan)) }
+	return summary{open: count(), waiting: count(), parked: count(), reserved: count(), uncopied: count(), due: d.uint64() - 1}
+}
+
+// decodePage appends the records of a stored page to entries.
+func decodePage(entries []entry, first uint64, b []byte) ([]entry, error) {
+	d := decoder{rest: b}
+	left := uint64(d.summary().open)
+	entries = slices.Grow(entries, int(left))
+	for end := uint64(0); left > 0 && !d.failed; {
+		start := end + d.readAtMost(pageSpan-end)
+		n, state := d.readAtMost(min(left, pageSpan-start)), d.readAtMost(uint64(allFlags+1)<<(statusBits+1)-1)
+		e := entry{delivery: delivery{
+			status: status(state & (1<<statusBits - 1)), flags: flags(state >> (statusBits + 1)),
+			attempts: d.uint32(), failures: d.uint32(), expiries: uint8(d.readAtMost(suspectExpiries)), limit: d.uint32(),
+			deadline: d.uint64(), skipped: d.uint64(), owner: owner{d.uint64(), d.uint64()},
+		}}
+		if e.status >= finished {
+			d.fail()
+		}
+		for i := range n {
+			if e.offset = first + start + i; state>>statusBits&1 != 0 {
+				if e.key, e.followers = d.fixed64(), d.uint32(); e.key == 0 {
+					d.fail()
+				}
+			}
+			entries = append(entries, e)
+		}
+		left, end = left-n, start+n
+	}
+	if err := d.end(); err != nil {
+		return entries[:0], err
+	}
+	return entries, nil
+}
+
+func (l *deadLetter) encode() []byte {
+	return append(appendUvarints(nil, uint64(l.attempts), l.time, l.key), l.reason...)
+}
+
+// decodeDeadLetter returns zero fields for a malformed value, so that the dead letter can still be redriven or discarded.
+func decodeDeadLetter(b []byte) deadLetter {
+	d := decoder{rest: b}
+	l := deadLetter{attempts: d.uint32(), time: d.uint64(), key: d.uint64()}
+	l.reason = string(d.rest)
+	return l
+}
+
+func encodeRecord(r *stream.Record) []byte {
+	b := appendUvarints(make([]byte, 0, r.Size()+len(r.Publisher)+32), uint64(r.TimeMicros), bit(r.Keyed))
+	for _, field := range [...][]byte{r.Publisher, r.Key, r.Headers} {
+		b = shardstate.AppendField(b, field)
+	}
+	return append(b, r.Payload...)
+}
+
+// decodeRecord returns a record that aliases b.
+func decodeRecord(offset uint64, b []byte) (*stream.Record, error) {
+	d, r := decoder{rest: b}, &stream.Record{Offset: offset}
+	r.TimeMicros, r.Keyed, r.Publisher, r.Key, r.Headers = int64(d.uint64()), d.bool(), d.field(), d.field(), d.field()
+	if r.Payload = d.rest; d.failed {
+		return nil, errCorrupt
+	}
+	return r, nil
 }

@@ -2,10 +2,13 @@ package groups
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/shardstate"
 )
@@ -39,11 +42,19 @@ type queue struct {
 
 // operation is a queued request. apply runs again if the commit conflicts, and only its last run takes effect.
 type operation struct {
-	apply  func(ctx context.Context, g *group, at shardView) error
-	isPoll bool
-	err    error
-	done   chan struct{}
+	apply func(*group) error
+	kind  operationKind
+	err   error
+	done  chan struct{}
 }
+
+type operationKind uint8
+
+const (
+	writeOperation operationKind = iota
+	pollOperation
+	readOperation // succeeds even if the shard accepts no writes
+)
 
 func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 	c.mu.Lock()
@@ -90,10 +101,10 @@ func (q *queue) nextChange() <-chan struct{} {
 	return q.changed
 }
 
-// submit queues op and waits for its result, even if ctx ends. One of the waiting callers commits all queued operations
+// submit queues an operation and waits for its result, even if ctx ends. One of the waiting callers commits all queued operations
 // as a batch.
-func (q *queue) submit(ctx context.Context, op *operation) error {
-	op.done = make(chan struct{})
+func (q *queue) submit(ctx context.Context, site *Site, kind operationKind, apply func(*group) error) error {
+	op := &operation{apply: apply, kind: kind, done: make(chan struct{})}
 	q.mu.Lock()
 	q.pending = append(q.pending, op)
 	q.mu.Unlock()
@@ -110,45 +121,94 @@ func (q *queue) submit(ctx context.Context, op *operation) error {
 	}
 	q.mu.Unlock()
 	if batch != nil {
-		q.commit(context.WithoutCancel(ctx), batch)
+		q.commit(context.WithoutCancel(ctx), site, batch)
 	}
 	return op.err
 }
 
-func (q *queue) commit(ctx context.Context, batch []*operation) {
+func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	g, ok := groupPool.Get().(*group)
 	if !ok {
 		g = new(group)
 	}
-	defer groupPool.Put(g)
-	// Polls may use stale state, because a poll that claims records also writes, and the write detects a conflict.
-	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.isPoll })
-	wake := false
-	err := update(ctx, q.shard, onlyPolls, func(view shardstate.View, now time.Time) *shardstate.Command {
-		at, err := g.load(q.shard, view, q.name, now)
-		before, deadline := g.encode(), g.nextDeadline()
-		for _, op := range batch {
-			if op.err = err; err == nil {
-				op.err = op.apply(ctx, g, at)
-				g.compact()
-			}
-		}
-		after, next := g.encode(), g.nextDeadline()
-		if after.equal(before) {
-			return nil
-		}
-		wake = g.exists && g.deliverable(at) || next != 0 && (deadline == 0 || next < deadline)
-		return replaceCommand(view.State, q.name, after)
-	})
+	defer func() {
+		g.reset()
+		groupPool.Put(g)
+	}()
+	c := commit{site: site, name: q.name, batch: batch, group: g}
+	err := c.run(ctx)
+	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonMemoryFull {
+		c.noMemory = e // commit the rest of the batch without its dead letters
+		err = c.run(ctx)
+	}
+	if err == nil && c.lost > 0 {
+		site.Log.Warn("records were removed before a consumer group finished them; raise the retention or add consumers",
+			slog.String("stream", site.Stream.Name.String()), slog.Any("shard", site.Index), slog.String("group", q.name), slog.Uint64("records", c.lost))
+	}
 	for _, op := range batch {
 		if err != nil {
 			op.err = err
 		}
 		close(op.done)
 	}
-	if wake {
+	if c.wake {
 		q.Wake()
 	}
+}
+
+// commit applies a batch of operations to a group and stores the result.
+type commit struct {
+	site     *Site
+	name     string
+	batch    []*operation
+	group    *group
+	noMemory *stream.Error
+
+	wake bool   // waiting polls must try again
+	lost uint64 // the loss that the commit adds to the group's total
+}
+
+func (c *commit) run(ctx context.Context) error {
+	// Polls may use stale state, because a poll that claims records also writes, and the write detects a conflict.
+	onlyPolls := !slices.ContainsFunc(c.batch, func(op *operation) bool { return op.kind != pollOperation })
+	return update(ctx, c.site.Shard, onlyPolls, func(view shardstate.View, now time.Time) *shardstate.Command {
+		command, err := c.decide(ctx, view, now)
+		for i := 0; err != nil && i < len(c.batch); i++ {
+			c.batch[i].err = err
+		}
+		return command
+	})
+}
+
+func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
+	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
+	at.noMemory, c.wake, c.lost = c.noMemory, false, 0
+	if err := g.load(view.State, c.name, at, enabled); err != nil {
+		return nil, err
+	}
+	lost, due, writes := g.storedLost, g.storedDue, false
+	for _, op := range c.batch {
+		op.err = op.apply(g)
+		g.tidy()
+		writes = writes || op.kind != readOperation
+	}
+	if !writes && g.err == nil {
+		return nil, nil //nolint:nilnil // there is nothing to commit
+	}
+	command := g.command(view.State, c.name)
+	switch {
+	case g.err != nil:
+		return nil, storageError(g.err)
+	case command == nil:
+		return nil, nil //nolint:nilnil // there is nothing to commit
+	case !g.legacy && !enabled && sharedStore(c.site.Shard) == nil:
+		// Replicas of an earlier release could not apply the command.
+		return nil, notReadyError("the group requires a format version that is not finalized at this broker; run 'felix cluster finalize'")
+	}
+	next := g.nextDue()
+	c.wake = g.exists && g.next < at.tail && g.room() > 0 || next <= at.now || next < due
+	c.lost = g.lost - min(lost, g.lost)
+	return command, nil
 }

@@ -1,103 +1,130 @@
 package groups
 
 import (
-	"cmp"
-	"slices"
-
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
-// status is the state of an open record, which is one that was delivered but is not yet acknowledged or dead-lettered.
-// The values are part of the stored format.
-type status uint8
-
-const (
-	available status = iota // ready for the next poll
-	claimed                 // delivered to a consumer, which must acknowledge it by the deadline
-	delayed                 // nacked with a delay, and unavailable until the deadline
-	reserved                // claimed by a consumer that reconnected; redelivered on its new connection
-	finished                // acknowledged or dropped, and about to be removed from group.open; never stored
-)
-
-// owner identifies a named consumer (member is a hash of its subject and name) on one connection. It is zero for an
-// anonymous consumer.
-type owner struct{ member, connection uint64 }
-
-// delivery is the state of an open record. Records that were claimed together have equal values.
-type delivery struct {
-	status status
-	// redriven is set if the record was moved back from the dead-letter list.
-	redriven bool
-	attempts uint32
-	deadline uint64 // end of the claim or delay in Unix milliseconds; 0 if the status is available
-	skipped  uint64 // number of offsets just before this record that were passed over without delivery
-	owner    owner
+// header is the part of a group that every change stores.
+type header struct {
+	next    uint64 // the first offset that was never read
+	skipped uint64 // offsets passed over since the last new record; reported with the next one
+	// lost counts the records that were removed before the group finished them. No poll has reported unreported of them.
+	lost, unreported uint64
+	deadLetters      uint64
+	copyBytes        uint64 // total size of the record copies
+	settings
+	// draining is set while a group that became ordered has open records from before, whose keys it does not know.
+	draining bool
+	handover handover
+	reclaims []owner // for each named consumer, the last connection that took over its claims; oldest first
 }
 
-func (d *delivery) set(s status, deadline uint64) {
-	d.status, d.deadline, d.owner = s, deadline, owner{}
-}
-
-type entry struct {
-	offset uint64
-	delivery
-}
-
-// group is the state of a consumer group on one shard.
+// group is the state of a consumer group on one shard, at one moment.
 type group struct {
-	exists      bool
-	next        uint64   // the first offset that was never delivered
-	skipped     uint64   // offsets passed over since the last new record; reported with the next one
-	open        []entry  // records that were delivered but are not finished, ordered by offset
-	deadLetters []uint64 // offsets of the dead letters, ascending
-	reclaims    []owner  // for each named consumer, the last connection that took over its claims; oldest first
+	header
+	exists bool
+	// legacy is set while the group must use format version 1, and with it the rules of the releases that read it.
+	legacy bool
+	at     shardView
+	err    error // set if a part of the stored state is corrupt
+
+	pages         []page // ordered by offset
+	recentPage    int
+	open, blocked int // number of open records, and of those that are waiting or parked
+	keys          keyIndex
+	dead          deadLetterStore
+	// replaced is set if the stored pages and dead letters are obsolete, after a deletion or a migration.
+	replaced bool
+	// storedLost and storedDue are lost and nextDue as they were stored.
+	storedLost, storedDue uint64
 }
 
-// shardView is the time and the shard's offset range at which requests are applied.
+// shardView is the time and the shard at which requests are applied.
 type shardView struct {
 	now          uint64 // Unix milliseconds
 	oldest, tail uint64
-	// between counts the offsets in a range, excluding the gaps that a restore left.
+	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between func(from, to uint64) uint64
+	read    readFunc
+
+	index, shards uint32 // the shard's index and the stream's shard count
+	routing       wire.Routing
+	first         uint64 // the offset at which the shard began
+
+	// noMemory, if set, is the error for storing another dead letter.
+	noMemory *stream.Error
 }
 
-func (g *group) search(offset uint64) (int, bool) {
-	return slices.BinarySearchFunc(g.open, offset, func(e entry, o uint64) int { return cmp.Compare(e.offset, o) })
+// readFunc returns the committed records in a half-open offset range. The first record may exceed maxBytes.
+type readFunc func(from, end uint64, maxRecords, maxBytes int) (readResult, error)
+
+type readResult struct {
+	records []stream.Record
+	next    uint64 // the offset at which to continue
+	removed bool   // retention has just removed the offsets below next
 }
 
-func (g *group) find(offset uint64) *entry {
-	if i, ok := g.search(offset); ok && g.open[i].status != finished {
-		return &g.open[i]
+// create starts a missing group at the oldest record. The parent is the group on shard 0, and may be nil.
+func (g *group) create(parent *wire.GroupSettings) {
+	g.exists, g.next = true, g.at.oldest
+	g.createdShards, g.handover.routed = g.at.shards, g.at.shards
+	if parent == nil || !parent.Exists || g.legacy {
+		return
 	}
-	return nil
+	g.settings = settings{revision: parent.Revision, policy: parent.Policy, ordered: parent.Ordered, createdShards: parent.CreatedShards}
+	g.handover.routed = max(parent.RoutedShards, 1)
+	if g.at.index >= parent.CreatedShards { // the group is older than the shard, so it was due all of the shard's records
+		g.countLoss(g.at.between(g.at.first, g.at.oldest))
+	}
+	g.noticeShards()
 }
 
-func (g *group) compact() {
-	g.open = slices.DeleteFunc(g.open, func(e entry) bool { return e.status == finished })
+// remove deletes the group with its open records and dead letters.
+func (g *group) remove() {
+	*g = group{legacy: g.legacy, at: g.at, pages: g.pages[:0], replaced: true}
 }
 
-// advance expires claims and delays, and finishes the unclaimed records that retention has removed.
-func (g *group) advance(at shardView) {
-	var lost uint64
-	for i := range g.open {
-		e := &g.open[i]
-		if e.deadline <= at.now {
-			e.set(available, 0)
+// advance finishes the unclaimed records that retention has removed, and notices added shards.
+func (g *group) advance() {
+	if !g.exists {
+		return
+	}
+	var skipped uint64
+	for i := 0; i < len(g.pages) && (g.pages[i].first < g.at.oldest || skipped > 0); i++ {
+		if g.pages[i].summary().uncopied == 0 {
+			continue
 		}
-		switch {
-		case e.offset < at.oldest && e.status != claimed:
-			e.status = finished
-			if !e.redriven {
-				lost += 1 + e.skipped
+		entries := g.entriesOf(&g.pages[i])
+		for j := range entries {
+			switch e := &entries[j]; {
+			case e.offset < g.at.oldest && e.status != claimed && !e.has(copied):
+				g.finish(e)
+				if g.countLoss(1); !e.has(redriven) {
+					skipped += 1 + e.skipped
+				}
+			case e.status == available:
+				e.skipped, skipped = e.skipped+skipped, 0
 			}
-		case e.status == available:
-			e.skipped, lost = e.skipped+lost, 0
 		}
 	}
-	g.compact()
-	g.skipped += lost
-	if g.exists {
-		g.skipTo(at.oldest)
+	g.tidy()
+	g.skipped += skipped
+	g.skipRemoved(g.at.oldest)
+	g.noticeShards()
+}
+
+func (g *group) countLoss(records uint64) {
+	if !g.legacy {
+		g.lost, g.unreported = g.lost+records, g.unreported+records
+	}
+}
+
+// skipRemoved passes over the unread records below offset, which retention has removed.
+func (g *group) skipRemoved(offset uint64) {
+	if offset > g.next {
+		g.countLoss(g.at.between(g.next, offset))
+		g.skipTo(offset)
 	}
 }
 
@@ -110,64 +137,80 @@ func (g *group) skipTo(offset uint64) {
 
 // cursor returns the offset below which all records are finished, except redriven ones.
 func (g *group) cursor() uint64 {
-	for i := range g.open {
-		if !g.open[i].redriven {
-			return g.open[i].offset
+	for e := range g.entries(func(s *summary) bool { return s.uncopied > 0 }) {
+		if !e.has(redriven) {
+			return e.offset
 		}
 	}
 	return g.next
 }
 
-func (g *group) seek(at shardView, start wire.Start, ifNew bool) (offset uint64, moved bool, err error) {
-	if ifNew && g.exists {
-		return g.cursor(), false, nil
-	}
+func (g *group) resolveStart(start wire.Start) (uint64, error) {
 	switch start.Kind {
 	case wire.StartEarliest:
-		offset = at.oldest
+		return g.at.oldest, nil
 	case wire.StartLatest:
-		offset = at.tail
+		return g.at.tail, nil
 	case wire.StartOffset:
-		if offset = start.Offset; offset < at.oldest || offset > at.tail {
-			return 0, false, invalidError("offset %d is outside the shard's range, %d to %d", offset, at.oldest, at.tail)
-		}
 	}
-	// Keep redriven records below the new offset. They have left the dead-letter list and would otherwise be lost.
-	g.open = slices.DeleteFunc(g.open, func(e entry) bool { return !e.redriven || e.offset >= offset })
-	for i := range g.open {
-		g.open[i].delivery = delivery{redriven: true}
+	if start.Offset < g.at.oldest || start.Offset > g.at.tail {
+		return 0, invalidError("offset %d is outside the shard's range, %d to %d", start.Offset, g.at.oldest, g.at.tail)
 	}
-	g.exists, g.next, g.skipped = true, offset, 0
-	return offset, true, nil
+	return start.Offset, nil
 }
 
-func (g *group) describe(at shardView) *wire.GroupInfo {
-	info := &wire.GroupInfo{Tail: at.tail, DeadLetters: uint64(len(g.deadLetters))}
-	info.Lag = uint64(len(g.open)) + at.between(max(g.next, at.oldest), at.tail)
+// seek moves the group to start, and creates it if it is missing.
+func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
+	offset, err := g.resolveStart(start)
+	if err != nil {
+		return err
+	}
+	if !g.exists {
+		g.create(parent)
+		if start.Kind != wire.StartEarliest {
+			g.lost, g.unreported = 0, 0
+		}
+	}
+	// Keep redriven records below the new offset. They are no longer dead letters and would otherwise be lost.
+	var kept []entry
+	for e := range g.entries(nil) {
+		if e.has(redriven) && e.offset < offset {
+			kept = append(kept, entry{offset: e.offset, key: e.key, delivery: delivery{flags: e.flags & (redriven | copied)}})
+			e.flags &^= copied
+		}
+		g.finish(e)
+	}
+	g.tidy()
+	for _, e := range kept {
+		g.enqueue(e)
+	}
+	g.next, g.skipped = offset, 0
+	return nil
+}
+
+func (g *group) describe() *wire.GroupInfo {
+	info := &wire.GroupInfo{Tail: g.at.tail, DeadLetters: g.deadLetters}
+	info.Lag = uint64(g.open) + g.at.between(max(g.next, g.at.oldest), g.at.tail)
+	for e := range g.entries(func(s *summary) bool { return s.due <= g.at.now }) {
+		if e.status == available {
+			info.Owed++
+		}
+	}
+	info.InFlight = uint64(g.open-g.blocked) - info.Owed
 	if g.exists {
 		info.Committed = new(g.cursor())
 	}
-	for i := range g.open {
-		if g.open[i].status == available {
-			info.Owed++
-		} else {
-			info.InFlight++
-		}
+	if g.exists && !g.legacy {
+		info.Policy, info.Ordered, info.Lost = new(g.effectivePolicy()), g.ordered, g.lost
+		info.Waiting, info.Held, info.DeadLetterBytes = uint64(g.blocked), g.draining || g.hasParked(), g.copyBytes
 	}
 	return info
 }
 
-// deliverable reports whether a poll could claim a record.
-func (g *group) deliverable(at shardView) bool {
-	return g.next < at.tail && len(g.open) < maxOpen || slices.ContainsFunc(g.open, func(e entry) bool { return e.status == available })
-}
-
-// nextDeadline returns the time at which the first claim or delay ends, or 0 if there is none.
-func (g *group) nextDeadline() (first uint64) {
-	for i := range g.open {
-		if d := g.open[i].deadline; d != 0 && (first == 0 || d < first) {
-			first = d
-		}
+// room returns the number of new records that the group may read.
+func (g *group) room() int {
+	if g.draining {
+		return 0
 	}
-	return first
+	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)
 }

@@ -1,29 +1,38 @@
 package groups
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"testing"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 
 // fixture applies each request to the stored form of a group, as the coordinator does.
 type fixture struct {
 	shardView
-	t       *testing.T
-	stored  encodedGroup
-	records []uint64       // the offsets that have a record
-	sizes   map[uint64]int // 0 by default
+	t         testing.TB
+	state     *shardstate.State
+	finalized bool
+	written   int            // the total size of the commands
+	records   []uint64       // the offsets that have a record
+	sizes     map[uint64]int // 0 by default
+	keyOf     func(offset uint64) string
+	group     group
 }
 
-func newFixture(t *testing.T, records int) *fixture {
-	f := &fixture{t: t, shardView: shardView{now: 1, between: func(from, to uint64) uint64 { return to - min(from, to) }}}
+// newFixture returns a fixture whose format version 7 is not finalized.
+func newFixture(t testing.TB, records int) *fixture {
+	f := &fixture{t: t, shardView: shardView{now: 1, shards: 1, between: func(from, to uint64) uint64 { return to - min(from, to) }}}
+	f.read = f.readLog
 	f.publish(records)
 	return f
 }
@@ -35,39 +44,78 @@ func (f *fixture) publish(n int) {
 	}
 }
 
-func (f *fixture) read(from, end uint64, maxRecords, _ int) (page []wire.GroupRecord, next uint64, err error) {
+func (f *fixture) readLog(from, end uint64, maxRecords, _ int) (readResult, error) {
+	if from < f.oldest {
+		return readResult{next: min(f.oldest, end), removed: true}, nil
+	}
+	page := readResult{next: end}
 	for i, _ := slices.BinarySearch(f.records, from); i < len(f.records) && f.records[i] < end; i++ {
-		if page = append(page, wire.GroupRecord{Offset: f.records[i]}); len(page) == min(maxRecords, 7) {
-			return page, f.records[i] + 1, nil
+		r := stream.Record{Offset: f.records[i]}
+		if r.Payload = strconv.AppendUint(nil, r.Offset, 10); f.keyOf != nil && f.keyOf(r.Offset) != "" {
+			r.Keyed, r.Key = true, []byte(f.keyOf(r.Offset))
+		}
+		if page.records = append(page.records, r); len(page.records) == min(maxRecords, 7) {
+			page.next = r.Offset + 1
+			break
 		}
 	}
-	return page, end, nil
+	return page, nil
 }
 
 func (f *fixture) change(apply func(*group)) {
-	var g group
-	testkit.Must(f.t, g.decode(f.stored))
-	g.advance(f.shardView)
-	apply(&g)
-	g.compact()
-	f.stored = g.encode()
+	g := &f.group
+	testkit.Must(f.t, g.load(f.state, "g", f.shardView, f.finalized))
+	apply(g)
+	g.tidy()
+	if c := g.command(f.state, "g"); c != nil {
+		b := f.state.Begin()
+		testkit.Must(f.t, b.Run(*c, shardstate.Input{}).Err)
+		f.state, f.written = b.Finish(), f.written+len(c.Data)
+	}
+	testkit.Must(f.t, g.err)
 }
 
 const testVisibility = 100
 
-func (f *fixture) pollAs(o owner, n int) []wire.GroupRecord {
-	p := poll{
-		read: f.read, owner: o, reclaim: o != owner{}, visibilityMS: testVisibility, maxAttempts: defaultAttempts,
-		maxRecords: n, maxBytes: maxPollBytes, size: func(r *wire.GroupRecord) int { return f.sizes[r.Offset] },
+func (f *fixture) pollWith(p poll) *poll {
+	p.maxBytes, p.convert, p.reserve = maxPollBytes, withMetadata, func(int64) error { return nil }
+	p.visibilityMS, p.size = cmp.Or(p.visibilityMS, testVisibility), func(r *wire.GroupRecord) int { return f.sizes[r.Offset] }
+	for again := true; again; again = p.unfinished && len(p.records) == 0 {
+		p.unfinished = false
+		f.change(func(g *group) {
+			if !g.exists {
+				g.create(nil)
+			}
+			testkit.Must(f.t, g.poll(&p))
+		})
 	}
-	f.change(func(g *group) { testkit.Must(f.t, g.poll(f.shardView, &p)) })
-	return p.records
+	return &p
+}
+
+func (f *fixture) pollAs(o owner, n int) []wire.GroupRecord {
+	return f.pollWith(poll{owner: o, reclaim: o != owner{}, maxRecords: n}).records
 }
 
 func (f *fixture) poll(n int) []wire.GroupRecord { return f.pollAs(owner{}, n) }
 
 func (f *fixture) serve(m wire.Message) (response wire.Message, err error) {
-	f.change(func(g *group) { response, err = g.serve(f.shardView, m) })
+	f.change(func(g *group) {
+		switch m := m.(type) {
+		case *wire.GroupDescribe:
+			response = g.describe()
+		case *wire.GroupConfigure:
+			response, err = g.configure(m)
+		case *wire.GroupSettle:
+			if _, err = validateRanges(m.Ranges); err == nil {
+				out := new(wire.GroupSettled)
+				if response = out; len(g.settle(m.Ranges, out)) > 0 {
+					err = errCommitFull
+				}
+			}
+		default:
+			response, err = (&request{Client: &Client{Reserve: func(int64) error { return nil }}}).apply(g, m)
+		}
+	})
 	return response, err
 }
 
@@ -75,10 +123,10 @@ func (f *fixture) serve(m wire.Message) (response wire.Message, err error) {
 func (f *fixture) expect(m wire.Message, want string) {
 	f.t.Helper()
 	f.change(func(*group) {})
-	before := f.stored
+	before := f.state
 	_, err := f.serve(m)
-	if got := outcomeOf(err); got != want || err != nil && !before.equal(f.stored) {
-		f.t.Fatalf("%T%+[1]v: %s, want %s; unchanged: %t", m, got, want, before.equal(f.stored))
+	if got := outcomeOf(err); got != want || err != nil && before != f.state {
+		f.t.Fatalf("%T%+[1]v: %s, want %s; unchanged: %t", m, got, want, before == f.state)
 	}
 }
 
@@ -107,7 +155,7 @@ func outcomeOf(err error) string {
 	return success
 }
 
-func expectOffsets(t *testing.T, records []wire.GroupRecord, want ...uint64) {
+func expectOffsets(t testing.TB, records []wire.GroupRecord, want ...uint64) {
 	t.Helper()
 	if !slices.EqualFunc(records, want, func(r wire.GroupRecord, offset uint64) bool { return r.Offset == offset }) {
 		t.Fatalf("got %+v, want offsets %v", records, want)
@@ -213,10 +261,10 @@ func TestLargeRecords(t *testing.T) {
 
 func TestLimitsLoseNoRecord(t *testing.T) {
 	f := newFixture(t, 3*maxOpen)
-	for i := range 3 * defaultAttempts {
+	for i := range 3 * legacyAttempts {
 		f.now += testVisibility
 		// Once the dead letters are full, the next records are redelivered indefinitely.
-		if r := f.poll(2 * maxOpen); len(r) != maxOpen || r[0].Offset != uint64(min(i/defaultAttempts, 1)*maxDeadLetters) {
+		if r := f.poll(2 * maxOpen); len(r) != maxOpen || r[0].Offset != uint64(min(i/legacyAttempts, 1)*maxDeadLetters) {
 			t.Fatalf("poll %d: %d records from offset %d", i, len(r), r[0].Offset)
 		}
 	}
@@ -227,37 +275,61 @@ func TestLimitsLoseNoRecord(t *testing.T) {
 	f.expect(&wire.GroupDeadLetter{Offset: maxDeadLetters}, success)
 }
 
-func goldenGroup() group {
+func goldenGroup() *group {
 	held := delivery{status: claimed, attempts: 2, deadline: 100, owner: owner{7, 8}}
-	return group{
-		exists: true, next: 9, skipped: 1, open: []entry{{1, delivery{redriven: true}}, {5, held}, {6, held}},
-		deadLetters: []uint64{0, 3}, reclaims: []owner{{7, 8}},
+	g := &group{exists: true, header: header{next: 9, skipped: 1, reclaims: []owner{{7, 8}}}, dead: deadLetterStore{legacy: []uint64{0, 3}}}
+	for _, e := range []entry{{offset: 1, delivery: delivery{flags: redriven}}, {offset: 5, delivery: held}, {offset: 6, delivery: held}} {
+		g.insert(e)
 	}
+	return g
 }
 
 func TestStoredFormatVersion1(t *testing.T) {
-	g := goldenGroup()
 	const want = "02000117" + "67" + "01090103" + "0101040000000000" + "0302010264000708" + "010708" + "0002"
-	s := g.encode()
+	s := goldenGroup().encodeV1()
 	if got := hex.EncodeToString(replaceCommand(nil, "g", s).Data); got != want {
 		t.Errorf("command %s, want %s", got, want)
 	}
-	s.progress[0]++
-	if g.decode(s) == nil {
+	s.progress[0] = formatV2 + 1
+	b := new(shardstate.State).Begin()
+	testkit.Must(t, b.Run(*replaceCommand(nil, "g", s), shardstate.Input{}).Err)
+	if new(group).load(b.Finish(), "g", shardView{}, true) == nil {
 		t.Error("an unknown version was decoded")
 	}
 }
 
 func FuzzDecode(f *testing.F) {
-	g := goldenGroup()
-	f.Add(g.encode().progress, g.encode().deadLetters)
+	golden := goldenGroup().encodeV1()
+	f.Add(golden.progress, golden.deadLetters)
 	f.Fuzz(func(t *testing.T, progress, dead []byte) {
-		var first, second group
-		if first.decode(encodedGroup{progress, dead}) != nil {
+		first, second := group{exists: true}, group{exists: true}
+		if len(progress) == 0 || first.decodeV1(encodedV1{progress, dead}) != nil {
 			return
 		}
-		if err := second.decode(first.encode()); err != nil || !reflect.DeepEqual(first, second) {
+		if err := second.decodeV1(first.encodeV1()); err != nil || !reflect.DeepEqual(first.encodeV1(), second.encodeV1()) {
 			t.Errorf("%+v became %+v: %v", first, second, err)
+		}
+	})
+}
+
+func FuzzDecodeVersion2(f *testing.F) {
+	g := goldenGroup()
+	f.Add(appendPage(nil, &g.pages[0]))
+	f.Add(g.encode(0)[1:])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if first, err := decodePage(nil, 0, b); err == nil {
+			second, err := decodePage(nil, 0, appendPage(nil, &page{decoded: true, entries: first}))
+			if err != nil || !slices.Equal(first, second) {
+				t.Errorf("%+v became %+v: %v", first, second, err)
+			}
+		}
+		if first, err := decodeHeader(append([]byte{formatV2}, b...)); err == nil {
+			if second, err := decodeHeader(first.encode(0)); err != nil || !reflect.DeepEqual(first, second) {
+				t.Errorf("%+v became %+v: %v", first, second, err)
+			}
+		}
+		if r, err := decodeRecord(0, b); err == nil && len(r.Payload) > len(b) || len(decodeDeadLetter(b).reason) > len(b) {
+			t.Error("a value is larger than its encoding")
 		}
 	})
 }

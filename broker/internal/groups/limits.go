@@ -3,7 +3,6 @@ package groups
 import (
 	"fmt"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -15,15 +14,24 @@ const (
 	maxGroups        = 256 // groups per shard; creating more fails; must be the same on all replicas
 	maxNameBytes     = 255
 	maxConsumerBytes = 128
-	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. At maxDeadLetters, failed records are
-	// redelivered instead. Beyond maxReclaims, the oldest entry of group.reclaims is dropped.
+	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. An ordered group also stops reading at
+	// maxOrderedOpen records, including those that wait for their key. Beyond maxReclaims, the oldest entry of
+	// group.reclaims is dropped.
 	maxOpen        = 10_000
-	maxDeadLetters = 10_000
+	maxOrderedOpen = 100_000
 	maxReclaims    = 256
 
-	defaultAttempts   = 5
-	defaultVisibility = 30 * time.Second
-	maxVisibility     = 12 * time.Hour
+	// Per group: at maxDeadLetters, or at maxCopyBytes of record copies, failed records are redelivered instead. A record
+	// larger than maxCopySize becomes a dead letter without a copy.
+	maxDeadLetters = 10_000
+	maxCopyBytes   = 64 << 20
+	maxCopySize    = 8 << 20
+	// Dead letters beyond these limits wait for the next commit.
+	maxCommitDeadLetters = 1000
+	maxCommitCopyBytes   = 4 << 20
+
+	// maxDelayMS limits claims and delays to 12 hours.
+	maxDelayMS = 12 * 60 * 60 * 1000
 
 	maxPollRecords   = 1000
 	maxPackedRecords = 3000
@@ -42,6 +50,20 @@ func staleClaimError(offset uint64, retry wire.Retry) *stream.Error {
 	return &stream.Error{Code: wire.CodeStaleClaim, Retry: retry, Message: fmt.Sprintf("the group has no such claim on offset %d", offset)}
 }
 
+func notFoundError(name string) *stream.Error {
+	return &stream.Error{
+		Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: wire.ReasonGroupNotFound, Message: fmt.Sprintf("consumer group %q not found", name),
+	}
+}
+
+func notReadyError(format string, args ...any) *stream.Error {
+	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: fmt.Sprintf(format, args...)}
+}
+
+func storageError(err error) *stream.Error {
+	return &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: err.Error()}
+}
+
 func validateName(name string) error {
 	if name == "" || len(name) > maxNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return invalidError("a group name must have 1 to %d bytes of UTF-8 without control characters", maxNameBytes)
@@ -49,5 +71,5 @@ func validateName(name string) error {
 	return nil
 }
 
-// clampMillis caps a requested visibility timeout or redelivery delay, in milliseconds, at maxVisibility.
-func clampMillis(ms uint64) uint64 { return min(ms, uint64(maxVisibility.Milliseconds())) }
+// clampMillis caps a requested visibility timeout or redelivery delay, in milliseconds, at maxDelayMS.
+func clampMillis(ms uint64) uint64 { return min(ms, maxDelayMS) }

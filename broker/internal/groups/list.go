@@ -31,11 +31,12 @@ func ListRecent(shard *stream.Shard) (infos map[string]*wire.GroupInfo, err erro
 	infos = make(map[string]*wire.GroupInfo)
 	var g group
 	for name := range view.From(shardstate.TableGroups, "") {
-		at, err := g.load(shard, view, name, shard.Now())
-		if err != nil {
+		if err := g.load(view.State, name, newShardView(shard, view, shard.Now()), false); err != nil {
 			return nil, err
 		}
-		infos[name] = g.describe(at)
+		if infos[name] = g.describe(); g.err != nil {
+			return nil, storageError(g.err)
+		}
 	}
 	return infos, nil
 }

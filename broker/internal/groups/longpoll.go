@@ -18,7 +18,7 @@ import (
 // sharedPollInterval is how often a waiting poll of a Postgres stream checks for changes made through other brokers.
 const sharedPollInterval = time.Second
 
-// Client describes the sender of a poll.
+// Client describes the sender of a request.
 type Client struct {
 	Subject string
 	// Connection identifies the client's connection. Newer connections have higher values.
@@ -29,83 +29,112 @@ type Client struct {
 }
 
 // Poll claims records. If there are none, it waits up to the poll's wait time or until ctx ends, and may return none.
-func (c *Coordinator) Poll(ctx context.Context, shard *stream.Shard, m *wire.GroupPoll, from *Client) ([]wire.GroupRecord, error) {
+func (c *Coordinator) Poll(ctx context.Context, site *Site, m *wire.GroupPoll, from *Client) (*wire.GroupRecords, error) {
 	if err := validateName(m.Group); err != nil {
 		return nil, err
 	}
 	if m.Consumer != nil && (*m.Consumer == "" || len(*m.Consumer) > maxConsumerBytes) {
 		return nil, invalidError("a consumer name must have 1 to %d bytes", maxConsumerBytes)
 	}
-	r := pollRequest{c.acquireQueue(shard, m.Group), m, from}
+	r := pollRequest{request: c.newRequest(site, m.GroupRef, from), GroupPoll: m}
 	defer c.releaseQueue(r.queue)
 	timeout := time.After(m.Target().Wait)
-	for waited := false; ; waited = true {
+	for waited := false; ; {
 		changed := r.nextChange()
-		records, recheck, err := r.attempt(ctx)
+		response, recheck, err := r.attempt(ctx)
 		if waited && errors.Is(err, stream.ErrNotLeader) {
-			return nil, nil // leadership moved during the wait; the client's next poll finds the new leader
+			return r.last, nil // leadership moved during the wait; the client's next poll finds the new leader
 		}
-		if err != nil || len(records) > 0 || m.MaxRecords == 0 || m.WaitMS == 0 {
-			return records, err
+		if err != nil || len(response.Records) > 0 || response.Lost > 0 || m.MaxRecords == 0 {
+			return response, err
+		}
+		if r.last = response; recheck == 0 && ctx.Err() == nil {
+			continue
+		}
+		if m.WaitMS == 0 {
+			return response, nil
 		}
 		select {
 		case <-changed:
 		case <-time.After(recheck):
 		case <-timeout:
-			return nil, nil
+			return response, nil
 		case <-ctx.Done():
-			return nil, nil
+			return response, nil
 		}
+		waited = true
 	}
 }
 
 type pollRequest struct {
-	*queue
+	*request
 	*wire.GroupPoll
-	*Client
+	last *wire.GroupRecords // the latest response without records
 }
 
 // attempt polls once. recheck is how long to wait before polling again if the queue is not woken.
-func (r pollRequest) attempt(ctx context.Context) (records []wire.GroupRecord, recheck time.Duration, err error) {
-	recheck = maxVisibility
-	if sharedStore(r.shard) != nil {
-		// Align the deadline to the interval, so that concurrent polls wake together and share a transaction.
-		recheck = time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval))
-	}
-	err = r.submit(ctx, &operation{isPoll: true, apply: func(batch context.Context, g *group, at shardView) error {
-		p := r.newPoll(batch)
+func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords, recheck time.Duration, err error) {
+	var drainedFor uint32
+	err = r.run(ctx, pollOperation, func(g *group) error {
+		if !g.exists {
+			if r.needsParent(g) {
+				return errNeedParent
+			}
+			g.create(r.parent)
+		}
+		p := r.newPoll()
 		if ctx.Err() != nil {
 			p.maxRecords = 0
 		}
-		err := g.poll(at, p)
-		if records = p.records; len(records) > 0 {
-			return nil // return the claimed records; if a read failed, the next poll reports it
+		if err := g.poll(p); err != nil && len(p.records) == 0 {
+			return err // with records, return them; the next poll reports the error
 		}
-		if deadline := g.nextDeadline(); deadline > at.now {
-			recheck = min(recheck, time.Duration(deadline-at.now)*time.Millisecond)
+		response = &wire.GroupRecords{RequestID: r.RequestID, Records: p.records}
+		if r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy) && !g.legacy {
+			response.Policy, response.Ordered, response.Suspects = new(g.effectivePolicy()), g.ordered, p.suspects
+			response.Lost, g.unreported = g.unreported, 0
 		}
-		return err
-	}})
+		if drainedFor, recheck = g.startCheck(), 0; len(p.records) == 0 && !p.unfinished {
+			recheck = r.recheckAfter(g)
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, 0, err
 	}
-	slices.SortFunc(records, func(a, b wire.GroupRecord) int { return cmp.Compare(a.Offset, b.Offset) })
+	if drainedFor != 0 && r.completeHandover(ctx, drainedFor, len(response.Records) > 0) {
+		recheck = 0
+	}
+	slices.SortFunc(response.Records, func(a, b wire.GroupRecord) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.Sort(response.Suspects)
 	if !r.Offer.Features.Has(wire.FeatureGroupSkipped) {
-		for i := range records {
-			records[i].SkippedBefore = 0
+		for i := range response.Records {
+			response.Records[i].SkippedBefore = 0
 		}
 	}
-	return records, recheck, nil
+	return response, recheck, nil
 }
 
-func (r pollRequest) newPoll(ctx context.Context) *poll {
+// recheckAfter returns the positive time after which a poll that found no record can find one without being woken.
+func (r *pollRequest) recheckAfter(g *group) time.Duration {
+	recheck := wire.MaxWait
+	if sharedStore(r.shard) != nil {
+		// Align the deadline to the interval, so that concurrent polls wake together and share a transaction.
+		recheck = max(time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)), time.Millisecond)
+	}
+	if g.handover.target != 0 {
+		recheck = min(recheck, handoverCheckMS*time.Millisecond)
+	}
+	if due := g.nextDue(); due > g.at.now {
+		recheck = min(recheck, time.Duration(clampMillis(due-g.at.now))*time.Millisecond)
+	}
+	return recheck
+}
+
+func (r *pollRequest) newPoll() *poll {
 	p := &poll{
-		read: func(from, end uint64, maxRecords, maxBytes int) ([]wire.GroupRecord, uint64, error) {
-			return r.read(ctx, stream.ReadOptions{From: from, End: end, MaxRecords: maxRecords, MaxBytes: maxBytes})
-		},
-		visibilityMS: cmp.Or(clampMillis(r.VisibilityMS), uint64(defaultVisibility.Milliseconds())),
-		maxAttempts:  cmp.Or(r.MaxAttempts, defaultAttempts),
-		maxRecords:   int(min(r.MaxRecords, maxPollRecords)), maxBytes: maxPollBytes, size: jsonSize,
+		visibilityMS: clampMillis(r.VisibilityMS), maxAttempts: r.MaxAttempts, prefetch: r.Prefetch,
+		maxRecords: int(min(r.MaxRecords, maxPollRecords)), maxBytes: maxPollBytes, size: jsonSize, reserve: r.Reserve,
 	}
 	if r.Offer.FeaturesHi.Has(wire.FeatureHiMultiplex) {
 		p.size = binarySize
@@ -117,36 +146,13 @@ func (r pollRequest) newPoll(ctx context.Context) *poll {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(r.Subject), r.Subject, *r.Consumer))
 		p.owner, p.reclaim = owner{binary.BigEndian.Uint64(sum[:]) | 1, r.Connection}, r.Reclaim
 	}
-	return p
-}
-
-func binarySize(r *wire.GroupRecord) int {
-	return len(r.Payload) + len(r.Key) + len(r.Headers) + len(r.Publisher)
-}
-
-func jsonSize(r *wire.GroupRecord) int {
-	return base64.StdEncoding.EncodedLen(binarySize(r)) + len(`\u0000`)*len(r.Publisher)
-}
-
-// read returns records with the fields that the client asked for, and the offset at which to continue.
-func (r pollRequest) read(ctx context.Context, o stream.ReadOptions) ([]wire.GroupRecord, uint64, error) {
-	page, next, err := r.shard.Read(ctx, o)
-	if outside, ok := errors.AsType[*stream.CursorError](err); ok {
-		// Retention has just removed the records (skip them), or this broker has not read them from the database yet.
-		return nil, min(max(o.From, outside.Available), o.End), nil
-	}
-	if err != nil || len(page) == 0 {
-		return nil, next, err
-	}
 	// Clients with FeatureHiGroupBatch request metadata in each poll. Other clients negotiate it for the connection.
 	times, publishers := r.Metadata, r.Metadata
 	if !r.Offer.FeaturesHi.Has(wire.FeatureHiGroupBatch) {
 		times, publishers = r.Offer.Features.Has(wire.FeatureRecordTimestamps), r.Offer.Features.Has(wire.FeatureGroupPublisher)
 	}
-	records, bytes := make([]wire.GroupRecord, len(page)), 0
-	for i := range page {
-		in, out := &page[i], &records[i]
-		out.Offset, out.Payload = in.Offset, in.Payload
+	p.convert = func(in *stream.Record) wire.GroupRecord {
+		out := wire.GroupRecord{Offset: in.Offset, Payload: in.Payload}
 		if times {
 			out.TimestampMicros = in.TimeMicros
 		}
@@ -156,7 +162,22 @@ func (r pollRequest) read(ctx context.Context, o stream.ReadOptions) ([]wire.Gro
 		if r.Metadata {
 			out.Keyed, out.Key, out.Headers = in.Keyed, in.Key, in.Headers
 		}
-		bytes += in.Size()
+		return out
 	}
-	return records, next, r.Reserve(int64(bytes))
+	return p
+}
+
+// withMetadata returns a record with all its metadata.
+func withMetadata(r *stream.Record) wire.GroupRecord {
+	return wire.GroupRecord{
+		Offset: r.Offset, Payload: r.Payload, TimestampMicros: r.TimeMicros, Publisher: string(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,
+	}
+}
+
+func binarySize(r *wire.GroupRecord) int {
+	return len(r.Payload) + len(r.Key) + len(r.Headers) + len(r.Publisher)
+}
+
+func jsonSize(r *wire.GroupRecord) int {
+	return base64.StdEncoding.EncodedLen(binarySize(r)) + len(`\u0000`)*len(r.Publisher)
 }

@@ -1,70 +1,102 @@
 package groups
 
 import (
-	"bytes"
 	"errors"
-	"slices"
+	"math"
 
 	"felix.dev/felix/internal/shardstate"
 )
 
-var machine = shardstate.Register(shardstate.MachineGroups, replace).WithGrowth(growth)
+var machine = shardstate.Register(shardstate.MachineGroupPatch, applyPatch).WithGrowth(patchGrowth)
 
 // errConflict rejects a command that was derived from an outdated group.
 var errConflict = errors.New("groups: the group has changed")
 
-// The kinds of command: replace only a group's progress, or its dead letters too. The values are stored.
-const (
-	replaceProgress = 1
-	replaceAll      = 2
-)
-
-func replaceCommand(old *shardstate.State, name string, next encodedGroup) *shardstate.Command {
-	kind := uint64(replaceAll)
-	if dead, _ := old.Get(shardstate.TableDeadLetters, name); bytes.Equal(dead.Value, next.deadLetters) {
-		kind, next.deadLetters = replaceProgress, nil
-	}
-	progress, _ := old.Get(shardstate.TableGroups, name)
-	header := appendUvarints(nil, kind, progress.Version, uint64(len(name)), uint64(len(next.progress)))
-	return &shardstate.Command{Machine: machine, Data: slices.Concat(header, []byte(name), next.progress, next.deadLetters)}
+// patch is a conditional change of one group in format version 2. Replicas do not interpret the values, so delivery
+// rules can change between releases.
+type patch struct {
+	// growth is the memory that a new group or new dead letters need. Other changes do not count, so that existing groups
+	// can poll and acknowledge while memory is exhausted. maxOpen and maxOrderedOpen limit their size.
+	growth  uint64
+	version uint64 // the expected version of the header; 0 for a missing group
+	clear   bool   // first delete the group's pages and dead letters
+	name    string
+	header  []byte // empty to delete the group
+	changes []byte // see appendChange
 }
 
-// replace is a compare-and-swap of one group. Replicas do not interpret the value, so delivery rules can change between releases.
-func replace(tx *shardstate.Tx, data []byte) (any, error) {
+// appendChange encodes a change of the group's entry with the given subkey. An empty value deletes the entry.
+func appendChange(b []byte, table shardstate.Table, subkey string, value []byte) []byte {
+	return shardstate.AppendField(append(append(b, byte(table)), subkey...), value)
+}
+
+func (p *patch) command() *shardstate.Command {
+	b := appendUvarints(make([]byte, 0, len(p.name)+len(p.header)+len(p.changes)+32), p.growth, p.version, bit(p.clear))
+	b = shardstate.AppendField(shardstate.AppendField(b, []byte(p.name)), p.header)
+	return &shardstate.Command{Machine: machine, Data: append(b, p.changes...)}
+}
+
+func applyPatch(tx *shardstate.Tx, data []byte) (any, error) {
 	d := decoder{rest: data}
-	kind, version, nameLen, progressLen := d.readAtMost(replaceAll), d.uint64(), d.readAtMost(maxNameBytes), d.readAtMost(uint64(len(data)))
-	if d.failed || kind == 0 || nameLen+progressLen > uint64(len(d.rest)) {
-		return nil, errors.New("groups: malformed command")
+	p := patch{growth: d.uint64(), version: d.uint64(), clear: d.bool(), name: string(d.field()), header: d.field()}
+	if d.failed {
+		return nil, errMalformedCommand
 	}
-	name, values := string(d.rest[:nameLen]), d.rest[nameLen:]
-	old, exists := tx.Get(shardstate.TableGroups, name)
-	if old.Version != version {
-		return nil, errConflict
+	version, err := nextVersion(tx, p.name, p.version)
+	if err != nil {
+		return nil, err
 	}
-	if !exists && tx.Len(shardstate.TableGroups) >= maxGroups {
-		return nil, limitError("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
+	if p.clear {
+		clearGroup(tx, p.name)
 	}
-	version = max(version, tx.Revision()) + 1 // exceed every earlier version, even if the group was recreated
-	set := func(table shardstate.Table, value []byte) {
-		if len(value) == 0 {
-			tx.Delete(table, name)
-		} else {
-			tx.Put(table, name, value, version)
+	set := func(table shardstate.Table, key string, value []byte) {
+		tx.Apply(shardstate.Change{Table: table, Key: key, Entry: shardstate.Entry{Value: value, Version: version}, Deleted: len(value) == 0})
+	}
+	set(shardstate.TableGroups, p.name, p.header)
+	for len(d.rest) > subkeyLen {
+		table, key := shardstate.Table(d.rest[0]), d.rest[1:1+subkeyLen]
+		d.rest = d.rest[1+subkeyLen:]
+		value := d.field()
+		if d.failed || key[0] != 0 || table != shardstate.TableGroupAcks && table != shardstate.TableDeadLetters {
+			return nil, errMalformedCommand
 		}
+		set(table, p.name+string(key), value)
 	}
-	set(shardstate.TableGroups, values[:progressLen])
-	if kind == replaceAll {
-		set(shardstate.TableDeadLetters, values[progressLen:])
+	if d.end() != nil {
+		return nil, errMalformedCommand
 	}
 	return version, nil
 }
 
-// growth implements shardstate.GrowthFunc. Only creating a group counts, so existing groups can poll and acknowledge while
-// memory is exhausted. maxOpen and maxDeadLetters limit their size.
-func growth(_ *shardstate.State, data []byte) int64 {
-	d := decoder{rest: data}
-	if _, version := d.uint64(), d.uint64(); version != 0 {
-		return 0
+var errMalformedCommand = errors.New("groups: malformed command")
+
+// nextVersion checks that a group has the expected version and may be stored, and returns its new version.
+func nextVersion(tx *shardstate.Tx, name string, expected uint64) (uint64, error) {
+	old, exists := tx.Get(shardstate.TableGroups, name)
+	if old.Version != expected {
+		return 0, errConflict
 	}
-	return shardstate.EntryMemory(0, len(data))
+	if !exists && tx.Len(shardstate.TableGroups) >= maxGroups {
+		return 0, limitError("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
+	}
+	return max(expected, tx.Revision()) + 1, nil // exceed every earlier version, even if the group was recreated
+}
+
+func clearGroup(tx *shardstate.Tx, name string) {
+	tx.Delete(shardstate.TableDeadLetters, name) // the dead letters of format version 1
+	for _, table := range [...]shardstate.Table{shardstate.TableGroupAcks, shardstate.TableDeadLetters} {
+		var keys []string
+		for key := range tx.Prefix(table, name+"\x00") {
+			keys = append(keys, key)
+		}
+		for _, key := range keys {
+			tx.Delete(table, key)
+		}
+	}
+}
+
+// patchGrowth implements shardstate.GrowthFunc.
+func patchGrowth(_ *shardstate.State, data []byte) int64 {
+	d := decoder{rest: data}
+	return int64(d.readAtMost(math.MaxInt64))
 }

@@ -17,10 +17,10 @@ func TestReplaceRejectsOutdatedCommandsAndExcessGroups(t *testing.T) {
 		state = b.Finish()
 		return err
 	}
-	value := new(goldenGroup()).encode()
+	value := goldenGroup().encodeV1()
 	testkit.Must(t, run(replaceCommand(state, "g", value)))
 	outdated := replaceCommand(state, "g", value)
-	testkit.Must(t, run(replaceCommand(state, "g", encodedGroup{})))
+	testkit.Must(t, run(replaceCommand(state, "g", encodedV1{})))
 	if state.Size() != 0 {
 		t.Errorf("a deleted group left %d bytes", state.Size())
 	}
@@ -38,11 +38,14 @@ func TestReplaceRejectsOutdatedCommandsAndExcessGroups(t *testing.T) {
 }
 
 func FuzzReplace(f *testing.F) {
-	f.Add(replaceCommand(nil, "g", new(goldenGroup()).encode()).Data)
+	f.Add(replaceCommand(nil, "g", goldenGroup().encodeV1()).Data)
+	f.Add(goldenGroup().command(nil, "g").Data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b := new(shardstate.State).Begin()
-		if out := b.Run(shardstate.Command{Machine: machine, Data: data}, shardstate.Input{}); out.Err != nil && len(b.Changes()) > 0 {
-			t.Errorf("a rejected command changed the state: %v", out.Err)
+		for _, machine := range []shardstate.MachineID{machineV1, machine} {
+			b := new(shardstate.State).Begin()
+			if out := b.Run(shardstate.Command{Machine: machine, Data: data}, shardstate.Input{}); out.Err != nil && len(b.Changes()) > 0 {
+				t.Errorf("a rejected command changed the state: %v", out.Err)
+			}
 		}
 	})
 }

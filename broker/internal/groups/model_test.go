@@ -34,7 +34,7 @@ func (m model) checkPoll(n int) {
 	for _, offset := range m.records {
 		switch r := m.record(offset); {
 		case offset < m.oldest || r.done || r.until > m.now:
-		case r.attempts >= defaultAttempts:
+		case r.attempts >= legacyAttempts:
 			r.done, r.dead = true, true
 		case len(want) < n:
 			*r = modelRecord{attempts: r.attempts + 1, until: m.now + testVisibility, delivered: true, claimed: true}

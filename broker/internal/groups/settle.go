@@ -1,168 +1,183 @@
 package groups
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 // findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,
 // and an error if the record was never delivered.
-func (g *group) findDelivered(at shardView, offset uint64) (*entry, error) {
+func (g *group) findDelivered(offset uint64) (*entry, error) {
 	switch {
 	case offset < g.next:
-		return g.find(offset), nil
-	case offset >= at.tail:
-		return nil, invalidError("offset %d is not below the end of the shard, %d", offset, at.tail)
+		if e := g.find(offset); e == nil || !e.isBlocked() && (e.key == 0 || e.attempts > 0) {
+			return e, nil
+		}
+	case offset >= g.at.tail:
+		return nil, invalidError("offset %d is not below the end of the shard, %d", offset, g.at.tail)
 	}
 	return nil, staleClaimError(offset, wire.RetryNow)
 }
 
-// findClaim returns the record at offset if it is still claimed by the given delivery attempt, and nil otherwise.
-func (g *group) findClaim(offset uint64, attempts uint32) *entry {
-	if e := g.find(offset); e != nil && e.attempts == attempts && (e.status == claimed || e.status == reserved) {
-		return e
+// findClaim returns the record at offset if it is still claimed by the given delivery attempt.
+func (g *group) findClaim(offset uint64, attempts uint32) (*entry, error) {
+	if e := g.find(offset); e != nil && e.attempts == attempts && e.isClaimed() {
+		return e, nil
+	}
+	return nil, staleClaimError(offset, wire.RetryFatal)
+}
+
+// ack finishes a record. If attempts is set, it does not start the next record of a key that another delivery holds.
+func (g *group) ack(offset uint64, attempts uint32) error {
+	e, err := g.findDelivered(offset)
+	if e == nil {
+		return err
+	}
+	if e.key != 0 && attempts != 0 && attempts != e.attempts && e.isClaimed() {
+		return staleClaimError(offset, wire.RetryFatal)
+	}
+	g.finish(e)
+	return nil
+}
+
+func (g *group) nack(offset uint64, attempts uint32, delayMS uint64, reason string) error {
+	e, err := g.findDelivered(offset)
+	if attempts != 0 {
+		e, err = g.findClaim(offset, attempts)
+	}
+	switch {
+	case e == nil:
+		return err
+	case !g.legacy && e.isClaimed():
+		// Clients that predate policies expect a nacked record in their next poll.
+		atOnce := e.limit != 0 || e.failures == 0 && g.policy.BackoffMS == 0
+		return g.fail(e, delayMS, atOnce, reason)
+	case g.legacy || delayMS != 0:
+		g.delay(e, delayMS)
 	}
 	return nil
 }
 
-func (g *group) ack(at shardView, offset uint64) error {
-	e, err := g.findDelivered(at, offset)
-	if e != nil {
-		e.status = finished
+// fail counts a failed attempt of a claimed record. Without a delay, it applies the backoff unless atOnce is set.
+func (g *group) fail(e *entry, delayMS uint64, atOnce bool, reason string) error {
+	if e.failures+1 >= g.attemptLimit(e) {
+		err := g.moveToDeadLetters(e, cmp.Or(reason, fmt.Sprintf("the consumer reported a failure on attempt %d", e.attempts)))
+		if err == nil || errors.Is(err, errCommitFull) {
+			return err
+		}
+		// The record cannot become a dead letter now, so it keeps being retried.
 	}
-	return err
+	e.failures, e.expiries, e.flags = e.failures+1, 0, e.flags&^suspect
+	if delayMS == 0 && !atOnce {
+		delayMS = g.backoff(e)
+	}
+	g.delay(e, delayMS)
+	return nil
 }
 
-func (g *group) nack(at shardView, offset uint64, attempts uint32, delayMS uint64) error {
-	e, err := g.findDelivered(at, offset)
-	switch {
-	case attempts != 0 && g.findClaim(offset, attempts) == nil:
-		return staleClaimError(offset, wire.RetryFatal)
-	case e == nil:
-	case delayMS == 0:
+func (g *group) delay(e *entry, ms uint64) {
+	if ms == 0 {
 		e.set(available, 0)
-	default:
-		e.set(delayed, at.now+clampMillis(delayMS))
+	} else {
+		e.set(delayed, g.at.now+clampMillis(ms))
 	}
-	return err
 }
 
-func (g *group) extend(at shardView, offset uint64, attempts uint32, ms uint64) error {
+func (g *group) extend(offset uint64, attempts uint32, ms uint64) error {
 	if ms == 0 {
 		return invalidError("extend_ms must be positive")
 	}
-	e := g.findClaim(offset, attempts)
-	if e == nil {
-		return staleClaimError(offset, wire.RetryFatal)
+	e, err := g.findClaim(offset, attempts)
+	if err == nil {
+		e.deadline = g.at.now + clampMillis(ms)
 	}
-	e.deadline = at.now + clampMillis(ms)
-	return nil
+	return err
 }
 
-// release makes a claimed record available again without counting the delivery, because its processing never began.
-func (g *group) release(offset uint64, attempts uint32) error {
-	e := g.findClaim(offset, attempts)
-	if e == nil {
-		return staleClaimError(offset, wire.RetryFatal)
-	}
-	e.set(available, 0)
-	e.attempts--
-	return nil
-}
-
-// settle applies a batch of acks, nacks, extensions and releases. It returns the offsets whose claims were stale.
-func (g *group) settle(at shardView, ranges []wire.GroupRange) (stale []uint64, err error) {
-	if err := validateRanges(ranges); err != nil {
-		return nil, err
-	}
-	for _, r := range ranges {
-		for offset := r.Offset; offset < r.Offset+uint64(r.Count); offset++ {
-			switch r.Action {
-			case wire.GroupActionAck:
-				err = g.ack(at, offset)
-			case wire.GroupActionNack:
-				err = g.nack(at, offset, r.Attempts, r.Millis)
-			case wire.GroupActionExtend:
-				err = g.extend(at, offset, r.Attempts, r.Millis)
-			case wire.GroupActionRelease:
-				err = g.release(offset, r.Attempts)
-			}
-			if err != nil {
-				stale = append(stale, offset)
+// settle applies valid ranges and adds their results to out. If the commit is full, it returns the remaining ranges.
+func (g *group) settle(ranges []wire.GroupRange, out *wire.GroupSettled) (rest []wire.GroupRange) {
+	for i := range ranges {
+		r := &ranges[i]
+		for n := range r.Count {
+			switch err := g.settleOne(r, r.Offset+uint64(n), out); {
+			case err == nil:
+			case errors.Is(err, errCommitFull):
+				rest = slices.Clone(ranges[i:])
+				rest[0].Offset, rest[0].Count = r.Offset+uint64(n), r.Count-n
+				return rest
+			default:
+				out.Stale = append(out.Stale, r.Offset+uint64(n))
 			}
 		}
 	}
-	return stale, nil
+	return nil
 }
 
-func validateRanges(ranges []wire.GroupRange) error {
+func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSettled) error {
+	switch r.Action {
+	case wire.GroupActionAck:
+		return g.ack(offset, r.Attempts)
+	case wire.GroupActionNack:
+		return g.nack(offset, r.Attempts, r.Millis, r.Reason)
+	case wire.GroupActionExtend:
+		return g.extend(offset, r.Attempts, r.Millis)
+	default:
+	}
+	e, err := g.findClaim(offset, r.Attempts)
+	if err != nil {
+		return err
+	}
+	switch r.Action {
+	case wire.GroupActionRelease: // the record's processing never began, so the delivery does not count
+		e.set(available, 0)
+		e.attempts--
+	case wire.GroupActionStart:
+		e.flags |= expiryCounts
+	case wire.GroupActionRetry:
+		return g.fail(e, r.Millis, false, r.Reason)
+	case wire.GroupActionGiveUp:
+		if err = g.moveToDeadLetters(e, cmp.Or(r.Reason, reasonGaveUp)); err == nil || errors.Is(err, errCommitFull) {
+			return err
+		}
+		g.delay(e, g.effectivePolicy().MaxBackoffMS)
+		out.Deferred, out.DeferredReason = append(out.Deferred, offset), wire.CodeStorage.String()
+		if limit, ok := errors.AsType[*stream.Error](err); ok && limit.Reason != "" {
+			out.DeferredReason = limit.Reason
+		}
+	default:
+	}
+	return nil
+}
+
+// validateRanges checks the ranges of a request, and reports whether they use an action that requires policies.
+func validateRanges(ranges []wire.GroupRange) (needsPolicies bool, err error) {
 	var total uint64
 	for _, r := range ranges {
 		switch r.Action {
 		case wire.GroupActionAck, wire.GroupActionNack, wire.GroupActionRelease:
+		case wire.GroupActionRetry, wire.GroupActionGiveUp, wire.GroupActionStart:
+			if needsPolicies = true; r.Attempts == 0 {
+				return false, invalidError("the action %s requires attempts", r.Action)
+			}
 		case wire.GroupActionExtend:
 			if r.Millis == 0 {
-				return invalidError("ms must be positive to extend a claim")
+				return false, invalidError("ms must be positive to extend a claim")
 			}
 		default:
-			return invalidError("unknown action %.32q", r.Action)
+			return false, invalidError("unknown action %.32q", r.Action)
 		}
 		if r.Offset+uint64(r.Count) <= r.Offset {
-			return invalidError("the range at offset %d is empty or overflows", r.Offset)
+			return false, invalidError("the range at offset %d is empty or overflows", r.Offset)
 		}
 		total += uint64(r.Count)
 	}
 	if total > wire.MaxGroupBatch {
-		return limitError("batch_too_large", "the request settles %d records, the limit is %d", total, wire.MaxGroupBatch)
+		return false, limitError("batch_too_large", "the request settles %d records, the limit is %d", total, wire.MaxGroupBatch)
 	}
-	return nil
-}
-
-// moveToDeadLetters adds a record to the dead-letter list and finishes it. It reports false if the list is full.
-func (g *group) moveToDeadLetters(e *entry) bool {
-	if i, listed := slices.BinarySearch(g.deadLetters, e.offset); !listed {
-		if len(g.deadLetters) >= maxDeadLetters {
-			return false
-		}
-		g.deadLetters = slices.Insert(g.deadLetters, i, e.offset)
-	}
-	e.status = finished
-	return true
-}
-
-func (g *group) deadLetter(at shardView, offset uint64) error {
-	e, err := g.findDelivered(at, offset)
-	switch {
-	case err != nil:
-		return err
-	case e == nil:
-		return invalidError("offset %d is already finished", offset)
-	case !g.moveToDeadLetters(e):
-		return limitError("too_many_dead_letters", "the group has %d dead letters; redrive or discard some first", maxDeadLetters)
-	}
-	return nil
-}
-
-func (g *group) discard(offset uint64) error {
-	i, listed := slices.BinarySearch(g.deadLetters, offset)
-	if !listed {
-		return invalidError("offset %d is not a dead letter", offset)
-	}
-	g.deadLetters = slices.Delete(g.deadLetters, i, i+1)
-	return nil
-}
-
-func (g *group) redrive(offset uint64) error {
-	if len(g.open) >= maxOpen {
-		return limitError("too_many_unacknowledged", "the group has %d unacknowledged records; consume some first", maxOpen)
-	}
-	if err := g.discard(offset); err != nil {
-		return err
-	}
-	// After a backward seek, the record may be open already, or at or above g.next and so due for delivery anyway.
-	if i, open := g.search(offset); !open && offset < g.next {
-		g.open = slices.Insert(g.open, i, entry{offset, delivery{redriven: true}})
-	}
-	return nil
+	return needsPolicies, nil
 }

@@ -4,31 +4,111 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
 
-// encodedGroup is the stored state of a group. It is zero if the group does not exist. The dead letters are separate
-// because they rarely change.
-type encodedGroup struct{ progress, deadLetters []byte }
-
-func (s encodedGroup) equal(o encodedGroup) bool {
-	return bytes.Equal(s.progress, o.progress) && bytes.Equal(s.deadLetters, o.deadLetters)
+// newShardView returns the part of a shardView that listing groups needs.
+func newShardView(shard *stream.Shard, view shardstate.View, now time.Time) shardView {
+	return shardView{
+		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next,
+		between: func(from, to uint64) uint64 {
+			// Shard.Between excludes the newest trim's control records only if they end the range.
+			if run, ok := view.Get(shardstate.TableShard, shardstate.KeyControlRun); ok && from < run.Version && run.Version < to {
+				return shard.Between(from, run.Version) + shard.Between(run.Version, to)
+			}
+			return shard.Between(from, to)
+		},
+	}
 }
 
-// load decodes the named group from view into g, and expires the claims and delays that have ended by now.
-func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now time.Time) (shardView, error) {
-	progress, _ := view.Get(shardstate.TableGroups, name)
-	dead, _ := view.Get(shardstate.TableDeadLetters, name)
-	at := shardView{now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, between: shard.Between}
-	if err := g.decode(encodedGroup{progress.Value, dead.Value}); err != nil {
-		return at, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: err.Error()}
+// reset empties g, and keeps only the memory of its pages.
+func (g *group) reset() {
+	pages := g.pages[:cap(g.pages)]
+	for i := range pages {
+		pages[i].stored = nil
 	}
-	g.advance(at)
-	return at, nil
+	*g = group{pages: pages[:0]}
+}
+
+// load replaces g with the named group, and applies the passage of time. It decodes only the summaries of the pages. If
+// upgrade is set, a missing group or one in format version 1 continues in version 2.
+func (g *group) load(state *shardstate.State, name string, at shardView, upgrade bool) (err error) {
+	stored, exists := state.Get(shardstate.TableGroups, name)
+	*g = group{pages: g.pages[:0], exists: exists, at: at, legacy: !upgrade, storedDue: never, dead: deadLetterStore{name: name}}
+	switch {
+	case !exists:
+	case len(stored.Value) == 0:
+		err = errCorrupt
+	case stored.Value[0] == formatV1:
+		dead, _ := state.Get(shardstate.TableDeadLetters, name)
+		g.replaced, g.createdShards, g.handover.routed = true, at.shards, at.shards
+		err = g.decodeV1(encodedV1{stored.Value, dead.Value})
+		g.storedDue = g.nextDue()
+	case stored.Value[0] == formatV2:
+		g.legacy, g.dead.state = false, state
+		if g.header, err = decodeHeader(stored.Value); err == nil {
+			g.storedLost, err = g.lost, g.loadPages(state, name)
+		}
+	default:
+		err = fmt.Errorf("groups: the stored state has version %d, but this release supports %d", stored.Value[0], formatV2)
+	}
+	if err != nil {
+		return storageError(err)
+	}
+	g.advance()
+	return nil
+}
+
+func (g *group) loadPages(state *shardstate.State, name string) error {
+	for key, stored := range state.Prefix(shardstate.TableGroupAcks, name+"\x00") {
+		d := decoder{rest: stored.Value}
+		s := d.summary()
+		if d.failed || len(key) != len(name)+subkeyLen || offsetOfKey(key)%pageSpan != 0 {
+			return errCorrupt
+		}
+		g.appendPage(page{first: offsetOfKey(key), stored: stored.Value, atLoad: s})
+		g.open, g.blocked, g.storedDue = g.open+s.open, g.blocked+s.waiting+s.parked, min(g.storedDue, s.due)
+	}
+	return nil
+}
+
+// command returns the command that turns the group in old into g, or nil if they are equal.
+func (g *group) command(old *shardstate.State, name string) *shardstate.Command {
+	stored, existed := old.Get(shardstate.TableGroups, name)
+	if g.legacy {
+		dead, _ := old.Get(shardstate.TableDeadLetters, name)
+		next := g.encodeV1()
+		if bytes.Equal(next.progress, stored.Value) && bytes.Equal(next.deadLetters, dead.Value) {
+			return nil
+		}
+		return replaceCommand(old, name, next)
+	}
+	c := patch{name: name, version: stored.Version, clear: g.replaced, growth: uint64(g.dead.growth)}
+	if g.exists {
+		c.header = g.encode(g.cursor())
+		var value []byte
+		for i := range g.pages {
+			p := &g.pages[i]
+			if value = value[:0]; len(p.entries) > 0 {
+				value = appendPage(value, p)
+			}
+			if p.decoded && !bytes.Equal(value, p.stored) {
+				c.changes = appendChange(c.changes, shardstate.TableGroupAcks, subkey(tagPage, p.first), value)
+			}
+		}
+		c.changes = g.dead.appendChanges(c.changes)
+		if !existed {
+			c.growth += uint64(shardstate.EntryMemory(len(name), len(c.header)))
+		}
+	}
+	if bytes.Equal(c.header, stored.Value) && len(c.changes) == 0 && (!c.clear || !existed) {
+		return nil
+	}
+	return c.command()
 }
 
 // sharedStore returns the state store if several brokers write to it, as for a Postgres stream, and otherwise nil.
@@ -41,7 +121,7 @@ func sharedStore(shard *stream.Shard) shardstate.SharedStore {
 // decide returns nil for the local state, update runs it again after a linearizable read, unless staleOK is set.
 func update(ctx context.Context, shard *stream.Shard, staleOK bool, decide func(shardstate.View, time.Time) *shardstate.Command) error {
 	if s := sharedStore(shard); s != nil {
-		return s.Transact(ctx, decide)
+		return transact(ctx, shard, s, decide)
 	}
 	view, err := shard.LocalState()
 	for trusted := staleOK; err == nil; trusted = true {
@@ -53,6 +133,28 @@ func update(ctx context.Context, shard *stream.Shard, staleOK bool, decide func(
 			return nil
 		}
 		view, err = shard.ReadState(ctx)
+	}
+	return err
+}
+
+// transact commits a command to a shared store, and first reserves the command's memory as Shard.Execute does.
+func transact(ctx context.Context, shard *stream.Shard, s shardstate.SharedStore, decide func(shardstate.View, time.Time) *shardstate.Command) error {
+	var reserved int64
+	var refusal error
+	defer func() { shard.StateMemory().Done(reserved) }()
+	err := s.Transact(ctx, func(view shardstate.View, now time.Time) *shardstate.Command {
+		shard.StateMemory().Done(reserved)
+		reserved, refusal = 0, nil
+		c := decide(view, now)
+		if c != nil {
+			if reserved, refusal = shard.StateMemory().Admit(*c, view.State); refusal != nil {
+				return nil
+			}
+		}
+		return c
+	})
+	if err == nil && refusal != nil {
+		return stream.NoMemory(refusal)
 	}
 	return err
 }

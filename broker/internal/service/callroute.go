@@ -38,18 +38,27 @@ func delegatedSubject(authenticated, claimed string) string {
 	return hashed[:min(len(hashed), wire.MaxPublisher)]
 }
 
-func (c *Call) resolveShard() error {
+// lookupStream returns the call's stream, if it can serve the call.
+func (c *Call) lookupStream() (*stream.Stream, error) {
 	st, err := c.svc.Lookup(c.Target)
 	if err != nil {
-		return AsError(err)
+		return nil, AsError(err)
 	}
 	if c.Target.Incarnation != "" && c.Target.Incarnation != st.GroupIncarnation {
-		return Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
+		return nil, Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
 	}
 	if c.handler.needsLog && st.Durability == stream.Memory {
 		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", c.request.MessageType(), st.Name)
 		e.Reason = wire.ReasonNotDurable
-		return e
+		return nil, e
+	}
+	return st, nil
+}
+
+func (c *Call) resolveShard() error {
+	st, err := c.lookupStream()
+	if err != nil {
+		return err
 	}
 	c.Location, err = c.session.conn.Resolve(st, c.Target.ShardOf(uint32(len(st.Places())), st.Routing), nil)
 	return err

@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"errors"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -24,29 +26,92 @@ var (
 	_ = handleGroup[*wire.GroupDescribe](wire.FeatureGroupAdmin, 0, auth.GroupConsume)
 	_ = handleGroup[*wire.GroupSeek](wire.FeatureGroupAdmin, 0, auth.GroupManage)
 	_ = handleGroup[*wire.GroupDelete](wire.FeatureGroupAdmin, 0, auth.GroupManage)
+	_ = handleGroup[*wire.GroupDeadLetterRead](0, wire.FeatureHiGroupPolicy, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupResolve](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
+	_ = handleGroup[*wire.GroupConfigure](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
+	_ = handleGroup[*wire.GroupSync](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
 )
 
 func handleGroup[M wire.ShardRequest](features wire.Features, featuresHi wire.FeaturesHi, action auth.Action) struct{} {
 	return handle(TypedHandler[M]{
 		Features: features, FeaturesHi: featuresHi, Action: action, needsLog: true,
 		Serve: func(ctx context.Context, c *Call, m M) (wire.Message, error) {
-			return c.svc.groups.Serve(ctx, c.Shard, m, c.Offer)
+			return c.svc.groups.Serve(ctx, c.svc.groupSite(c.Location), m, c.groupClient())
 		},
 	})
 }
 
 func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, error) {
-	records, err := c.svc.groups.Poll(ctx, c.Shard, m, &groups.Client{
-		Subject: c.subject, Connection: c.connOrder, Offer: c.Offer, Reserve: c.reserveBytes,
-	})
-	response := &wire.GroupRecords{RequestID: m.RequestID, Records: records}
+	response, err := c.svc.groups.Poll(ctx, c.svc.groupSite(c.Location), m, c.groupClient())
+	if err != nil {
+		return nil, err
+	}
 	if m.Packed && !m.Metadata {
-		response.Records, response.Packed = nil, wire.PackGroupRecords(records)
+		response.Records, response.Packed = nil, wire.PackGroupRecords(response.Records)
 	}
 	if c.Offer.FeaturesHi.Has(wire.FeatureHiGroupBatch) {
 		response.Incarnation = c.Stream.GroupIncarnation
 	}
-	return response, err
+	return response, nil
+}
+
+func (c *Call) groupClient() *groups.Client {
+	return &groups.Client{Subject: c.subject, Connection: c.connOrder, Offer: c.Offer, Reserve: c.reserveBytes}
+}
+
+func (s *Service) groupSite(at Location) *groups.Site {
+	return &groups.Site{
+		Shard: at.Shard, Stream: at.Stream, Index: at.Index, Send: s.GroupRequest, Gate: s.Capabilities, Log: s.Log,
+		Shards: func() uint32 {
+			if current, err := s.Directory.Stream(at.Stream.Name); err == nil && current.Incarnation == at.Stream.Incarnation {
+				return uint32(len(current.Places()))
+			}
+			return uint32(len(at.Stream.Places()))
+		},
+	}
+}
+
+// GroupRequest serves a repeatable consumer group request of the broker itself, or forwards it to the shard's leader. It
+// checks no permission. The request must not be a poll or return records. An error is a *stream.Error.
+func (s *Service) GroupRequest(ctx context.Context, m wire.ShardRequest) (response wire.Message, err error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	c := &Call{Target: m.Target(), svc: s, handler: Handlers[m.MessageType()], request: m}
+	c.Offer.FeaturesHi = wire.FeatureHiGroupBatch | wire.FeatureHiGroupPolicy
+	shutdown := s.awaitLeader(ctx, leaderWait, func() bool {
+		response, err = c.routeOwn(ctx)
+		return c.AwaitsLeader(err)
+	})
+	switch {
+	case shutdown != nil:
+		return nil, shutdown
+	case errors.Is(err, stream.ErrNotLeader): // a caller must not mistake this for the loss of its own shard's leadership
+		return nil, NoLeaderError(&stream.Elsewhere{})
+	case err != nil:
+		return nil, c.Classify(err)
+	}
+	return response, nil
+}
+
+// routeOwn is routeOnce for a call without a session.
+func (c *Call) routeOwn(ctx context.Context) (wire.Message, error) {
+	st, err := c.lookupStream()
+	if err != nil {
+		return nil, err
+	}
+	place, ok := st.Place(c.Target.Shard)
+	if !ok {
+		return nil, noSuchShard(c.Target.Shard, st)
+	}
+	shard, leader := place.Here()
+	c.Location = Location{st, c.Target.Shard, place, shard, leader}
+	switch {
+	case shard != nil:
+		return c.handler.Serve(ctx, c, c.request)
+	case leader.Lost || leader.Addr == "" || c.svc.Forward == nil:
+		return nil, NoLeaderError(leader)
+	}
+	return c.forward(ctx)
 }
 
 // releaseClaims releases the records of a poll whose response cannot be sent. Otherwise the client's retries would use

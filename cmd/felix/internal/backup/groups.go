@@ -6,12 +6,16 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"felix.dev/felix/internal/shardstate"
 )
 
-// groupFormat is the version of a stored consumer group. See docs/internals/formats/consumer-group.md.
-const groupFormat = 1
+// The versions of a stored consumer group. See docs/internals/formats/consumer-group.md.
+const (
+	groupFormatV1 = 1
+	groupFormatV2 = 2
+)
 
 // rewindGroups sets rewoundGroups for shard i of the later backup. A point-in-time restore can bring back records that
 // were removed between the two backups, and a consumer group may have skipped those records. Such a group is restored
@@ -61,7 +65,11 @@ func (r *Repository) readGroups(ctx context.Context, shard *shardBackup) (map[st
 
 // firstUnfinished returns the lowest offset that a stored group has not finished, or 0 if its format is unknown.
 func firstUnfinished(group []byte) uint64 {
-	rest, ok := bytes.CutPrefix(group, []byte{groupFormat})
+	if rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2}); ok {
+		cursor, _ := binary.Uvarint(rest)
+		return cursor
+	}
+	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV1})
 	if !ok {
 		return 0
 	}
@@ -79,5 +87,6 @@ func firstUnfinished(group []byte) uint64 {
 
 // isRewound reports whether an entry belongs to a consumer group that is restored from the earlier backup.
 func (s *shardBackup) isRewound(c shardstate.Change) bool {
-	return (c.Table == shardstate.TableGroups || c.Table == shardstate.TableDeadLetters) && s.rewoundGroups[c.Key]
+	name, _, _ := strings.Cut(c.Key, "\x00")
+	return (c.Table == shardstate.TableGroups || c.Table == shardstate.TableGroupAcks || c.Table == shardstate.TableDeadLetters) && s.rewoundGroups[name]
 }

@@ -1,0 +1,164 @@
+package groups
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// With the defaults, the attempts of a record span more than seven minutes, whether they fail at once or expire.
+const (
+	defaultAttempts     = 15
+	defaultBackoffMS    = 1000
+	defaultMaxBackoffMS = 60_000
+	defaultVisibilityMS = 30_000
+	// legacyAttempts is the default limit on deliveries in format version 1.
+	legacyAttempts = 5
+
+	minVisibilityMS = 100
+	// suspectExpiries is the number of uncounted expiries that make a record a suspect. One expiry usually means that a
+	// worker was stopped for a reason unrelated to its records.
+	suspectExpiries = 2
+)
+
+// settings are the same on all shards of a group. Shard 0 has the authoritative copy.
+type settings struct {
+	revision      uint64
+	policy        wire.GroupPolicy // zero fields select the defaults
+	ordered       bool
+	createdShards uint32
+}
+
+func (s *settings) effectivePolicy() wire.GroupPolicy {
+	p := s.policy
+	p.MaxAttempts = cmp.Or(p.MaxAttempts, defaultAttempts)
+	p.VisibilityMS = cmp.Or(p.VisibilityMS, defaultVisibilityMS)
+	p.MaxBackoffMS = cmp.Or(p.MaxBackoffMS, max(p.BackoffMS, defaultMaxBackoffMS))
+	p.BackoffMS = cmp.Or(p.BackoffMS, min(p.MaxBackoffMS, defaultBackoffMS))
+	return p
+}
+
+func validatePolicy(p wire.GroupPolicy) error {
+	switch {
+	case max(p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS) > maxDelayMS:
+		return invalidError("the backoff, maximum backoff and visibility of a group are limited to 12h")
+	case p.VisibilityMS != 0 && p.VisibilityMS < minVisibilityMS:
+		return invalidError("the visibility of a group must be at least %d ms, got %d ms", minVisibilityMS, p.VisibilityMS)
+	case p.MaxBackoffMS != 0 && p.MaxBackoffMS < p.BackoffMS:
+		return invalidError("the maximum backoff of %d ms is below the initial backoff of %d ms", p.MaxBackoffMS, p.BackoffMS)
+	}
+	return nil
+}
+
+// backoff returns the delay in milliseconds after a record's latest failure. The jitter depends only on the record.
+func (g *group) backoff(e *entry) uint64 {
+	p := g.effectivePolicy()
+	delay := min(p.BackoffMS<<min(max(e.failures, 1)-1, 32), p.MaxBackoffMS)
+	var seed [12]byte
+	binary.BigEndian.PutUint64(seed[:], e.offset)
+	binary.BigEndian.PutUint32(seed[8:], e.failures)
+	return delay - xxhash.Sum64(seed[:])%(delay/5+1)
+}
+
+func (g *group) attemptLimit(e *entry) uint32 {
+	return cmp.Or(e.limit, g.policy.MaxAttempts, defaultAttempts)
+}
+
+// expire makes a record available if its claim or delay has ended.
+func (g *group) expire(e *entry) {
+	if e.deadline == 0 || e.deadline > g.at.now {
+		return
+	}
+	if e.status == claimed {
+		g.chargeExpiry(e)
+	}
+	e.set(available, 0)
+}
+
+// chargeExpiry accounts for a claim that its consumer never settled.
+func (g *group) chargeExpiry(e *entry) {
+	switch limit := g.attemptLimit(e); {
+	case g.legacy:
+	case e.has(expiryCounts):
+		if e.failures++; e.has(suspect) {
+			e.failures, e.expiries = e.failures+uint32(e.expiries), 0
+		}
+		if e.failures >= limit {
+			e.flags |= exhausted
+		}
+	default:
+		e.expiries = min(e.expiries+1, suspectExpiries)
+		if e.expiries == suspectExpiries || e.failures+uint32(e.expiries)+1 >= limit {
+			e.flags |= suspect
+		}
+	}
+	e.flags &^= expiryCounts
+}
+
+// configure applies a request to shard 0.
+func (g *group) configure(m *wire.GroupConfigure) (*wire.GroupConfigured, error) {
+	policy, ordered := m.Policy, m.Ordered != nil && *m.Ordered
+	switch m.Mode {
+	case wire.GroupCreate, wire.GroupApply:
+	case wire.GroupUpdate:
+		if !g.exists {
+			return nil, notFoundError(m.Group)
+		}
+		policy = wire.GroupPolicy{
+			MaxAttempts: cmp.Or(policy.MaxAttempts, g.policy.MaxAttempts), VisibilityMS: cmp.Or(policy.VisibilityMS, g.policy.VisibilityMS),
+			BackoffMS: cmp.Or(policy.BackoffMS, g.policy.BackoffMS), MaxBackoffMS: cmp.Or(policy.MaxBackoffMS, g.policy.MaxBackoffMS),
+		}
+		ordered = ordered || m.Ordered == nil && g.ordered
+	default:
+		return nil, invalidError("unknown mode %.32q", m.Mode)
+	}
+	if err := validatePolicy(policy); err != nil {
+		return nil, err
+	}
+	created := !g.exists
+	if created {
+		start := startOrEarliest(m.Start)
+		if start.Kind == wire.StartOffset && g.at.shards > 1 {
+			return nil, invalidError("a start offset requires a stream with one shard; create the group, then seek each shard")
+		}
+		if err := g.seek(start, nil); err != nil {
+			return nil, err
+		}
+	}
+	if created || m.Mode != wire.GroupCreate && (policy != g.policy || ordered != g.ordered) {
+		// The time makes the revision exceed those of a deleted group that still exists on another shard.
+		g.revision, g.policy = max(g.revision+1, g.at.now), policy
+		g.setOrdered(ordered)
+	}
+	return &wire.GroupConfigured{RequestID: m.RequestID, Created: created, Policy: g.effectivePolicy(), Ordered: g.ordered}, nil
+}
+
+func startOrEarliest(start *wire.Start) wire.Start {
+	if start == nil {
+		return wire.Start{Kind: wire.StartEarliest}
+	}
+	return *start
+}
+
+// pull copies the settings of shard 0, and creates the group at start if it is missing.
+func (g *group) pull(parent *wire.GroupSettings, start *wire.Start) error {
+	switch {
+	case !parent.Exists:
+	case !g.exists:
+		return g.seek(startOrEarliest(start), parent)
+	case parent.Revision > g.revision:
+		g.revision, g.policy = parent.Revision, parent.Policy
+		g.setOrdered(parent.Ordered)
+	}
+	return nil
+}
+
+func (g *group) report() *wire.GroupSettings {
+	return &wire.GroupSettings{
+		Exists: g.exists, Revision: g.revision, Policy: g.policy, Ordered: g.ordered, CreatedShards: g.createdShards,
+		RoutedShards: g.handover.routed, DrainedShards: g.drainedShards(),
+	}
+}

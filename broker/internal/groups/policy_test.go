@@ -1,0 +1,228 @@
+package groups
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
+)
+
+// newGroup returns a fixture with a group in format version 2.
+func newGroup(t testing.TB, records int, policy wire.GroupPolicy, ordered bool) *fixture {
+	f := newFixture(t, records)
+	f.finalized = true
+	f.expect(&wire.GroupConfigure{Mode: wire.GroupCreate, Policy: policy, Ordered: &ordered}, success)
+	return f
+}
+
+func (f *fixture) settle(action wire.GroupAction, reason string, records ...wire.GroupRecord) {
+	f.t.Helper()
+	m := new(wire.GroupSettle)
+	for _, r := range records {
+		m.Ranges = append(m.Ranges, wire.GroupRange{Action: action, Offset: r.Offset, Count: 1, Attempts: r.Attempts, Reason: reason})
+	}
+	f.expectResponse(m, &wire.GroupSettled{})
+}
+
+func (f *fixture) info() (info *wire.GroupInfo) {
+	f.change(func(g *group) { info = g.describe() })
+	return info
+}
+
+func (f *fixture) deadLetters(from uint64, n uint32) (page *wire.GroupDeadLetterPage) {
+	f.change(func(g *group) {
+		var err error
+		page, err = g.readDeadLetters(&wire.GroupDeadLetterRead{From: from, MaxRecords: n}, func(int64) error { return nil })
+		testkit.Must(f.t, err)
+	})
+	return page
+}
+
+func TestDefaultsOutlastFiveMinuteOutage(t *testing.T) {
+	for _, action := range []wire.GroupAction{wire.GroupActionNack, wire.GroupActionRetry} {
+		f := newGroup(t, 50, wire.GroupPolicy{}, false)
+		for ; f.now < 15*60_000; f.now += 250 {
+			f.settle(action, "", f.poll(50)...)
+			if n := f.info().DeadLetters; f.now <= 5*60_000 && n > 0 {
+				t.Fatalf("%s: %d dead letters after %d ms", action, n, f.now)
+			}
+		}
+		if n := f.info().DeadLetters; n != 50 {
+			t.Errorf("%s: %d dead letters in the end, want 50", action, n)
+		}
+	}
+}
+
+func TestAnotherPollKeepsWorkersAttemptLimit(t *testing.T) {
+	f := newGroup(t, 1, wire.GroupPolicy{}, false)
+	for range 40 {
+		f.settle(wire.GroupActionNack, "", f.pollWith(poll{maxRecords: 1, maxAttempts: 100}).records...)
+	}
+	other := f.poll(1)
+	expectOffsets(t, other, 0)
+	if f.settle(wire.GroupActionNack, "", other...); f.info().DeadLetters != 0 {
+		t.Error("the record is a dead letter")
+	}
+}
+
+func TestCrashingRecordIsTheOnlyDeadLetter(t *testing.T) {
+	for _, prefetch := range []bool{false, true} {
+		const poison = 13
+		f := newGroup(t, 100, wire.GroupPolicy{MaxAttempts: 5}, false)
+		for i := 0; i < 500 && f.info().Lag > 0; i++ {
+			p := f.pollWith(poll{maxRecords: 100, prefetch: prefetch})
+			for _, r := range p.records {
+				if len(p.suspects) > 0 {
+					f.settle(wire.GroupActionStart, "", r)
+				}
+				if r.Offset == poison {
+					f.now += testVisibility
+					break
+				}
+				f.settle(wire.GroupActionAck, "", r)
+			}
+		}
+		if dead := f.deadLetters(0, 0).DeadLetters; len(dead) != 1 || dead[0].Offset != poison || f.info().Lag != 0 {
+			t.Errorf("prefetch %t: dead letters %+v, %+v", prefetch, dead, f.info())
+		}
+	}
+}
+
+func TestDeadLettersOutliveRetention(t *testing.T) {
+	f := newGroup(t, 140, wire.GroupPolicy{}, false)
+	f.settle(wire.GroupActionGiveUp, "no such customer", f.poll(3)...)
+	f.oldest = f.tail
+	page := f.deadLetters(1, 1)
+	if l := page.DeadLetters[0]; l.Reason != "no such customer" || string(l.Record.Payload) != "1" || *page.Next != 2 {
+		t.Errorf("got %+v, next %d", l, *page.Next)
+	}
+	f.expectResponse(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, &wire.GroupResolved{Count: 3})
+	records := f.poll(9)
+	expectOffsets(t, records, 0, 1, 2)
+	f.settle(wire.GroupActionAck, "", records...)
+	if info := f.info(); info.Lost != 137 || info.DeadLetterBytes != 0 || info.Lag != 0 || string(records[2].Payload) != "2" {
+		t.Errorf("got %+v and %+v", info, records)
+	}
+	if f.expect(&wire.GroupDelete{}, success); f.state.Size() != 0 {
+		t.Errorf("a deleted group left %d bytes", f.state.Size())
+	}
+}
+
+func TestRedriveAllAtBothLimits(t *testing.T) {
+	f := newGroup(t, maxDeadLetters+maxOpen, wire.GroupPolicy{}, false)
+	for range maxDeadLetters / 1000 {
+		f.settle(wire.GroupActionGiveUp, "", f.poll(1000)...)
+	}
+	r := f.poll(maxOpen)[0]
+	f.expectResponse(&wire.GroupSettle{Ranges: []wire.GroupRange{{Action: wire.GroupActionGiveUp, Offset: r.Offset, Count: 1, Attempts: 1}}},
+		&wire.GroupSettled{Deferred: []uint64{r.Offset}, DeferredReason: wire.ReasonTooManyDeadLetters})
+	f.expectResponse(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, &wire.GroupResolved{Count: maxDeadLetters})
+	if n := len(f.poll(2 * maxOpen)); n != maxDeadLetters {
+		t.Errorf("%d records were redelivered", n)
+	}
+}
+
+func TestMigrationKeepsClaimsAndDeadLetters(t *testing.T) {
+	f := newFixture(t, 6)
+	f.poll(5)
+	for _, m := range []wire.Message{
+		&wire.GroupAck{Offset: 0}, &wire.GroupDeadLetter{Offset: 1}, &wire.GroupNack{Offset: 2}, &wire.GroupNack{Offset: 3, DelayMS: 50},
+	} {
+		f.expect(m, success)
+	}
+	before := f.info()
+	f.finalized = true
+	f.change(func(*group) {})
+	if after := f.info(); before.Policy != nil || after.Policy == nil || *after.Committed != 2 || after.InFlight != 2 || after.DeadLetters != 1 {
+		t.Errorf("%+v became %+v", before, after)
+	}
+	f.expect(&wire.GroupExtend{Offset: 4, Attempts: 1, ExtendMS: 500}, success)
+	expectOffsets(t, f.poll(9), 2, 5)
+	f.now += 50
+	f.expect(&wire.GroupRedrive{Offset: 1}, success)
+	expectOffsets(t, f.poll(9), 1, 3)
+}
+
+func TestFailingKeyBlocksOnlyItself(t *testing.T) {
+	f := newGroup(t, 6, wire.GroupPolicy{}, true)
+	f.keyOf = func(offset uint64) string { return []string{"a", "a", "b", "b", "", ""}[offset] }
+	first := f.poll(9)
+	expectOffsets(t, first, 0, 2, 4, 5)
+	f.settle(wire.GroupActionRetry, "", first[0])
+	f.settle(wire.GroupActionAck, "", first[1:]...)
+	expectOffsets(t, f.poll(9), 3)
+	f.expect(&wire.GroupDeadLetter{Offset: 0}, success)
+	expectOffsets(t, f.poll(9), 1)
+	f.expect(&wire.GroupRedrive{Offset: 0}, success)
+	expectOffsets(t, f.poll(9))
+	f.expect(&wire.GroupAck{Offset: 1}, success)
+	expectOffsets(t, f.poll(9), 0)
+}
+
+func TestOrderedGroupKeepsEachKeysOrder(t *testing.T) {
+	seed := testkit.Seed(t)
+	for run := range testkit.Cases[uint64](10, 500) {
+		const records = 700
+		rng, f := rand.New(rand.NewPCG(seed, run)), newGroup(t, records, wire.GroupPolicy{MaxAttempts: 3, BackoffMS: 10}, true)
+		keys := 1 + rng.Uint64N(40)
+		f.keyOf = func(offset uint64) string { return strconv.FormatUint(offset%keys, 10) }
+		done := map[uint64]bool{}
+		for step := 0; f.info().Lag > 0; step++ {
+			if step > 50*records {
+				t.Fatalf("run %d is stuck: %+v", run, f.info())
+			}
+			claimed := f.poll(1 + rng.IntN(20))
+			for _, l := range f.deadLetters(0, records).DeadLetters {
+				done[l.Offset] = true
+				f.expect(&wire.GroupDiscard{Offset: l.Offset}, success)
+			}
+			for _, r := range claimed {
+				if done[r.Offset] || r.Offset >= keys && !done[r.Offset-keys] {
+					t.Fatalf("run %d: offset %d is out of order", run, r.Offset)
+				}
+			}
+			for _, r := range claimed {
+				switch n := rng.IntN(10); {
+				case n < 7:
+					f.settle(wire.GroupActionAck, "", r)
+					done[r.Offset] = true
+				case n < 9:
+					f.settle(wire.GroupActionRetry, "", r)
+				}
+			}
+			f.now += rng.Uint64N(testVisibility)
+		}
+		if n := len(done) + int(f.info().DeadLetters); n != records {
+			t.Fatalf("run %d finished %d records", run, n)
+		}
+	}
+}
+
+func TestDeadLetterWaitsForMemory(t *testing.T) {
+	f := newGroup(t, 1, wire.GroupPolicy{MaxAttempts: 1}, false)
+	f.noMemory = &stream.Error{Reason: stream.ReasonMemoryFull}
+	f.settle(wire.GroupActionRetry, "", f.poll(1)...)
+	f.now += defaultBackoffMS
+	expectOffsets(t, f.poll(1), 0)
+}
+
+// BenchmarkOpenClaims claims records one at a time and acknowledges none.
+func BenchmarkOpenClaims(b *testing.B) {
+	for _, claims := range []int{1000, 10_000} {
+		b.Run(fmt.Sprint(claims), func(b *testing.B) {
+			var f *fixture
+			for b.Loop() {
+				f = newGroup(b, claims, wire.GroupPolicy{}, false)
+				for range claims {
+					f.now++
+					f.pollWith(poll{maxRecords: 1, visibilityMS: maxDelayMS})
+				}
+			}
+			b.ReportMetric(float64(f.written), "written-B/op")
+		})
+	}
+}

@@ -1,0 +1,123 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// maxSiblingRequests limits the concurrent requests that one request sends to other shards.
+	maxSiblingRequests = 16
+	// A poll checks the other shards for at most checkTimeout, or busyCheckTimeout if it has records to return.
+	checkTimeout     = 2 * time.Second
+	busyCheckTimeout = 250 * time.Millisecond
+)
+
+// errNeedParent makes request.run fetch the group's settings from shard 0 and repeat the operation.
+var errNeedParent = errors.New("groups: the operation requires the settings of shard 0")
+
+// needsParent reports whether creating g requires settings that the request has not fetched.
+func (r *request) needsParent(g *group) bool { return r.parent == nil && g.at.index > 0 && !g.legacy }
+
+func (r *request) refTo(shard uint32) wire.GroupRef {
+	ref := r.ref
+	ref.Shard, ref.Incarnation = shard, r.site.Stream.GroupIncarnation
+	return ref
+}
+
+func send[M wire.Message](ctx context.Context, site *Site, m wire.ShardRequest) (M, error) {
+	response, err := site.Send(ctx, m)
+	typed, ok := response.(M)
+	if err == nil && !ok {
+		err = fmt.Errorf("groups: unexpected response %T to %s", response, m.MessageType())
+	}
+	// The other shard's broker may not have learned of an added shard or a finalization yet.
+	if e, ok := errors.AsType[*stream.Error](err); ok && (e.Code == wire.CodeInvalidRequest || e.Code == wire.CodeFeatureNotEnabled) {
+		err = notReadyError("shard %d: %s", m.Target().Shard, e.Message)
+	}
+	return typed, err
+}
+
+func (r *request) fetchParent(ctx context.Context) (*wire.GroupSettings, error) {
+	if r.site.Gate.Enabled(capability.GroupPolicies) {
+		return send[*wire.GroupSettings](ctx, r.site, &wire.GroupSync{GroupRef: r.refTo(0)})
+	}
+	// Shard 0 may be on a broker of an earlier release, and the group has no settings.
+	info, err := send[*wire.GroupInfo](ctx, r.site, &wire.GroupDescribe{GroupRef: r.refTo(0)})
+	if err != nil {
+		return nil, err
+	}
+	return &wire.GroupSettings{Exists: info.Committed != nil}, nil
+}
+
+// syncSiblings sends m to the other shards below the given count, and passes each response to check.
+func (r *request) syncSiblings(ctx context.Context, shards uint32, m wire.GroupSync, check func(*wire.GroupSettings) error) error {
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.SetLimit(maxSiblingRequests)
+	for shard := range shards {
+		if shard == r.site.Index {
+			continue
+		}
+		tasks.Go(func() error {
+			m := m
+			m.GroupRef = r.refTo(shard)
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			response, err := send[*wire.GroupSettings](ctx, r.site, &m)
+			if err != nil {
+				return err
+			}
+			return check(response)
+		})
+	}
+	return tasks.Wait()
+}
+
+// configure stores a group's settings on shard 0, and then makes the other shards copy them.
+func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (response *wire.GroupConfigured, err error) {
+	if r.site.Index != 0 {
+		return nil, invalidError("%s must be sent to shard 0", m.MessageType())
+	}
+	err = r.run(ctx, writeOperation, func(g *group) (err error) {
+		response, err = g.configure(m)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	pull := wire.GroupSync{Pull: true}
+	if response.Created { // otherwise a shard that lacks the group was added later, and none of its records may be skipped
+		pull.Start = m.Start
+	}
+	return response, r.syncSiblings(ctx, r.site.Shards(), pull, func(*wire.GroupSettings) error { return nil })
+}
+
+// completeHandover releases the shard's parked keys if all other shards are drained too, and reports whether it did. A
+// failure needs no report, because a later poll checks again.
+func (r *request) completeHandover(ctx context.Context, shards uint32, busy bool) bool {
+	timeout := checkTimeout
+	if busy {
+		timeout = busyCheckTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := r.syncSiblings(ctx, shards, wire.GroupSync{}, func(s *wire.GroupSettings) error {
+		if s.DrainedShards < shards {
+			return errors.New("groups: a shard is not drained")
+		}
+		return nil
+	})
+	return err == nil && r.run(ctx, writeOperation, func(g *group) error {
+		g.completeHandover(shards)
+		return nil
+	}) == nil
+}
