@@ -16,6 +16,23 @@ type Subscribe struct {
 	CacheFilter CacheFilter `json:"cache_filter,omitzero"`
 	// Metadata requests event frames with FlagEventMetadata. It requires FeatureHiRecordMetadata.
 	Metadata bool `json:"metadata,omitempty"`
+	// KeyFilter selects records by key. Other records are reported as skipped offsets, and an event frame without
+	// records reports the subscription's position. It requires FeatureHiKeyFilter.
+	KeyFilter KeyFilter `json:"key_filter,omitzero"`
+	// Last, if not 0, replaces Start with the position of the last Last records that match. It requires
+	// FeatureHiKeyFilter.
+	Last uint32 `json:"last,omitempty"`
+}
+
+// Position returns the start position that Start and Last specify.
+func (m *Subscribe) Position() Start {
+	switch {
+	case m.Last > 0:
+		return StartAtLast(m.Last)
+	case m.Start != nil:
+		return *m.Start
+	}
+	return Start{}
 }
 
 // MessageType returns "subscribe".

@@ -13,6 +13,9 @@ const (
 	StartLatest   StartKind = iota // only new records
 	StartEarliest                  // the oldest record retained
 	StartOffset                    // exactly at Start.Offset
+	// StartLast starts at the last Start.Offset records that match the subscription's filter. It has no JSON form; see
+	// Subscribe.Last.
+	StartLast
 )
 
 // Start is the start position of a subscription or consumer group.
@@ -24,12 +27,25 @@ type Start struct {
 // StartAt returns the position that starts with the record at the given offset.
 func StartAt(offset uint64) Start { return Start{Kind: StartOffset, Offset: offset} }
 
+// StartAtLast returns the position of the last n matching records, or of all of them if there are fewer.
+func StartAtLast(n uint32) Start { return Start{Kind: StartLast, Offset: uint64(n)} }
+
+// Last returns the number of records that a StartLast position starts with, and 0 for other kinds.
+func (s Start) Last() uint64 {
+	if s.Kind != StartLast {
+		return 0
+	}
+	return s.Offset
+}
+
 func (s Start) String() string {
 	switch s.Kind {
 	case StartEarliest:
 		return "earliest"
 	case StartOffset:
 		return fmt.Sprintf("offset %d", s.Offset)
+	case StartLast:
+		return fmt.Sprintf("last %d", s.Offset)
 	case StartLatest:
 	}
 	return "latest"

@@ -49,7 +49,7 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	if s.svc.Draining() { // checked first, so a shutdown is reported instead of an authorization error or redirect
 		return nil, nil, s.errorMessage(service.DrainingError())
 	}
-	src, e := s.OpenSource(m.Object())
+	src, e := s.OpenFilteredSource(m.Object(), m.KeyFilter)
 	if e != nil {
 		return nil, nil, s.errorMessage(e)
 	}
@@ -100,9 +100,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	if m.QueueCapacity != nil {
 		o.QueueEntries = int(min(max(*m.QueueCapacity, 1), maxQueueCapacity))
 	}
-	if m.Start != nil {
-		o.Start = *m.Start
-	}
+	o.Start = m.Position()
 	return o
 }
 

@@ -21,6 +21,9 @@ var (
 )
 
 func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message, error) {
+	if e := checkSelection(new(m.Target()), m.KeyFilter, uint64(m.Last)); e != nil {
+		return nil, e
+	}
 	o := stream.ReadOptions{
 		From:       m.From,
 		MaxRecords: int(min(cmp.Or(m.MaxRecords, wire.MaxReadRecords), wire.MaxReadRecords)),

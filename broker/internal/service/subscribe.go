@@ -27,18 +27,28 @@ type readAccess struct {
 	target    wire.Target
 	decision  auth.Decision
 	round     uint64 // Service.credentialRound (a count of periodic checks) when the source was opened
+	keys      wire.KeyFilter
 }
 
 // OpenSource returns a Source for subscriptions and page reads, if the session's principal may read the target.
 func (s *Session) OpenSource(target wire.Target) (Source, *stream.Error) {
+	return s.OpenFilteredSource(target, wire.KeyFilter{})
+}
+
+// OpenFilteredSource is like OpenSource, but the source's subscriptions and pages have only the records that keys
+// selects.
+func (s *Session) OpenFilteredSource(target wire.Target, keys wire.KeyFilter) (Source, *stream.Error) {
 	if e := s.requireCredentials(); e != nil {
+		return Source{}, e
+	}
+	if e := checkSelection(&target, keys, 0); e != nil {
 		return Source{}, e
 	}
 	d, e := s.Authorize(readAction(&target), target)
 	if e != nil {
 		return Source{}, e
 	}
-	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound}}, nil
+	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound, keys}}, nil
 }
 
 func (src *Source) access() *readAccess {
@@ -154,6 +164,9 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 	}
 	if t := logTarget(at.Stream.Name); authStream(&t) != authStream(&a.target) || t.Cache != a.target.Cache {
 		return nil, Errorf(wire.CodeForbidden, "the shard does not belong to %s", describeTarget(&a.target))
+	}
+	if e := checkSelection(&a.target, a.keys, o.Start.Last()); e != nil {
+		return nil, e
 	}
 	o.ID, o.Conn = a.conn.svc.subscriptionIDs.Add(1), a.conn.Remote
 	o.Principal = principalLabel(a.principal.Tenant, a.principal.Subject)
