@@ -71,6 +71,10 @@ type Config struct {
 	// MayPunch is nil, space is freed only in whole segments.
 	MayPunch func() bool
 
+	// ReserveKeyIndexer reserves memory for building the key index. If it reports false, the index is not extended
+	// for now. If it is nil, no reservation is needed.
+	ReserveKeyIndexer func(bytes int64) (release func(), ok bool)
+
 	// RestoreState is called by Open with the newest intact state snapshot, before any call of OnRecover. If
 	// it returns an error, Open tries an older snapshot.
 	RestoreState func(state []byte) error

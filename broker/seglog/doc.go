@@ -34,6 +34,7 @@
 // Only the owner calls Append, from one goroutine at a time (the appender). The flusher goroutine syncs the
 // active segment and calls Config.Committed. It starts a second goroutine for a sync during which it must
 // continue to report commits. The maintainer goroutine writes indexes, applies retention and preallocates
-// space. An idle log has no goroutines, and Close waits for all of them. A Cursor is not safe for
+// space. The indexer goroutine builds the key index for [Log.FindKeys].
+// An idle log has no goroutines, and Close waits for all of them. A Cursor is not safe for
 // concurrent use; everything else is, unless its documentation states otherwise.
 package seglog

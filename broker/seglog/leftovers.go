@@ -7,6 +7,7 @@ import (
 // removeLeftovers removes temporary files and the indexes and snapshots of missing segments. They contain no
 // records, so an error does not fail Open.
 func (l *Log) removeLeftovers(ls *dirListing, rec *Recovery) {
+	l.keys.used.Store(len(ls.keyRuns) > 0) // an existing key index is maintained even before the next query
 	known := make(map[uint64]bool, len(ls.segments))
 	for _, base := range ls.segments {
 		known[base] = true

@@ -80,6 +80,8 @@ type Log struct {
 	features  [featureCount]atomic.Bool
 	loggedEnd atomic.Uint64 // offset after the last record passed to AppendLogged
 
+	keys keyIndex
+
 	flusher    worker
 	maintainer worker
 	stopping   chan struct{} // closed by Close, after the last append
@@ -137,6 +139,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		maintainer: worker{signal: make(chan struct{}, 1)},
 		stopping:   make(chan struct{}),
 	}
+	l.keys.indexer.signal = make(chan struct{}, 1)
 	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll})
 	l.policy.Store(&syncPolicy{cfg.Fsync, cfg.FsyncEvery})
 	l.maxSegmentBytes.Store(maxSegmentBytes)
@@ -159,6 +162,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l.scheduleAgeCheck()
 	l.flusher.enable(l.runFlusher)
 	l.maintainer.enable(l.runMaintainer)
+	l.startKeyIndexer()
 	return l, rec, nil
 }
 
@@ -226,6 +230,7 @@ func (l *Log) Close() error {
 	l.flusher.stop()
 	l.finalFlush(&l.flushState)
 	l.maintainer.stop()
+	l.stopKeyIndexer()
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()
 	}

@@ -52,6 +52,7 @@ func (l *Log) runMaintainer() {
 		<-l.maintainer.signal // does not block, because tryExit found a pending signal
 		if due := l.ageDue.Swap(false); l.finalizeClosed() || due {
 			l.trimAndLog()
+			l.wakeKeyIndexer()
 			l.scheduleAgeCheck()
 		}
 		if !l.cfg.Prefill || !l.bypassedJournal.Load() || time.Now().Before(l.prefillRetryAt) {

@@ -99,6 +99,8 @@ func (l *Log) Reset(base uint64) error {
 		l.active.Store(nil)
 		w.close()
 	}
+	l.stopKeyIndexer()
+	defer l.startKeyIndexer()
 	l.clearSegments(base)
 	return l.runRepair()
 }
@@ -141,7 +143,7 @@ func (l *Log) purge() error {
 	if err != nil {
 		return err
 	}
-	var names []string
+	names := ls.keyRuns
 	if ls.hasStartMark {
 		names = append(names, startName)
 	}

@@ -37,6 +37,7 @@ type dirListing struct {
 	segments       []uint64
 	indexes        []uint64
 	states         []uint64
+	keyRuns        []string // files of the key index
 	temps          []string // unfinished files, which contain no acknowledged data
 	features       [featureCount]bool
 	hasDurableMark bool
@@ -72,6 +73,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasDurableMark = true
 		case name == startName:
 			ls.hasStartMark = true
+		case strings.HasSuffix(name, keyRunSuffix):
+			ls.keyRuns = append(ls.keyRuns, name)
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			ls.temps = append(ls.temps, name)
 		default:

@@ -23,7 +23,7 @@ func Remove(fsys vfs.FS, dir string) error {
 	}
 	// Delete the marks, indexes and snapshots first. Open treats them as evidence that segments existed, so a partly
 	// removed log would otherwise look corrupt.
-	var first []string
+	first := ls.keyRuns
 	if ls.hasStartMark {
 		first = append(first, startName)
 	}

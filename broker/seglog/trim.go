@@ -41,6 +41,7 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 		l.detachOldest()
 		oldest.retire(true)
 		l.unlinking = oldest
+		l.wakeKeyIndexer()
 		l.trimmedSegments.Add(1)
 		if l.cfg.Trimmed != nil {
 			l.cfg.Trimmed(1)

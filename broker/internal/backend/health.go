@@ -226,6 +226,10 @@ func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	return page, err
 }
 
+func (r monitoredReader) FindKeys(q *seglog.KeyQuery, from, to uint64, backward bool) seglog.KeyRange {
+	return stream.FindKeys(r.Reader, q, from, to, backward)
+}
+
 // ReadFailed records a failed read of the log.
 func (h *Health) ReadFailed(err error) {
 	_, tooOld := errors.AsType[*seglog.TooOldError](err)

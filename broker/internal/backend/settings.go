@@ -90,6 +90,8 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
 		First: e.NewLogOffset(i), Log: env.Log,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
+
+		ReserveKeyIndexer: env.reserveKeyIndexer,
 	}
 	if cfg.First != e.FirstOffsets[i] {
 		// An existing log may have been created at a different first offset, so accept two more values. Release
@@ -115,6 +117,15 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	}
 	copy(cfg.Incarnation[:], b)
 	return cfg, nil
+}
+
+// reserveKeyIndexer lets a log build its key index unless the disk is full or memory is short.
+func (env *Env) reserveKeyIndexer(bytes int64) (release func(), ok bool) {
+	if env.Reserve.Full() || env.Memory.Exhausted() {
+		return nil, false
+	}
+	env.Memory.Charge(memory.Egress, bytes)
+	return func() { env.Memory.Release(memory.Egress, bytes) }, true
 }
 
 // CopyConfig is like LogConfig, but for a replica or a copy of a moving shard. Such a log syncs and trims only on

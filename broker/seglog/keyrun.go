@@ -1,0 +1,182 @@
+package seglog
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"sort"
+
+	"felix.dev/felix/broker/vfs"
+)
+
+// Layout of a key run, one file of the key index. See docs/internals/formats/keyindex.md.
+const (
+	// keyRunSuffix makes earlier releases delete the file as a temporary one when they open or remove the log.
+	keyRunSuffix    = ".keys" + vfs.TempSuffix
+	keyRunMagic     = "FELIXKEY"
+	keyRunVersion   = 1
+	keyRunHeaderLen = 68
+	keyPageEntries  = 255
+	keyPageLen      = keyPageEntries*8 + 4
+	maxKeyRunSpan   = 1 << 32 // an entry has 32 bits for its offset
+)
+
+var errBadKeyRun = errors.New("key index file is corrupt or belongs to another log")
+
+// keyRun describes an immutable file with one entry for each keyed record in [from, to). An entry is the key's hash in
+// the high half and the record's offset minus from in the low half. Entries are in ascending order.
+type keyRun struct {
+	from, to uint64
+	entries  int64
+	last     recordID // the log record that ends at to
+	seed     uint32   // ties the pages to the run and its log
+}
+
+// recordID distinguishes a record from a different one that a crash or restore put at the same offset.
+type recordID struct {
+	micros  int64
+	bodyCRC uint32
+}
+
+func idOf(r *Record) recordID { return recordID{r.TimeMicros, crc32.Checksum(r.Frame, castagnoli)} }
+
+// keyHash returns the high half of a key's entries.
+func keyHash(key []byte) uint64 {
+	sum := sha256.Sum256(key)
+	return uint64(binary.BigEndian.Uint32(sum[:])) << 32
+}
+
+func (r *keyRun) name() string {
+	return fmt.Sprintf("%0*d-%0*d%s", baseDigits, r.from, baseDigits, r.to, keyRunSuffix)
+}
+
+func (r *keyRun) header(incarnation [16]byte) []byte {
+	b := binary.BigEndian.AppendUint32([]byte(keyRunMagic), keyRunVersion)
+	b = binary.BigEndian.AppendUint32(b, r.last.bodyCRC)
+	b = binary.BigEndian.AppendUint64(b, uint64(r.last.micros))
+	b = append(b, incarnation[:]...)
+	b = binary.BigEndian.AppendUint64(b, r.from)
+	b = binary.BigEndian.AppendUint64(b, r.to)
+	b = binary.BigEndian.AppendUint64(b, uint64(r.entries))
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// setSeed derives the seed from the header without the entry count, which a writer knows only at the end.
+func (r *keyRun) setSeed(incarnation [16]byte) {
+	r.seed = crc32.Checksum(r.header(incarnation)[:56], castagnoli)
+}
+
+func (r *keyRun) pageSum(page int64, entries []byte) uint32 {
+	return crc32.Update(r.seed+uint32(page), castagnoli, entries)
+}
+
+func parseKeyRun(f io.ReaderAt, incarnation [16]byte) (*keyRun, error) {
+	b := make([]byte, keyRunHeaderLen)
+	if n, err := f.ReadAt(b, 0); n < len(b) {
+		return nil, errors.Join(errBadKeyRun, err)
+	}
+	r := &keyRun{
+		last: recordID{int64(binary.BigEndian.Uint64(b[16:])), binary.BigEndian.Uint32(b[12:])},
+		from: binary.BigEndian.Uint64(b[40:]), to: binary.BigEndian.Uint64(b[48:]), entries: int64(binary.BigEndian.Uint64(b[56:])),
+	}
+	if string(r.header(incarnation)) != string(b) || r.from >= r.to || uint64(r.entries) > min(r.to-r.from, maxKeyRunSpan) {
+		return nil, errBadKeyRun
+	}
+	r.setSeed(incarnation)
+	return r, nil
+}
+
+// keyRunReader reads a run's entries through one verified page. After a failure, err is set and entries read as zero.
+type keyRunReader struct {
+	run    *keyRun
+	f      io.ReaderAt
+	err    error
+	loaded int64 // number of the page in buf, plus one
+	buf    [keyPageLen]byte
+}
+
+func (r *keyRunReader) entry(i int64) uint64 {
+	if page := i / keyPageEntries; r.err == nil && r.loaded != page+1 {
+		size := min(r.run.entries-page*keyPageEntries, keyPageEntries) * 8
+		b := r.buf[:size+4]
+		n, err := r.f.ReadAt(b, keyRunHeaderLen+page*keyPageLen)
+		if n < len(b) || r.run.pageSum(page, b[:size]) != binary.BigEndian.Uint32(b[size:]) {
+			r.err = errors.Join(errBadKeyRun, err)
+		}
+		r.loaded = page + 1
+	}
+	if r.err != nil {
+		return 0
+	}
+	return binary.BigEndian.Uint64(r.buf[i%keyPageEntries*8:])
+}
+
+// find appends the first or last limit offsets in [from, to) whose key has the given hash. The range must be a
+// non-empty part of the run.
+func (r *keyRunReader) find(dst []uint64, hash, from, to uint64, backward bool, limit int) []uint64 {
+	if from-r.run.from >= maxKeyRunSpan { // the run ends with a gap record
+		return dst
+	}
+	lo, hi := hash|(from-r.run.from), hash|min(to-1-r.run.from, maxKeyRunSpan-1)
+	i := int64(sort.Search(int(r.run.entries), func(i int) bool {
+		if backward {
+			return r.entry(int64(i)) > hi
+		}
+		return r.entry(int64(i)) >= lo
+	}))
+	step := int64(1)
+	if backward {
+		i, step = i-1, -1
+	}
+	for ; limit > 0 && i >= 0 && i < r.run.entries; i, limit = i+step, limit-1 {
+		e := r.entry(i)
+		if r.err != nil || e < lo || e > hi {
+			break
+		}
+		dst = append(dst, r.run.from+e%maxKeyRunSpan)
+	}
+	return dst
+}
+
+// keyRunWriter writes a run's entries, which must be added in ascending order. finish returns the first error.
+type keyRunWriter struct {
+	run *keyRun
+	f   io.WriterAt
+	err error
+	pos int64  // bytes of pages written
+	buf []byte // complete pages, followed by the entries of the current page
+}
+
+func (w *keyRunWriter) add(entry uint64) {
+	w.buf = binary.BigEndian.AppendUint64(w.buf, entry)
+	if w.run.entries++; w.run.entries%keyPageEntries == 0 {
+		if w.endPage(); len(w.buf) >= 32*keyPageLen {
+			w.flush()
+		}
+	}
+}
+
+func (w *keyRunWriter) endPage() {
+	entries := w.buf[len(w.buf)/keyPageLen*keyPageLen:]
+	w.buf = binary.BigEndian.AppendUint32(w.buf, w.run.pageSum((w.run.entries-1)/keyPageEntries, entries))
+}
+
+func (w *keyRunWriter) flush() {
+	if w.err == nil && len(w.buf) > 0 {
+		_, w.err = w.f.WriteAt(w.buf, keyRunHeaderLen+w.pos)
+	}
+	w.pos, w.buf = w.pos+int64(len(w.buf)), w.buf[:0]
+}
+
+func (w *keyRunWriter) finish(incarnation [16]byte) error {
+	if w.run.entries%keyPageEntries != 0 {
+		w.endPage()
+	}
+	if w.flush(); w.err == nil {
+		_, w.err = w.f.WriteAt(w.run.header(incarnation), 0)
+	}
+	return w.err
+}

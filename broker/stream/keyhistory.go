@@ -1,0 +1,231 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// matchWorkBytes limits the log bytes that one Read of a MatchingReader examines. A lookup or read counts as at
+	// least candidateReadBytes.
+	matchWorkBytes     = 1 << 20
+	candidateReadBytes = 16 << 10
+	// A backward scan examines windows of offsets that double in size between these limits.
+	minScanWindow = 256
+	maxScanWindow = 64 << 10
+)
+
+// FindKeys calls seglog.Log.FindKeys if r reads a log with a key index. Otherwise it returns the whole range to scan.
+func FindKeys(r Reader, q *seglog.KeyQuery, from, to uint64, backward bool) seglog.KeyRange {
+	if index, ok := r.(interface {
+		FindKeys(q *seglog.KeyQuery, from, to uint64, backward bool) seglog.KeyRange
+	}); ok {
+		return index.FindKeys(q, from, to, backward)
+	}
+	return seglog.KeyRange{From: from, To: to}
+}
+
+// MatchingReader returns a reader of the records of r that match q. Call Seek before the first Read. The frames of a
+// page need not be contiguous, and Page.Skipped is 0. Page.Next is the offset scanned up to. The work of a Read is
+// limited, so Next can advance without frames. A page can exceed maxBytes by one record. The reader implements Held.
+func MatchingReader(r Reader, q *seglog.KeyQuery) Reader { return &matchingReader{log: r, query: q} }
+
+type matchingReader struct {
+	log   Reader
+	query *seglog.KeyQuery
+	next  uint64
+	known seglog.KeyRange // result of the last lookup
+}
+
+func (m *matchingReader) Seek(offset uint64) { m.next = offset }
+
+func (m *matchingReader) Bind(ctx context.Context) {
+	if h, ok := m.log.(Held); ok {
+		h.Bind(ctx)
+	}
+}
+
+func (m *matchingReader) Release() {
+	if h, ok := m.log.(Held); ok {
+		h.Release()
+	}
+}
+
+func (m *matchingReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+	start := m.next
+	out := seglog.Page{First: start, Frames: buf[:0]}
+	var scratch []byte
+	if b, ok := pagePool.Get().(*[]byte); ok {
+		scratch = *b
+	}
+	defer func() {
+		if cap(scratch) > 0 && cap(scratch) <= maxPooledPageBytes {
+			pagePool.Put(&scratch)
+		}
+	}()
+	for work := 0; m.next < limit && work < matchWorkBytes && len(out.Frames) < max(maxBytes, 1); work += candidateReadBytes {
+		if !m.skipToCandidate(limit) {
+			continue
+		}
+		size := maxBytes
+		if m.known.Indexed && maxBytes <= largeFrameBytes {
+			size = min(size, candidateReadBytes)
+		}
+		at := m.next
+		m.log.Seek(at)
+		in, err := m.log.Read(limit, size, scratch)
+		if err == nil && len(in.Frames) > 0 {
+			scratch, work = in.Frames, work+len(in.Frames)
+			err = m.filter(&out, &in, maxBytes)
+		} else if err == nil {
+			m.next = max(at, in.Next)
+		}
+		if err != nil && m.next == start {
+			return seglog.Page{First: start, Next: start, Frames: buf[:0]}, err
+		}
+		if in.Need > 0 && out.Records == 0 {
+			out.Need = in.Need
+		}
+		if err != nil || in.Need > 0 || m.next == at { // the next Read reports an error again
+			break
+		}
+	}
+	out.Next = m.next
+	return out, nil
+}
+
+// skipToCandidate skips the records that the index excludes. It reports whether the record at m.next can match.
+func (m *matchingReader) skipToCandidate(limit uint64) bool {
+	if !m.known.Indexed || m.next < m.known.From || m.next >= m.known.To {
+		m.known = FindKeys(m.log, m.query, m.next, limit, false)
+	}
+	if !m.known.Indexed {
+		return true
+	}
+	i, _ := slices.BinarySearch(m.known.Candidates, m.next)
+	if i == len(m.known.Candidates) {
+		m.next = min(m.known.To, limit)
+		return false
+	}
+	m.next = min(m.known.Candidates[i], limit)
+	return m.next < limit
+}
+
+// filter adds the matching records of in to out until out is full, and advances m.next past the records it examined.
+func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
+	var run wire.Records // consecutive matches that end at m.next
+	for frames := in.Frames; len(frames) > 0; {
+		info, err := wire.PeekOffsetFrame(frames)
+		if err != nil {
+			return err
+		}
+		frame := frames[:info.Size]
+		if frames = frames[info.Size:]; !info.HasMetadata {
+			continue
+		}
+		batch, err := wire.FrameRecords(frame)
+		if err != nil {
+			return err
+		}
+		flush := func() {
+			if run.Count == 0 {
+				return
+			}
+			base := m.next - uint64(run.Count)
+			if out.Records++; out.Records == 1 {
+				out.First = base
+			}
+			out.Frames, out.Times = wire.AppendOffsetFrame(out.Frames, base, run), out.Times.Set(base, in.Times.At(info.Base))
+			run = wire.Records{Bytes: run.Bytes[:0], Meta: run.Meta[:0]}
+		}
+		attributes := batch.Meta.Reader(0)
+		var previous wire.Attributes
+		for i, payload := range batch.All() {
+			a, offset := attributes.Next(), info.Base+uint64(i)
+			if offset < m.next || !a.Keyed || !m.query.Match(a.Key) {
+				flush()
+				continue
+			}
+			if run.Size()+len(payload) > largeFrameBytes { // repeating keys must not push a frame over the size limit
+				flush()
+			}
+			stored := a
+			if run.Count > 0 && a.TimeMicros == previous.TimeMicros && string(a.Publisher) == string(previous.Publisher) {
+				stored.TimeMicros, stored.Publisher = 0, nil // both carry over from the previous record
+			}
+			run = wire.Records{Count: run.Count + 1, Bytes: wire.AppendRecord(run.Bytes, payload), Meta: run.Meta.Append(1, stored)}
+			previous, m.next = a, offset+1
+			if len(out.Frames)+wire.OffsetFrameOverhead+run.Size() >= maxBytes {
+				flush()
+				return nil
+			}
+		}
+		flush()
+	}
+	m.next = max(m.next, in.Next)
+	return nil
+}
+
+// OffsetOfLastMatches returns the offset of the nth last committed record that matches q, and n. If fewer records
+// match, it returns the offset of the oldest and their number. If none does, it returns the committed mark and 0.
+// Without an index it may scan the whole shard, so ctx should have a deadline.
+func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n int) (offset uint64, found int, err error) {
+	mark := s.Mark()
+	var log Reader
+	if history, ok := s.store.history(); ok && !s.store.isRemote() {
+		log = history.Reader(mark)
+	}
+	offset = mark
+	// search adds the newest matches in [from, to) to the result, and reports whether the range has any records.
+	search := func(from, to uint64) (hasRecords bool, _ error) {
+		var matches []uint64
+		for from < to {
+			records, next, err := s.read(ctx, ReadOptions{From: from, End: to, MaxRecords: 1024, MaxBytes: readPageBytes}, mark)
+			if trimmed, ok := errors.AsType[*CursorError](err); ok { // retention removed the offset during the search
+				from = max(trimmed.Available, from+1)
+				continue
+			}
+			if err != nil {
+				return false, err
+			}
+			for i := range records {
+				if r := &records[i]; r.Keyed && q.Match(r.Key) {
+					matches = append(matches, r.Offset)
+				}
+			}
+			from, hasRecords, matches = next, hasRecords || len(records) > 0, matches[max(len(matches)-(n-found), 0):]
+		}
+		if len(matches) > 0 {
+			offset, found = matches[0], found+len(matches)
+		}
+		return hasRecords, nil
+	}
+	for end, window := mark, uint64(minScanWindow); found < n; {
+		oldest := s.Oldest()
+		if oldest >= end {
+			break
+		}
+		r := FindKeys(log, q, oldest, end, true)
+		if !r.Indexed {
+			r.From = end - min(window, end-r.From)
+			hasRecords, err := search(r.From, end)
+			if err != nil {
+				return 0, 0, err
+			}
+			if window = min(2*window, 1<<62); hasRecords { // the window grows without limit only to cross a gap
+				window = min(window, maxScanWindow)
+			}
+		}
+		for i := len(r.Candidates) - 1; i >= 0 && found < n; i-- {
+			if _, err := search(r.Candidates[i], r.Candidates[i]+1); err != nil {
+				return 0, 0, err
+			}
+		}
+		end = r.From
+	}
+	return offset, found, nil
+}
