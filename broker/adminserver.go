@@ -53,6 +53,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords
 	if b.cfg.Relay == nil {
 		cfg.ConsumerGroups = api
+		cfg.GroupManager = adminapi.Groups{Streams: api, Send: b.groupRequest}
 		cfg.Backups = adminapi.Backups{Streams: api}
 	}
 	if b.member != nil {

@@ -53,12 +53,14 @@ type Broker struct {
 	env        *backend.Env
 	streams    *registry.Registry
 	api        adminapi.Streams
-	wal        *wal.Log // nil without a data directory, and on a relay
-	journals   *local.Journals
-	databases  *pglog.Databases
-	engine     *egress.Engine
-	server     *server.Server
-	nodeInfo   *nodeinfo.Collector
+	// groupServer is server, for the admin API, which starts first.
+	groupServer atomic.Pointer[server.Server]
+	wal         *wal.Log // nil without a data directory, and on a relay
+	journals    *local.Journals
+	databases   *pglog.Databases
+	engine      *egress.Engine
+	server      *server.Server
+	nodeInfo    *nodeinfo.Collector
 
 	capabilities      *capability.Gate   // decides which data formats may be written; nil on a relay
 	upgrades          admin.Upgrades     // serves the admin API's format version requests; nil on a relay

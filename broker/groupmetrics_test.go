@@ -18,11 +18,13 @@ func consumerGroups(t *testing.T, w *metricsTracker) {
 		t.Fatalf("poll: %d records, %v", len(claimed), err)
 	}
 	testkit.Must(t, g.DeadLetter(n.ctx(), claimed[0]))
+	_, err = c.Trim(n.ctx(), client.Stream{Namespace: "default", Name: "jobs"}, client.Trim{Before: 4})
+	testkit.Must(t, err)
 	got := map[string]float64{}
 	for series, v := range n.scrape() {
 		got[nameOf(series)] += v
 	}
-	for name, want := range map[string]float64{"lag_records": 4, "in_flight_records": 2, "dead_letters": 1} {
+	for name, want := range map[string]float64{"lag_records": 3, "lost_records_total": 1, "in_flight_records": 2, "dead_letters": 1} {
 		if v := got["felix_consumer_group_"+name]; v != want {
 			t.Errorf("%s is %v, want %v", name, v, want)
 		}

@@ -67,7 +67,7 @@ func newClusterTestServer(t *testing.T) (*testServer, *fakeCluster) {
 	}}
 	return newTestServer(t, func(c *Config) {
 		c.Cluster, c.Consistency, c.Backups, c.Upgrades = f, f, echoBackups{}, &fakeUpgrades{}
-		c.Placement = f
+		c.Placement, c.GroupManager = f, fakeGroups{}
 	}), f
 }
 

@@ -35,6 +35,7 @@ type ConsumerGroup struct {
 	Lag         uint64               `json:"lag"`
 	InFlight    uint64               `json:"in_flight"`
 	DeadLetters uint64               `json:"dead_letters"`
+	Lost        uint64               `json:"lost,omitempty"`
 	Shards      []ConsumerGroupShard `json:"shards"`
 }
 
@@ -49,6 +50,8 @@ type ConsumerGroupShard struct {
 	Lag         uint64 `json:"lag"`
 	InFlight    uint64 `json:"in_flight"`
 	DeadLetters uint64 `json:"dead_letters"`
+	// Lost counts the records that retention or a trim removed before the group finished them.
+	Lost uint64 `json:"lost,omitempty"`
 }
 
 func (s *Server) listConsumerGroups(w http.ResponseWriter, r *http.Request, p Principal) (err error) {
@@ -74,6 +77,7 @@ func (s *Server) listConsumerGroups(w http.ResponseWriter, r *http.Request, p Pr
 		g := &list.Groups[i]
 		for _, k := range g.Shards {
 			g.Lag, g.InFlight, g.DeadLetters = g.Lag+k.Lag, g.InFlight+k.InFlight, g.DeadLetters+k.DeadLetters
+			g.Lost += k.Lost
 		}
 		list.Lag += g.Lag
 	}

@@ -84,6 +84,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Stream](), reflect.TypeFor[StreamList](), reflect.TypeFor[SubscriptionList](),
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](), reflect.TypeFor[FormatVersions](),
 	reflect.TypeFor[Rebalance](), reflect.TypeFor[PinRequest](),
+	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](),
 }
 
 func readOpenAPI(t *testing.T) openAPI {

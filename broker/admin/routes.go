@@ -60,6 +60,7 @@ func (s *Server) apiRoutes(mux router) {
 		http.MethodDelete: s.authenticated(s.endClusterSubscription),
 	}))
 	s.backupRoutes(mux)
+	s.groupRoutes(mux)
 	s.cacheRoutes(mux)
 	s.clusterRoutes(mux)
 }

@@ -34,6 +34,8 @@ type Config struct {
 	ClusterSubscriptions ClusterSubscriptions
 	// ConsumerGroups is nil on a relay, which lists no groups.
 	ConsumerGroups ConsumerGroups
+	// GroupManager is nil on a relay.
+	GroupManager GroupManager
 	// HealthOnly serves only /healthz, /readyz and /metrics, for a port that probes reach without TLS.
 	HealthOnly bool
 	// Console serves the files under /ui/, without authentication. Optional.

@@ -16,6 +16,7 @@ type ConsumerGroupState struct {
 	Stream, Group              string
 	Shard                      int
 	Lag, InFlight, DeadLetters uint64
+	Lost                       uint64
 }
 
 var consumerGroupDescs = [...]*prometheus.Desc{
@@ -23,6 +24,9 @@ var consumerGroupDescs = [...]*prometheus.Desc{
 	newDesc("felix_consumer_group_in_flight_records", "Records that are claimed by a consumer or delayed for a retry.", "stream", "group", "shard"),
 	newDesc("felix_consumer_group_dead_letters", "Dead letters of a consumer group.", "stream", "group", "shard"),
 }
+
+var consumerGroupLostDesc = newDesc("felix_consumer_group_lost_records_total",
+	"Records that retention or a trim removed before a consumer group finished them.", "stream", "group", "shard")
 
 // CollectConsumerGroups exports the states that the callback returns at each scrape. The callback must not block.
 func (m *Metrics) CollectConsumerGroups(read func() []ConsumerGroupState) error {
@@ -35,6 +39,7 @@ func (*consumerGroupCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range consumerGroupDescs {
 		ch <- d
 	}
+	ch <- consumerGroupLostDesc
 }
 
 func (c *consumerGroupCollector) Collect(ch chan<- prometheus.Metric) {
@@ -46,5 +51,6 @@ func (c *consumerGroupCollector) Collect(ch chan<- prometheus.Metric) {
 		for i, v := range [...]uint64{g.Lag, g.InFlight, g.DeadLetters} {
 			ch <- constMetric(consumerGroupDescs[i], prometheus.GaugeValue, float64(v), []string{g.Stream, g.Group, strconv.Itoa(g.Shard)})
 		}
+		ch <- constMetric(consumerGroupLostDesc, prometheus.CounterValue, float64(g.Lost), []string{g.Stream, g.Group, strconv.Itoa(g.Shard)})
 	}
 }

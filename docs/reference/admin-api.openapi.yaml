@@ -502,6 +502,123 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ConsumerGroupList'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/groups/{group}:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: group
+        in: path
+        required: true
+        description: Consumer group name.
+        schema: {type: string}
+        example: billing
+    get:
+      operationId: getGroupSettings
+      summary: Get a consumer group's settings
+      responses:
+        '200':
+          description: The settings in effect.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupSettings'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: applyGroup
+      summary: Create a consumer group or replace its settings
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/GroupConfig'}
+            example: {max_attempts: 20, backoff: 2s, ordered: true}
+      responses:
+        '200':
+          description: The settings in effect. Unset fields have returned to their defaults.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupSettings'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: updateGroup
+      summary: Change the given settings of an existing consumer group
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/GroupConfig'}
+            example: {max_attempts: 20, backoff: 2s, ordered: true}
+      responses:
+        '200':
+          description: The settings in effect.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupSettings'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/groups/{group}/dead-letters:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: group
+        in: path
+        required: true
+        description: Consumer group name.
+        schema: {type: string}
+        example: billing
+    get:
+      operationId: listDeadLetters
+      summary: List one shard's dead letters
+      parameters:
+        - name: shard
+          in: query
+          description: Shard number. Defaults to 0.
+          schema: {type: integer, format: uint32}
+        - name: from
+          in: query
+          description: Lowest offset to list.
+          schema: {type: integer, format: uint64}
+        - name: limit
+          in: query
+          description: Size of the page. Defaults to 100, and is capped at 1000.
+          schema: {type: integer, format: uint32}
+      responses:
+        '200':
+          description: A page in offset order.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DeadLetterList'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/subscriptions:
     get:
       operationId: listSubscriptions
@@ -1402,6 +1519,10 @@ components:
           description: Number of dead letters.
           type: integer
           format: uint64
+        lost:
+          description: Records that retention or a trim removed before the group finished them.
+          type: integer
+          format: uint64
         shards:
           description: A shard that the group has not polled counts from its oldest record.
           type: array
@@ -1437,6 +1558,96 @@ components:
           description: Number of dead letters.
           type: integer
           format: uint64
+        lost:
+          description: Records that retention or a trim removed before the group finished them.
+          type: integer
+          format: uint64
+    GroupConfig:
+      description: Requested settings of a consumer group.
+      type: object
+      properties:
+        max_attempts:
+          description: Failed attempts after which a record becomes a dead letter. Defaults to 15.
+          type: integer
+          format: uint32
+        backoff:
+          description: Delay after the first failure. It doubles with each failure. Defaults to 1s.
+          type: string
+          format: go-duration
+        max_backoff:
+          description: Limit of the delay. Defaults to 1m.
+          type: string
+          format: go-duration
+        visibility:
+          description: Length of a claim. Defaults to 30s.
+          type: string
+          format: go-duration
+        ordered:
+          description: Whether the records of one key are delivered one at a time, in offset order.
+          type: boolean
+        start:
+          description: Where a new group begins, `earliest` (the default) or `latest`.
+          type: string
+    GroupSettings:
+      description: Settings of a consumer group, including defaults.
+      type: object
+      properties:
+        max_attempts:
+          description: Failed attempts after which a record becomes a dead letter. Defaults to 15.
+          type: integer
+          format: uint32
+        backoff:
+          description: Delay after the first failure. It doubles with each failure. Defaults to 1s.
+          type: string
+          format: go-duration
+        max_backoff:
+          description: Limit of the delay. Defaults to 1m.
+          type: string
+          format: go-duration
+        visibility:
+          description: Length of a claim. Defaults to 30s.
+          type: string
+          format: go-duration
+        ordered:
+          description: Whether the records of one key are delivered one at a time, in offset order.
+          type: boolean
+        created:
+          description: Whether the request created the group.
+          type: boolean
+    DeadLetterList:
+      description: A page of one shard's dead letters.
+      type: object
+      properties:
+        dead_letters:
+          description: Dead letters in offset order.
+          type: array
+          items: {$ref: '#/components/schemas/DeadLetter'}
+        next:
+          description: The value of `from` for the next page. Omitted on the last page.
+          type: integer
+          format: uint64
+    DeadLetter:
+      description: A record that a consumer group gave up on.
+      type: object
+      properties:
+        offset:
+          description: Offset of the record.
+          type: integer
+          format: uint64
+        reason:
+          description: Why the record failed.
+          type: string
+        attempts:
+          description: Number of deliveries.
+          type: integer
+          format: uint32
+        time:
+          description: When the record became a dead letter. Omitted if an earlier release created it.
+          type: string
+          format: date-time
+        stored:
+          description: Whether the group has a copy of the record, which outlasts retention.
+          type: boolean
     SubscriptionList:
       description: A list of subscriptions on one broker or in a cluster.
       type: object

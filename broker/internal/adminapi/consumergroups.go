@@ -68,6 +68,7 @@ func reportShard(ctx context.Context, shard *stream.Shard, row admin.ConsumerGro
 	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row}
 	for name, i := range infos {
 		row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters = *i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters
+		row.Lost = i.Lost
 		report.Groups[name] = row
 	}
 	return report
@@ -182,7 +183,7 @@ func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
 			infos, _ := groups.ListRecent(k.Shard) // an error means that this is a follower or relay, which has no groups to report
 			for name, i := range infos {
 				out = append(out, metrics.ConsumerGroupState{
-					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
+					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters, Lost: i.Lost,
 				})
 			}
 		}

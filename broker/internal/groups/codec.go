@@ -152,6 +152,14 @@ func (d *decoder) summary() summary {
 	return summary{open: count(), waiting: count(), parked: count(), reserved: count(), uncopied: count(), due: d.uint64() - 1}
 }
 
+// peekPage returns the offset and flags of a stored page's first record.
+func peekPage(first uint64, b []byte) (uint64, flags) {
+	d := decoder{rest: b}
+	d.summary()
+	start, _, state := d.readAtMost(pageSpan), d.uint64(), d.uint64()
+	return first + start, flags(state >> (statusBits + 1))
+}
+
 // decodePage appends the records of a stored page to entries.
 func decodePage(entries []entry, first uint64, b []byte) ([]entry, error) {
 	d := decoder{rest: b}

@@ -137,6 +137,11 @@ func (g *group) skipTo(offset uint64) {
 
 // cursor returns the offset below which all records are finished, except redriven ones.
 func (g *group) cursor() uint64 {
+	if len(g.pages) > 0 && !g.pages[0].decoded {
+		if offset, f := peekPage(g.pages[0].first, g.pages[0].stored); f&redriven == 0 {
+			return offset
+		}
+	}
 	for e := range g.entries(func(s *summary) bool { return s.uncopied > 0 }) {
 		if !e.has(redriven) {
 			return e.offset

@@ -16,9 +16,10 @@ func newShardView(shard *stream.Shard, view shardstate.View, now time.Time) shar
 	return shardView{
 		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next,
 		between: func(from, to uint64) uint64 {
-			// Shard.Between excludes the newest trim's control records only if they end the range.
-			if run, ok := view.Get(shardstate.TableShard, shardstate.KeyControlRun); ok && from < run.Version && run.Version < to {
-				return shard.Between(from, run.Version) + shard.Between(run.Version, to)
+			// Exclude the control records that end with the newest trim. The state does not list earlier ones.
+			if run, ok := view.Get(shardstate.TableShard, shardstate.KeyControlRun); ok && from < run.Version && from < to {
+				first := max(from, min(view.RewindControl(run.Version), to))
+				return shard.Between(from, first) + shard.Between(min(run.Version, to), to)
 			}
 			return shard.Between(from, to)
 		},

@@ -140,6 +140,9 @@ func (c *Call) releaseClaims(m *wire.GroupRecords) {
 
 // reserveBytes adds n bytes to the call's share of the request budgets, without waiting.
 func (c *Call) reserveBytes(n int64) error {
+	if c.session == nil { // see GroupRequest
+		return nil
+	}
 	if !acquireAll(c.session.inFlightBudgets(), n, nil) {
 		return c.svc.Overloaded("request_queue_full", "too many polls are in flight")
 	}

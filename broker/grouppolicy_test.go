@@ -1,0 +1,93 @@
+package broker_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestGroupPolicyAndDeadLettersSurviveFailover(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c := t.Context(), simcluster.Start(t, 3)
+		members := c.Members()
+		createStream(t, members[0], admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 3})
+		publishNumbers(t, members[0].Client(), "s", 0, 2)
+		testkit.Retry(t, "the group is created", 20*time.Millisecond, func(ctx context.Context) error {
+			_, err := members[1].Admin().ApplyGroup(ctx, named("s"), "g", admin.GroupConfig{GroupPolicy: admin.GroupPolicy{MaxAttempts: 1}})
+			return err
+		})
+		g := c.AddRelay("relay", members).Start().Client().Group(streamOf("s"), "g")
+		testkit.Must(t, g.Nack(ctx, pollFor(t, g, 0)[0], 0))
+		groups, err := members[0].Admin().ConsumerGroups(ctx, admin.ConsumerGroupQuery{})
+		testkit.Must(t, err)
+		c.Node(groups.Groups[0].Shards[0].Broker).Kill()
+		for _, m := range members {
+			if !m.Running() {
+				continue
+			}
+			var list admin.DeadLetterList
+			testkit.Retry(t, "the new leader lists dead letters", 100*time.Millisecond, func(ctx context.Context) (err error) {
+				list, err = m.Admin().DeadLetters(ctx, named("s"), "g", admin.DeadLetterQuery{})
+				return err
+			})
+			settings, err := m.Admin().GroupSettings(ctx, named("s"), "g")
+			if err != nil || settings.MaxAttempts != 1 || len(list.DeadLetters) != 1 || !list.DeadLetters[0].Stored || list.DeadLetters[0].Reason == "" {
+				t.Errorf("%s: %+v, %+v, %v", m.Name, list, settings, err)
+			}
+		}
+	})
+}
+
+func TestOrderedGroupKeepsKeyOrderAcrossAddedShards(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const keys = 20
+		ctx, n := t.Context(), simcluster.Start(t, 3).Members()[0]
+		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
+		publish := func(round string) {
+			c := n.Client()
+			for key := range keys {
+				_, err := c.Publish(ctx, streamOf("s"), client.Message{Key: fmt.Append(nil, key), Payload: []byte(round)})
+				testkit.Must(t, err)
+			}
+		}
+		publish("first")
+		testkit.Retry(t, "the group is created", 20*time.Millisecond, func(ctx context.Context) error {
+			_, err := n.Admin().ApplyGroup(ctx, named("s"), "g", admin.GroupConfig{Ordered: new(true)})
+			return err
+		})
+		_, err := n.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		time.Sleep(time.Second)
+		publish("second")
+
+		g := n.Client().Group(streamOf("s"), "g")
+		poll := func(shard uint32) []client.Delivery {
+			got, err := g.Poll(ctx, shard, client.PollOptions{MaxRecords: 100, Visibility: time.Hour, Wait: wire.MaxWait})
+			testkit.Must(t, err)
+			return got
+		}
+		first := poll(0)
+		if early := poll(1); len(first) != keys || len(early) > 0 {
+			t.Fatalf("%d records from shard 0 and %d from the added shard", len(first), len(early))
+		}
+		for _, d := range first {
+			testkit.Must(t, g.Ack(ctx, d))
+		}
+		stayed := poll(0)
+		for _, d := range stayed {
+			testkit.Must(t, g.Ack(ctx, d))
+		}
+		if moved := poll(1); len(moved) == 0 || len(stayed)+len(moved) != keys {
+			t.Errorf("%d keys stayed and %d moved", len(stayed), len(moved))
+		}
+	})
+}
