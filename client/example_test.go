@@ -135,7 +135,7 @@ func ExampleClient_Consume() {
 	}
 }
 
-// Acquire a lease that expires after a minute.
+// Let one worker start a job per minute. For a lock that is renewed and released, see docs/guides/caches.md#locks.
 func ExampleCache_PutIfAbsent() {
 	var c *client.Client // from Dial
 	leases := c.Cache("default", "leases")

@@ -1,6 +1,7 @@
 package house
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"unicode"
@@ -11,10 +12,12 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// page holds the link destinations and heading anchors of a Markdown file.
+// page holds the link destinations, heading anchors and Go blocks of a Markdown file.
 type page struct {
 	links   []string
 	anchors map[string]bool
+	// snippets omits the blocks that are marked for test/newcomer, which runs them.
+	snippets [][]codeLine
 }
 
 func parsePage(source []byte) page {
@@ -26,6 +29,10 @@ func parsePage(source []byte) page {
 			p.links = append(p.links, string(n.Destination))
 		case *ast.Image:
 			p.links = append(p.links, string(n.Destination))
+		case *ast.FencedCodeBlock:
+			if snippet := goSnippet(n, source); len(snippet) > 0 {
+				p.snippets = append(p.snippets, snippet)
+			}
 		case *ast.Heading:
 			base := slug(n, source)
 			anchor := base
@@ -36,6 +43,17 @@ func parsePage(source []byte) page {
 		}
 	})
 	return p
+}
+
+// goSnippet returns the lines of a block, or nil if the block is not Go or is marked for test/newcomer.
+func goSnippet(block *ast.FencedCodeBlock, source []byte) []codeLine {
+	if language := strings.ToLower(string(block.Language(source))); language != "go" && language != "golang" || block.Lines().Len() == 0 {
+		return nil
+	}
+	if marker, ok := block.PreviousSibling().(*ast.HTMLBlock); ok && bytes.HasPrefix(marker.Lines().Value(source), []byte("<!-- test: ")) {
+		return nil
+	}
+	return codeLines(string(block.Lines().Value(source)), 1+bytes.Count(source[:block.Lines().At(0).Start], []byte("\n")))
 }
 
 func walk(n ast.Node, visit func(ast.Node)) {
