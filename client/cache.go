@@ -102,25 +102,6 @@ func (c *Cache) writeIf(ctx context.Context, request wire.ShardRequest) (uint64,
 	return deref(m.Version), nil
 }
 
-// Add adds delta to a counter and returns the sum. Counters start at 0 and are separate from the cache's keys.
-func (c *Cache) Add(ctx context.Context, counter string, delta int64) (int64, error) {
-	sum, _, err := c.counterCall(ctx, &wire.CounterAdd{CacheRef: c.ref, Key: counter, Delta: delta})
-	return sum, err
-}
-
-// Counter returns a counter's value. found is false if nothing was ever added.
-func (c *Cache) Counter(ctx context.Context, counter string) (value int64, found bool, err error) {
-	return c.counterCall(ctx, &wire.CounterGet{CacheRef: c.ref, Key: counter})
-}
-
-func (c *Cache) counterCall(ctx context.Context, request wire.ShardRequest) (int64, bool, error) {
-	m, err := cacheCall[*wire.CounterValue](ctx, c, request)
-	if err != nil || m.Value == nil {
-		return 0, false, err
-	}
-	return *m.Value, true, nil
-}
-
 var errCacheKey = &Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: "the key is not valid UTF-8"}
 
 func cacheCall[R wire.Message](ctx context.Context, c *Cache, request wire.ShardRequest) (response R, err error) {

@@ -34,6 +34,9 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 	if refused, ok := m.(*wire.PublishRefused); ok && refused.Reason.Kind == wire.RefusedOffsetMismatch {
 		return response, &OffsetMismatchError{Next: refused.Reason.Expected}
 	}
+	if conflict, ok := m.(*wire.CommitConflict); ok {
+		return response, &StateConflictError{Key: conflict.Key, Exists: conflict.Version != nil, Version: deref(conflict.Version)}
+	}
 	return response, unexpectedResponse(request.MessageType(), m)
 }
 

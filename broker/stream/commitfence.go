@@ -13,7 +13,7 @@ import (
 // commit increments inFlight before it reads required, and FenceCommits sets required before it reads inFlight.
 // Therefore either the commit sees the fence, or FenceCommits sees the commit.
 type commitFence struct {
-	inFlight atomic.Int64 // number of running commits that change state
+	inFlight atomic.Int64 // number of running commits that change state or have conditions on it
 	required atomic.Pointer[requiredShards]
 }
 

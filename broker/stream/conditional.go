@@ -23,7 +23,7 @@ func (e *OffsetMismatchError) Error() string {
 type ConditionalPublish struct {
 	Records  wire.Records
 	Expected uint64
-	// Key, which may be nil, and Publisher are stored with records that have no metadata of their own.
+	// Key, which may be nil, is stored with records that have no metadata of their own. Publisher is stored with all.
 	Key       []byte
 	Publisher string
 }
@@ -34,7 +34,8 @@ func (s *Shard) PublishIf(ctx context.Context, p ConditionalPublish) (uint64, er
 	if p.Records.Count == 0 {
 		return 0, invalidRequest("", "a conditional publish needs at least one record")
 	}
-	return s.writeIf(ctx, publishIfMachine, conditionalWrite{expected: &p.Expected, records: withOrigin(p.Records, p.Key, p.Publisher)})
+	records := withOrigin(p.Records, wire.Attributes{Key: p.Key}, p.Publisher)
+	return s.writeIf(ctx, publishIfMachine, conditionalWrite{expected: &p.Expected, records: records})
 }
 
 var publishIfMachine = registerConditional(shardstate.MachinePublishIf, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
@@ -44,9 +45,14 @@ var publishIfMachine = registerConditional(shardstate.MachinePublishIf, func(tx 
 	return tx.SetRecords(w.records), nil
 })
 
-func withOrigin(r wire.Records, key []byte, publisher string) wire.Records {
-	if len(r.Meta) == 0 && (key != nil || publisher != "") {
-		r.Meta = r.Meta.Append(r.Count, wire.Attributes{Keyed: key != nil, Key: key, Publisher: []byte(publisher)})
+// withOrigin adds the publisher to r's metadata. If r has no metadata, it also adds the key and headers of a.
+func withOrigin(r wire.Records, a wire.Attributes, publisher string) wire.Records {
+	switch {
+	case len(r.Meta) == 0 && (a.Key != nil || len(a.Headers) > 0 || publisher != ""):
+		a.Keyed, a.Publisher = a.Key != nil, []byte(publisher)
+		r.Meta = r.Meta.Append(r.Count, a)
+	case publisher != "":
+		r.Meta = append(wire.Metadata(nil).Append(0, wire.Attributes{Publisher: []byte(publisher)}), r.Meta...)
 	}
 	return r
 }
@@ -75,6 +81,12 @@ func (w *conditionalWrite) encode() []byte {
 	}
 	binary.BigEndian.PutUint32(b[9:], w.records.Count)
 	return w.records.AppendRegion(shardstate.AppendField(b, w.payload))
+}
+
+// payloadOf returns the payload of an encoded conditionalWrite, or nil if the command is truncated.
+func payloadOf(command []byte) []byte {
+	payload, _, _ := shardstate.CutField(command[min(conditionalHeaderBytes, len(command)):])
+	return payload
 }
 
 func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, conditionalWrite) (any, error)) shardstate.MachineID {

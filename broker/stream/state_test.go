@@ -83,9 +83,11 @@ func TestExecuteAllReportsEachCommandOnceAtItsDeadline(t *testing.T) {
 }
 
 func FuzzConditionalCommands(f *testing.F) {
-	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), nil, "p"), payload: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
+	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), wire.Attributes{}, "p"), payload: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
+	conditions, _ := encodeConditions([]StateCondition{{Key: "k", Absent: true}, {Key: "j", Version: 1}})
+	f.Add((&conditionalWrite{records: wire.RecordsOf(nil), payload: shardstate.AppendField(nil, conditions)}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, machine := range []shardstate.MachineID{commitMachine, publishIfMachine, trimMachine} {
+		for _, machine := range []shardstate.MachineID{commitMachine, commitIfMachine, publishIfMachine, trimMachine} {
 			batch := new(shardstate.State).Begin()
 			out := batch.Run(shardstate.Command{Machine: machine, Appends: true, Data: data}, shardstate.Input{})
 			_, err := wire.ParseRegion(out.Records.Count, out.Records.AppendRegion(nil), len(out.Records.Meta) > 0)

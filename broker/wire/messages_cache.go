@@ -165,10 +165,12 @@ func (*CounterGet) MessageType() string { return "counter_get" }
 // Target implements ShardRequest.
 func (m *CounterGet) Target() Target { return m.readTarget(m.Key) }
 
-// CounterValue is the response to CounterAdd and CounterGet. Value is nil if nothing was ever added to the counter.
+// CounterValue is the response to a request for one counter. Value is nil if the counter does not exist.
+// ExpiresAtMillis requires FeatureHiCacheLog or FeatureHiCounterRemoval.
 type CounterValue struct {
-	Value     *int64 `json:"value,omitempty"`
-	RequestID uint64 `json:"request_id"`
+	Value           *int64 `json:"value,omitempty"`
+	ExpiresAtMillis uint64 `json:"expires_at_millis,omitempty"`
+	RequestID       uint64 `json:"request_id"`
 }
 
 // MessageType returns "counter_value".

@@ -1,6 +1,12 @@
 package wire
 
+// FeatureHiCommitIf enables CommitIf, and Records.Meta in a multiplexed PublishIf. It is an extension to the base
+// protocol.
+const FeatureHiCommitIf FeaturesHi = 0x0000_4000
+
 var _ = register(
+	func() Message { return new(CommitIf) },
+	func() Message { return new(CommitConflict) },
 	func() Message { return new(Commit) },
 	func() Message { return new(CommitOK) },
 	func() Message { return new(StateGet) },
@@ -57,7 +63,46 @@ func (m *Commit) withDefaults() Message {
 	return &c
 }
 
-// CommitOK is the response to Commit. Offset is the offset of the event.
+// StateCondition requires a key of a shard's state to have a version, or to be absent. Exactly one of Version and
+// Absent must be set.
+type StateCondition struct {
+	Key     string  `json:"key"`
+	Version *uint64 `json:"version,omitempty"`
+	Absent  bool    `json:"absent,omitempty"`
+}
+
+// CommitIf is a Commit with conditions, a record key or headers. It has its own message type, because an earlier
+// broker or relay would ignore additional fields of Commit. It requires FeatureHiCommitIf.
+type CommitIf struct {
+	Commit
+
+	Conditions []StateCondition `json:"conditions,omitempty"`
+	// Key, if it is not nil, is stored with the event instead of EntityKey.
+	Key     []byte  `json:"key,omitzero"`
+	Headers Headers `json:"headers,omitempty"`
+}
+
+// MessageType returns "commit_if".
+func (*CommitIf) MessageType() string { return "commit_if" }
+
+func (m *CommitIf) withDefaults() Message {
+	c := *m
+	c.EntityKey, c.Event = orEmpty(c.EntityKey), orEmpty(c.Event)
+	return &c
+}
+
+// CommitConflict is the response to a CommitIf whose condition on Key did not hold. Nothing was written.
+type CommitConflict struct {
+	RequestID uint64 `json:"request_id"`
+	Key       string `json:"key"`
+	// Version is the key's current version, or nil if the key is absent.
+	Version *uint64 `json:"version,omitempty"`
+}
+
+// MessageType returns "commit_conflict".
+func (*CommitConflict) MessageType() string { return "commit_conflict" }
+
+// CommitOK is the response to Commit and CommitIf. Offset is the offset of the event.
 type CommitOK struct {
 	RequestID uint64 `json:"request_id"`
 	Offset    uint64 `json:"offset"`

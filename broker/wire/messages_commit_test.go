@@ -9,6 +9,12 @@ var _ = examples(
 		StreamRef: ledger, EntityKey: []byte("e"), Event: []byte("x"), ExpectedOffset: new(uint64(0)), Shard: new(uint32(0)),
 		Changes: []StateChange{{Op: StatePut, Key: "k", Value: []byte{}}, {Op: StateDelete, Key: "j"}},
 	},
+	&CommitIf{
+		Commit:     Commit{StreamRef: ledger, EntityKey: []byte("e"), Event: []byte("x")},
+		Conditions: []StateCondition{{Key: "k", Version: new(uint64(0))}, {Key: "j", Absent: true}},
+		Key:        []byte{}, Headers: Headers(nil).Append("h", []byte("v")),
+	},
+	&CommitConflict{Key: "k", Version: new(uint64(0))},
 	&CommitOK{RequestID: 1, Offset: bigID},
 	&StateGet{StreamRef: ledger, EntityKey: []byte("e"), Key: "k"},
 	&StateValue{Value: []byte{}, Version: new(uint64(0)), AsOf: new(uint64(0))},

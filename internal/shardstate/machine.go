@@ -16,6 +16,7 @@ const (
 	MachineTrim      MachineID = 4
 	MachineGroups    MachineID = 5
 	MachineCache     MachineID = 6
+	MachineCommitIf  MachineID = 9
 
 	MachineGroupPatch MachineID = 24
 

@@ -26,8 +26,9 @@ const (
 	// TableMessageIDs and TableMessageIDAges store offsets of the shard's records as their entries' versions.
 	TableMessageIDs    Table = 8
 	TableMessageIDAges Table = 9
+	TableCounterExpiry Table = 10
 	// Tables is the number of tables.
-	Tables Table = 10
+	Tables Table = 11
 )
 
 // The keys of the entries in TableShard.
@@ -46,7 +47,10 @@ func (t Table) String() string {
 	if t >= Tables {
 		return fmt.Sprintf("table %d", uint8(t))
 	}
-	return [Tables]string{"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters", "message_ids", "message_id_ages"}[t]
+	return [Tables]string{
+		"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters", "message_ids", "message_id_ages",
+		"counter_expiry",
+	}[t]
 }
 
 // Size limits. A command that exceeds one fails with ErrLimit. Replicas must agree on the limits, so they are part of

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -30,5 +31,27 @@ func TestPutAndWatch(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(out.String(), "put user/1 online\nready") {
 			t.Errorf("printed %q: %v", out, err)
 		}
+	})
+}
+
+func TestRateLimit(t *testing.T) {
+	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
+		sessions := node.Client().Cache("default", "sessions")
+		admit := func(user string) error {
+			requests, err := sessions.AddWithTTL(ctx, "requests/"+user, 1, time.Minute)
+			if err == nil && requests.Value > 100 {
+				return fmt.Errorf("too many requests; retry at %s", requests.ExpiresAt)
+			}
+			return err
+		}
+		for range 100 {
+			testkit.Must(t, admit("a"))
+		}
+		time.Sleep(40 * time.Second)
+		if admit("a") == nil {
+			t.Error("request 101 was admitted")
+		}
+		time.Sleep(20 * time.Second)
+		testkit.Must(t, admit("a"))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -33,18 +34,34 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 	if err != nil {
 		return admin.ImportResult{}, err
 	}
-	if err := a.Capabilities.Require(capability.ShardState); err != nil {
+	if err := a.requireStateFormats(entries); err != nil {
 		return admin.ImportResult{}, adminError(err)
-	}
-	if disabled := a.Capabilities.Require(capability.MessageIDs); disabled != nil {
-		changes, _ := shardstate.ParseChanges(entries) // the shard rejects malformed entries
-		if slices.ContainsFunc(changes, shardstate.Change.IsMessageID) {
-			return admin.ImportResult{}, adminError(disabled)
-		}
 	}
 	req.Records = entries
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
+}
+
+// requireStateFormats returns an error unless the deployment may store each of the encoded entries.
+func (a Backups) requireStateFormats(entries []byte) error {
+	if err := a.Capabilities.Require(capability.ShardState); err != nil {
+		return err
+	}
+	for _, format := range []struct {
+		capability capability.Capability
+		uses       func(shardstate.Change) bool
+	}{
+		{capability.MessageIDs, shardstate.Change.IsMessageID},
+		{capability.CounterRemoval, cache.ExpiresCounter},
+	} {
+		if disabled := a.Capabilities.Require(format.capability); disabled != nil {
+			changes, _ := shardstate.ParseChanges(entries) // the shard rejects malformed entries
+			if slices.ContainsFunc(changes, format.uses) {
+				return disabled
+			}
+		}
+	}
+	return nil
 }
 
 func readState(ctx context.Context, s *backend.Shard, cursor string) (logResponse, error) {

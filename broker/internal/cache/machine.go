@@ -1,9 +1,6 @@
 package cache
 
 import (
-	"encoding/binary"
-	"math"
-
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
@@ -21,10 +18,16 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 	now, before := uint64(max(tx.TimeMicros()/1000, 1)), tx.Size()
 	var result Result
 	switch c.op {
-	case Add:
-		result, err = addToCounter(tx, string(c.change.Key), int64(c.operand))
+	case Add, AddWithTTL:
+		result, err = addToCounter(tx, &c, now)
+	case SetCounterTTL: // exempt from the size limit, so that the counters of a full cache can be made to expire
+		return setCounterTTL(tx, &c, now), nil
+	case DeleteCounter:
+		result = deleteCounter(tx, string(c.change.Key), now)
+	case opExpireCounters:
+		removeExpired(tx, shardstate.TableCounterExpiry, now, func(tx *shardstate.Tx, name string) { tx.Delete(shardstate.TableCounters, name) })
 	case opExpire:
-		removeExpired(tx, now)
+		removeExpired(tx, shardstate.TableCacheExpiry, now, remove)
 	case Put:
 		result = put(tx, string(c.change.Key), &c, now)
 	default:
@@ -57,8 +60,8 @@ func writeIf(tx *shardstate.Tx, c *command, now uint64) Result {
 }
 
 func put(tx *shardstate.Tx, key string, c *command, now uint64) Result {
-	if ttl := c.change.ExpiresAtMillis; ttl != 0 {
-		c.change.ExpiresAtMillis = now + min(ttl-1, math.MaxInt64-now)
+	if deadline := c.deadline(now); deadline != 0 {
+		c.change.ExpiresAtMillis = deadline
 		c.record = wire.AppendCacheChange(make([]byte, 0, len(c.record)), c.change)
 	}
 	version := tx.Append(c.record)
@@ -83,23 +86,14 @@ func remove(tx *shardstate.Tx, key string) {
 	}
 }
 
-func removeExpired(tx *shardstate.Tx, now uint64) {
+// removeExpired deletes the due entries of an expiry index, and calls drop with the key of each.
+func removeExpired(tx *shardstate.Tx, index shardstate.Table, now uint64, drop func(*shardstate.Tx, string)) {
 	for range expireBatch {
-		indexed, ok := firstExpired(tx.State, now)
+		indexed, ok := firstExpired(tx.State, index, now)
 		if !ok {
 			return
 		}
-		tx.Delete(shardstate.TableCacheExpiry, indexed)
-		remove(tx, indexed[min(8, len(indexed)):])
+		tx.Delete(index, indexed)
+		drop(tx, indexed[min(8, len(indexed)):])
 	}
-}
-
-func addToCounter(tx *shardstate.Tx, key string, delta int64) (Result, error) {
-	old, _ := Counter(tx.State, key)
-	sum := old + delta
-	if (sum < old) != (delta < 0) {
-		return Result{}, rejectionError(wire.CodeInvalidRequest, wire.ReasonCounterOverflow, "adding %d would overflow the 64-bit counter", delta)
-	}
-	tx.Put(shardstate.TableCounters, key, binary.BigEndian.AppendUint64(nil, uint64(sum)), 0)
-	return Result{Applied: true, Sum: sum}, nil
 }

@@ -56,7 +56,7 @@ func TestStoredFormat(t *testing.T) {
 	put := Write{Op: PutIfAbsent, Key: "k", Value: []byte("v"), TTLMillis: new(uint64(24)), Operand: 5}.Command(1 << 16)
 	f.run(put)
 	stored, _ := f.state.Get(shardstate.TableCache, "k")
-	indexed, _ := firstExpired(f.state, 0)
+	indexed, _ := firstExpired(f.state, shardstate.TableCacheExpiry, 0)
 	f.run(Write{Op: Delete, Key: "k"}.Command(0))
 	const want = "02000000000000000500000000000100000100016b000000000000001976 000000000000040076 00000000000004006b " +
 		"[0100016b000000000000040076 0200016b0000000000000000]"
@@ -120,7 +120,7 @@ func TestCounterOverflow(t *testing.T) {
 }
 
 func FuzzCommand(f *testing.F) {
-	for op := Put; op <= opExpire; op++ {
+	for op := Put; op <= opExpireCounters; op++ {
 		f.Add(Write{Op: op, Key: "k", TTLMillis: new(uint64)}.Command(1 << 10).Data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -30,7 +30,7 @@ const (
 	unpinned = math.MaxUint64
 )
 
-// Manager expires keys, holds the snapshots of scans, and delays compaction for watches. The zero
+// Manager expires keys and counters, holds the snapshots of scans, and delays compaction for watches. The zero
 // value is ready to use.
 type Manager struct {
 	mu     sync.Mutex // guards the fields below and each shardReaders
@@ -104,7 +104,7 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 		case <-ticker.C:
 		}
 		for shard := range shards {
-			if r := m.maintain(shard); expiryDue(shard) && !r.expiring.Swap(true) {
+			if r := m.maintain(shard); dueExpiry(shard) != 0 && !r.expiring.Swap(true) {
 				expirations.Go(func() {
 					defer r.expiring.Store(false)
 					expireAll(ctx, shard)
@@ -145,18 +145,27 @@ func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
 	return r
 }
 
-func expiryDue(shard *stream.Shard) bool {
+// dueExpiry returns the operation that deletes a shard's expired keys or counters, or 0 if it has none to delete.
+func dueExpiry(shard *stream.Shard) Op {
 	view, err := shard.LocalState()
-	_, due := firstExpired(view.State, Now(shard))
-	return err == nil && due && shard.MayExpireKeys()
+	now := Now(shard)
+	key, keyDue := firstExpired(view.State, shardstate.TableCacheExpiry, now)
+	counter, counterDue := firstExpired(view.State, shardstate.TableCounterExpiry, now)
+	switch {
+	case err != nil || !keyDue && !counterDue || !shard.MayExpireKeys():
+		return 0
+	case counterDue && (!keyDue || counter < key):
+		return opExpireCounters
+	}
+	return opExpire
 }
 
-// expireAll deletes a shard's expired keys. It stops at an error, and the next tick retries.
+// expireAll deletes a shard's expired keys and counters. It stops at an error, and the next tick retries.
 func expireAll(ctx context.Context, shard *stream.Shard) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for ctx.Err() == nil && expiryDue(shard) {
-		if _, err := (Write{Op: opExpire}).Execute(ctx, shard, 0); err != nil {
+	for op := dueExpiry(shard); op != 0 && ctx.Err() == nil; op = dueExpiry(shard) {
+		if _, err := (Write{Op: op}).Execute(ctx, shard, 0); err != nil {
 			return
 		}
 	}

@@ -23,17 +23,10 @@ func Get(s *shardstate.State, key string, now uint64) (wire.CacheEvent, bool) {
 	return wire.CacheEvent{}, false
 }
 
-// Counter returns a counter's value and whether the counter exists.
-func Counter(s *shardstate.State, key string) (int64, bool) {
-	stored, ok := s.Get(shardstate.TableCounters, key)
-	n, _ := cutUint64(stored.Value)
-	return int64(n), ok
-}
-
 // Usage returns the number of keys and counters, and the bytes that count toward the cache's size limit.
 func Usage(s *shardstate.State) (keys int, bytes int64) {
 	return s.Len(shardstate.TableCache) + s.Len(shardstate.TableCounters),
-		s.Bytes(shardstate.TableCache) + s.Bytes(shardstate.TableCacheExpiry) + s.Bytes(shardstate.TableCounters)
+		s.Bytes(shardstate.TableCache) + s.Bytes(shardstate.TableCacheExpiry) + s.Bytes(shardstate.TableCounters) + s.Bytes(shardstate.TableCounterExpiry)
 }
 
 // cutUint64 splits off a big-endian uint64. It tolerates short input, because a restore can load arbitrary values.
@@ -55,9 +48,9 @@ func expiryKey(deadline uint64, key string) string {
 	return string(binary.BigEndian.AppendUint64(make([]byte, 0, 8), deadline)) + key
 }
 
-// firstExpired returns the first key of the expiry index and whether its deadline has passed.
-func firstExpired(s *shardstate.State, now uint64) (string, bool) {
-	for indexed := range s.From(shardstate.TableCacheExpiry, "") {
+// firstExpired returns the first key of an expiry index and whether its deadline has passed.
+func firstExpired(s *shardstate.State, index shardstate.Table, now uint64) (string, bool) {
+	for indexed := range s.From(index, "") {
 		return indexed, indexed < expiryKey(now+1, "")
 	}
 	return "", false

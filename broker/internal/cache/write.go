@@ -8,6 +8,7 @@ import (
 	"math"
 	"unicode/utf8"
 
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -16,7 +17,7 @@ import (
 // Op is the kind of a write. The values are part of the stored format.
 type Op uint8
 
-// The write operations. Only the Manager issues opExpire.
+// The write operations. Only the Manager issues opExpire and opExpireCounters.
 const (
 	Put Op = iota + 1
 	PutIfAbsent
@@ -25,7 +26,22 @@ const (
 	DeleteIfVersion
 	Add
 	opExpire
+	AddWithTTL
+	SetCounterTTL
+	DeleteCounter
+	opExpireCounters
 )
+
+// Requires returns the capability that must be enabled before the operation is submitted.
+func (op Op) Requires() capability.Capability {
+	if op > opExpire {
+		return capability.CounterRemoval
+	}
+	return capability.Base
+}
+
+// onCounters reports whether the operation changes counters. Such operations append no records.
+func (op Op) onCounters() bool { return op == Add || op > opExpire }
 
 // Write is a change to a key or a counter.
 type Write struct {
@@ -33,7 +49,7 @@ type Write struct {
 	Key       string
 	Value     []byte
 	TTLMillis *uint64 // nil if the value does not expire
-	// Operand is the expected version, or the delta of Add in two's complement.
+	// Operand is the expected version, or the delta of an addition in two's complement.
 	Operand uint64
 }
 
@@ -44,8 +60,10 @@ type Result struct {
 	Version *uint64
 	// Removed is the value that a delete removed, or nil.
 	Removed []byte
-	// Sum is the counter after Add.
+	// Sum is the counter's value after the write, or the value that DeleteCounter removed.
 	Sum int64
+	// ExpiresAtMillis is the counter's deadline after the write, or 0 if it has none.
+	ExpiresAtMillis uint64
 }
 
 // Validate returns an error if the key or the value exceeds its size limit, or if the key is not valid UTF-8.
@@ -83,7 +101,7 @@ func (w Write) Command(maxBytes int64) shardstate.Command {
 	}
 	b := append(make([]byte, 0, commandHeaderLen+wire.CacheChangeOverhead+len(w.Key)+len(w.Value)), byte(w.Op))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, w.Operand), uint64(maxBytes))
-	return shardstate.Command{Machine: machine, Appends: w.Op != Add, Data: wire.AppendCacheChange(b, change)}
+	return shardstate.Command{Machine: machine, Appends: !w.Op.onCounters(), Data: wire.AppendCacheChange(b, change)}
 }
 
 // command is a decoded Write.
@@ -95,10 +113,18 @@ type command struct {
 	record   []byte // the encoding of change
 }
 
+// deadline returns the time at which the command's TTL ends, or 0 if it has none.
+func (c *command) deadline(now uint64) uint64 {
+	if ttl := c.change.ExpiresAtMillis; ttl != 0 {
+		return now + min(ttl-1, math.MaxInt64-now)
+	}
+	return 0
+}
+
 var errMalformed = errors.New("cache: malformed command")
 
 func parseCommand(b []byte) (c command, err error) {
-	if len(b) < commandHeaderLen || Op(b[0]) < Put || Op(b[0]) > opExpire {
+	if len(b) < commandHeaderLen || Op(b[0]) < Put || Op(b[0]) > opExpireCounters {
 		return c, errMalformed
 	}
 	c = command{op: Op(b[0]), operand: binary.BigEndian.Uint64(b[1:]), maxBytes: int64(binary.BigEndian.Uint64(b[9:])), record: b[commandHeaderLen:]}

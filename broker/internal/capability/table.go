@@ -35,6 +35,8 @@ const (
 	RecordMetadata
 	Rebalancing
 	GroupPolicies
+	CommitConditions
+	CounterRemoval
 	MessageIDs
 	EventTags
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
@@ -45,21 +47,23 @@ var table = [...]struct {
 	name    string
 	version Version
 }{
-	Base:            {"streams", Baseline},
-	Proxy:           {"proxied subscriptions", 5},
-	PartialSegments: {"freeing part of a segment", 5},
-	Restore:         {"restoring a backup", 5},
-	ForcedRecovery:  {"forced recovery", 5},
-	CatalogJournal:  {"the catalog journal", 5},
-	Caches:          {"caches", 6},
-	Compression:     {"stream compression", 6},
-	ShardState:      {"consumer groups, commits and trims", 6},
-	RecordMetadata:  {"record keys, headers and publishers", 6},
-	Rebalancing:     {"rebalancing, pins and added groups", 7},
-	MessageIDs:      {"message IDs", 7},
-	EventTags:       {"incarnation tags in HTTP event ids", 7},
-	GroupPolicies:   {"retry policies, ordering and stored dead letters of consumer groups", 7},
-	Test:            {"the test capability", testVersion},
+	Base:             {"streams", Baseline},
+	Proxy:            {"proxied subscriptions", 5},
+	PartialSegments:  {"freeing part of a segment", 5},
+	Restore:          {"restoring a backup", 5},
+	ForcedRecovery:   {"forced recovery", 5},
+	CatalogJournal:   {"the catalog journal", 5},
+	Caches:           {"caches", 6},
+	Compression:      {"stream compression", 6},
+	ShardState:       {"consumer groups, commits and trims", 6},
+	RecordMetadata:   {"record keys, headers and publishers", 6},
+	Rebalancing:      {"rebalancing, pins and added groups", 7},
+	CommitConditions: {"commits with conditions on keys", 7},
+	CounterRemoval:   {"deleting and expiring counters", 7},
+	MessageIDs:       {"message IDs", 7},
+	EventTags:        {"incarnation tags in HTTP event ids", 7},
+	GroupPolicies:    {"retry policies, ordering and stored dead letters of consumer groups", 7},
+	Test:             {"the test capability", testVersion},
 }
 
 // Version returns the format version that enables the capability.

@@ -19,7 +19,6 @@ type cacheDirectory interface {
 
 var (
 	_ = handleCacheRead(0, cacheGet)
-	_ = handleCacheRead(wire.FeatureCounters, counterGet)
 
 	_ = handleCacheWrite(0, cachePut, cachePutResponse)
 	_ = handleCacheWrite(wire.FeatureCacheDelete, cacheDelete, cacheDeleteResponse)
@@ -28,9 +27,6 @@ var (
 	})
 	_ = handleCacheWrite(wire.FeatureCacheConditional, cacheDeleteIf, func(_ *Call, m *wire.CacheDeleteIf, r cache.Result) wire.Message {
 		return &wire.CacheConditionResult{Applied: r.Applied, Version: r.Version, RequestID: m.RequestID}
-	})
-	_ = handleCacheWrite(wire.FeatureCounters, counterAdd, func(_ *Call, m *wire.CounterAdd, r cache.Result) wire.Message {
-		return &wire.CounterValue{Value: new(r.Sum), RequestID: m.RequestID}
 	})
 
 	_ = handle(TypedHandler[*wire.CacheScan]{FeaturesHi: wire.FeatureHiCacheLog, Action: auth.CacheRead, responseBytes: 256 << 10, Serve: cacheScan})
@@ -71,6 +67,9 @@ func handleCacheWrite[M wire.ShardRequest](features wire.Features, write func(M)
 		},
 		ServeAll: func(ctx context.Context, calls []*Call, finish FinishFunc) {
 			maxBytes, err := calls[0].svc.cacheDirectory().CacheShardBytes(calls[0].Stream)
+			if err == nil { // the calls have one message type, and therefore need the same capability
+				err = calls[0].requireFinalized(write(As[M](calls[0].request)).Op.Requires())
+			}
 			if err != nil {
 				for _, c := range calls {
 					finish(c, nil, err)
@@ -97,14 +96,6 @@ func cacheGet(c *Call, m *wire.CacheGet, state *shardstate.State) wire.Message {
 	}
 	if c.Offer.FeaturesHi.Has(wire.FeatureHiCacheLog) {
 		response.ExpiresAtMillis = e.ExpiresAtMillis
-	}
-	return response
-}
-
-func counterGet(_ *Call, m *wire.CounterGet, state *shardstate.State) wire.Message {
-	response := &wire.CounterValue{RequestID: m.RequestID}
-	if n, found := cache.Counter(state, m.Key); found {
-		response.Value = &n
 	}
 	return response
 }
@@ -145,10 +136,6 @@ func cachePutIf(m *wire.CachePutIf) cache.Write {
 
 func cacheDeleteIf(m *wire.CacheDeleteIf) cache.Write {
 	return cache.Write{Op: cache.DeleteIfVersion, Key: m.Key, Operand: m.Version}
-}
-
-func counterAdd(m *wire.CounterAdd) cache.Write {
-	return cache.Write{Op: cache.Add, Key: m.Key, Operand: uint64(m.Delta)}
 }
 
 func cacheScan(ctx context.Context, c *Call, m *wire.CacheScan) (wire.Message, error) {

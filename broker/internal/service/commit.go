@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -15,6 +16,9 @@ import (
 var (
 	_ = handle(TypedHandler[*wire.Commit]{
 		Features: wire.FeatureAtomicCommit, Action: auth.StreamPublish, needsLog: true, validate: validateCommit, Serve: serveCommit,
+	})
+	_ = handle(TypedHandler[*wire.CommitIf]{
+		FeaturesHi: wire.FeatureHiCommitIf, Action: auth.StreamPublish, needsLog: true, validate: validateCommitIf, Serve: serveCommitIf,
 	})
 	_ = handle(TypedHandler[*wire.StateGet]{Action: auth.StreamSubscribe, needsLog: true, Serve: serveStateGet})
 	_ = handle(TypedHandler[*wire.PublishIf]{
@@ -42,12 +46,66 @@ func validateCommit(m *wire.Commit) error {
 	return validateRoutingKey(m.EntityKey)
 }
 
+func validateCommitIf(m *wire.CommitIf) error {
+	for i, c := range m.Conditions {
+		if c.Absent == (c.Version != nil) {
+			return Errorf(wire.CodeInvalidRequest, "condition %d must require either a version or that the key is absent", i)
+		}
+	}
+	if err := validateCommit(&m.Commit); err != nil {
+		return err
+	}
+	meta := wire.Metadata(nil).Append(1, wire.Attributes{Keyed: true, Key: m.Key, Headers: m.Headers})
+	return validateMetadata(wire.Records{Count: 1, Meta: meta})
+}
+
+// validateMetadata checks the keys and headers of a conditional write.
+func validateMetadata(r wire.Records) error {
+	switch err := r.CheckMetadata(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, wire.ErrMetadataLimit):
+		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
+	default:
+		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
+	}
+}
+
+// requireFinalized returns a feature_not_enabled error unless the deployment may write the feature's format.
+func (c *Call) requireFinalized(feature capability.Capability) error {
+	if err := c.svc.Capabilities.Require(feature); err != nil {
+		return &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: capability.Reason, Message: err.Error()}
+	}
+	return nil
+}
+
 func serveCommit(ctx context.Context, c *Call, m *wire.Commit) (wire.Message, error) {
+	return serveCommitIf(ctx, c, &wire.CommitIf{Commit: *m})
+}
+
+func serveCommitIf(ctx context.Context, c *Call, m *wire.CommitIf) (wire.Message, error) {
+	if len(m.Conditions) > 0 {
+		if err := c.requireFinalized(capability.CommitConditions); err != nil {
+			return nil, err
+		}
+	}
 	records := wire.RecordsOf(m.Event)
 	if e := c.svc.CheckRecords(records); e != nil {
 		return nil, e
 	}
-	commit := stream.Commit{Event: m.Event, Expected: m.ExpectedOffset, Key: m.EntityKey, Publisher: c.publisher(), Shards: uint32(len(c.Stream.Places()))}
+	commit := stream.Commit{
+		Event: m.Event, Expected: m.ExpectedOffset, Key: m.EntityKey, Headers: m.Headers, Publisher: c.publisher(), Shards: uint32(len(c.Stream.Places())),
+	}
+	if m.Key != nil {
+		commit.Key = m.Key
+	}
+	for _, condition := range m.Conditions {
+		required := stream.StateCondition{Key: condition.Key, Absent: condition.Absent}
+		if condition.Version != nil {
+			required.Version = *condition.Version
+		}
+		commit.Conditions = append(commit.Conditions, required)
+	}
 	for _, change := range m.Changes {
 		commit.Changes = append(commit.Changes, stream.StateChange{Key: change.Key, Value: change.Value, Delete: change.Op == wire.StateDelete})
 	}
@@ -73,7 +131,12 @@ func validatePublishIf(m *wire.PublishIf) error {
 		return Errorf(wire.CodeInvalidRequest, "%v", err)
 	}
 	if len(m.Records.Meta) > 0 {
-		return Errorf(wire.CodeInvalidRequest, "a conditional publish cannot carry record metadata")
+		if err := validateMetadata(m.Records); err != nil {
+			return err
+		}
+		if _, err := wire.ParseRegion(m.Records.Count, m.Records.AppendRegion(nil), true); err != nil {
+			return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
+		}
 	}
 	return validateRoutingKey(m.Key)
 }
@@ -112,6 +175,9 @@ func (c *Call) publisher() string {
 
 // conditionalFailure turns a failed condition into its response, and returns any other error unchanged.
 func conditionalFailure(id uint64, err error) (wire.Message, error) {
+	if conflict, ok := errors.AsType[*stream.StateConflictError](err); ok {
+		return &wire.CommitConflict{RequestID: id, Key: conflict.Key, Version: conflict.Version}, nil
+	}
 	mismatch, ok := errors.AsType[*stream.OffsetMismatchError](err)
 	if !ok {
 		return nil, err

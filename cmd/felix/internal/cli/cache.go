@@ -145,17 +145,22 @@ func (a *app) cacheDrop() *cobra.Command {
 
 func (a *app) cacheList() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list [CACHE]", Aliases: []string{"ls"}, Short: "List caches, or the keys of a cache",
-		Example: "  felix cache list\n  felix cache list sessions --prefix user/ -o json",
+		Use: "list [CACHE]", Aliases: []string{"ls"}, Short: "List caches, or the keys or counters of a cache",
+		Example: "  felix cache list\n  felix cache list sessions --prefix user/ -o json\n  felix cache list sessions --counters",
 		Args:    checkArgs(cobra.MaximumNArgs(1)),
 	}
-	prefix := cmd.Flags().String("prefix", "", "list only keys with this prefix")
+	prefix := cmd.Flags().String("prefix", "", "list only keys or counters with this prefix")
+	counters := cmd.Flags().Bool("counters", false, "list the cache's counters instead of its keys")
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 1 {
+		switch {
+		case len(args) == 1 && *counters:
+			return a.listCounters(cmd, args[0], *prefix, output.value)
+		case len(args) == 1:
 			return a.listKeys(cmd, args[0], *prefix, output.value)
-		}
-		if *prefix != "" {
+		case *counters:
+			return usagef("--counters requires a cache")
+		case *prefix != "":
 			return usagef("--prefix requires a cache")
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {

@@ -191,7 +191,7 @@ func (a *app) cacheValue(cmd *cobra.Command, args []string) ([]byte, error) {
 func (a *app) cacheDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete CACHE KEY", Aliases: []string{"rm"}, Short: "Delete a key",
-		Long:    "Delete a key. Without --if-version, the command also succeeds if the key does not exist.",
+		Long:    "Delete a key. Without --if-version, the command also succeeds if the key does not exist.\nTo delete a counter, use 'felix cache counter --delete'.",
 		Example: "  felix cache delete sessions user/1",
 		Args:    checkArgs(cobra.RangeArgs(1, 2)),
 	}
@@ -207,31 +207,6 @@ func (a *app) cacheDelete() *cobra.Command {
 			_, found, err := c.Delete(ctx, args[1])
 			if err == nil && !found {
 				fmt.Fprintf(a.env.Stderr, "key %q not found\n", args[1])
-			}
-			return err
-		})
-	}
-	return cmd
-}
-
-func (a *app) cacheCounter() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "counter CACHE NAME", Short: "Print a counter, or add to it",
-		Long:    "Print a counter, after adding --add if it is set. Counters start at 0 and are separate from the cache's keys.",
-		Example: "  felix cache counter sessions logins --add 1",
-		Args:    checkArgs(cobra.ExactArgs(2)),
-	}
-	delta := cmd.Flags().Int64("add", 0, "amount to add, which may be negative")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withCache(cmd, args[0], func(ctx context.Context, c *client.Cache) (err error) {
-			var n int64
-			if cmd.Flags().Changed("add") {
-				n, err = c.Add(ctx, args[1], *delta)
-			} else {
-				n, _, err = c.Counter(ctx, args[1])
-			}
-			if err == nil {
-				_, err = fmt.Fprintln(a.env.Stdout, n)
 			}
 			return err
 		})
@@ -261,12 +236,16 @@ func (a *app) listKeys(cmd *cobra.Command, cache, prefix, format string) error {
 	return printAs(a.env.Stdout, format, keys, func() *term.Table {
 		t := term.NewTable("KEY", ">VERSION", ">SIZE", "?EXPIRES")
 		for _, k := range keys {
-			expires := ""
-			if k.ExpiresAtMillis != 0 {
-				expires = time.UnixMilli(k.ExpiresAtMillis).Format(time.RFC3339)
-			}
-			t.Row(usertext.Escape(k.Key), k.Version, term.Bytes(k.Bytes), expires)
+			t.Row(usertext.Escape(k.Key), k.Version, term.Bytes(k.Bytes), formatExpiry(k.ExpiresAtMillis))
 		}
 		return t
 	})
+}
+
+// formatExpiry formats a deadline in Unix milliseconds. It returns "" for 0.
+func formatExpiry(unixMillis int64) string {
+	if unixMillis == 0 {
+		return ""
+	}
+	return time.UnixMilli(unixMillis).Format(time.RFC3339)
 }
