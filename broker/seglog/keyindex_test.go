@@ -114,3 +114,24 @@ func FuzzKeyRun(f *testing.F) {
 		}
 	})
 }
+
+// BenchmarkAppendKeyed appends to a log that is never read by key, and to a log whose key index is maintained.
+func BenchmarkAppendKeyed(b *testing.B) {
+	for _, queried := range []bool{false, true} {
+		b.Run(fmt.Sprint("queried=", queried), func(b *testing.B) {
+			l, _ := mustOpen(b, Config{Dir: b.TempDir(), Fsync: FsyncManual})
+			defer func() { mustClose(b, l) }()
+			if queried {
+				l.FindKeys(&KeyQuery{}, 0, 1, false)
+			}
+			records := make([]Record, 64)
+			for b.Loop() {
+				for i := range records {
+					offset := l.Next() + uint64(i)
+					records[i] = keyedRecord(offset, fmt.Sprint(offset%1_000_000))
+				}
+				mustAppend(b, l, records...)
+			}
+		})
+	}
+}
