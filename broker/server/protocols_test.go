@@ -30,7 +30,7 @@ type protocolClient interface {
 }
 
 var protocols = map[string]func(h *harness, token string) protocolClient{
-	"QUIC": newQUICClient, "TCP": newTCPClient, "HTTP": newHTTPClient,
+	"QUIC": newQUICClient, "TCP": newTCPClient, "HTTP": newHTTPClient, "WebSocket": newSocketClient,
 }
 
 // policyFixture is a broker with the stream "s", and one protocol's clients.

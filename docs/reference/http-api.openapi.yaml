@@ -212,6 +212,19 @@ paths:
               schema: {type: string}
         default:
           $ref: "#/components/responses/Error"
+  /v1/websocket:
+    get:
+      operationId: openWebSocket
+      summary: Open a WebSocket that carries many requests
+      description: The token is sent in the first message. websocket.md describes the messages.
+      security: []
+      parameters:
+        - {name: Sec-WebSocket-Protocol, in: header, required: true, schema: {type: string, enum: [felix.v1]}}
+      responses:
+        "101": {description: The connection is a WebSocket.}
+        "400": {description: The request is not a WebSocket handshake with the subprotocol felix.v1.}
+        "403": {description: The origin is not allowed.}
+        "503": {description: The broker is shutting down.}
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer, bearerFormat: JWT}

@@ -78,6 +78,7 @@ var layers = map[string]int{
 	"broker/admin":            5,
 	"broker/internal/service": 5,
 	"broker/internal/httpapi": 6,
+	"broker/internal/wsapi":   5,
 	"internal/steering":       6,
 	"broker/internal/native":  6,
 	"broker/server":           7,

@@ -28,6 +28,7 @@ func WithPrincipal(ctx context.Context, p *auth.Principal) context.Context {
 type request struct {
 	service.Session
 	conn   *service.Conn
+	call   *socketCall // nil unless the request came over a WebSocket, which then owns conn
 	name   stream.Name
 	target wire.Target
 	source service.Source // the target to read from; unset for a write
@@ -62,7 +63,9 @@ func (h *handler) openTarget(ctx context.Context, abort context.CancelFunc, r *h
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
 	req := &request{target: target, name: stream.Name{Tenant: target.Tenant, Namespace: target.Namespace, Stream: target.Name}}
-	if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, &requestTransport{ctx.Done(), abort}); err != nil {
+	if req.call = socketCallOf(r); req.call != nil {
+		req.conn = req.call.socket.conn
+	} else if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, &requestTransport{ctx.Done(), abort}); err != nil {
 		return nil, err
 	}
 	req.Session = req.conn.NewSession()
@@ -137,10 +140,11 @@ func (r *request) shardCount() (int, error) {
 	return len(st.Places()), nil
 }
 
-// close closes the session and waits for the request's subscriptions to end.
+// close closes the session. Unless the request came over a WebSocket, it also waits for its subscriptions to end.
 func (r *request) close() {
-	r.Close()
-	r.conn.Close()
+	if r.Close(); r.call == nil {
+		r.conn.Close()
+	}
 }
 
 // requestTransport is the service.Transport of a request. The service may call it before Connect returns.

@@ -2,6 +2,8 @@
 //
 // It parses requests and formats responses. Package service applies the tokens, permissions and limits.
 //
+// A WebSocket carries the same requests. Each passes through the same routes, with a socketCall as its ResponseWriter.
+//
 // # Invariants
 //
 //   - A record's event is encoded once for all subscribers and ends with the shard's next offset and the stream's tag

@@ -114,6 +114,10 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 		req.close()
 		return err
 	}
+	if req.call != nil {
+		req.call.follow(f, subs)
+		return nil
+	}
 	setEventHeaders(w)
 	if conn := hijack(w, r, h.writeTimeout); conn != nil {
 		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)

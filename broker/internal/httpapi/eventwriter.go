@@ -22,6 +22,8 @@ type eventWriter struct {
 	keepAlive *time.Timer
 }
 
+const keepAliveComment = ": keep-alive\n\n"
+
 // Values of gap.Reason.
 const (
 	reasonRecreated = "recreated" // From is an offset of an earlier stream with the same name
@@ -94,7 +96,7 @@ func (w *eventWriter) sendKeepAlive(interval time.Duration) {
 		return
 	}
 	defer w.unlock()
-	if w.wrote || w.write([]byte(": keep-alive\n\n")) == nil {
+	if w.wrote || w.write([]byte(keepAliveComment)) == nil {
 		w.wrote = false
 		w.keepAlive.Reset(interval)
 	}

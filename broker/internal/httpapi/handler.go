@@ -61,6 +61,11 @@ func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 			}
 		})
 	}
+	mux.HandleFunc(socketPath, func(w http.ResponseWriter, r *http.Request) {
+		if err := h.upgrade(w, r, mux); err != nil {
+			WriteError(w, err)
+		}
+	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events, or %s/value or /events", streamPath, cachePath)
 		e.Retry = wire.RetryFatal

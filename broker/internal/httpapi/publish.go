@@ -123,6 +123,9 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 		return result, err
 	}
 	result = receipt{Shard: wire.ShardOf(key, p.Keyed, p.Pin.Shards, p.Pin.Routing), Count: p.Records.Count}
+	if req.call != nil {
+		place = orderedPlace{place, req.call.release}
+	}
 	result.Offset, err = req.Commit(p, place, received)
 	result.Duplicate = p.Duplicate
 	return result, err

@@ -26,7 +26,7 @@ spec:
     - matches:
         - path: {type: PathPrefix, value: /v1}
       timeouts:
-        request: 0s # disabled, because an event stream does not end
+        request: 0s # disabled, because event streams and WebSockets do not end
       backendRefs:
         - name: felix-http
           port: 5080
