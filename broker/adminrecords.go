@@ -9,14 +9,14 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// serveAdminRecords implements admin.Records for the console. The operator may publish, subscribe and watch in any tenant.
+// serveAdminRecords implements admin.Records for the console. The operator may publish, read and watch in any tenant.
 func (b *Broker) serveAdminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
 	clientAuth, err := b.cfg.TLS.clientAuth()
 	switch {
 	case err != nil:
 		return err
 	case operator:
-		p := auth.NewPrincipal(admin.OperatorURI, r.PathValue("tenant"), []string{"stream.publish:*", "stream.subscribe:*", "cache.read:*"})
+		p := auth.NewPrincipal(admin.OperatorURI, r.PathValue("tenant"), []string{"stream.publish:*", "stream.read:*", "cache.read:*"})
 		r = r.WithContext(httpapi.WithPrincipal(r.Context(), p))
 	case clientAuth == server.ClientAuthRequired:
 		// The admin port does not check certificates against tls.client_ca_file, so accepting a token here would bypass

@@ -133,6 +133,9 @@ type Auth struct {
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// OIDC lists the OpenID Connect issuers that tenants trust.
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
+	// ReadTokenKeyFile contains a secret of at least 32 bytes that encrypts the read tokens of the HTTP data API. If it
+	// is unset, the secret is derived from the server certificate and its private key.
+	ReadTokenKeyFile string `json:"read_token_key_file,omitempty"`
 	// KeepExpiredSessions keeps publishers and subscriptions open after their token expires or its key is removed.
 	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }

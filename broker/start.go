@@ -183,6 +183,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokenVerifier(b.verifier), b.streams, b.engine
 	cfg.SessionSecret = server.SecretOf(b.cert, b.publicCert)
+	if cfg.ReadTokenSecret, err = b.readTokenSecret(); err != nil {
+		return err
+	}
 	cfg.Describe, cfg.Watch, cfg.Ready = b.describe, b.streams.Watch, b.readyForHTTP
 	cfg.Inspector, cfg.Capabilities = b.api, b.capabilities
 	b.mode.configureServer(cfg)

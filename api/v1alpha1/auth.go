@@ -98,13 +98,13 @@ type OIDCRule struct {
 	Claims map[string]string `json:"claims,omitempty"`
 
 	// Permissions to grant, as ACTION:RESOURCE, such as stream.publish:stream:shop/default/*. ACTION is stream.publish,
-	// stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume, group.manage,
-	// ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
+	// stream.read, stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume,
+	// group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
 	// +required
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:items:MaxLength=512
-	// +kubebuilder:validation:items:Pattern=`^stream\.(publish|subscribe|manage):\S+$|^(stream\.trim|cache\.(read|write|manage)|group\.(consume|manage)|(ns|tenant)\.manage):\S+$|^node\.view:cluster:\*$`
+	// +kubebuilder:validation:items:Pattern=`^stream\.(publish|subscribe|manage):\S+$|^(stream\.(read|trim)|cache\.(read|write|manage)|group\.(consume|manage)|(ns|tenant)\.manage):\S+$|^node\.view:cluster:\*$`
 	Permissions []string `json:"permissions"`
 }

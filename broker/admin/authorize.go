@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"felix.dev/felix/broker/auth"
@@ -121,13 +122,18 @@ func unauthenticated(message string) *Error {
 	return &Error{Status: http.StatusUnauthorized, Code: CodeUnauthenticated, Message: message, Retry: RetryFatal}
 }
 
-// mayRead reports whether the caller may view a stream's settings, which requires permission to manage or subscribe.
+// viewActions are the actions that each allow viewing a stream's settings. StreamSubscribe is listed because a
+// Principal need not know that it implies StreamRead.
+var viewActions = []auth.Action{auth.StreamManage, auth.StreamRead, auth.StreamSubscribe}
+
+// mayRead reports whether the caller may view a stream's settings.
 func mayRead(ctx context.Context, p Principal, n Name) (bool, error) {
-	granted, err := p.Allows(ctx, auth.StreamManage, n)
-	if err != nil || granted {
-		return granted, err
+	for _, action := range viewActions {
+		if granted, err := p.Allows(ctx, action, n); err != nil || granted {
+			return granted, err
+		}
 	}
-	return p.Allows(ctx, auth.StreamSubscribe, n)
+	return false, nil
 }
 
 // batchPrincipal is a Principal that can authorize many streams more efficiently in one call.
@@ -153,25 +159,33 @@ func allowsOneByOne(ctx context.Context, p Principal, action auth.Action, names 
 	return granted, nil
 }
 
+// mayReadEach returns the result of mayRead for each name. If one action has too many streams to check, another action
+// may still be granted on all of them.
 func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error) {
-	granted, err := allowsEach(ctx, p, auth.StreamManage, names)
-	if err != nil {
-		return nil, err
-	}
-	var rest []Name
-	for i, ok := range granted {
-		if !ok {
-			rest = append(rest, names[i])
+	granted := make([]bool, len(names))
+	var tooMany error
+	for _, action := range viewActions {
+		var rest []Name
+		for i, ok := range granted {
+			if !ok {
+				rest = append(rest, names[i])
+			}
+		}
+		allowed, err := allowsEach(ctx, p, action, rest)
+		if errors.Is(err, auth.ErrTooManyStreams) {
+			tooMany = err
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		for i := range granted {
+			if !granted[i] {
+				granted[i], allowed = allowed[0], allowed[1:]
+			}
 		}
 	}
-	read, err := allowsEach(ctx, p, auth.StreamSubscribe, rest)
-	if err != nil {
-		return nil, err
-	}
-	for i := range granted {
-		if !granted[i] {
-			granted[i], read = read[0], read[1:]
-		}
+	if tooMany != nil && slices.Contains(granted, false) {
+		return nil, tooMany
 	}
 	return granted, nil
 }

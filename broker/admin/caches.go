@@ -59,7 +59,8 @@ func writeEntry(w http.ResponseWriter, status int, entry Stream) {
 }
 
 var cacheActions = map[auth.Action]auth.Action{
-	auth.StreamSubscribe: auth.CacheRead, auth.StreamPublish: auth.CacheWrite, auth.StreamManage: auth.CacheManage,
+	auth.StreamRead: auth.CacheRead, auth.StreamSubscribe: auth.CacheRead,
+	auth.StreamPublish: auth.CacheWrite, auth.StreamManage: auth.CacheManage,
 }
 
 // actionOn returns the cache equivalent of a stream action if n names a cache, and otherwise the action itself.

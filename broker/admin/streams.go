@@ -166,7 +166,7 @@ func (s *Server) getStream(w http.ResponseWriter, r *http.Request, p Principal) 
 		return err
 	}
 	if !granted {
-		return forbidden("stream.subscribe or stream.manage", name)
+		return forbidden("stream.read or stream.manage", name)
 	}
 	st, err := s.cfg.Streams.Stream(r.Context(), name)
 	if err != nil {

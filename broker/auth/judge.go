@@ -82,7 +82,11 @@ func (p *Principal) Decide(ctx context.Context, action Action, s Stream) (Decisi
 	if !p.Judged() {
 		return Decision{Allowed: p.AllowsStream(action, s.Tenant, s.Namespace, s.Name)}, nil
 	}
-	return p.judge.JudgeStream(ctx, action, s)
+	d, err := p.judge.JudgeStream(ctx, action, s)
+	if action == StreamRead && err == nil && !d.Allowed { // a Judge need not know that StreamSubscribe implies StreamRead
+		return p.judge.JudgeStream(ctx, StreamSubscribe, s)
+	}
+	return d, err
 }
 
 // DecideEach returns one decision per stream, in order.

@@ -12,7 +12,8 @@ type Action string
 // The supported actions.
 const (
 	StreamPublish   Action = "stream.publish"
-	StreamSubscribe Action = "stream.subscribe" // implies group.consume
+	StreamRead      Action = "stream.read"      // grants no access to consumer groups
+	StreamSubscribe Action = "stream.subscribe" // implies stream.read and group.consume
 	StreamManage    Action = "stream.manage"    // implies group.manage and stream.trim
 	StreamTrim      Action = "stream.trim"
 	NodeView        Action = "node.view" // can be granted only on the literal resource cluster:*
@@ -27,6 +28,7 @@ const (
 
 // impliedBy maps an action to the broader action that implies it on the same stream.
 var impliedBy = map[Action]Action{
+	StreamRead:   StreamSubscribe,
 	GroupConsume: StreamSubscribe,
 	GroupManage:  StreamManage,
 	StreamTrim:   StreamManage,
@@ -34,7 +36,7 @@ var impliedBy = map[Action]Action{
 
 func isKnownAction(a Action) bool {
 	switch a {
-	case StreamPublish, StreamSubscribe, StreamManage, CacheRead, CacheWrite, CacheManage,
+	case StreamPublish, StreamRead, StreamSubscribe, StreamManage, CacheRead, CacheWrite, CacheManage,
 		GroupConsume, GroupManage, NamespaceManage, TenantManage, StreamTrim, NodeView:
 		return true
 	}

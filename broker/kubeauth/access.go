@@ -76,18 +76,20 @@ type authorizer struct {
 	user          *user
 }
 
-// verbOf returns the RBAC verb that an action requires, or "" if no verb grants the action.
-func verbOf(action auth.Action) string {
+// verbsOf returns the RBAC verbs that each grant an action, in the order in which they are reviewed.
+func verbsOf(action auth.Action) []string {
 	switch action {
 	case auth.StreamPublish, auth.CacheWrite:
-		return verbPublish
-	case auth.StreamSubscribe, auth.GroupConsume, auth.CacheRead:
-		return verbSubscribe
+		return []string{verbPublish}
+	case auth.StreamRead, auth.CacheRead:
+		return []string{verbSubscribe, verbRead}
+	case auth.StreamSubscribe, auth.GroupConsume:
+		return []string{verbSubscribe}
 	case auth.StreamManage, auth.GroupManage, auth.StreamTrim, auth.CacheManage:
-		return verbManage
+		return []string{verbManage}
 	case auth.NodeView, auth.NamespaceManage, auth.TenantManage:
 	}
-	return ""
+	return nil
 }
 
 func resourceOf(action auth.Action) string {
@@ -99,15 +101,15 @@ func resourceOf(action auth.Action) string {
 
 // JudgeStream implements auth.Judge.
 func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth.Stream) (auth.Decision, error) {
-	verb := verbOf(action)
-	if verb == "" {
+	verbs := verbsOf(action)
+	if len(verbs) == 0 {
 		return auth.Decision{}, nil
 	}
 	o, err := j.authenticator.objectFor(ctx, resourceOf(action), s)
 	if err != nil || !o.valid() {
 		return auth.Decision{}, err
 	}
-	return j.authenticator.decide(ctx, j.user, verb, resourceOf(action), o.namespace, o.name)
+	return j.authenticator.decideAny(ctx, j.user, verbs, resourceOf(action), o.namespace, o.name)
 }
 
 // JudgeCluster implements auth.Judge. On the FelixBroker, "get" allows viewing and "manage" also allows changes.
@@ -123,6 +125,23 @@ func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decisi
 		}
 	}
 	return j.authenticator.decide(ctx, j.user, verbManage, brokerResource, c.BrokerNamespace, c.Broker)
+}
+
+// decideAny returns whether any of the verbs is allowed. A cached permission takes precedence over a review, so a user
+// with only a later verb does not depend on the API server when the denial of an earlier verb expires.
+func (a *Authenticator) decideAny(ctx context.Context, u *user, verbs []string, resource, namespace, object string) (d auth.Decision, err error) {
+	for _, verb := range verbs[1:] {
+		key := accessKey{user: u.id, verb: verb, resource: resource, namespace: namespace, objectKey: object}
+		if result := a.access.peek(key); result.allowed {
+			return auth.Decision{Allowed: true, Until: result.until}, nil
+		}
+	}
+	for _, verb := range verbs {
+		if d, err = a.decide(ctx, u, verb, resource, namespace, object); err != nil || d.Allowed {
+			break
+		}
+	}
+	return d, err
 }
 
 // decide returns the cached or reviewed decision for one permission. An empty object means the whole namespace.

@@ -104,7 +104,7 @@ func TestDecide(t *testing.T) {
 	}
 	want := []string{
 		app + " publish shop/orders", app + " subscribe shop/orders", app + " manage shop/orders",
-		app + " subscribe shop/orders cache", app + " publish shop/orders cache",
+		app + " subscribe shop/orders cache", app + " read shop/orders cache", app + " publish shop/orders cache",
 		app + " publish team/their-name", app + " subscribe team/their-name", app + " publish other/orders",
 	}
 	if d := cmp.Diff(want, w.api.access); d != "" {

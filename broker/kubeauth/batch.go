@@ -20,8 +20,8 @@ const (
 // in namespaces that were denied.
 func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all []auth.Stream) ([]bool, error) {
 	decisions := make([]bool, len(all))
-	verb, resource := verbOf(action), resourceOf(action)
-	if verb == "" {
+	verbs, resource := verbsOf(action), resourceOf(action)
+	if len(verbs) == 0 {
 		return decisions, nil
 	}
 	objects := make([]objectName, len(all))
@@ -36,7 +36,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 		}
 	}
 	for namespace := range namespaceAllowed {
-		d, err := j.authenticator.decide(ctx, j.user, verb, resource, namespace, "")
+		d, err := j.authenticator.decideAny(ctx, j.user, verbs, resource, namespace, "")
 		if err != nil {
 			return nil, err
 		}
@@ -51,7 +51,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	if len(perObject) > maxObjectReviews {
 		return nil, auth.ErrTooManyStreams
 	}
-	if err := j.reviewObjects(ctx, verb, resource, perObject); err != nil {
+	if err := j.reviewObjects(ctx, verbs, resource, perObject); err != nil {
 		return nil, err
 	}
 	for i, o := range objects {
@@ -65,12 +65,12 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 }
 
 // reviewObjects reviews each object and stores the decision in the map's value.
-func (j *authorizer) reviewObjects(ctx context.Context, verb, resource string, perObject map[objectName]*bool) error {
+func (j *authorizer) reviewObjects(ctx context.Context, verbs []string, resource string, perObject map[objectName]*bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(batchConcurrency)
 	for o, allowed := range perObject {
 		g.Go(func() error {
-			d, err := j.authenticator.decide(ctx, j.user, verb, resource, o.namespace, o.name)
+			d, err := j.authenticator.decideAny(ctx, j.user, verbs, resource, o.namespace, o.name)
 			*allowed = d.Allowed
 			return err
 		})

@@ -2,9 +2,9 @@
 // with SubjectAccessReview.
 //
 // An identity is a Kubernetes user, usually a ServiceAccount with a projected token for the broker's audience.
-// Permissions are RBAC rules on felixstreams and felixcaches in the felix.dev group, with the verbs publish, subscribe
-// and manage. The object checked is the one that owns the stream or cache. Cluster permissions are checked on the
-// FelixBroker. RBAC is the only source of permissions.
+// Permissions are RBAC rules on felixstreams and felixcaches in the felix.dev group, with the verbs publish, read,
+// subscribe and manage. The object checked is the one that owns the stream or cache. Cluster permissions are checked on
+// the FelixBroker. RBAC is the only source of permissions.
 //
 // The package stores no sessions and does not read the catalog: the caller supplies a
 // function that maps streams to objects. It uses the REST client and two API types, because

@@ -64,6 +64,14 @@ func (c *reviewCache[K, V]) get(ctx context.Context, key K, send func(context.Co
 	}
 }
 
+// peek returns the cached result for key, or the zero result if there is none. It starts no review.
+func (c *reviewCache[K, V]) peek(key K) reviewResult[V] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	result, _ := c.lookup(key)
+	return result
+}
+
 // lookup returns the unexpired result for key, whether allowed or denied. The caller holds mu.
 func (c *reviewCache[K, V]) lookup(key K) (reviewResult[V], bool) {
 	now := c.now()

@@ -22,6 +22,7 @@ const (
 	brokerResource = "felixbrokers"
 
 	verbPublish   = "publish"
+	verbRead      = "read"
 	verbSubscribe = "subscribe"
 	verbManage    = "manage"
 	verbGet       = "get"

@@ -41,6 +41,9 @@ type Config struct {
 	// SessionSecret, if set, returns the secret from which the keys of TLS session tickets are derived. Clients resume
 	// their sessions on any server that has the same secret.
 	SessionSecret func() []byte
+	// ReadTokenSecret returns the secret that encrypts the read tokens of the HTTP data API. A read token is valid on
+	// every server that has the same secret. If ReadTokenSecret is nil, the server issues no read tokens.
+	ReadTokenSecret func() []byte
 	// DisableGRO turns off UDP generic receive offload, so that the server receives datagrams one by one.
 	DisableGRO bool
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
@@ -287,7 +290,7 @@ func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
 		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
 		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
-		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID,
+		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
 		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,
 		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,

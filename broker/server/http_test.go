@@ -173,7 +173,7 @@ func TestHTTPRequests(t *testing.T) {
 		{"GET s/events", "", "Last-Event-ID:x", 400, "event id"},
 		{"GET s/events", "", anonymous, 401, "no token"},
 		{"GET s/events?access_token=secret", "", anonymous, 401, "unauthenticated"},
-		{"GET s/events?access_token=good", "", anonymous, 403, "only stream.subscribe"},
+		{"GET s/events?access_token=good", "", anonymous, 403, "only stream.read, stream.subscribe or cache.read"},
 		{"GET missing/events", "", "Authorization:Bearer writer", 403, "forbidden"},
 		{"GET missing/events", "", "Accept:text/event-stream", 404, "not_found"},
 		{"GET s/other", "", "", 404, "unknown path"},

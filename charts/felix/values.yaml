@@ -118,7 +118,7 @@ brokers: {}
 streams: {}
 # FelixCaches to apply, as NAME: {spec, annotations}.
 caches: {}
-# Stream permissions. Each entry creates a Role and RoleBinding that grant verbs (publish, subscribe, manage) to
+# Stream permissions. Each entry creates a Role and RoleBinding that grant verbs (publish, read, subscribe, manage) to
 # serviceAccount. Optional keys are caches, streams (defaults to all unless caches is set), namespace (of the
 # ServiceAccount) and name (of the Role).
 access: []

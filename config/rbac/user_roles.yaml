@@ -1,5 +1,5 @@
 # These roles add FelixBroker, FelixStream and FelixCache permissions to the built-in view, edit and admin roles.
-# Grant applications the publish and subscribe verbs separately, as in config/samples/access.yaml.
+# Grant applications the publish, read and subscribe verbs separately, as in config/samples/access.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -36,7 +36,7 @@ metadata:
 rules:
   - apiGroups: [felix.dev]
     resources: [felixstreams, felixcaches]
-    verbs: [publish, subscribe, manage]
+    verbs: [publish, read, subscribe, manage]
   - apiGroups: [felix.dev]
     resources: [felixbrokers]
     verbs: [manage]

@@ -39,7 +39,7 @@ func brokerActions(t *testing.T) (all []string) {
 
 func TestCRDAdmitsTheOIDCPermissionsThatBrokersAccept(t *testing.T) {
 	crd := crdtest.Load(t, "felixbrokers")
-	for _, action := range append(brokerActions(t), "stream.read", "cache.trim", "cache.reads") {
+	for _, action := range append(brokerActions(t), "stream.write", "cache.trim", "cache.reads") {
 		for _, resource := range []string{"stream:a/*/*", "cluster:*", ""} {
 			permission := action + ":" + resource
 			object := crd.Read(t, "{apiVersion: felix.dev/v1alpha1, kind: FelixBroker, metadata: {name: a, namespace: b}, spec: {image: felix, "+

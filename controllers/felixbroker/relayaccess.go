@@ -61,7 +61,7 @@ func (r *Reconciler) upstreamDenied(ctx context.Context, b *v1alpha1.FelixBroker
 		return false, err
 	}
 	for i := range streams.Items {
-		for _, verb := range []string{"subscribe", "publish"} {
+		for _, verb := range []string{"subscribe", "publish", "read"} {
 			review := &authorizationv1.LocalSubjectAccessReview{
 				ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace},
 				Spec: authorizationv1.SubjectAccessReviewSpec{

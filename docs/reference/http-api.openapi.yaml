@@ -212,6 +212,27 @@ paths:
               schema: {type: string}
         default:
           $ref: "#/components/responses/Error"
+  /v1/streams/{tenant}/{namespace}/{stream}/read-token:
+    post:
+      operationId: readToken
+      summary: Exchange the bearer token for one that can only read this stream
+      security: [{bearer: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+        - name: ttl
+          in: query
+          description: Lifetime in seconds. The token never outlives the original.
+          schema: {type: integer, minimum: 1, maximum: 86400, default: 3600}
+      responses:
+        "200":
+          description: The read token.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ReadToken"}
+        default:
+          $ref: "#/components/responses/Error"
   /v1/websocket:
     get:
       operationId: openWebSocket
@@ -228,8 +249,8 @@ paths:
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer, bearerFormat: JWT}
-    query: {type: apiKey, in: query, name: access_token, description: A token that grants only stream.subscribe or only cache.read.}
-    cookie: {type: apiKey, in: cookie, name: felix_token, description: A token that grants only stream.subscribe or only cache.read.}
+    query: {type: apiKey, in: query, name: access_token, description: A token that grants only read permissions.}
+    cookie: {type: apiKey, in: cookie, name: felix_token, description: A token that grants only read permissions.}
   parameters:
     Tenant: {name: tenant, in: path, required: true, schema: {type: string}}
     Namespace: {name: namespace, in: path, required: true, schema: {type: string}}
@@ -265,6 +286,12 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
   schemas:
+    ReadToken:
+      type: object
+      required: [access_token, expires_in]
+      properties:
+        access_token: {type: string}
+        expires_in: {type: integer, description: Seconds until the token expires.}
     Receipt:
       type: object
       required: [shard, offset, count]

@@ -28,7 +28,7 @@ done
 
 # The page gets a token that can only subscribe to this stream.
 cp -R "$here/site" site
-token=$("$felix" token mint --subject web --subscribe example-orders)
+token=$("$felix" token mint --subject web --read example-orders)
 echo "{\"api\": \"http://127.0.0.1:$api_port\", \"token\": \"$token\"}" >site/config.json
 
 python3 -m http.server --bind 127.0.0.1 --directory site "$web_port" >/dev/null &

@@ -59,6 +59,8 @@ var layers = map[string]int{
 
 	"broker/internal/statemem": 2,
 
+	"broker/internal/readtoken": 3,
+
 	"internal/inventory": 3,
 	"internal/statelog":  3,
 	"broker/kubeauth":    3,

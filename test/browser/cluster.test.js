@@ -87,7 +87,7 @@ describe("three-broker cluster", () => {
     const { shards } = await brokers[0].request("GET", "streams/dev/default/orders");
     const leader = brokers.find((b) => b.node === shards[0].leader);
     const survivors = brokers.filter((b) => b !== leader);
-    const token = sandbox.run(felix, ["token", "mint", "--key", "cluster/key.pem", "--tenant", "dev", "--subscribe", "orders"]);
+    const token = sandbox.run(felix, ["token", "mint", "--key", "cluster/key.pem", "--tenant", "dev", "--read", "orders"]);
     const page = await open(t, browser, await startNginx(sandbox, leader, survivors));
     await page.evaluate((token) => {
       const state = (window.state = { connections: 0, received: [] });

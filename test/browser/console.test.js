@@ -36,7 +36,7 @@ describe("console on a standalone broker", () => {
       await shows(page, message);
     }
     await screenshot(page, "signin");
-    await page.getByLabel("Token").fill(mint("--subscribe", "nothing"));
+    await page.getByLabel("Token").fill(mint("--read", "nothing"));
     await page.keyboard.press("Enter");
     await shows(page, /No streams/);
     await screenshot(page, "empty");

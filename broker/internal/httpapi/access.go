@@ -45,7 +45,7 @@ func streamTarget(r *http.Request) wire.Target {
 }
 
 func isRead(action auth.Action) bool {
-	return action == auth.StreamSubscribe || action == auth.CacheRead
+	return action == auth.StreamRead || action == auth.CacheRead
 }
 
 // openTarget is like openRequest for a stream or for keys of a cache.
@@ -114,7 +114,7 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 // requireSubscribeOnly rejects a cookie or query token that grants more than subscribing, because proxies log URLs. An
 // external authorizer cannot list a token's permissions, so for its tokens only this stream or cache is checked.
 func (r *request) requireSubscribeOnly() *stream.Error {
-	only := r.Principal().GrantsOnly(auth.StreamSubscribe) || r.Principal().GrantsOnly(auth.CacheRead)
+	only := r.Principal().GrantsOnlyReads()
 	writes := []auth.Action{auth.StreamPublish, auth.StreamManage}
 	if r.target.Cache {
 		writes = []auth.Action{auth.CacheWrite, auth.CacheManage}
@@ -129,7 +129,8 @@ func (r *request) requireSubscribeOnly() *stream.Error {
 	if only {
 		return nil
 	}
-	return newError(wire.CodeForbidden, "", "a token in a cookie or the query must grant only stream.subscribe or only cache.read; send other tokens in the Authorization header")
+	return newError(wire.CodeForbidden, "", "a token in a cookie or the query must grant only stream.read, stream.subscribe or cache.read; "+
+		"send other tokens in the Authorization header, or exchange them with POST /read-token")
 }
 
 func (r *request) shardCount() (int, error) {

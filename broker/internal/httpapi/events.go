@@ -46,7 +46,7 @@ func (s *selection) permission(r *http.Request) (auth.Action, wire.Target) {
 	if s.keys != nil {
 		return auth.CacheRead, (&wire.CacheScan{CacheRef: cacheRef(r), Filter: *s.keys}).Target()
 	}
-	return auth.StreamSubscribe, streamTarget(r)
+	return auth.StreamRead, streamTarget(r)
 }
 
 // lastEventID returns the id after which a request resumes, or "". The header takes precedence, because EventSource

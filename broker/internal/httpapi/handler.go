@@ -37,6 +37,9 @@ var routes = map[string]map[string]operation{
 		http.MethodPost: {(*handler).publish, []string{"key"}},
 		http.MethodGet:  {(*handler).readPage, []string{"shard", "from", "since", "limit", tokenParam}},
 	},
+	streamPath + "/read-token": {
+		http.MethodPost: {(*handler).readToken, []string{"ttl"}},
+	},
 	streamPath + "/events": {
 		http.MethodGet: {(*handler).events, []string{"shard", "from", "format", lastEventIDParam, tokenParam}},
 	},

@@ -37,7 +37,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	req, err := h.openRequest(ctx, abort, r, auth.StreamSubscribe)
+	req, err := h.openRequest(ctx, abort, r, auth.StreamRead)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,24 @@ func readAction(t *wire.Target) auth.Action {
 	if t.Cache {
 		return auth.CacheRead
 	}
-	return auth.StreamSubscribe
+	return auth.StreamRead
+}
+
+// describeAction names the permissions that allow an action.
+func describeAction(action auth.Action) string {
+	if action == auth.StreamRead {
+		return string(auth.StreamRead + " or " + auth.StreamSubscribe)
+	}
+	return string(action)
+}
+
+func notGrantedError(p *auth.Principal, action auth.Action, t *wire.Target) *stream.Error {
+	hint := ""
+	if action == auth.GroupConsume && p.AllowsStream(auth.StreamRead, t.Tenant, t.Namespace, t.Name) &&
+		!p.AllowsStream(auth.StreamSubscribe, t.Tenant, t.Namespace, t.Name) {
+		hint = "; stream.read grants no access to consumer groups"
+	}
+	return Errorf(wire.CodeForbidden, "%s on %s is not granted%s", describeAction(action), describeTarget(t), hint)
 }
 
 func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target) (auth.Decision, error) {
@@ -69,7 +86,7 @@ func (s *Session) Authorize(action auth.Action, t wire.Target) (auth.Decision, *
 		s.undecidedUntil = time.Now().Add(authorizerBackoff)
 		return d, undecidedError()
 	case !d.Allowed:
-		return d, Errorf(wire.CodeForbidden, "%s on %s is not granted", action, describeTarget(&t))
+		return d, notGrantedError(s.principal, action, &t)
 	}
 	return d, s.joinTenant()
 }

@@ -20,7 +20,7 @@ var (
 	_ = handle(TypedHandler[*wire.CommitIf]{
 		FeaturesHi: wire.FeatureHiCommitIf, Action: auth.StreamPublish, needsLog: true, validate: validateCommitIf, Serve: serveCommitIf,
 	})
-	_ = handle(TypedHandler[*wire.StateGet]{Action: auth.StreamSubscribe, needsLog: true, Serve: serveStateGet})
+	_ = handle(TypedHandler[*wire.StateGet]{Action: auth.StreamRead, needsLog: true, Serve: serveStateGet})
 	_ = handle(TypedHandler[*wire.PublishIf]{
 		Features: wire.FeaturePublishConditional, Action: auth.StreamPublish, needsLog: true, validate: validatePublishIf, Serve: servePublishIf,
 	})

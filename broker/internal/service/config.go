@@ -38,6 +38,7 @@ type Config struct {
 	Forward         func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 	TenantLimit     func(tenant string) TenantLimit
 	MetadataEnabled func() bool
+	ReadTokenSecret func() []byte
 	Capabilities    *capability.Gate
 	Egress          *egress.Engine
 	Memory          *memory.Budget

@@ -13,10 +13,10 @@ import (
 var (
 	_ = handle(TypedHandler[*wire.StreamRead]{
 		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata,
-		Action: auth.StreamSubscribe, responseBytes: wire.MaxReadBytes, Serve: streamRead,
+		Action: auth.StreamRead, responseBytes: wire.MaxReadBytes, Serve: streamRead,
 	})
 	_ = handle(TypedHandler[*wire.OffsetForTime]{
-		Features: wire.FeatureRecordTimestamps, Action: auth.StreamSubscribe, Serve: offsetForTime,
+		Features: wire.FeatureRecordTimestamps, Action: auth.StreamRead, Serve: offsetForTime,
 	})
 )
 

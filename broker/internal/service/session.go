@@ -90,7 +90,7 @@ func (c *Conn) verifyToken(ctx context.Context, tenant, token string) (*auth.Pri
 	if c.IsPeer() {
 		return auth.NewPrincipal("broker:"+c.peer.name, tenant, peerPermissions), nil
 	}
-	return c.svc.Auth.Verify(ctx, tenant, token)
+	return c.svc.tokens().Verify(ctx, tenant, token)
 }
 
 // tokenError counts and logs a failed token verification. It returns an error for the client that omits the reason.

@@ -105,7 +105,7 @@ func (src *Source) RevokedError() error {
 }
 
 func (a *readAccess) notGrantedError() *stream.Error {
-	return Errorf(wire.CodeForbidden, "%s on %s is no longer granted", readAction(&a.target), describeTarget(&a.target))
+	return Errorf(wire.CodeForbidden, "%s on %s is no longer granted", describeAction(readAction(&a.target)), describeTarget(&a.target))
 }
 
 // Subscription is a cursor that counts against the limits of its connection and tenant. The caller must call either

@@ -146,7 +146,7 @@ metadata:
 rules:
   - apiGroups: [felix.dev]
     resources: [felixstreams, felixcaches]
-    verbs: [publish, subscribe, manage]
+    verbs: [publish, read, subscribe, manage]
   - apiGroups: [felix.dev]
     resources: [felixbrokers]
     verbs: [manage]

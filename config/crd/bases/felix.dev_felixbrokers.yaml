@@ -180,11 +180,11 @@ spec:
                               permissions:
                                 description: |-
                                   Permissions to grant, as ACTION:RESOURCE, such as stream.publish:stream:shop/default/*. ACTION is stream.publish,
-                                  stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume, group.manage,
-                                  ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
+                                  stream.read, stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume,
+                                  group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
                                 items:
                                   maxLength: 512
-                                  pattern: ^stream\.(publish|subscribe|manage):\S+$|^(stream\.trim|cache\.(read|write|manage)|group\.(consume|manage)|(ns|tenant)\.manage):\S+$|^node\.view:cluster:\*$
+                                  pattern: ^stream\.(publish|subscribe|manage):\S+$|^(stream\.(read|trim)|cache\.(read|write|manage)|group\.(consume|manage)|(ns|tenant)\.manage):\S+$|^node\.view:cluster:\*$
                                   type: string
                                 maxItems: 32
                                 minItems: 1

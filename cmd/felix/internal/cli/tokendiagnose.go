@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,13 +34,26 @@ func explainAuthError(s *settings.Settings, err error) error {
 // explainLateAuthError is explainAuthError for a command that was already connected. It reads the settings again,
 // because the token file may have been renewed since.
 func (a *app) explainLateAuthError(err error) error {
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeUnauthenticated || a.existingClient != nil {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Code != wire.CodeUnauthenticated && e.Code != wire.CodeForbidden || a.existingClient != nil {
 		return err
 	}
-	if s, resolveErr := a.resolveSettings(); resolveErr == nil && s.Token.Value != "" {
-		return explainAuthError(s, err)
+	s, resolveErr := a.resolveSettings()
+	switch {
+	case resolveErr != nil || s.Token.Value == "":
+		return err
+	case ignoredReadPermission(s.Token.Value, e):
+		return fmt.Errorf("%w: the token grants stream.read, which this broker's release ignores; upgrade the broker, or use a token with stream.subscribe", err)
 	}
-	return err
+	return explainAuthError(s, err)
+}
+
+// ignoredReadPermission reports whether a token with stream.read was rejected by a broker that predates that action.
+// Only such a broker names stream.subscribe first in its error.
+func ignoredReadPermission(token string, e *client.Error) bool {
+	shown, err := parseTokenUnverified(token)
+	return err == nil && strings.HasPrefix(e.Message, string(auth.StreamSubscribe)+" on ") &&
+		slices.ContainsFunc(shown.Permissions, func(p string) bool { return strings.HasPrefix(p, string(auth.StreamRead)+":") })
 }
 
 // diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.

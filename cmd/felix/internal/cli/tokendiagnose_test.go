@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
@@ -38,5 +39,20 @@ func TestDiagnoseToken(t *testing.T) {
 		if got := diagnoseToken(s, now); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
+	}
+}
+
+func TestDiagnosesBrokerThatIgnoresReadPermission(t *testing.T) {
+	token := func(permission string) string {
+		e := base64.RawURLEncoding.EncodeToString
+		return e([]byte(`{"alg":"EdDSA"}`)) + "." + e([]byte(`{"perms":["`+permission+`"]}`)) + ".AAAA"
+	}
+	old := &client.Error{Message: "stream.subscribe on dev/default/s is not granted"}
+	current := &client.Error{Message: "stream.read or stream.subscribe on dev/default/s is not granted"}
+	if !ignoredReadPermission(token("stream.read:*"), old) {
+		t.Error("an old broker is not diagnosed")
+	}
+	if ignoredReadPermission(token("stream.read:*"), current) || ignoredReadPermission(token("stream.publish:*"), old) {
+		t.Error("a missing permission is blamed on the broker's release")
 	}
 }

@@ -18,15 +18,19 @@ func (a *app) tokenMint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mint",
 		Short: "Issue a signed token",
-		Long: `Issue a signed token and print it. Grant permissions with --publish, --subscribe and --manage, which take stream
-patterns (NAME or NAMESPACE/NAME, with * as a wildcard), or with --perm. Without these flags, the token grants publish,
-subscribe and manage on all of the tenant's streams, and read, write and manage on all of its caches.
+		Long: `Issue a signed token and print it. Grant permissions with --publish, --read, --subscribe and --manage, which take
+stream patterns (NAME or NAMESPACE/NAME, with * as a wildcard), or with --perm. Without these flags, the token grants
+publish, subscribe and manage on all of the tenant's streams, and read, write and manage on all of its caches.
+
+Use --read for dashboards and browsers. A token with --subscribe can also take and acknowledge the records of the
+stream's consumer groups.
 
 The default key belongs to the development broker or cluster that --context selects, or else to those started in the
 current directory. If you pass --key, you must also pass --tenant, because a key file does not identify its tenant.`,
 		Example: `  felix token mint --subject alice
   felix token mint --key shop.pem --tenant shop --subject till-1 --publish orders --subscribe 'prices/*'
-  felix token mint --perm 'stream.subscribe:stream:dev/default/*' --expires 10m`,
+  felix token mint --subject dashboard --read '*' --expires 10m
+  felix token mint --perm 'group.consume:group:dev/default/orders/billing'`,
 		Args: checkArgs(cobra.NoArgs),
 	}
 	f := cmd.Flags()
@@ -36,7 +40,8 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 	subject := f.String("subject", "cli", "subject of the token, shown in 'felix subs' and in broker logs")
 	expires := f.Duration("expires", 24*time.Hour, "lifetime of the token")
 	publish := f.StringArray("publish", nil, "allow publishing to streams that match this pattern; may be repeated")
-	subscribe := f.StringArray("subscribe", nil, "allow subscribing to streams that match this pattern; may be repeated")
+	read := f.StringArray("read", nil, "allow reading and subscribing to streams that match this pattern, without consumer groups; may be repeated")
+	subscribe := f.StringArray("subscribe", nil, "like --read, but also allow consuming in groups; may be repeated")
 	manage := f.StringArray("manage", nil, "allow creating, updating, deleting and inspecting streams that match this pattern; may be repeated")
 	perms := f.StringArray("perm", nil, "grant a permission, as ACTION:RESOURCE; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -50,7 +55,7 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 		for _, granted := range []struct {
 			action  auth.Action
 			streams []string
-		}{{auth.StreamPublish, *publish}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
+		}{{auth.StreamPublish, *publish}, {auth.StreamRead, *read}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
 			for _, s := range granted.streams {
 				all = append(all, streamPermission(granted.action, *tenant, s))
 			}

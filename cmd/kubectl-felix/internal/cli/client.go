@@ -49,7 +49,7 @@ const connectionHelp = `
 
 The command connects through a port-forward, or runs a temporary client pod if it cannot.
 It authenticates as the ServiceAccount given by --account (default "default"), which needs the
-publish, subscribe or manage verb on the FelixStream or FelixCache.`
+publish, read, subscribe or manage verb on the FelixStream or FelixCache.`
 
 // resolveClient validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
 func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
@@ -100,7 +100,7 @@ func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account,
 }
 
 func accountRemedy(account string) string {
-	return fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish, subscribe or manage verb on the FelixStream or FelixCache", account)
+	return fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish, read, subscribe or manage verb on the FelixStream or FelixCache", account)
 }
 
 type clientPod struct {
