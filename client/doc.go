@@ -45,9 +45,10 @@
 // # Errors
 //
 // After an error that matches [ErrOutcomeUnknown], or a context error while waiting for the acknowledgement, a write
-// may or may not be stored. After any other error it is not stored. [ErrRetryable] matches temporary failures, and
-// [Error] contains the broker's error code. A subscription reports an offset that is out of range with [CursorError],
-// and a failure to resume with [LostError].
+// may or may not be stored. After any other error it is not stored. [ErrRetryable] matches temporary failures.
+// Sentinels such as [ErrNotFound], [ErrForbidden] and [ErrTooOld] identify the cause with errors.Is, and [Error]
+// contains the details. A subscription reports an offset that is out of range with [CursorError], and a failure to
+// resume with [LostError].
 //
 // # Failure detection
 //

@@ -29,7 +29,8 @@ var (
 // Error is an error returned by a broker, or a client-side failure described with the same codes. For example,
 // publishes in flight on a lost connection fail with code unacknowledged and retry class outcome_unknown.
 type Error struct {
-	// Code is the wire error code, or 0 if there is none.
+	// Code is the wire error code, or 0 if there is none. To test for a code, use errors.Is with a sentinel such as
+	// ErrNotFound, or compare Code.String() with a name such as "storage".
 	Code wire.Code
 	// Retry is the retry class, which specifies whether and when to retry.
 	Retry wire.Retry
@@ -72,7 +73,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause of a client-side failure, or nil.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Is matches ErrOutcomeUnknown and ErrRetryable by retry class.
+// Is matches ErrOutcomeUnknown and ErrRetryable by retry class, and sentinels such as ErrNotFound by code or reason.
 func (e *Error) Is(target error) bool {
 	switch target {
 	case ErrOutcomeUnknown:
@@ -80,7 +81,7 @@ func (e *Error) Is(target error) bool {
 	case ErrRetryable:
 		return e.Retry == wire.RetryNow || e.Retry == wire.RetryAfter || e.Retry == wire.RetryRedirect
 	}
-	return false
+	return e.hasCause(target)
 }
 
 // ReasonStreamFull is the Error.Reason when a stream has reached its retention limit and is configured to reject
@@ -101,8 +102,16 @@ type CursorError struct {
 	Recreated bool
 }
 
-// Is reports whether target is ErrStreamRecreated and the stream was recreated.
-func (e *CursorError) Is(target error) bool { return e.Recreated && target == ErrStreamRecreated }
+// Is matches ErrTooOld and ErrInFuture by reason, and ErrStreamRecreated if the stream was recreated.
+func (e *CursorError) Is(target error) bool {
+	switch target {
+	case ErrTooOld:
+		return e.Reason == wire.CursorTooOld
+	case ErrInFuture:
+		return e.Reason == wire.CursorInFuture
+	}
+	return e.Recreated && target == ErrStreamRecreated
+}
 
 func (e *CursorError) Error() string {
 	if e.Recreated {
@@ -218,5 +227,7 @@ func (e *ConnectError) Error() string {
 // Unwrap returns the error for each address.
 func (e *ConnectError) Unwrap() []error { return e.Errs }
 
-// Is reports whether target is ErrRetryable, which every ConnectError matches.
-func (e *ConnectError) Is(target error) bool { return target == ErrRetryable }
+// Is reports whether target is ErrRetryable or ErrUnavailable, which every ConnectError matches.
+func (e *ConnectError) Is(target error) bool {
+	return target == ErrRetryable || target == ErrUnavailable
+}

@@ -42,6 +42,8 @@ func ExampleClient_Publish() {
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		log.Print("the record may have been stored; publishing it again may create a duplicate")
+	case errors.Is(err, client.ErrNotFound):
+		log.Print("create the stream first")
 	case err != nil:
 		log.Print("not stored: ", err)
 	default:
@@ -100,7 +102,7 @@ func ExampleSubscription_NextBatch() {
 	ctx := context.Background()
 	orders := client.Stream{Namespace: "default", Name: "orders"}
 	sub, err := c.Subscribe(ctx, orders, client.SubscribeConfig{Start: client.At(loadPosition())})
-	if tooOld, ok := errors.AsType[*client.CursorError](err); ok && tooOld.Requested < tooOld.Available {
+	if tooOld, ok := errors.AsType[*client.CursorError](err); ok && errors.Is(err, client.ErrTooOld) {
 		// This application accepts the loss and continues at the oldest retained record.
 		log.Printf("records %d to %d are no longer retained", tooOld.Requested, tooOld.Available-1)
 		sub, err = c.Subscribe(ctx, orders, client.SubscribeConfig{Start: client.At(tooOld.Available)})

@@ -196,7 +196,7 @@ func (p *Publisher) checkSize(m *Message) error {
 	limit := min(wire.MaxRecord, wire.MaxPayload-frameOverhead-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))
 	if len(m.Payload) > limit || len(m.Key) > maxNameLen {
 		return &Error{
-			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal,
+			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: wire.ReasonTooLarge,
 			Message: fmt.Sprintf("record is too large: payload is %d bytes and key is %d bytes, the limits are %d and %d",
 				len(m.Payload), len(m.Key), limit, maxNameLen),
 		}

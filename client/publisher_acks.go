@@ -93,6 +93,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		}
 		return nil
 	}
+	b.rejection = a.failure
 	q.p.checkMismatch(b, a.failure)
 	switch {
 	case q.p.cfg.Idempotent:

@@ -42,6 +42,8 @@ type batch struct {
 	awaitsResend bool
 	// drainErr is a stopping broker's rejection of the batch. It is cleared when the transport stream ends.
 	drainErr *Error
+	// rejection is the broker's most recent error response to the batch, or nil if there was none.
+	rejection *Error
 
 	done      chan struct{}
 	offset    uint64

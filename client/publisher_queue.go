@@ -319,7 +319,7 @@ func (q *publishQueue) unfinished(n int) []*batch {
 // known not to be stored.
 func (q *publishQueue) failureFor(b *batch, cause error) error {
 	if b.sendCount > 0 {
-		return unknownOutcome(cause)
+		return unknownOutcome(afterRejection(cause, b.rejection))
 	}
 	if isDefinitive(cause) || errors.Is(cause, ErrClosed) {
 		return cause
@@ -405,14 +405,14 @@ func (q *publishQueue) expire(since time.Time) {
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
 		case p.cfg.Idempotent:
 			// The outcome of this batch and of later batches is unknown, so the producer ID cannot be used again.
-			if e := q.abandonProducer(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
+			if e := q.abandonProducer(unknownOutcome(afterRejection(q.withLastFailure(err), b.rejection))); q.stream != nil {
 				q.stream.fail(e)
 			}
 		default:
 			if q.queueIndex(b) < q.next {
 				q.lateResponses++
 			}
-			q.finish(b, unknownOutcome(err))
+			q.finish(b, unknownOutcome(afterRejection(err, b.rejection)))
 		}
 	}
 }

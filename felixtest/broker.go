@@ -50,13 +50,16 @@ func Start(t testing.TB, options ...Option) *Broker {
 	if err != nil {
 		t.Fatalf("felixtest: generate the signing key: %v", err)
 	}
+	var level slog.LevelVar
+	level.Set(slog.LevelError) // start-up warnings, such as for the generated certificate, do not apply to a test
+	defer level.Set(slog.LevelWarn)
 	cfg := broker.Config{
 		DataDir: filepath.Join(dir, "data"), NodeID: "felixtest", Listen: anyPort, DiskReserveBytes: -1,
 		Admin:   broker.Admin{Listen: anyPort},
 		HTTP:    &broker.HTTP{Listen: anyPort, Plaintext: true},
 		Auth:    broker.Auth{Keys: map[string]string{Tenant: keyFile}, SystemTenant: Tenant},
 		Streams: broker.StreamDefaults{SegmentBytes: 1 << 20},
-		Log:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Log:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: &level})),
 	}
 	for _, option := range options {
 		option(&cfg)

@@ -1,0 +1,15 @@
+package client
+
+import "felix.dev/felix/broker/wire"
+
+// Routing is the method that maps keys to shards. A stream's routing never changes.
+type Routing = wire.Routing
+
+// The values of Shards.Routing.
+const (
+	RoutingModulo = wire.RoutingModulo
+	RoutingJump   = wire.RoutingJump
+)
+
+// ShardOf returns the shard that stores records with the given key. The result can change when shards are added.
+func (s Shards) ShardOf(key []byte) uint32 { return wire.ShardOf(key, true, s.Count, s.Routing) }
