@@ -105,6 +105,8 @@ var layers = map[string]int{
 	"cmd/felix": 12,
 	"felixtest": 12,
 
+	"client/otelfelix": 12, // above the broker, so that only applications link OpenTelemetry
+
 	// The operator reaches brokers only through their admin API.
 	"api/v1alpha1": 0,
 
@@ -145,6 +147,8 @@ var allowedPackages = map[string][]string{
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
+
+	"client/otelfelix": {"broker/wire", "client"},
 
 	"api/v1alpha1":            {},
 	"controllers/autoscale":   {"api/v1alpha1", "broker/admin"},
