@@ -61,6 +61,10 @@ func CheckPermission(s string) error {
 		return fmt.Errorf("permission %q: empty resource", s)
 	case Action(action) == NodeView && resource != clusterResource:
 		return fmt.Errorf("permission %q: the resource of %s must be %s", s, NodeView, clusterResource)
+	case strings.HasPrefix(resource, KeyResourcePrefix):
+		if err := checkKeyPermission(Action(action), resource); err != nil {
+			return fmt.Errorf("permission %q: %w", s, err)
+		}
 	}
 	return nil
 }

@@ -26,12 +26,19 @@ type grant struct {
 	scoped bool
 	parent pattern
 	item   string
+
+	keys *keyRange // the record keys that the resource names; nil for other resources
 }
 
 func compileGrant(resource string) grant {
 	g := grant{pattern: compilePattern(resource)}
 	if parent, item, ok := cutItem(resource); ok {
 		g.scoped, g.parent, g.item = true, compilePattern(parent), item
+	}
+	if strings.HasPrefix(resource, KeyResourcePrefix) {
+		if keys, err := parseKeyResource(resource); err == nil {
+			g.keys = &keys
+		}
 	}
 	return g
 }

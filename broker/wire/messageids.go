@@ -47,6 +47,23 @@ func (m Metadata) IDs() iter.Seq2[[]byte, uint32] {
 	}
 }
 
+// MapIDs returns a copy of m in which each message ID is replaced by the result of f. It returns m if m is malformed.
+func (m Metadata) MapIDs(f func(key, id []byte) []byte) Metadata {
+	var a Attributes
+	mapped := make(Metadata, 0, len(m))
+	for c := (cursor{b: m}); len(c.b) > 0; {
+		count, fields := c.readRun(&a)
+		if c.invalidField != "" {
+			return m
+		}
+		if len(a.ID) > 0 {
+			a.ID = f(a.Key, a.ID)
+		}
+		mapped = mapped.appendRun(count, fields, &a)
+	}
+	return mapped
+}
+
 // CheckIDs returns an error that wraps ErrMetadataLimit if m has too many message IDs, or one that is too long.
 func (m Metadata) CheckIDs() error {
 	count := 0

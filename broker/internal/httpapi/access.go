@@ -105,7 +105,9 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 	case e != nil:
 	case isRead(action):
 		r.source, e = r.OpenSource(r.target)
-	default: // authorize a write now, to reject it before its body is read
+	case action == auth.StreamPublish: // authorize a write now, to reject it before its body is read
+		e = r.AuthorizePublish(r.target)
+	default:
 		_, e = r.Authorize(action, r.target)
 	}
 	return e

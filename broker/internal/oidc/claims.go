@@ -90,8 +90,13 @@ func (c *Issuer) permissions(claims map[string]any) (granted []string) {
 		for name, want := range r.Claims {
 			matches = matches && slices.Contains(claimValues(claims, name), want)
 		}
-		if matches {
-			granted = append(granted, r.Permissions...)
+		if !matches {
+			continue
+		}
+		for _, p := range r.Permissions {
+			if p, ok := expand(p, claims); ok {
+				granted = append(granted, p)
+			}
 		}
 	}
 	return granted

@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
-
-	"felix.dev/felix/broker/auth"
 )
 
 // Issuer is an OpenID Connect issuer that one tenant trusts.
@@ -85,7 +83,7 @@ func (c *Issuer) problems() []error {
 			fail("rules[%d]: permissions is required", i)
 		}
 		for _, p := range r.Permissions {
-			if err := auth.CheckPermission(p); err != nil {
+			if err := checkRulePermission(p); err != nil {
 				fail("rules[%d]: %w; for example, stream.publish:stream:%s/default/*", i, err, cmp.Or(c.Tenant, "TENANT"))
 			}
 		}

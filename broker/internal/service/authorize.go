@@ -49,6 +49,9 @@ func notGrantedError(p *auth.Principal, action auth.Action, t *wire.Target) *str
 		!p.AllowsStream(auth.StreamSubscribe, t.Tenant, t.Namespace, t.Name) {
 		hint = "; stream.read grants no access to consumer groups"
 	}
+	if action == auth.StreamPublish && p.GrantedKeys(action, authStream(t)) != nil {
+		hint = "; a grant by key allows no commits or conditional publishes"
+	}
 	return Errorf(wire.CodeForbidden, "%s on %s is not granted%s", describeAction(action), describeTarget(t), hint)
 }
 

@@ -136,8 +136,11 @@ func (s *Session) publishGrant(name stream.Name) (*grant, *stream.Error) {
 		return g, nil
 	}
 	target := StreamTarget(name)
+	if !s.principal.Judged() {
+		return nil, s.AuthorizePublish(target)
+	}
 	d, e := s.Authorize(auth.StreamPublish, target)
-	if e != nil || !s.principal.Judged() {
+	if e != nil {
 		return nil, e
 	}
 	if len(s.grants) >= maxCachedRoutes {

@@ -74,8 +74,16 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e := s.svc.prepareIDs(p); e != nil {
 		return nil, e
 	}
+	if r.keys != nil && p.Records.Meta.HasIDs() {
+		p.Records.Meta = p.Records.Meta.MapIDs(scopeID)
+	}
 	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.StoreKeys, s.principal.Subject); e != nil {
 		return nil, e
+	}
+	if r.keys != nil {
+		if e := checkKeys(r.keys, p.Records, r.stream.Name); e != nil {
+			return nil, e
+		}
 	}
 	if p.PinnedShards = p.Pin.Shards; p.Pin.Shards != 0 && p.Keyed && p.Shard == nil && !p.Pin.Fits(r.stream) {
 		return nil, &stream.Error{

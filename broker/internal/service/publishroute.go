@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -25,6 +26,7 @@ type route struct {
 	generation uint64
 	stream     *stream.Stream
 	grant      *grant
+	keys       auth.RecordKeys // the only keys that may be published; nil if the whole stream is granted
 	limiters   []*shardLimiter // indexed by shard; an entry is nil until its first use
 }
 
@@ -71,7 +73,7 @@ func (s *Session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 	if err != nil {
 		return nil, AsError(err)
 	}
-	r := &route{generation: generation, stream: st, grant: g, limiters: make([]*shardLimiter, len(st.Places()))}
+	r := &route{generation: generation, stream: st, grant: g, keys: s.publishKeys(new(StreamTarget(full))), limiters: make([]*shardLimiter, len(st.Places()))}
 	if cacheable {
 		if rs.byName == nil || len(rs.byName) >= maxCachedRoutes {
 			rs.byName = make(map[string]*route)

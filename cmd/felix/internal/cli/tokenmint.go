@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,11 +26,14 @@ publish, subscribe and manage on all of the tenant's streams, and read, write an
 Use --read for dashboards and browsers. A token with --subscribe can also take and acknowledge the records of the
 stream's consumer groups.
 
+--publish-key and --publish-key-prefix restrict --publish to records with the given keys.
+
 The default key belongs to the development broker or cluster that --context selects, or else to those started in the
 current directory. If you pass --key, you must also pass --tenant, because a key file does not identify its tenant.`,
 		Example: `  felix token mint --subject alice
   felix token mint --key shop.pem --tenant shop --subject till-1 --publish orders --subscribe 'prices/*'
   felix token mint --subject dashboard --read '*' --expires 10m
+  felix token mint --subject ann --publish chat --publish-key ann
   felix token mint --perm 'group.consume:group:dev/default/orders/billing'`,
 		Args: checkArgs(cobra.NoArgs),
 	}
@@ -40,6 +44,8 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 	subject := f.String("subject", "cli", "subject of the token, shown in 'felix subs' and in broker logs")
 	expires := f.Duration("expires", 24*time.Hour, "lifetime of the token")
 	publish := f.StringArray("publish", nil, "allow publishing to streams that match this pattern; may be repeated")
+	keys := f.StringArray("publish-key", nil, "restrict --publish to records with this key; may be repeated")
+	prefixes := f.StringArray("publish-key-prefix", nil, "restrict --publish to records whose key has this prefix; may be repeated")
 	read := f.StringArray("read", nil, "allow reading and subscribing to streams that match this pattern, without consumer groups; may be repeated")
 	subscribe := f.StringArray("subscribe", nil, "like --read, but also allow consuming in groups; may be repeated")
 	manage := f.StringArray("manage", nil, "allow creating, updating, deleting and inspecting streams that match this pattern; may be repeated")
@@ -51,11 +57,23 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 		if *expires <= 0 {
 			return usagef("--expires %s: must be positive", *expires)
 		}
-		all := *perms
+		all, wholeStreams := *perms, *publish
+		if f.Changed("publish-key") || f.Changed("publish-key-prefix") {
+			if len(*publish) == 0 || slices.Contains(*keys, "") || slices.Contains(*prefixes, "") {
+				return usagef("--publish-key and --publish-key-prefix require --publish, and cannot be empty")
+			}
+			for _, s := range *publish {
+				if strings.Count(s, "/") > 1 {
+					return usagef("--publish %q: must be NAME or NAMESPACE/NAME", s)
+				}
+				all = append(all, keyPermissions(*tenant, s, *keys, *prefixes)...)
+			}
+			wholeStreams = nil
+		}
 		for _, granted := range []struct {
 			action  auth.Action
 			streams []string
-		}{{auth.StreamPublish, *publish}, {auth.StreamRead, *read}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
+		}{{auth.StreamPublish, wholeStreams}, {auth.StreamRead, *read}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
 			for _, s := range granted.streams {
 				all = append(all, streamPermission(granted.action, *tenant, s))
 			}
@@ -99,4 +117,16 @@ func streamPermission(action auth.Action, tenant, pattern string) string {
 		namespace, name = catalog.DefaultNamespace, pattern
 	}
 	return string(action) + ":" + auth.StreamResource(tenant, namespace, name)
+}
+
+// keyPermissions returns the permissions to publish keys and key prefixes to the streams that match pattern.
+func keyPermissions(tenant, pattern string, keys, prefixes []string) (all []string) {
+	head := strings.Replace(streamPermission(auth.StreamPublish, tenant, pattern), ":stream:", ":"+auth.KeyResourcePrefix, 1) + "/"
+	for _, key := range keys {
+		all = append(all, head+auth.EscapeKey(key))
+	}
+	for _, prefix := range prefixes {
+		all = append(all, head+auth.EscapeKey(prefix)+"*")
+	}
+	return all
 }
