@@ -13,9 +13,32 @@ const maxKeyCandidates = 512
 type KeyQuery struct {
 	// Keys lists the exact keys. Unless HasPrefixes is set, Match must accept no other key.
 	Keys [][]byte
-	// HasPrefixes means that Match accepts more than Keys. The index cannot serve such a query.
+	// HasPrefixes means that Match accepts more than Keys. The index serves such a query only if Prefixes lists the
+	// prefixes that Match accepts, and each contains a separator.
 	HasPrefixes bool
+	Prefixes    [][]byte
 	Match       func(key []byte) bool
+}
+
+// hashes returns the hashes to look up. ok is false if the index cannot serve q.
+func (q *KeyQuery) hashes() (hashes []uint64, ok bool) {
+	if q.HasPrefixes && len(q.Prefixes) == 0 {
+		return nil, false
+	}
+	for _, prefix := range q.Prefixes {
+		var longest []byte
+		for p := range indexedPrefixes(prefix) {
+			longest = p
+		}
+		if longest == nil {
+			return nil, false
+		}
+		hashes = append(hashes, prefixHash(longest))
+	}
+	for _, key := range q.Keys {
+		hashes = append(hashes, keyHash(key))
+	}
+	return hashes, true
 }
 
 // KeyRange is the result of FindKeys for the offsets [From, To).
@@ -37,7 +60,8 @@ func (c *Cursor) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange 
 // build the index in the background.
 func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 	out := KeyRange{From: from, To: to}
-	if q.HasPrefixes || from >= to || from < l.Oldest() { // a scan below Oldest reports the *TooOldError
+	hashes, indexable := q.hashes()
+	if !indexable || from >= to || from < l.Oldest() { // a scan below Oldest reports the *TooOldError
 		return out
 	}
 	l.keys.used.Store(true)
@@ -61,7 +85,7 @@ func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 		return out
 	}
 	out.From, out.To = max(from, run.from), min(to, run.to)
-	found, err := l.searchKeyRun(run, q.Keys, out, backward)
+	found, err := l.searchKeyRun(run, hashes, out, backward)
 	if err != nil {
 		l.keys.suspect.Store(run)
 		l.wakeKeyIndexer()
@@ -71,7 +95,7 @@ func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 }
 
 // searchKeyRun fills in the candidates of out, and narrows its range if there are too many.
-func (l *Log) searchKeyRun(run *keyRun, keys [][]byte, out KeyRange, backward bool) (KeyRange, error) {
+func (l *Log) searchKeyRun(run *keyRun, hashes []uint64, out KeyRange, backward bool) (KeyRange, error) {
 	f, err := l.fs.OpenFile(l.keyRunPath(run), os.O_RDONLY, 0)
 	if err != nil {
 		return out, err
@@ -79,8 +103,8 @@ func (l *Log) searchKeyRun(run *keyRun, keys [][]byte, out KeyRange, backward bo
 	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	r := keyRunReader{run: run, f: f}
 	var c []uint64
-	for _, key := range keys {
-		c = r.find(c, keyHash(key), out.From, out.To, backward, maxKeyCandidates)
+	for _, hash := range hashes {
+		c = r.find(c, hash, out.From, out.To, backward, maxKeyCandidates)
 		slices.Sort(c)
 		switch c = slices.Compact(c); {
 		case len(c) < maxKeyCandidates:

@@ -241,7 +241,7 @@ func (l *Log) addKeyRun(entries []uint64) error {
 	}
 	slices.Sort(entries)
 	err := l.writeKeyRun(run, func(w *keyRunWriter) error {
-		for _, e := range entries {
+		for _, e := range slices.Compact(entries) { // the hashes of one record can collide
 			w.add(e)
 		}
 		return nil
@@ -265,6 +265,9 @@ func appendKeyEntries(entries []uint64, r *Record, from uint64) ([]uint64, error
 	for offset := r.Base; offset < r.Next(); offset++ {
 		if a := attributes.Next(); a.Keyed && offset >= from {
 			entries = append(entries, keyHash(a.Key)|(offset-from))
+			for prefix := range indexedPrefixes(a.Key) {
+				entries = append(entries, prefixHash(prefix)|(offset-from))
+			}
 		}
 	}
 	return entries, nil

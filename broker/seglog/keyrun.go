@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"iter"
 	"sort"
 
 	"felix.dev/felix/broker/vfs"
@@ -22,12 +23,14 @@ const (
 	keyPageEntries  = 255
 	keyPageLen      = keyPageEntries*8 + 4
 	maxKeyRunSpan   = 1 << 32 // an entry has 32 bits for its offset
+
+	maxIndexedPrefixes = 3 // per key
 )
 
 var errBadKeyRun = errors.New("key index file is corrupt or belongs to another log")
 
-// keyRun describes an immutable file with one entry for each keyed record in [from, to). An entry is the key's hash in
-// the high half and the record's offset minus from in the low half. Entries are in ascending order.
+// keyRun describes an immutable file with an entry for the key and the indexed prefixes of each record in [from, to).
+// An entry is the hash in the high half and the record's offset minus from in the low half. Entries strictly ascend.
 type keyRun struct {
 	from, to uint64
 	entries  int64
@@ -47,6 +50,24 @@ func idOf(r *Record) recordID { return recordID{r.TimeMicros, crc32.Checksum(r.F
 func keyHash(key []byte) uint64 {
 	sum := sha256.Sum256(key)
 	return uint64(binary.BigEndian.Uint32(sum[:])) << 32
+}
+
+// prefixHash differs from keyHash, so that the lookup of a key does not find all keys that start with it.
+func prefixHash(prefix []byte) uint64 { return keyHash(prefix) ^ 1<<63 }
+
+// indexedPrefixes yields the shortest prefixes of key that end with a separator, shortest first.
+func indexedPrefixes(key []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		n := 0
+		for i, c := range key {
+			if c != '/' && c != ':' && c != '.' {
+				continue
+			}
+			if n++; !yield(key[:i+1]) || n == maxIndexedPrefixes {
+				return
+			}
+		}
+	}
 }
 
 func (r *keyRun) name() string {
@@ -82,7 +103,7 @@ func parseKeyRun(f io.ReaderAt, incarnation [16]byte) (*keyRun, error) {
 		last: recordID{int64(binary.BigEndian.Uint64(b[16:])), binary.BigEndian.Uint32(b[12:])},
 		from: binary.BigEndian.Uint64(b[40:]), to: binary.BigEndian.Uint64(b[48:]), entries: int64(binary.BigEndian.Uint64(b[56:])),
 	}
-	if string(r.header(incarnation)) != string(b) || r.from >= r.to || uint64(r.entries) > min(r.to-r.from, maxKeyRunSpan) {
+	if string(r.header(incarnation)) != string(b) || r.from >= r.to || uint64(r.entries) > (1+maxIndexedPrefixes)*min(r.to-r.from, maxKeyRunSpan) {
 		return nil, errBadKeyRun
 	}
 	r.setSeed(incarnation)

@@ -17,6 +17,8 @@ const (
 	// A backward scan examines windows of offsets that double in size between these limits.
 	minScanWindow = 256
 	maxScanWindow = 64 << 10
+	// denseSpacing is the mean distance in offsets between candidates below which a scan is faster than single reads.
+	denseSpacing = 16
 )
 
 // FindKeys calls seglog.Log.FindKeys if r reads a log with a key index. Otherwise it returns the whole range to scan.
@@ -210,7 +212,8 @@ func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n i
 			break
 		}
 		r := FindKeys(log, q, oldest, end, true)
-		if !r.Indexed {
+		if !r.Indexed || (end-r.From)/denseSpacing < uint64(len(r.Candidates)) {
+			r.Candidates = nil
 			r.From = end - min(window, end-r.From)
 			hasRecords, err := search(r.From, end)
 			if err != nil {

@@ -24,6 +24,9 @@ func historyQuery(prefix string, keys ...string) *seglog.KeyQuery {
 	q := &seglog.KeyQuery{HasPrefixes: prefix != "", Match: func(key []byte) bool {
 		return slices.Contains(keys, string(key)) || prefix != "" && bytes.HasPrefix(key, []byte(prefix))
 	}}
+	if prefix != "" {
+		q.Prefixes = [][]byte{[]byte(prefix)}
+	}
 	for _, key := range keys {
 		q.Keys = append(q.Keys, []byte(key))
 	}
@@ -85,7 +88,8 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 		}
 		closeAll := func() { testkit.Must(t, errors.Join(shard.Close(t.Context(), EndShutdown), shard.CloseLog())) }
 		key := func() string {
-			return []string{"hot", "hot", "none", "", fmt.Sprint("k", rng.IntN(300)), fmt.Sprint("k", rng.IntN(300))}[rng.IntN(6)]
+			path := fmt.Sprintf("p/%d:%d.%d/x", rng.IntN(12), rng.IntN(2), rng.IntN(2))
+			return []string{"hot", "hot", "none", "", fmt.Sprint("k", rng.IntN(300)), path, path[:rng.IntN(len(path))]}[rng.IntN(7)]
 		}
 		grow := func() {
 			for range rng.IntN(60) {
@@ -110,7 +114,7 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 			return paths
 		}
 		check := func() {
-			q := historyQuery([]string{"", "", "", "k1"}[rng.IntN(4)], []string{key(), key(), "absent"}[rng.IntN(3):]...)
+			q := historyQuery([]string{"", "", "", "", "k1", "p/", "p/1", "p/1:", "p/2:0.1/"}[rng.IntN(9)], []string{key(), key(), "absent"}[rng.IntN(3):]...)
 			keep := func(r *Record) bool { return r.Keyed && q.Match(r.Key) }
 			from, end := log.Oldest()+rng.Uint64N(min(log.Next()-log.Oldest(), 500)+1), log.Next()
 			_, want := readMatches(t, Segments(log).Reader(from), from, end, 64<<10, keep)
@@ -176,7 +180,7 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 			check()
 		}
 		testkit.Must(t, log.Append([]seglog.Record{historyBatch(log.Next(), make([]byte, 4096), "hot")}))
-		absent := historyQuery("", "absent")
+		absent := historyQuery("q/", "absent")
 		for range 3 { // each pass can find another corrupt file
 			readMatches(t, MatchingReader(Segments(log).Reader(0), absent), log.Oldest(), log.Next(), 4096, nil)
 			time.Sleep(time.Minute)

@@ -22,7 +22,7 @@ func liveHeapBytes() float64 {
 }
 
 // BenchmarkLastRecordsOfKey reads the last 20 records of a key from a log of 1 KiB records with up to a million keys.
-// The key "rare" has 20 records spread over the whole log, and "absent" has none.
+// The key "rare/1" has 20 records spread over the whole log, and "absent" has none.
 func BenchmarkLastRecordsOfKey(b *testing.B) {
 	for _, mib := range []int{200, 2048} {
 		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) {
@@ -32,8 +32,8 @@ func BenchmarkLastRecordsOfKey(b *testing.B) {
 			total, payload, keys := mib<<10, make([]byte, 1000), make([]string, 16)
 			for base := 0; base < total; base += len(keys) {
 				for i := range keys {
-					if keys[i] = fmt.Sprint("user-", (base+i)%1_000_000); (base+i)%(total/20) == 100 {
-						keys[i] = "rare"
+					if keys[i] = fmt.Sprint("user/", (base+i)%1_000_000); (base+i)%(total/20) == 100 {
+						keys[i] = "rare/1"
 					}
 				}
 				testkit.Must(b, log.Append([]seglog.Record{historyBatch(uint64(base), payload, keys...)}))
@@ -47,7 +47,7 @@ func BenchmarkLastRecordsOfKey(b *testing.B) {
 			defer func() { testkit.Must(b, errors.Join(shard.Close(b.Context(), EndShutdown), shard.CloseLog())) }()
 
 			before, start := liveHeapBytes(), time.Now()
-			for !log.FindKeys(historyQuery("", "rare"), 0, log.Next(), true).Indexed {
+			for !log.FindKeys(historyQuery("", "rare/1"), 0, log.Next(), true).Indexed {
 				time.Sleep(10 * time.Millisecond)
 			}
 			took := time.Since(start)
@@ -65,7 +65,12 @@ func BenchmarkLastRecordsOfKey(b *testing.B) {
 				name string
 				q    *seglog.KeyQuery
 				want int
-			}{{"rare", historyQuery("", "rare"), 20}, {"absent", historyQuery("", "absent"), 0}, {"prefix", historyQuery("rar"), 20}} {
+			}{
+				{"rare", historyQuery("", "rare/1"), 20},
+				{"absent", historyQuery("", "absent"), 0},
+				{"indexedPrefix", historyQuery("rare/"), 20},
+				{"scannedPrefix", historyQuery("rar"), 20},
+			} {
 				b.Run(c.name, func(b *testing.B) {
 					for b.Loop() {
 						from, _, err := shard.OffsetOfLastMatches(b.Context(), c.q, 20)
