@@ -66,6 +66,9 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 	if !cn.featuresHi.Has(wire.FeatureHiMultiplex) {
 		return nil, &UnsupportedError{What: f.Message.MessageType()}
 	}
+	if !cn.supportsSelection(f.Message) {
+		return nil, errNoKeyFilters
+	}
 	done, ok := cn.client.resultChannels.Get().(chan requestResult)
 	if !ok {
 		done = make(chan requestResult, 1)

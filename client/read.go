@@ -16,6 +16,11 @@ type ReadConfig struct {
 	// record is returned even if it exceeds MaxBytes.
 	MaxRecords uint32
 	MaxBytes   uint64
+	// Keys selects records by key. A page can then be empty although later records match, so read until next stops
+	// advancing.
+	Keys KeyFilter
+	// Last, if not 0, replaces From with the position of the shard's last Last matching records.
+	Last uint32
 }
 
 // Read returns committed records with their metadata, and the offset at which the next page starts. It does not wait
@@ -25,6 +30,10 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 		return nil, 0, err
 	}
 	request := &wire.StreamRead{StreamRef: c.streamRef(s), Shard: cfg.Shard, From: cfg.From, MaxRecords: cfg.MaxRecords, MaxBytes: cfg.MaxBytes}
+	request.KeyFilter, request.Last = cfg.Keys, cfg.Last
+	if err := checkSelection(cfg.Keys, uint64(cfg.Last)); err != nil {
+		return nil, 0, err
+	}
 	if cfg.End != 0 {
 		request.End = &cfg.End
 	}
@@ -33,6 +42,9 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 		return nil, 0, err
 	}
 	events, next = make([]Event, len(page.Records)), cfg.From
+	if cfg.Last > 0 && len(events) > 0 {
+		next = page.Records[0].Offset
+	}
 	for i, r := range page.Records {
 		a := wire.Attributes{TimeMicros: int64(r.TimestampMicros), Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
 		events[i] = Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Skipped: r.Offset - next, Metadata: NewMetadata(a)}

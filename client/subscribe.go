@@ -34,6 +34,10 @@ type SubscribeConfig struct {
 	Start Start
 	// Shard is the index of the shard to read.
 	Shard uint32
+	// Keys selects records by key. The offsets of other records are skipped, and the lag limit counts only matching
+	// records. A broker that cannot filter causes an *UnsupportedError. A key's records can be in several shards; see
+	// Client.SubscribeAll.
+	Keys KeyFilter
 	// Metadata requests each record's time, publisher, key and headers in Event.Metadata. The fields are empty if the
 	// broker is too old to send them.
 	Metadata bool
@@ -64,6 +68,9 @@ type SubscribeConfig struct {
 	OnResumed func(r Resumed)
 	// OnGap is called when the subscriber has missed the records at offsets [from, to). See Event.Gap.
 	OnGap func(from, to uint64)
+	// OnPosition is called when Position advances without an event, because no record up to position matches Keys. The
+	// broker reports this on reaching LiveOffset, and then every few seconds.
+	OnPosition func(position uint64)
 	// OnRecreated is called before the subscription continues in another stream of the same name. That happens with
 	// SkipLost, or if the new stream contains the subscription's position, as it can after a restore or a data loss.
 	// Unread records of the old stream are not reported as a gap.
@@ -100,8 +107,11 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
+	if err := checkSelection(cfg.Keys, cfg.Start.wire().Last()); err != nil {
+		return nil, err
+	}
 	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
-	t := subscribeTarget{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
+	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err
@@ -139,6 +149,7 @@ const (
 	startLatest startKind = iota
 	startEarliest
 	startAt
+	startLast
 )
 
 // Latest starts at the end of the shard, so that only new records are delivered.
@@ -151,7 +162,16 @@ func Earliest() Start { return Start{kind: startEarliest} }
 // the end of the shard.
 func At(offset uint64) Start { return Start{kind: startAt, offset: offset} }
 
-// String returns "latest", "earliest" or the offset in decimal.
+// Last starts at the shard's last n records that match SubscribeConfig.Keys, or at the oldest if there are fewer. n is at
+// most 10,000. Last(0) is Latest.
+func Last(n uint32) Start {
+	if n == 0 {
+		return Latest()
+	}
+	return Start{kind: startLast, offset: uint64(n)}
+}
+
+// String returns "latest", "earliest", "last N" or the offset in decimal.
 func (s Start) String() string {
 	switch s.kind {
 	case startLatest:
@@ -160,6 +180,8 @@ func (s Start) String() string {
 		return "earliest"
 	case startAt:
 		return strconv.FormatUint(s.offset, 10)
+	case startLast:
+		return s.wire().String()
 	}
 	return "invalid"
 }
@@ -170,6 +192,8 @@ func (s Start) wire() wire.Start {
 		return wire.Start{Kind: wire.StartEarliest}
 	case startAt:
 		return wire.StartAt(s.offset)
+	case startLast:
+		return wire.StartAtLast(uint32(s.offset))
 	case startLatest:
 	}
 	return wire.Start{}

@@ -118,6 +118,9 @@ func (s *Subscription) awaitEvents(ctx context.Context) error {
 		var end *streamEnd
 		var err error
 		s.events, end, err = s.dec.decode(s.events, s.current.Frames, maxBatchEvents, s.reportGap)
+		if len(s.events) == 0 {
+			s.adoptPosition(end)
+		}
 		switch {
 		case len(s.events) > 0:
 			// Return the events first. If err is set, the malformed frame stays in the buffer and the next call reports
@@ -186,7 +189,8 @@ func (s *Subscription) finish(err error) error {
 }
 
 // Position returns the offset that follows the last event returned, or the start offset if there is none yet. Pass
-// it to At to continue in a new subscription. It is valid only if HasOffsets is true.
+// it to At to continue in a new subscription. With a key filter, it also advances past records that do not match.
+// It is valid only if HasOffsets is true.
 func (s *Subscription) Position() uint64 { return s.position.Load() }
 
 // Shard returns the index of the shard that the subscription reads.

@@ -20,6 +20,7 @@ const maxRedirects = 3
 type subscribeTarget struct {
 	stream Stream
 	shard  uint32
+	keys   KeyFilter
 	// cacheFilter selects records if stream is a cache's change log.
 	cacheFilter wire.CacheFilter
 	// proxyFor is the node ID of an unreachable leader. If it is set, the broker is asked to proxy the subscription.
@@ -113,7 +114,11 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 		t.proxyFor = ""
 	}
 	t.includeMetadata = t.includeMetadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
-	m, err := cn.request(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
+	request := subscribeRequest(cn.client.cfg.Tenant, t, start)
+	if !cn.supportsSelection(request) {
+		return nil, nil, errNoKeyFilters
+	}
+	m, err := cn.request(ctx, request)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -158,12 +163,14 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream
 func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subscribe {
 	m := &wire.Subscribe{
 		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
-		Metadata: t.includeMetadata,
+		Metadata: t.includeMetadata, KeyFilter: t.keys, Last: uint32(start.wire().Last()),
 	}
 	if t.shard != 0 {
 		m.Shard = &t.shard
 	}
-	m.Start = new(start.wire())
+	if m.Last == 0 {
+		m.Start = new(start.wire())
+	}
 	return m
 }
 

@@ -151,6 +151,9 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 		}
 	}
 	next.Gap, d.initialGap = next.Gap+d.initialGap, 0
+	if r.Count == 0 { // a position notice has no event to carry the gap
+		d.initialGap = next.Gap
+	}
 	if hasOffsets {
 		d.hasExpected, d.expected = true, base+uint64(r.Count)
 	}

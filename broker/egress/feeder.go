@@ -102,7 +102,7 @@ func (f *feeder) deliver(p *stream.Piece) (err error) {
 // close releases the feeder's resources and reports its end.
 func (f *feeder) close(e stream.End) {
 	f.stopWatching()
-	f.lane.leave(f.group, f.sub.Shard())
+	f.lane.leave(f.group, f.sub.WakeSource())
 	f.sub.Close()
 	f.releaseLarge()
 	f.conn.pages.subs.Add(-1)

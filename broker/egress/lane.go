@@ -43,7 +43,7 @@ type lane struct {
 	subs    atomic.Int64
 
 	mu     sync.Mutex // guards groups and dirty
-	groups map[*stream.Shard]*group
+	groups map[stream.WakeSource]*group
 	dirty  []*group
 
 	wake chan struct{} // signals additions to dirty; capacity 1
@@ -51,7 +51,8 @@ type lane struct {
 	done chan struct{}
 }
 
-// group holds a lane's feeders of one shard. The shard wakes the group after each commit.
+// group holds a lane's feeders of one shard, or of one key filter. The shard wakes the group after each commit that
+// has records for it.
 type group struct {
 	lane *lane
 	refs int // number of feeders; guarded by lane.mu
@@ -67,7 +68,7 @@ type group struct {
 }
 
 func newLane() *lane {
-	l := &lane{groups: make(map[*stream.Shard]*group), wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
+	l := &lane{groups: make(map[stream.WakeSource]*group), wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
 	go l.run()
 	return l
 }
@@ -96,8 +97,8 @@ func (l *lane) run() {
 	}
 }
 
-// join returns the group of a shard and adds a reference to it.
-func (l *lane) join(s *stream.Shard) *group {
+// join returns the group of a source and adds a reference to it.
+func (l *lane) join(s stream.WakeSource) *group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.subs.Add(1)
@@ -112,7 +113,7 @@ func (l *lane) join(s *stream.Shard) *group {
 }
 
 // leave undoes join. The feeder must not be parked.
-func (l *lane) leave(g *group, s *stream.Shard) {
+func (l *lane) leave(g *group, s stream.WakeSource) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.subs.Add(-1)
@@ -124,12 +125,16 @@ func (l *lane) leave(g *group, s *stream.Shard) {
 
 // Wake serves the parked feeders after a commit. It costs one atomic load while all feeders are busy.
 func (g *group) Wake() {
-	n := g.parkedCount.Load()
-	switch {
-	case n == 0:
-	case n <= inlineWakes:
+	if n := g.parkedCount.Load(); n > inlineWakes {
+		g.WakeLater()
+	} else if n > 0 {
 		g.serveParked()
-	case g.queued.CompareAndSwap(false, true):
+	}
+}
+
+// WakeLater implements stream.DeferredWaker. The lane's goroutine serves the parked feeders.
+func (g *group) WakeLater() {
+	if g.parkedCount.Load() > 0 && g.queued.CompareAndSwap(false, true) {
 		l := g.lane
 		l.mu.Lock()
 		l.dirty = append(l.dirty, g)

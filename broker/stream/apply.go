@@ -57,11 +57,13 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	r.producers.commitPending()
 	clear(r.publishes) // lets the garbage collector free the batches' records
 	r.term = term
-	for _, f := range g.frames {
-		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
-	}
+	s.makeVisible(g.frames)
 	s.advanceMark(r.next, g.stateBatch)
-	s.watchers.wake()
+	if ring {
+		s.announce()
+	} else {
+		s.announceJump()
+	}
 	return nil
 }
 

@@ -66,11 +66,27 @@ func (b *blockers) minPosition() (at position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for s := range b.subs {
-		if p := s.position(); p.bytes < at.bytes {
+		if p := s.position(); p.bytes < at.bytes && s.keys == nil { // a filtered subscription needs only its feed
 			at = p
 		}
 	}
 	return at
+}
+
+// neededMatches returns, for each feed with a blocking subscription, the lowest offset that such a subscription needs.
+func (b *blockers) neededMatches() map[*keyFeed]uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	needed := make(map[*keyFeed]uint64)
+	for s := range b.subs {
+		if s.keys == nil {
+			continue
+		}
+		if lowest, ok := needed[s.keys.feed]; !ok || s.next.Load() < lowest {
+			needed[s.keys.feed] = s.next.Load()
+		}
+	}
+	return needed
 }
 
 // findFull reports whether any subscription's queue is full, counting the uncommitted batches up to the staged
@@ -80,7 +96,11 @@ func (b *blockers) findFull(staged, committed position, now time.Time, limit tim
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for s, since := range b.subs {
-		at := s.position()
+		at, staged, committed := s.position(), staged, committed
+		if s.keys != nil { // records are matched only when they commit
+			committed = s.endPosition()
+			staged = committed
+		}
 		if !s.queue.Load().isFull(staged.minus(at)) {
 			b.subs[s] = time.Time{}
 			continue

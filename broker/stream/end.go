@@ -104,7 +104,7 @@ func (s *Subscription) checkEnd() (Status, bool) {
 	default:
 		return s.finish(r, nil), true
 	}
-	if next, oldest := s.next.Load(), s.shard.expiredBefore.Load(); next < oldest {
+	if next, oldest := s.next.Load(), s.shard.expiredBefore.Load(); next < oldest && (s.keys == nil || !s.keys.caughtUp) {
 		if !s.shard.store.isRemote() {
 			return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}

@@ -39,7 +39,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	// Reserve memory for a large page and its re-encoded copy together. If the feeder had to wait for a second
 	// reservation, the page would stay allocated meanwhile without counting against any limit.
 	copies := 1
-	if !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() || s.syncCompression() {
+	if s.keys != nil || !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() || s.syncCompression() {
 		copies = 2
 	}
 	if pageBytes > largeFrameBytes {
@@ -145,7 +145,7 @@ func (s *Subscription) readCancelled() bool { return s.readCtx != nil && s.readC
 
 func (s *Subscription) historyReader(history History) Reader {
 	if s.logReader == nil {
-		s.logReader = history.Reader(s.next.Load())
+		s.logReader = matching(history.Reader(s.next.Load()), s.opts.Keys)
 		if h, ok := s.logReader.(Held); ok && s.readCtx != nil {
 			h.Bind(s.readCtx)
 		}

@@ -60,7 +60,7 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	}
 	r.advancePastImport(records)
 	s.mark.Store(r.next)
-	s.watchers.wake()
+	s.announceJump()
 	return Result{Offset: r.next}, nil
 }
 

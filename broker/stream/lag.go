@@ -65,7 +65,7 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
 		if sub.hasPosition.Load() && sub.lagLimited.Load() {
-			filled += sub.queue.Load().utilization(s.tail.position().minus(sub.position()))
+			filled += sub.queue.Load().utilization(sub.endPosition().minus(sub.position()))
 		}
 	}
 	return filled, len(s.subs.byID)
@@ -89,7 +89,7 @@ func (s *Subscription) checkLag(fromRing bool) {
 	if s.queue.Load().OnFull == CatchUp || s.overLimit {
 		return
 	}
-	lag := s.shard.tail.position().minus(s.position())
+	lag := s.endPosition().minus(s.position())
 	if !s.lagLimited.Load() {
 		// A subscriber reads history at its own pace, so the lag limit applies only after the subscriber has caught up.
 		if fromRing && s.next.Load() >= s.liveOffset && !s.queue.Load().exceeded(lag) {
@@ -115,9 +115,8 @@ func (s *Subscription) withinLimit(entries, bytes int) bool {
 // dropBacklog drops the undelivered records below the committed mark, and ends the subscription if its client supports
 // lag notices. It is called when the lag limit is exceeded or a memory shard has evicted the next record.
 func (s *Subscription) dropBacklog() {
-	next := s.next.Load()
 	mark := s.readLimit()
-	missed := s.shard.Between(next, mark)
+	_, missed := s.backlog(mark)
 	s.droppedRecords.Add(missed)
 	s.shard.droppedRecords.Add(missed)
 	if s.Lagged() {

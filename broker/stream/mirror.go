@@ -101,6 +101,7 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	w.shard, w.proposer, w.sourceAppliesBackpressure, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
 	w.firstReadable.Store(cfg.First)
 	s.mark.Store(m.Next)
+	s.announceJump()
 	w.staging = stagingCursor{end: m.Next, position: s.tail.position()}
 	s.tail.tracksArrivals = true
 	s.setTailMaxAge(cfg.MaxAge)
@@ -131,11 +132,9 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	}
 	m.next = base
 	m.stage(g, at, toRing)
-	for _, f := range g.frames {
-		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
-	}
+	s.makeVisible(g.frames)
 	s.mark.Store(m.next)
-	s.watchers.wake()
+	s.announce()
 	return nil
 }
 
@@ -154,7 +153,7 @@ func (s *Shard) Jump(next uint64) error {
 	m.next = next
 	m.staging = stagingCursor{end: next, position: s.tail.position()}
 	s.mark.Store(next)
-	s.watchers.wake()
+	s.announceJump()
 	return nil
 }
 

@@ -36,6 +36,9 @@ func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 
 func (s *Subscription) fetch(maxBytes, pageBytes int) (Piece, Status) {
 	s.needBytes, s.bufferBudget = 0, max(pageBytes, largeFrameBytes)
+	if s.keys != nil {
+		return s.fetchFiltered(maxBytes, pageBytes, true)
+	}
 	for {
 		if st, ended := s.checkEnd(); ended {
 			return Piece{}, st
@@ -43,30 +46,32 @@ func (s *Subscription) fetch(maxBytes, pageBytes int) (Piece, Status) {
 		if s.needBytes > 0 {
 			return Piece{}, Large
 		}
-		if len(s.unsent) > 0 {
-			if p, ok := s.nextPiece(s.unsent, math.MaxUint64, maxBytes); ok { // no limit: a history page has only committed frames
-				s.beginWrite(Behind)
-				return p, Ready
-			}
-			continue
-		}
-		mark := s.readLimit() // load before chunk.visible, so that all frames below the mark are visible
-		if s.cursor.chunk != nil {
-			if p, st, ok := s.nextFromRing(mark, maxBytes); ok {
-				return p, st
-			}
-			continue
-		}
-		if s.next.Load() >= mark {
-			return Piece{}, s.enterIdle(mark)
-		}
-		if s.enterRing() {
-			continue
-		}
-		if st, failed := s.readPage(mark, pageBytes); failed {
-			return Piece{}, st
+		if p, st, ok := s.step(maxBytes, pageBytes); ok {
+			return p, st
 		}
 	}
+}
+
+// step reads from the history page, the ring or the log. If the result is false, the caller must try again.
+func (s *Subscription) step(maxBytes, pageBytes int) (Piece, Status, bool) {
+	if len(s.unsent) > 0 {
+		p, ok := s.nextPiece(s.unsent, math.MaxUint64, maxBytes) // no limit: a history page has only committed frames
+		if ok {
+			s.beginWrite(Behind)
+		}
+		return p, Ready, ok
+	}
+	mark := s.readLimit() // load before chunk.visible, so that all frames below the mark are visible
+	switch {
+	case s.cursor.chunk != nil:
+		return s.nextFromRing(mark, maxBytes)
+	case s.next.Load() >= mark:
+		return Piece{}, s.enterIdle(mark), true
+	case s.enterRing():
+		return Piece{}, 0, false
+	}
+	st, failed := s.readPage(mark, pageBytes)
+	return Piece{}, st, failed
 }
 
 // Need returns the pageBytes that Next requires after it has returned Large.
@@ -75,6 +80,11 @@ func (s *Subscription) Need() int { return s.needBytes }
 // Direct lets another goroutine serve an idle subscription without waking the feeder. It returns the next piece, or
 // false unless that piece is in the ring and has at most maxBytes. It never reads the log.
 func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
+	if s.keys != nil {
+		s.needBytes, s.bufferBudget = 0, largeFrameBytes
+		p, status := s.fetchFiltered(maxBytes, maxBytes, false)
+		return p, status == Ready && len(p.Bytes) <= maxBytes
+	}
 	if s.stopReason.Load() != 0 || s.blockTimedOut.Load() || s.overLimit || s.next.Load() >= s.readLimit() {
 		return Piece{}, false // on a mirror, the cursor may be beyond the read limit (see SubscribeOptions.Live)
 	}
@@ -132,7 +142,9 @@ func (s *Subscription) enterRing() bool {
 	}
 	s.setCursor(cur)
 	s.midFrame = preceding > 0
-	s.setPosition(pos)
+	if s.keys == nil {
+		s.setPosition(pos)
+	}
 	s.releasePage()
 	return true
 }
@@ -155,10 +167,14 @@ func (s *Subscription) beginWrite(st State) {
 func (s *Subscription) Advance(p Piece) {
 	s.writeStarted.Store(0)
 	s.next.Store(p.Next)
-	s.entries.Add(uint64(p.entries))
-	s.bytes.Add(uint64(p.size))
+	if s.keys != nil {
+		s.advanceFiltered(&p)
+	} else {
+		s.entries.Add(uint64(p.entries))
+		s.bytes.Add(uint64(p.size))
+		s.deliveredBytes.Add(uint64(p.size))
+	}
 	s.deliveredRecords.Add(uint64(p.Records))
-	s.deliveredBytes.Add(uint64(p.size))
 	s.midFrame, s.unreportedSkips = false, 0
 	if len(s.unsent) > 0 {
 		s.unsent = s.unsent[p.size:]
@@ -194,6 +210,9 @@ func (s *Subscription) enterIdle(mark uint64) Status {
 // Changed reports whether Next may return a new result after Idle. The feeder calls it after it has registered for
 // wake-ups, so that it cannot miss a concurrent commit.
 func (s *Subscription) Changed() bool {
+	if s.keys != nil {
+		return s.keys.changed() || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
+	}
 	return s.readLimit() != s.idleMark || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
 }
 
@@ -206,7 +225,7 @@ const batchHeadroom = 4
 func (s *Subscription) HasPartialBatch(maxBytes int) bool {
 	cfg, queue := &s.shard.cfg, s.queue.Load()
 	next, mark := s.next.Load(), s.readLimit()
-	if next >= mark || s.cursor.chunk == nil || s.stopReason.Load() != 0 || s.blockTimedOut.Load() || queue.OnFull == Block {
+	if next >= mark || s.keys != nil || s.cursor.chunk == nil || s.stopReason.Load() != 0 || s.blockTimedOut.Load() || queue.OnFull == Block {
 		return false
 	}
 	s.shard.tail.mu.RLock()

@@ -29,6 +29,9 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 	if first.Base > next {
 		s.skipTo(first.Base)
 	}
+	if s.keys != nil {
+		return s.scannedPiece(b, mark, maxBytes)
+	}
 	if !s.withinLimit(1, first.Size) {
 		s.dropBacklog()
 		return Piece{}, false

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -19,6 +20,9 @@ type ReadOptions struct {
 	MaxRecords int
 	// MaxBytes limits the sum of Record.Size. The first record is returned even if it is larger.
 	MaxBytes int
+	// Keys selects the records to return. A filtered read examines a limited part of the shard, so its page can be empty
+	// although later records match.
+	Keys wire.KeyFilter
 }
 
 // Size returns the bytes of the payload, key and headers.
@@ -38,15 +42,15 @@ func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next
 func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record, uint64, error) {
 	r := pageReader{
 		shard: s, mark: mark, next: o.From, end: min(cmp.Or(o.End, mark), mark),
-		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt),
+		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt), keys: o.Keys,
 	}
 	defer r.release()
-	for r.next < r.end {
+	for steps := 0; r.next < r.end && (o.Keys.IsZero() || steps < maxFilteredSteps); steps++ {
 		err := context.Cause(ctx)
 		if err == nil {
 			err = r.readNext(ctx)
 		}
-		if err != nil && len(r.records) == 0 {
+		if err != nil && len(r.records) == 0 && (o.Keys.IsZero() || r.next == o.From) {
 			return nil, o.From, err
 		}
 		if err != nil { // return the records read so far; the next Read reports the error
@@ -84,6 +88,7 @@ type pageReader struct {
 	log                   Reader
 	mark, next, end       uint64
 	maxRecords, bytesLeft int
+	keys                  wire.KeyFilter
 	records               []Record
 }
 
@@ -108,7 +113,7 @@ func (r *pageReader) readNext(ctx context.Context) error {
 
 func (r *pageReader) readLog(ctx context.Context, history History) error {
 	if r.log == nil {
-		r.log = history.Reader(r.next)
+		r.log = matching(history.Reader(r.next), r.keys)
 		if h, ok := r.log.(Held); ok {
 			h.Bind(ctx)
 		}
@@ -116,6 +121,9 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	// The returned records keep the whole page in memory, so use a small page when few records are requested.
 	wanted := min(r.end-r.next, uint64(r.maxRecords-len(r.records)), readPageBytes)
 	size := min(r.bytesLeft, int(wanted)<<10, readPageBytes)
+	if !r.keys.IsZero() { // the size also limits each read of the scan
+		size = readPageBytes
+	}
 	r.log.Seek(r.next)
 	page, err := r.log.Read(r.mark, size, nil)
 	for err == nil && page.Need > 0 {
@@ -160,8 +168,16 @@ func (r *pageReader) addFrames(frames []byte, timeAt func(base uint64) int64) er
 // add appends record if it fits, and reports whether the page can accept more.
 func (r *pageReader) add(record *Record) bool {
 	r.next = min(record.Offset, r.end)
+	if r.next < r.end && !r.keys.Match(record.Key, record.Keyed) {
+		r.next++
+		return r.next < r.end
+	}
 	fits := r.next < r.end && (len(r.records) == 0 || record.Size() <= r.bytesLeft)
 	if fits {
+		if !r.keys.IsZero() { // a few matches must not keep many chunks or pages in memory
+			record.Payload, record.Key, record.Headers = slices.Clone(record.Payload), slices.Clone(record.Key), slices.Clone(record.Headers)
+			record.Publisher, record.Private = slices.Clone(record.Publisher), slices.Clone(record.Private)
+		}
 		r.records = append(r.records, *record)
 		r.bytesLeft -= record.Size()
 		r.next++

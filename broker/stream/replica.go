@@ -143,7 +143,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.producers, r.next, r.encodedProducers = producers, st.Next, nil
 	s.replaceState(st.Tables)
 	s.mark.Store(st.Next)
-	s.watchers.wake()
+	s.announceJump()
 	if st.Sealed {
 		s.Seal()
 	}

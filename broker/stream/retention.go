@@ -198,7 +198,8 @@ func (s *Shard) SlowestSubscription() uint64 {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
-		lowest = min(lowest, sub.next.Load())
+		next, _ := sub.backlog(0)
+		lowest = min(lowest, next)
 	}
 	return lowest
 }

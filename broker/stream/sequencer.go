@@ -47,6 +47,7 @@ func (w *sequencer) attach(store localStore, next uint64, to destination) {
 	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
 	s.writer, s.store, s.subs.leading = w, store, true
 	s.mark.Store(next)
+	s.announceJump()
 }
 
 func (w *sequencer) drain()                              { w.writeQueued(false) }
@@ -232,13 +233,17 @@ func (w *sequencer) commit(groups ...*writeGroup) {
 	if len(groups) == 0 {
 		return
 	}
+	imported := false
 	for _, g := range groups {
-		for _, f := range g.frames {
-			w.shard.tail.makeVisible(f.chunk, f.upTo, f.entries)
-		}
+		w.shard.makeVisible(g.frames)
+		imported = imported || len(g.frames) == 0 && w.stageTo&toLog != 0 && g.appendedAt.IsZero()
 	}
 	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].stateBatch) // a group with commands is always first
-	w.shard.watchers.wake()
+	if imported {
+		w.shard.announceJump()
+	} else {
+		w.shard.announce()
+	}
 	for _, g := range groups {
 		for _, p := range g.publishes {
 			p.Done(Result{Offset: p.offset})

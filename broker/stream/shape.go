@@ -10,6 +10,7 @@ import (
 // that have equal shapes share each encoding.
 type Shape interface {
 	// Append appends the encoding of f to dst. The encoding may be empty, and must depend only on the shape and f.
+	// A frame without records reports that a filtered subscription has reached f.Base.
 	// Append must not block or retain its arguments. An error ends the subscription with EndFailed.
 	Append(dst []byte, f *Frame) ([]byte, error)
 }

@@ -20,6 +20,7 @@ type Shard struct {
 	lastCorruption atomic.Pointer[corruption] // the latest corruption that a read found
 	tail           *tail
 	shapes         shapeCaches
+	keys           dispatcher
 
 	queue queue
 	state committedState
@@ -66,7 +67,7 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 
 func newShard(cfg Config) *Shard {
 	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
-	s.shapes.budget = cfg.Memory
+	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.queue.idle.L = &s.queue.mu

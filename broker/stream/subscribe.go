@@ -19,6 +19,8 @@ type SubscribeOptions struct {
 	QueueEntries                  int // lag limit in batches; 0 selects the shard's limit
 	// Shape encodes the batches. If it is nil, the subscription gets event frames without metadata.
 	Shape Shape
+	// Keys selects the records to deliver. A filtered subscription always ends at its lag limit, as if Lagged were set.
+	Keys wire.KeyFilter
 	// Compressed is set if the client reads compressed event frames.
 	Compressed bool
 	// Deleted is set if the client supports the stream_deleted notice.
@@ -32,6 +34,9 @@ type SubscribeOptions struct {
 // Subscribe registers a subscription that delivers every record from o.Start on. It fails if the shard is closed or is
 // not the leader, or if the start offset is outside the log or known to be corrupt.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
+	if !o.Keys.IsZero() {
+		o.Offsets, o.Lagged = true, true
+	}
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
@@ -67,6 +72,12 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	s.subs.byID[o.ID] = sub
 	sub.initReadContext()
+	if !o.Keys.IsZero() {
+		if at := sub.joinFeed(); start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
+			sub.armLagLimit(at)
+		}
+		return sub, nil
+	}
 	if !sub.syncCompression() && o.Shape != nil {
 		sub.encodings = s.shapes.acquire(o.Shape)
 	}
@@ -98,6 +109,8 @@ func (s *Shard) resolveStart(w wire.Start, mark uint64) (uint64, error) {
 			return 0, &CursorError{TooOld, w.Offset, end}
 		}
 		return w.Offset, nil
+	case wire.StartLast:
+		return 0, invalidRequest(wire.ReasonKeyFilter, "a start at the last records must first be resolved to an offset")
 	default:
 		return mark, nil
 	}

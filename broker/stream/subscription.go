@@ -41,6 +41,7 @@ type Subscription struct {
 	startOffset uint64
 	liveOffset  uint64
 	createdAt   time.Time
+	keys        *keyCursor // nil unless the subscription has a key filter
 
 	next             atomic.Uint64 // first offset not yet sent; advances only after a write
 	entries          atomic.Uint64 // entries and bytes form the cursor's position; valid if hasPosition is set
@@ -111,6 +112,7 @@ func (s *Subscription) Close() {
 	s.Stop(EndCancelled)
 	s.cancelHistoryRead(EndCancelled) // an earlier Stop with EndDeleted does not cancel history reads
 	s.shard.unregister(s)
+	s.leaveFeed()
 	s.releasePage()
 	s.setCursor(cursor{})
 	s.scratch = nil
@@ -139,15 +141,15 @@ func (s *Subscription) position() position { return position{s.entries.Load(), s
 // Info returns a snapshot of the subscription's position, lag and delivery counters.
 func (s *Subscription) Info() SubscriptionInfo {
 	mark := s.shard.mark.Load()
-	next := s.next.Load()
+	next, lagRecords := s.backlog(mark)
 	i := SubscriptionInfo{
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
 		State: s.currentState(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.liveOffset, Mark: mark,
-		LagRecords: s.shard.Between(next, mark), Delivered: s.deliveredRecords.Load(), Dropped: s.droppedRecords.Load(), Since: s.createdAt,
+		LagRecords: lagRecords, Delivered: s.deliveredRecords.Load(), Dropped: s.droppedRecords.Load(), Since: s.createdAt,
 		QueueEntries: s.queue.Load().Entries,
 	}
 	if s.hasPosition.Load() {
-		lag := s.shard.tail.position().minus(s.position())
+		lag := s.endPosition().minus(s.position())
 		i.LagEntries, i.LagBytes = lag.entries, lag.bytes
 	}
 	return i
@@ -165,7 +167,8 @@ type SubscriptionInfo struct {
 	Next            uint64 // first offset not yet sent to the client
 	Live, Mark      uint64
 	// LagRecords counts the undelivered offsets. LagEntries and LagBytes count the undelivered batches and their size,
-	// to which the lag limit applies. Both are 0 until the subscription has reached the tail ring.
+	// to which the lag limit applies. Both are 0 until the subscription has reached the tail ring. With a key filter,
+	// all three count only the matching records that were committed since the subscription began.
 	LagRecords, LagEntries, LagBytes uint64
 	Delivered, Dropped               uint64 // numbers of records delivered and dropped
 	Since                            time.Time

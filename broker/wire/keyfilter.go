@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,6 +94,22 @@ func oversizedFilter(format string, args ...any) (KeyFilter, error) {
 
 // IsZero reports whether f selects every record.
 func (f KeyFilter) IsZero() bool { return f.table == "" && f.err == nil }
+
+// Required returns f, or an invalid filter if f is the zero value. An empty list of keys then cannot select every record.
+func (f KeyFilter) Required() KeyFilter {
+	if f.IsZero() {
+		f.err = errEmptyFilter
+	}
+	return f
+}
+
+// KeyFilterCode returns the error code for an error of NewKeyFilter or KeyFilter.Validate.
+func KeyFilterCode(err error) Code {
+	if errors.Is(err, ErrFilterLimit) {
+		return CodeLimitExceeded
+	}
+	return CodeInvalidRequest
+}
 
 // Equal reports whether f and o select the same records.
 func (f KeyFilter) Equal(o KeyFilter) bool { return f == o }
@@ -214,8 +231,28 @@ func (f *KeyFilter) UnmarshalJSON(b []byte) error {
 	if *f = (KeyFilter{}); j == nil {
 		return nil
 	}
-	if *f, _ = NewKeyFilter(j.Keys, j.Prefixes); f.IsZero() { // Validate returns the error
-		f.err = errEmptyFilter
-	}
+	decoded, _ := NewKeyFilter(j.Keys, j.Prefixes) // Validate returns the error
+	*f = decoded.Required()
 	return nil
+}
+
+// A CBOR byte string starts with cborBytes plus its length, or plus 24 to 27 if 1, 2, 4 or 8 bytes of length follow.
+const cborBytes, cborLength8, cborLength32, cborLength64 = 0x40, 0x58, 0x5a, 0x5b
+
+// MarshalCBOR encodes f for a multiplexed request, as a byte string that contains its JSON form.
+func (f KeyFilter) MarshalCBOR() ([]byte, error) {
+	text, err := f.MarshalJSON()
+	return append(binary.BigEndian.AppendUint32([]byte{cborLength32}, uint32(len(text))), text...), err
+}
+
+// UnmarshalCBOR decodes one well-formed CBOR item, which must be a byte string as in MarshalCBOR.
+func (f *KeyFilter) UnmarshalCBOR(b []byte) error {
+	if len(b) == 0 || b[0] < cborBytes || b[0] > cborLength64 {
+		return malformed("key_filter", "not a byte string")
+	}
+	head := 1
+	if b[0] >= cborLength8 {
+		head += 1 << (b[0] - cborLength8)
+	}
+	return f.UnmarshalJSON(b[min(head, len(b)):])
 }

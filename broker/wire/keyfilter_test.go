@@ -70,6 +70,7 @@ func FuzzKeyFilter(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data, key []byte) {
 		var filter, again KeyFilter
+		_ = again.UnmarshalCBOR(data) // must not panic
 		if json.Unmarshal(data, &filter) != nil {
 			return
 		}
@@ -85,6 +86,9 @@ func FuzzKeyFilter(f *testing.F) {
 		encoded, err := json.Marshal(filter)
 		if err != nil || json.Unmarshal(encoded, &again) != nil || again != filter {
 			t.Fatalf("%v encodes to %s (%v), which decodes to %v", filter, encoded, err, again)
+		}
+		if encoded, err = filter.MarshalCBOR(); err != nil || again.UnmarshalCBOR(encoded) != nil || again != filter {
+			t.Fatalf("%v encodes to %x (%v), which decodes to %v", filter, encoded, err, again)
 		}
 		if one, err := NewKeyFilter([][]byte{key}, nil); err == nil && filter.Covers(one) != filter.Match(key, true) {
 			t.Fatalf("%v: Covers and Match disagree about %q", filter, key)

@@ -24,7 +24,7 @@ type StreamRead struct {
 	MaxBytes   uint64  `json:"max_bytes,omitempty"`
 	RequestID  uint64  `json:"request_id"`
 	// KeyFilter selects records by key. A page can then be empty although NextOffset has advanced. Last, if not 0,
-	// replaces From with the position of the last Last records before End that match. Both require FeatureHiKeyFilter.
+	// replaces From with the position of the last Last records that match. Both require FeatureHiKeyFilter.
 	KeyFilter KeyFilter `json:"key_filter,omitzero"`
 	Last      uint32    `json:"last,omitempty"`
 }

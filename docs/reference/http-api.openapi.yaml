@@ -52,15 +52,18 @@ paths:
         - $ref: "#/components/parameters/Stream"
         - name: shard
           in: query
-          schema: {type: integer, minimum: 0, maximum: 255, default: 0}
+          description: Defaults to 0, or to the shard of the only key of the filter.
+          schema: {type: integer, minimum: 0, maximum: 255}
         - name: from
           in: query
           description: earliest, latest or an offset.
           schema: {type: string, default: earliest}
-        - name: since
-          in: query
-          description: Starts at the first record that was appended at or after this time. Cannot be combined with from.
-          schema: {type: string, format: date-time}
+        - $ref: "#/components/parameters/Since"
+        - $ref: "#/components/parameters/Last"
+        - $ref: "#/components/parameters/RecordKey"
+        - $ref: "#/components/parameters/RecordKeyPrefix"
+        - $ref: "#/components/parameters/RecordKeyBase64"
+        - $ref: "#/components/parameters/RecordKeyPrefixBase64"
         - name: limit
           in: query
           description: Maximum number of records. A page also ends at 1 MiB.
@@ -90,6 +93,12 @@ paths:
           in: query
           description: earliest, latest, an offset or an event id.
           schema: {type: string, default: latest}
+        - $ref: "#/components/parameters/Since"
+        - $ref: "#/components/parameters/Last"
+        - $ref: "#/components/parameters/RecordKey"
+        - $ref: "#/components/parameters/RecordKeyPrefix"
+        - $ref: "#/components/parameters/RecordKeyBase64"
+        - $ref: "#/components/parameters/RecordKeyPrefixBase64"
         - name: format
           in: query
           description: With text, an event's data is the payload. With json, it is a Record.
@@ -257,6 +266,36 @@ components:
     Stream: {name: stream, in: path, required: true, schema: {type: string}}
     Cache: {name: cache, in: path, required: true, schema: {type: string}}
     Key: {name: key, in: query, required: true, description: UTF-8 of at most 4096 bytes., schema: {type: string}}
+    Since:
+      name: since
+      in: query
+      description: Starts at the first record that was appended at or after this time. Cannot be combined with from.
+      schema: {type: string, format: date-time}
+    Last:
+      name: last
+      in: query
+      description: Starts at this many last matching records of each shard. Cannot be combined with from or since.
+      schema: {type: integer, minimum: 1, maximum: 10000}
+    RecordKey:
+      name: key
+      in: query
+      description: Selects the records with one of these keys.
+      schema: {type: array, items: {type: string}}
+    RecordKeyPrefix:
+      name: key_prefix
+      in: query
+      description: Selects the records whose key starts with one of these prefixes.
+      schema: {type: array, items: {type: string}}
+    RecordKeyBase64:
+      name: key_base64
+      in: query
+      description: Like key, in base64.
+      schema: {type: array, items: {type: string}}
+    RecordKeyPrefixBase64:
+      name: key_prefix_base64
+      in: query
+      description: Like key_prefix, in base64.
+      schema: {type: array, items: {type: string}}
     IfMatch:
       name: If-Match
       in: header

@@ -31,6 +31,7 @@ type request struct {
 	call   *socketCall // nil unless the request came over a WebSocket, which then owns conn
 	name   stream.Name
 	target wire.Target
+	keys   wire.KeyFilter
 	source service.Source // the target to read from; unset for a write
 }
 
@@ -63,6 +64,11 @@ func (h *handler) openTarget(ctx context.Context, abort context.CancelFunc, r *h
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
 	req := &request{target: target, name: stream.Name{Tenant: target.Tenant, Namespace: target.Namespace, Stream: target.Name}}
+	if isRead(action) && !target.Cache {
+		if req.keys, err = parseKeyFilter(r.URL.Query()); err != nil {
+			return nil, err
+		}
+	}
 	if req.call = socketCallOf(r); req.call != nil {
 		req.conn = req.call.socket.conn
 	} else if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, &requestTransport{ctx.Done(), abort}); err != nil {
@@ -104,7 +110,7 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 	switch {
 	case e != nil:
 	case isRead(action):
-		r.source, e = r.OpenSource(r.target)
+		r.source, e = r.OpenFilteredSource(r.target, r.keys)
 	case action == auth.StreamPublish: // authorize a write now, to reject it before its body is read
 		e = r.AuthorizePublish(r.target)
 	default:

@@ -29,6 +29,7 @@ var (
 	statusByReason = map[string]int{
 		reasonTooLarge:              http.StatusRequestEntityTooLarge,
 		wire.ReasonCacheKeyTooLarge: http.StatusRequestEntityTooLarge,
+		wire.ReasonKeyFilter:        http.StatusBadRequest,
 		reasonConditionFailed:       http.StatusPreconditionFailed,
 		reasonMethod:                http.StatusMethodNotAllowed,
 		reasonEncoding:              http.StatusUnsupportedMediaType,

@@ -31,6 +31,7 @@ type selection struct {
 	keys    *wire.CacheFilter // the keys of a watch; nil for a stream
 	id      eventID           // the requested position; its cursor is nil for "earliest" and "latest"
 	others  wire.Start        // start position of the shards that id does not list
+	since   *time.Time        // if set, replaces others with the first record at or after that time
 	resumed bool              // whether a broker issued id, so that an unavailable position is a gap and not an error
 }
 
@@ -65,6 +66,14 @@ func parseSelection(query url.Values, lastEventID string) (sel selection, err er
 	}
 	sel.id, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
 	sel.resumed = lastEventID != "" || sel.id.tag != ""
+	if err == nil && lastEventID == "" { // an EventSource repeats its URL when it resumes
+		since, sinceErr := parseSince(query)
+		if query.Has("since") {
+			sel.since = &since
+		}
+		sel.others, err = parseLast(query, sel.others)
+		err = cmp.Or(err, sinceErr)
+	}
 	if sel.shard != allShards && len(sel.id.cursor) > 1 {
 		return sel, invalid("the position has %d offsets, but the request is for one shard", len(sel.id.cursor))
 	}

@@ -45,6 +45,7 @@ type follower struct {
 type subscription struct {
 	*service.Subscription
 	watch *service.Watch // nil for a stream
+	turn  *historyTurn   // nil unless the subscription is filtered and began with the response
 }
 
 // Cancel releases a subscription that has not started.
@@ -84,6 +85,11 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	f.from = f.from.extend(shards, f.others)
 	if len(f.from) > shards && f.keys == nil { // the cursor has shards unknown here; addShards subscribes to them once they appear
 		f.svc.RefreshShards(f.request.name)
+	}
+	for i := 0; f.since != nil && i < shards; i++ {
+		if f.from[i], err = f.request.startAtTime(f.out.ctx, f.shardAt(i), *f.since); err != nil {
+			return nil, err
+		}
 	}
 	subs, errs := make([]*subscription, shards), make([]error, shards)
 	for i, from := range f.from[:shards] {
@@ -185,7 +191,12 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		head = appendNotice(head, "start", started, at)
 	}
 	f.out.open(to, head, at, keepAlive)
+	var turn *historyTurn
 	for i, sub := range subs {
+		if sub != nil && len(subs) > 1 && !f.request.keys.IsZero() {
+			turn = &historyTurn{previous: turn, start: sub.StartOffset(), live: sub.LiveOffset(), done: make(chan struct{})}
+			sub.turn = turn
+		}
 		if sub == nil {
 			f.resumeShard(i, f.from[i])
 		} else {
@@ -250,8 +261,9 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	}
 	f.reportGap(i, from, sub.StartOffset())
 	f.tasks.Add(1)
-	sub.Start(&shardWriter{out: &f.out, index: i}, nil, func(end stream.End) {
+	sub.Start(&shardWriter{out: &f.out, index: i, turn: sub.turn}, nil, func(end stream.End) {
 		defer f.tasks.Done()
+		sub.turn.reached(sub.LiveOffset())
 		f.handleEnd(i, end, wire.StartAt(end.Next))
 	})
 }

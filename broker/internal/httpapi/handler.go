@@ -35,13 +35,13 @@ type operation struct {
 var routes = map[string]map[string]operation{
 	streamPath + "/records": {
 		http.MethodPost: {(*handler).publish, []string{"key"}},
-		http.MethodGet:  {(*handler).readPage, []string{"shard", "from", "since", "limit", tokenParam}},
+		http.MethodGet:  {(*handler).readPage, selectionParams("limit", tokenParam)},
 	},
 	streamPath + "/read-token": {
 		http.MethodPost: {(*handler).readToken, []string{"ttl"}},
 	},
 	streamPath + "/events": {
-		http.MethodGet: {(*handler).events, []string{"shard", "from", "format", lastEventIDParam, tokenParam}},
+		http.MethodGet: {(*handler).events, selectionParams("format", lastEventIDParam, tokenParam)},
 	},
 	cachePath + "/value": {
 		http.MethodGet:    {(*handler).getValue, []string{"key", tokenParam}},
@@ -93,7 +93,7 @@ func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[s
 		if !slices.Contains(op.params, name) {
 			return invalid("unknown query parameter %.32q; supported: %s", name, strings.Join(op.params, ", "))
 		}
-		if len(values) > 1 {
+		if len(values) > 1 && !op.repeatable(name) {
 			return invalid("query parameter %s is repeated", name)
 		}
 	}

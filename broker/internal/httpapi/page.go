@@ -28,7 +28,8 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	limit, limitErr := intParam(query, "limit", defaultLimit, 1, maxLimit)
 	id, others, fromErr := parseFrom(cmp.Or(query.Get("from"), "earliest"))
 	since, sinceErr := parseSince(query)
-	if err := cmp.Or(shardErr, limitErr, fromErr, sinceErr); err != nil {
+	others, lastErr := parseLast(query, others)
+	if err := cmp.Or(shardErr, limitErr, fromErr, sinceErr, lastErr); err != nil {
 		return err
 	}
 	from := id.cursor.extend(1, others)
@@ -43,6 +44,9 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	defer req.close()
 	shards, err := req.shardCount()
+	if err == nil && !query.Has("shard") {
+		shard, err = req.defaultShard()
+	}
 	if err != nil {
 		return err
 	}
@@ -87,7 +91,7 @@ func parseSince(query url.Values) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	if query.Has("from") {
-		return time.Time{}, invalid("a page cannot have both from and since")
+		return time.Time{}, invalid("a request cannot have both from and since")
 	}
 	since, err := time.Parse(time.RFC3339, strings.ReplaceAll(query.Get("since"), " ", "+")) // an unescaped + arrives as a space
 	if err != nil {

@@ -21,6 +21,9 @@ const (
 type textShape struct{ tag string }
 
 func (s textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
+	if f.Records.Count == 0 { // an event with only an id moves the client's position, and is not dispatched
+		return appendID(dst, f.Base, s.tag), nil
+	}
 	for r := range f.All() {
 		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // SSE clients would convert CR to LF, so it needs base64
 			for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
@@ -45,6 +48,9 @@ type jsonShape struct {
 }
 
 func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
+	if f.Records.Count == 0 {
+		return appendID(dst, f.Base, s.tag), nil
+	}
 	out := bytes.NewBuffer(dst)
 	encoder := newEncoder(out)
 	for r := range f.All() {

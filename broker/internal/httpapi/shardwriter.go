@@ -27,6 +27,7 @@ const (
 type shardWriter struct {
 	out   *eventWriter
 	index int
+	turn  *historyTurn
 
 	inEvent bool   // whether the last write ended inside an event; if so, this writer holds the write lock
 	field   byte   // first byte of the current line, which identifies its field; 0 between lines
@@ -66,6 +67,9 @@ func (s *shardWriter) send(b []byte) (err error) {
 		err = s.rewriteIDs(b)
 	}
 	if !s.inEvent {
+		if s.turn != nil {
+			s.turn.reached(w.cursor[s.index].Offset)
+		}
 		w.unlock()
 	}
 	return err
@@ -149,8 +153,11 @@ func (s *shardWriter) CancelWrite(quic.StreamErrorCode) { _ = s.Close() }
 
 func (s *shardWriter) Context() context.Context { return s.out.ctx }
 
-// Preamble implements egress.Framer.
-func (*shardWriter) Preamble() ([]byte, error) { return nil, nil }
+// Preamble implements egress.Framer. It sends nothing, but waits for the shard's turn.
+func (s *shardWriter) Preamble() ([]byte, error) {
+	s.turn.await(s.out.ctx.Done())
+	return nil, nil
+}
 
 // LastFrame implements egress.Framer. It sends nothing, because follower.handleEnd reports the end.
 func (*shardWriter) LastFrame(stream.End) wire.Message { return egress.NoFrame }

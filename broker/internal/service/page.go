@@ -14,7 +14,8 @@ const (
 	pageBudget = 64 << 20
 )
 
-// Page contains consecutive records of a shard.
+// Page contains consecutive records of a shard, or those of them that match the source's filter. A filtered page can be
+// empty although Next is below End.
 type Page struct {
 	Records []stream.Record
 	// Next is where the following page starts, and End is the committed mark.
@@ -62,9 +63,9 @@ func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, er
 	defer cancel()
 	// Wait for the records, because a newly opened mirror may still be receiving them.
 	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {
-		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes})
+		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes, Keys: src.Keys()})
 	}
-	if len(page.Records) == 0 && ctx.Err() != nil {
+	if len(page.Records) == 0 && page.Next == sub.StartOffset() && ctx.Err() != nil {
 		return nil, notServedError(&stream.Elsewhere{})
 	}
 	return page, err

@@ -12,7 +12,7 @@ import (
 
 var (
 	_ = handle(TypedHandler[*wire.StreamRead]{
-		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata,
+		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata | wire.FeatureHiKeyFilter,
 		Action: auth.StreamRead, responseBytes: wire.MaxReadBytes, Serve: streamRead,
 	})
 	_ = handle(TypedHandler[*wire.OffsetForTime]{
@@ -28,10 +28,17 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 		From:       m.From,
 		MaxRecords: int(min(cmp.Or(m.MaxRecords, wire.MaxReadRecords), wire.MaxReadRecords)),
 		MaxBytes:   int(min(cmp.Or(m.MaxBytes, wire.MaxReadBytes), wire.MaxReadBytes)),
+		Keys:       m.KeyFilter,
+	}
+	if m.Last > 0 {
+		var err error
+		if o.From, err = offsetOfLast(ctx, c.Shard, o.Keys, int(m.Last)); err != nil {
+			return nil, err
+		}
 	}
 	if m.End != nil {
 		if o.End = *m.End; o.End <= o.From {
-			return &wire.StreamRecords{NextOffset: m.From, RequestID: m.RequestID}, nil
+			return &wire.StreamRecords{NextOffset: o.From, RequestID: m.RequestID}, nil
 		}
 	}
 	records, next, err := c.Shard.Read(ctx, o)

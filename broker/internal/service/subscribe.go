@@ -178,23 +178,21 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 
 func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
 	c := a.conn
-	if err := c.svc.Memory.Reserve(memory.Subscriptions, subscriptionBytes); err != nil {
+	if err := c.svc.Memory.Reserve(memory.Subscriptions, a.memoryBytes()); err != nil {
 		return nil, stream.NoMemory(err)
 	}
 	sub := &Subscription{readAccess: *a, egress: c.addSubscription()}
 	if sub.egress == nil {
-		c.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
+		c.svc.Memory.Release(memory.Subscriptions, a.memoryBytes())
 		return nil, Errorf(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", c.svc.MaxSubscriptions)
 	}
 	if e := a.tenant.addSubscription(c.svc); e != nil {
-		c.removeSubscription()
+		c.removeSubscription(a)
 		return nil, e
 	}
-	err := c.prepareStart(at.Place, &o)
-	if err == nil {
-		sub.Subscription, err = at.Shard.Subscribe(o)
-	}
-	if err != nil {
+	o.Keys = a.keys
+	var err error
+	if sub.Subscription, err = c.subscribeAt(at, o); err != nil {
 		sub.Cancel()
 		return nil, err
 	}
@@ -219,7 +217,7 @@ func (sub *Subscription) Cancel() {
 	if sub.Subscription != nil {
 		sub.Close()
 	}
-	sub.conn.removeSubscription()
+	sub.conn.removeSubscription(&sub.readAccess)
 	sub.tenant.removeSubscription()
 }
 
@@ -240,7 +238,7 @@ func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stre
 		svc.checked.remove(sub)
 		sub.tenant.removeSubscription()
 		sub.reportEnd(end)
-		c.removeSubscription()
+		c.removeSubscription(&sub.readAccess)
 		svc.OpenStreams.Add(-1)
 		c.feeders.Done()
 		done(end)
@@ -261,8 +259,10 @@ func (c *Conn) addSubscription() *egress.Conn {
 	return c.egress
 }
 
-func (c *Conn) removeSubscription() {
-	c.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
+func (a *readAccess) memoryBytes() int64 { return subscriptionBytes + filterBytes(a.keys) }
+
+func (c *Conn) removeSubscription(a *readAccess) {
+	c.svc.Memory.Release(memory.Subscriptions, a.memoryBytes())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.subscriptions--

@@ -1,7 +1,9 @@
 package service
 
 import (
+	"context"
 	"errors"
+	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -12,10 +14,7 @@ func (src *Source) Keys() wire.KeyFilter { return src.opened.keys }
 
 // KeyFilterError converts an error of wire.NewKeyFilter or KeyFilter.Validate into the error for the client.
 func KeyFilterError(err error) *stream.Error {
-	e := Errorf(wire.CodeInvalidRequest, "%v", err)
-	if errors.Is(err, wire.ErrFilterLimit) {
-		e = Errorf(wire.CodeLimitExceeded, "%v", err)
-	}
+	e := Errorf(wire.KeyFilterCode(err), "%v", err)
 	e.Reason, e.Retry = wire.ReasonKeyFilter, wire.RetryFatal
 	return e
 }
@@ -34,5 +33,67 @@ func checkSelection(target *wire.Target, keys wire.KeyFilter, last uint64) *stre
 		e.Reason, e.Retry = wire.ReasonKeyFilter, wire.RetryFatal
 		return e
 	}
-	return KeyFilterError(errors.New("this broker does not support key filters"))
+	return nil
+}
+
+// subscribeAt subscribes to a local shard or mirror, after it has resolved a start position that the shard cannot.
+func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Subscription, error) {
+	if !o.Keys.IsZero() && (!o.Offsets || !o.Lagged) {
+		return nil, KeyFilterError(errors.New("a key filter requires a client that supports event offsets and subscription_lagged"))
+	}
+	if n := o.Start.Last(); n > 0 {
+		return c.subscribeAtLast(at, o, int(n))
+	}
+	if err := c.prepareStart(at.Place, &o); err != nil {
+		return nil, err
+	}
+	return at.Shard.Subscribe(o)
+}
+
+func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (*stream.Subscription, error) {
+	latest := stream.SubscribeOptions{}
+	if err := c.prepareStart(at.Place, &latest); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
+	defer cancel()
+	if !poll(ctx, func() bool { return at.Shard.Mark() >= latest.Live }) { // a mirror may still be receiving records
+		return nil, notServedError(&stream.Elsewhere{})
+	}
+	offset, err := offsetOfLast(c.ctx, at.Shard, o.Keys, n)
+	if err != nil {
+		return nil, err
+	}
+	o.Start = wire.StartAt(offset)
+	sub, err := c.subscribeAt(at, o)
+	if e, ok := errors.AsType[*stream.CursorError](err); ok && e.Reason == stream.TooOld { // removed since the search
+		o.Start = wire.Start{Kind: wire.StartEarliest}
+		return c.subscribeAt(at, o)
+	}
+	return sub, err
+}
+
+// lastSearchTimeout limits a search for the last matching records, which scans the shard unless it can use an index.
+const lastSearchTimeout = 8 * time.Second
+
+var errLastSearch = errors.New("the search for the last matching records timed out; start at an offset or a time, or name exact keys")
+
+func offsetOfLast(ctx context.Context, shard *stream.Shard, keys wire.KeyFilter, n int) (uint64, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, lastSearchTimeout, errLastSearch)
+	defer cancel()
+	offset, err := shard.OffsetOfLast(ctx, keys, n)
+	if err != nil && errors.Is(context.Cause(ctx), errLastSearch) {
+		e := KeyFilterError(errLastSearch)
+		e.Code = wire.CodeLimitExceeded
+		return 0, e
+	}
+	return offset, err
+}
+
+// filterBytes returns the memory that a subscription's filter adds to subscriptionBytes.
+func filterBytes(keys wire.KeyFilter) int64 {
+	if keys.IsZero() {
+		return 0
+	}
+	return stream.FilterBytes(keys) + int64(keys.Size())
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/parse"
 )
@@ -16,6 +17,8 @@ import (
 type subOptions struct {
 	group    string
 	from     client.Start
+	keys     client.KeyFilter
+	last     uint32     // if not 0, the from field is the start of the last records
 	since    *time.Time // time to start reading at; if set, it overrides the from field
 	shard    int        // shard to read; -1 selects all shards
 	output   string
@@ -37,6 +40,9 @@ func (a *app) subCommand() *cobra.Command {
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
 shards, including any that are added while it runs. Records are ordered only within a shard.
 
+With --key or --key-prefix, the broker sends only the records that match. Stored records are then printed shard by shard,
+which keeps a key's records in order after shards were added.
+
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never
 gives up.
@@ -51,6 +57,7 @@ Output formats:
   felix sub orders --from earliest
   felix sub orders --group billing                    # continue where the group stopped
   felix sub orders --since 10m
+  felix sub inbox --key ann --last 20                 # one key's last records, then new ones
   felix sub orders --device                           # outlast network outages
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
@@ -61,6 +68,8 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
+	f.Uint32Var(&o.last, "last", 0, "start at the last N matching records of each shard, at most 10000")
+	parseKeys := addKeyFilterFlags(f)
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newEnumFlag("text", "json", "raw")
@@ -90,6 +99,18 @@ Output formats:
 				return err
 			}
 			o.since = &t
+		}
+		if o.keys, err = parseKeys(); err != nil {
+			return err
+		}
+		if f.Changed("last") {
+			if f.Changed("from") || f.Changed("since") {
+				return usagef("--last cannot be combined with --from or --since")
+			}
+			if o.last > wire.MaxLastRecords {
+				return usagef("--last %d: the limit is %d", o.last, wire.MaxLastRecords)
+			}
+			o.from = client.Last(o.last)
 		}
 		if err := checkGroupFlags(f, o.group); err != nil {
 			return err
@@ -198,7 +219,7 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 	case err != nil:
 		return nil, err
 	}
-	if all.Count > 1 && o.from != client.Latest() && o.from != client.Earliest() {
+	if all.Count > 1 && o.last == 0 && o.from != client.Latest() && o.from != client.Earliest() {
 		return nil, usagef("%s has %d shards with independent offsets: --from OFFSET requires --shard", formatStream(stream.Namespace, stream.Name), all.Count)
 	}
 	shards := make([]uint32, max(all.Count, 1))

@@ -49,3 +49,25 @@ func TestSubDiscoveryNeedsNoPermission(t *testing.T) {
 	h.run(t, 1, "", "sub", "nope", "--token", token, "--shard", "0").wantStderr(t, "forbidden")
 	h.run(t, 1, "", "sub", "demo", "--token", token).wantStderr(t, "forbidden")
 }
+
+func TestSubByKey(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.run(t, 0, "", "stream", "create", "inbox", "--shards", "3")
+	for _, key := range []string{"ann", "anna", "bob", "cy", "dan"} {
+		h.run(t, 0, "", "pub", "inbox", "--key", key, key+"1", key+"2")
+	}
+	for want, flags := range map[string]string{
+		"ann1 ann2":   "--key ann --from earliest",
+		"bob2":        "--key-prefix b --key nobody --last 1",
+		"cy1 cy2":     "--key-base64 Y3k= --since 1h",
+		"anna1 anna2": "--key-prefix anna --last 20",
+		"":            "--key an --from earliest",
+	} {
+		sub := h.run(t, 0, "", append([]string{"sub", "inbox", "--to-end"}, strings.Fields(flags)...)...)
+		if got := strings.Join(strings.Fields(sub.out.String()), " "); got != want {
+			t.Errorf("%s: got %q, want %q", flags, got, want)
+		}
+	}
+	h.run(t, 2, "", "sub", "inbox", "--key", "a", "--group", "g").wantStderr(t, "cannot be used with --group")
+	h.run(t, 2, "", "sub", "inbox", "--last", "1", "--from", "earliest").wantStderr(t, "cannot be combined")
+}

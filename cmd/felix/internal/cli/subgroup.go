@@ -23,7 +23,7 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 	if name == "" {
 		return usagef("--group requires a name")
 	}
-	for _, flag := range []string{"from", "since", "shard", "to-end", "no-resume", "skip-lost"} {
+	for _, flag := range []string{"from", "since", "last", "key", "key-prefix", "key-base64", "key-prefix-base64", "shard", "to-end", "no-resume", "skip-lost"} {
 		if f.Changed(flag) {
 			return usagef("--%s cannot be used with --group, which reads all shards from the group's position; see 'felix group seek'", flag)
 		}

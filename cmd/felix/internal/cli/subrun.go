@@ -62,9 +62,10 @@ type subRun struct {
 	bytes            uint64
 	// next is the offset after the last printed record, by shard.
 	next        map[uint32]uint64
-	reading     map[uint32]*client.Subscription // the subscription of each shard that has been read
-	idleTimer   *time.Timer                     // nil without a timeout
-	lastRetried error                           // the last transient error, or nil if there was none
+	reading     map[uint32]*client.Subscription     // the subscription of each shard that has been read
+	onPosition  func(shard uint32, position uint64) // set by readHistory
+	idleTimer   *time.Timer                         // nil without a timeout
+	lastRetried error                               // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
@@ -116,8 +117,19 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	}
 	r.retries.recovered("subscribed")
 	r.startProgress(subs)
+	r.mu.Lock()
+	for _, s := range subs {
+		r.reading[s.Shard()] = s
+	}
+	r.mu.Unlock()
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, s := range subs {
+		if !r.opts.keys.IsZero() { // a key moves only to a higher shard, so lower shards have its older records
+			if err := r.readHistory(groupCtx, s); err != nil {
+				group.Go(func() error { return err })
+				break
+			}
+		}
 		group.Go(func() error { return r.readShard(groupCtx, s, shards[i]) })
 	}
 	if r.opts.shard < 0 && !r.opts.toEnd {
@@ -226,6 +238,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		return fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
+		Keys: r.opts.keys, OnPosition: func(position uint64) { r.notePosition(shard, position) },
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost, Metadata: r.opts.output == "json",
 		ResumeTimeout: r.opts.resumeTimeout, OnResumeError: r.retries.failed,
 		OnRetry: func(err error) {
@@ -261,7 +274,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 func (r *subRun) startProgress(subs []*client.Subscription) {
 	exact := true
 	for _, s := range subs {
-		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() {
+		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() && r.opts.keys.IsZero() {
 			r.historyRemaining += s.LiveOffset() - s.StartOffset()
 			exact = exact && !seglog.MayHaveGap(s.StartOffset(), s.LiveOffset())
 		}
@@ -277,11 +290,16 @@ func (r *subRun) startProgress(subs []*client.Subscription) {
 }
 
 func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard uint32) error {
+	return r.readRecords(ctx, s, shard, r.opts.toEnd)
+}
+
+// readRecords prints the records of s. If toLive is set, it returns once it has reached the live offset.
+func (r *subRun) readRecords(ctx context.Context, s *client.Subscription, shard uint32, toLive bool) error {
 	r.mu.Lock()
 	r.reading[shard] = s
 	r.mu.Unlock()
 	live := s.LiveOffset()
-	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
+	for !toLive || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
 		if cursor, ok := errors.AsType[*client.CursorError](err); ok && !cursor.Recreated {
 			e := resumeCursorError{error: err}

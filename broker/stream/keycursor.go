@@ -1,0 +1,371 @@
+package stream
+
+import (
+	"sync"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// maxPieceMatches limits the matches that one piece takes from a feed.
+const maxPieceMatches = 128
+
+// matchScratch recycles the buffers of filtered subscriptions, which keep none while they are idle.
+var matchScratch = sync.Pool{New: func() any { return new([]byte) }}
+
+// keyCursor is the state of a subscription with a key filter. The subscription's position, and therefore its lag, counts
+// only matching records. Only the feeder uses the fields, except feed, which is constant.
+type keyCursor struct {
+	feed    *keyFeed
+	passed  uint64 // the feed counts the subscription as a reader of the matches from this offset on
+	version uint64 // keyFeed.version when the feed was last read
+
+	inFeed   bool // whether the feed covers the cursor; otherwise the subscription scans the ring or the log
+	caughtUp bool // whether the feed covers the cursor and has no match for it
+	closed   bool
+	written  progress
+	pending  progress // replaces written when the last piece has been sent
+	scratch  *[]byte  // the pool's holder for Subscription.scratch, or nil
+}
+
+// progress describes what a filtered subscription has sent.
+type progress struct {
+	at         position
+	recordsEnd uint64 // offset after the last record, or the start offset
+	reported   uint64 // the position that the client knows
+	round      uint64 // the last dispatcher.round for which the position was reported
+}
+
+// WakeSource notifies Wakers when a subscription may have new records. Its values are comparable.
+type WakeSource interface {
+	Watch(Waker)
+	Unwatch(Waker)
+}
+
+// DeferredWaker is a Waker whose Wake may do work on the calling goroutine. WakeLater leaves that work to another.
+type DeferredWaker interface {
+	Waker
+	WakeLater()
+}
+
+// WakeSource returns the shard, or for a filtered subscription a source that ignores commits without a match.
+func (s *Subscription) WakeSource() WakeSource {
+	if s.keys != nil {
+		return s.keys.feed
+	}
+	return s.shard
+}
+
+// joinFeed sets up a filtered subscription, and returns its position at the end of the feed.
+func (s *Subscription) joinFeed() position {
+	d := &s.shard.keys
+	feed, from, at := d.join(feedID{s.opts.Keys, s.opts.EffectiveShape()})
+	s.opts.Keys = feed.keys // share the filter's memory
+	start := progress{at, s.startOffset, s.startOffset, d.round.Load()}
+	s.keys = &keyCursor{feed: feed, passed: from, written: start, pending: start}
+	return at
+}
+
+func (s *Subscription) leaveFeed() {
+	if k := s.keys; k != nil && !k.closed {
+		k.closed = true
+		s.shard.keys.leave(k.feed, k.passed)
+	}
+}
+
+// endPosition returns the position that the subscription has when it has no lag.
+func (s *Subscription) endPosition() position {
+	if s.keys != nil {
+		return s.keys.feed.position()
+	}
+	return s.shard.tail.position()
+}
+
+// backlog returns the first offset that the subscription needs, and the number of undelivered records below mark. For
+// a filtered subscription, it counts only the matches in the feed.
+func (s *Subscription) backlog(mark uint64) (next, records uint64) {
+	next = s.next.Load()
+	if s.keys == nil {
+		return next, s.shard.Between(next, mark)
+	}
+	d, f := &s.shard.keys, s.keys.feed
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	needed := min(d.dispatched, s.endOffset.Load())
+	if matches := f.from(next); len(matches) > 0 {
+		m := matches[0]
+		needed, records = min(needed, m.base), f.records-m.recordsBefore-(max(next, m.base)-m.base)
+	}
+	if next >= f.coveredFrom {
+		next = max(next, needed)
+	}
+	return next, records
+}
+
+// readFeed appends the subscription's next matches to dst, and moves the cursor up to the first of them. It does neither
+// if the feed does not cover the cursor. limit is the offset up to which the result is complete.
+func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit uint64) {
+	d, k, next := &s.shard.keys, s.keys, s.next.Load()
+	f := k.feed
+	d.mu.Lock()
+	k.version, k.passed = f.version.Load(), f.pass(k.passed, next)
+	limit = min(d.dispatched, s.endOffset.Load())
+	if limit < s.liveOffset && !f.awaitsCommit { // the client must learn when the cursor reaches the live offset
+		f.awaitsCommit, d.awaiting = true, append(d.awaiting, f)
+	}
+	at, matches := f.position(), f.from(next)
+	if len(matches) > 0 {
+		at = matches[0].before
+	}
+	k.inFeed = next >= f.coveredFrom
+	for _, m := range matches {
+		if !k.inFeed || m.base >= limit || len(dst) == cap(dst) || len(dst) > 0 && m.after.bytes-at.bytes > uint64(maxBytes) {
+			break
+		}
+		dst = append(dst, m)
+	}
+	d.unlock()
+	if k.caughtUp = k.inFeed && len(dst) == 0; !k.inFeed {
+		return nil, limit
+	}
+	if k.caughtUp {
+		s.skipTo(limit)
+	} else {
+		s.skipTo(dst[0].base)
+	}
+	k.written.at = at
+	s.setPosition(at)
+	s.setCursor(cursor{})
+	s.releasePage()
+	return dst, limit
+}
+
+// fetchFiltered implements fetch for a filtered subscription. Unless mayScan is set, it returns Idle instead of reading
+// the ring or the log, or encoding a match that exceeds maxBytes.
+func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Piece, Status) {
+	k := s.keys
+	var buf [maxPieceMatches]*match
+	for {
+		round := s.shard.keys.round.Load() // load first, so that the position is at least as new as the round
+		matches, limit := s.readFeed(buf[:0], maxBytes)
+		if st, ended := s.checkEnd(); ended {
+			return Piece{}, st
+		}
+		if s.needBytes > 0 {
+			return Piece{}, Large
+		}
+		if len(matches) > 0 {
+			if !mayScan && matches[0].records.Size() > maxBytes {
+				return Piece{}, Idle
+			}
+			if p, ok := s.pieceFromFeed(matches, maxBytes); ok {
+				return p, Ready
+			}
+			continue
+		}
+		if p, ok := s.positionNotice(round); ok {
+			return p, Ready
+		}
+		if k.inFeed {
+			s.releaseScratch()
+			return Piece{}, s.enterIdle(limit)
+		}
+		if !mayScan {
+			return Piece{}, Idle
+		}
+		before := s.next.Load()
+		p, st, ok := s.step(maxBytes, pageBytes)
+		switch moved := s.next.Load() != before; {
+		case ok && (st != Idle || !moved):
+			return p, st
+		case moved && s.needBytes == 0 && !ok: // return to the feeder, which checks that the client is still there
+			k.pending = k.written
+			return Piece{Next: s.next.Load()}, Ready
+		}
+	}
+}
+
+// positionNotice returns a frame without records that reports the cursor, if one is due: once in each round, on reaching
+// the live offset, and before the subscription ends.
+func (s *Subscription) positionNotice(round uint64) (Piece, bool) {
+	k, next := s.keys, s.next.Load()
+	if next <= k.written.reported {
+		k.written.round = round
+		return Piece{}, false
+	}
+	due := round != k.written.round || k.written.reported < s.liveOffset && next >= s.liveOffset || k.caughtUp && s.stopReason.Load() != 0
+	if !due || k.pending.recordsEnd != k.written.recordsEnd && !k.caughtUp { // nothing may interrupt a partly written frame
+		return Piece{}, false
+	}
+	notice, err := k.feed.shape.Append(s.takeScratch(), &Frame{Base: next, Skipped: s.skippedBefore(next, &k.written)})
+	if err != nil {
+		s.finish(EndFailed, err)
+		return Piece{}, false
+	}
+	s.scratch, k.pending = notice, k.written
+	k.pending.reported, k.pending.round = next, round
+	s.beginWrite(State(s.state.Load()))
+	return Piece{Bytes: notice, Next: next}, true
+}
+
+// skippedBefore returns Frame.Skipped for a frame at base. It counts from the last record and not from the last position
+// notice, so that the subscriptions of a feed have the same value and can share an encoding.
+func (s *Subscription) skippedBefore(base uint64, sent *progress) uint64 {
+	if !s.opts.Skips {
+		return 0
+	}
+	return base - sent.recordsEnd
+}
+
+func (s *Subscription) takeScratch() []byte {
+	if k := s.keys; k.scratch == nil {
+		k.scratch, _ = matchScratch.Get().(*[]byte)
+		if s.scratch == nil {
+			s.scratch = *k.scratch
+		}
+	}
+	return s.scratch[:0]
+}
+
+func (s *Subscription) releaseScratch() {
+	if k := s.keys; k.scratch != nil && cap(s.scratch) <= maxIdleScratchBytes {
+		*k.scratch = s.scratch
+		matchScratch.Put(k.scratch)
+	}
+	s.keys.scratch, s.scratch = nil, nil
+}
+
+func (s *Subscription) beginFilteredPiece() Piece {
+	s.keys.pending = s.keys.written
+	return Piece{Bytes: s.takeScratch(), Next: s.next.Load()}
+}
+
+// admitRun reports whether a run may be added to p. after is the position that follows the run. If p is empty and the
+// result is false, the subscription's state has changed.
+func (s *Subscription) admitRun(p *Piece, size int, after position, maxBytes int) bool {
+	more := after.minus(s.position())
+	within := s.withinLimit(int(more.entries), int(more.bytes))
+	switch {
+	case p.Records > 0:
+		return within && len(p.Bytes)+size <= maxBytes
+	case !within:
+		s.dropBacklog()
+		return false
+	}
+	return !s.exceedsBudget(size)
+}
+
+// appendRun adds the records of run from p.Next on to p, and reports whether all of them fit. If m is not nil, it is the
+// run's match, whose encoding may be shared.
+func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position) bool {
+	sent, shape := &s.keys.pending, s.keys.feed.shape
+	base := max(run.base, p.Next)
+	f := Frame{Base: base, Skipped: s.skippedBefore(base, sent), TimeMicros: run.micros, Records: run.records.Slice(uint32(base-run.base), run.records.Count)}
+	if expanding, ok := shape.(expandingShape); ok && f.Records.Count > 1 {
+		f.Records = f.Records.Slice(0, recordsThatFit(expanding, &f, max(run.records.Size(), largeFrameBytes)))
+	}
+	compressed := s.opts.Compressed && s.shard.compress.Load()
+	var e *sharedEncoding
+	shared := m != nil && m.shared && f.Records.Count == run.records.Count
+	if shared {
+		e = m.encoded.Load()
+	}
+	if e != nil && e.skipped == f.Skipped && e.compressed == compressed {
+		p.Bytes = append(p.Bytes, e.bytes...)
+	} else {
+		if compressed {
+			shape = compressedShape{shape}
+		}
+		out, err := shape.Append(p.Bytes, &f)
+		if err != nil {
+			s.finish(EndFailed, err)
+			return false
+		}
+		if encoded := out[len(p.Bytes):]; shared && int64(len(encoded)) <= 2*m.cost() {
+			m.encoded.Store(&sharedEncoding{f.Skipped, compressed, append([]byte(nil), encoded...)})
+		}
+		p.Bytes = out
+	}
+	p.Next, p.Records = base+uint64(f.Records.Count), p.Records+int(f.Records.Count)
+	sent.recordsEnd, sent.reported, s.scratch = p.Next, p.Next, p.Bytes
+	if p.Next < run.end() {
+		return false
+	}
+	sent.at = after
+	return true
+}
+
+func (s *Subscription) pieceFromFeed(matches []*match, maxBytes int) (Piece, bool) {
+	p := s.beginFilteredPiece()
+	for _, m := range matches {
+		if !s.admitRun(&p, int(m.after.bytes-m.before.bytes), m.after, maxBytes) || !s.appendRun(&p, m.keyRun, m, m.after) {
+			break
+		}
+	}
+	if p.Records == 0 || s.end.Reason != 0 {
+		return Piece{}, false
+	}
+	s.beginWrite(Live)
+	return p, true
+}
+
+// scannedPiece implements nextPiece for a filtered subscription. The piece is empty if no record of its frames matches.
+func (s *Subscription) scannedPiece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
+	p := s.beginFilteredPiece()
+	for p.size < len(b) && len(p.Bytes) < maxBytes {
+		info, err := wire.PeekOffsetFrame(b[p.size:])
+		if err == nil && info.Base >= mark {
+			break
+		}
+		var records wire.Records
+		if err == nil && info.HasMetadata {
+			records, err = wire.FrameRecords(b[p.size : p.size+info.Size])
+		}
+		if err != nil {
+			s.finish(EndFailed, err)
+			return Piece{}, false
+		}
+		if !s.appendMatches(&p, info.Base, records, maxBytes) {
+			return p, p.Records > 0 && s.end.Reason == 0
+		}
+		p.size, p.Next = p.size+info.Size, max(p.Next, info.Base+uint64(info.Count))
+	}
+	return p, true
+}
+
+// appendMatches adds the matching records of the stored frame at base to p, and reports whether all of them fit.
+func (s *Subscription) appendMatches(p *Piece, base uint64, records wire.Records, maxBytes int) bool {
+	var run keyRun
+	entries := 1
+	for r := range records.KeyRuns() {
+		if base+uint64(r.First+r.Count) <= p.Next || !s.opts.Keys.Match(r.Key, true) {
+			continue
+		}
+		if run.micros == 0 && len(s.unsent) > 0 {
+			run.micros = s.times.At(base)
+		} else if run.micros == 0 {
+			run.micros = s.shard.tail.timeAt(s.cursor.chunk, base)
+		}
+		run.base = base + uint64(r.First)
+		run.records = wire.Records{Count: r.Count, Bytes: r.Bytes, Meta: run.records.Meta[:0].Append(r.Count, r.Attributes)}
+		after := s.keys.pending.at.plus(entries, lagBytes(r))
+		if entries = 0; !s.admitRun(p, lagBytes(r), after, maxBytes) || !s.appendRun(p, &run, nil, after) {
+			return false
+		}
+	}
+	return true
+}
+
+// advanceFiltered updates the position of a filtered subscription after a write.
+func (s *Subscription) advanceFiltered(p *Piece) {
+	k := s.keys
+	s.deliveredBytes.Add(k.pending.at.minus(k.written.at).bytes)
+	k.written = k.pending
+	s.entries.Store(k.written.at.entries)
+	s.bytes.Store(k.written.at.bytes)
+	p.fromRing = k.inFeed
+}
+
+// changed implements Subscription.Changed, apart from the reasons to end.
+func (k *keyCursor) changed() bool {
+	return k.feed.version.Load() != k.version || k.feed.dispatcher.round.Load() != k.written.round
+}

@@ -1,0 +1,318 @@
+package stream
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// inlineFeeds is the number of wakers that a commit lets write on the committing goroutine.
+	inlineFeeds = 4
+	// minMatchLimit is the lowest limit on a shard's queued matches. Otherwise the limit is that of the tail ring.
+	minMatchLimit = 1 << 20
+	// matchChargeStep is the granularity at which queued matches are charged to the memory budget.
+	matchChargeStep = 4 << 10
+	// Position notices are sent every Config.PollInterval. The interval grows by that much for every
+	// subscriptionsPerInterval filtered subscriptions of the shard, up to maxNoticeIntervals.
+	subscriptionsPerInterval, maxNoticeIntervals = 2500, 12
+)
+
+// dispatcher indexes a shard's filtered subscriptions by key and prefix, and gives each commit's records to the feeds
+// that match. Its cost for a record does not depend on the feeds that do not match.
+type dispatcher struct {
+	shard *Shard
+	round atomic.Uint64 // increases when the subscriptions must report their positions
+	size  atomic.Int64  // bytes charged for the matches; written under mu
+
+	// Only the committing goroutine uses these fields.
+	visible []visibleRange // frames that became visible since the last commit
+	due     []Waker
+
+	mu            sync.Mutex // guards the fields below and the feeds; no memory is charged while it is held
+	dispatched    uint64     // the feeds have received every record below this offset
+	feeds         map[feedID]*keyFeed
+	byKey         map[string][]*keyFeed
+	byPrefix      map[string][]*keyFeed
+	prefixLengths []prefixLength // the lengths of the prefixes in byPrefix, ascending
+	awaiting      []*keyFeed     // feeds that the next commit wakes even without a match
+	commits       uint64
+	subscriptions int
+	queuedBytes   int64
+	timer         *time.Timer // starts the next round; nil without feeds
+	reported      uint64      // dispatched at the last round
+}
+
+type prefixLength struct{ length, feeds int }
+
+type visibleRange struct {
+	chunk    *chunk
+	from, to int
+}
+
+// makeVisible makes staged frames readable. The caller then advances the committed mark and calls announce.
+func (s *Shard) makeVisible(frames []stagedRange) {
+	for _, f := range frames {
+		s.keys.visible = append(s.keys.visible, visibleRange{f.chunk, int(f.chunk.visible.Load()), f.upTo})
+		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
+	}
+}
+
+// announce wakes the subscribers after a commit whose records are all in the ring.
+func (s *Shard) announce() {
+	s.keys.commit(s.mark.Load())
+	s.watchers.wake()
+}
+
+// announceJump wakes the subscribers after the committed mark has moved past records that bypassed the ring.
+func (s *Shard) announceJump() {
+	d := &s.keys
+	clear(d.visible)
+	d.visible = d.visible[:0]
+	d.mu.Lock()
+	d.dispatched = s.mark.Load()
+	var due []Waker
+	for _, f := range d.feeds {
+		f.restart(d.dispatched)
+		f.version.Add(1)
+		due = append(due, f.wakers...)
+	}
+	d.unlock()
+	wakeFeeds(due)
+	s.watchers.wake()
+}
+
+// wakeFeeds notifies the wakers of feeds. It defers all but a few, so that the caller is not delayed by their writes.
+func wakeFeeds(wakers []Waker) {
+	for _, w := range wakers {
+		if d, ok := w.(DeferredWaker); ok && len(wakers) > inlineFeeds {
+			d.WakeLater()
+		} else {
+			w.Wake()
+		}
+	}
+}
+
+// unlock releases mu, and then updates the memory budget.
+func (d *dispatcher) unlock() {
+	size := int64(0)
+	if len(d.feeds) > 0 {
+		size = (d.queuedBytes/matchChargeStep + 1) * matchChargeStep
+	}
+	grown := size - d.size.Load()
+	if grown == 0 {
+		d.mu.Unlock()
+		return
+	}
+	d.size.Store(size)
+	d.mu.Unlock()
+	d.shard.tail.budget.Charge(memory.Rings, grown)
+}
+
+func (d *dispatcher) commit(mark uint64) {
+	d.mu.Lock()
+	if d.dispatched = mark; len(d.feeds) > 0 {
+		d.commits++
+		for _, r := range d.visible {
+			d.dispatchFrames(r)
+		}
+		for _, f := range d.awaiting {
+			f.awaitsCommit = false
+			d.schedule(f)
+		}
+		d.awaiting = nil
+		if d.queuedBytes > minMatchLimit {
+			if limit := max(d.shard.tail.shapeLimit()*shapeCacheDivisor, minMatchLimit); d.queuedBytes > limit {
+				d.shrink(limit - limit/4)
+			}
+		}
+	}
+	d.unlock()
+	wakeFeeds(d.due)
+	clear(d.due)
+	clear(d.visible)
+	d.due, d.visible = d.due[:0], d.visible[:0]
+}
+
+// schedule makes the current commit wake the subscriptions of f.
+func (d *dispatcher) schedule(f *keyFeed) {
+	if f.lastCommit != d.commits {
+		f.lastCommit = d.commits
+		f.version.Add(1)
+		d.due = append(d.due, f.wakers...)
+	}
+}
+
+func (d *dispatcher) dispatchFrames(r visibleRange) {
+	for frames := r.chunk.buf[r.from:r.to]; len(frames) > 0; {
+		info, err := wire.PeekOffsetFrame(frames)
+		var records wire.Records
+		if err == nil && info.HasMetadata {
+			records, err = wire.FrameRecords(frames[:info.Size])
+		}
+		if err != nil { // the subscriptions scan the frame themselves, and report the error
+			for _, f := range d.feeds {
+				f.restart(d.dispatched)
+				d.schedule(f)
+			}
+			return
+		}
+		for run := range records.KeyRuns() {
+			copied := d.deliver(d.byKey[string(run.Key)], nil, run, r.chunk, info.Base)
+			for _, p := range d.prefixLengths {
+				if p.length > len(run.Key) {
+					break
+				}
+				copied = d.deliver(d.byPrefix[string(run.Key[:p.length])], copied, run, r.chunk, info.Base)
+			}
+		}
+		frames = frames[info.Size:]
+	}
+}
+
+// deliver adds a run of the frame at offset base to feeds. It copies the run unless copied is set, and returns the copy.
+// The copy lets a subscriber receive its records after other keys have pushed them out of the ring.
+func (d *dispatcher) deliver(feeds []*keyFeed, copied *keyRun, run *wire.KeyRun, c *chunk, base uint64) *keyRun {
+	if copied == nil && len(feeds) > 0 {
+		const runOverhead = 32
+		buf := make([]byte, 0, len(run.Bytes)+len(run.Key)+len(run.Headers)+len(run.Publisher)+len(run.Private)+runOverhead)
+		buf = append(buf, run.Bytes...)
+		copied = &keyRun{
+			base: base + uint64(run.First), micros: d.shard.tail.timeAt(c, base),
+			records: wire.Records{Count: run.Count, Bytes: slices.Clip(buf), Meta: wire.Metadata(buf[len(buf):]).Append(run.Count, run.Attributes)},
+		}
+	}
+	for _, f := range feeds {
+		f.add(copied, base, lagBytes(run))
+		d.schedule(f)
+	}
+	return copied
+}
+
+// shrink drops the oldest matches of the largest feeds until about limit bytes are queued. On a shard without history,
+// it keeps the matches that blocking subscriptions need. The caller holds mu.
+func (d *dispatcher) shrink(limit int64) {
+	var needed map[*keyFeed]uint64
+	if !d.shard.hasHistory() {
+		needed = d.shard.blockers.neededMatches()
+	}
+	var feeds []*keyFeed
+	var sizes []int64
+	var total int64
+	for _, f := range d.feeds {
+		if keep, ok := needed[f]; ok {
+			f.trim(0, keep)
+			limit += f.backlogBytes()
+		} else if size := f.backlogBytes(); size > 0 {
+			feeds, sizes, total = append(feeds, f), append(sizes, size), total+size
+		}
+	}
+	// Feeds share runs, so their backlogs do not add up to queuedBytes. Lower the share until the total fits.
+	for share := int64(1); d.queuedBytes > limit && share > 0; {
+		total = int64(float64(total) * min(float64(limit)/float64(d.queuedBytes), 0.9))
+		share = memory.FairShare(sizes, total)
+		for _, f := range feeds {
+			f.trim(share, math.MaxUint64)
+		}
+	}
+}
+
+// Size implements memory.Cache.
+func (d *dispatcher) Size() (bytes, written int64) { return d.size.Load(), math.MaxInt64 }
+
+// Shrink implements memory.Cache.
+func (d *dispatcher) Shrink(limit int64, _ bool) {
+	d.mu.Lock()
+	d.shrink(limit)
+	d.unlock()
+}
+
+// join adds a subscription to the feed with the given ID. It returns the feed, the first offset that the feed queues for
+// the subscription, and the feed's position there.
+func (d *dispatcher) join(id feedID) (f *keyFeed, from uint64, at position) {
+	d.mu.Lock()
+	if d.feeds == nil {
+		d.feeds, d.byKey, d.byPrefix = map[feedID]*keyFeed{}, map[string][]*keyFeed{}, map[string][]*keyFeed{}
+		d.timer, d.reported = time.AfterFunc(d.shard.pollDelay(), d.startRound), d.dispatched
+		d.shard.tail.budget.Track(d.shard.tail.tier, d)
+	}
+	if f = d.feeds[id]; f == nil {
+		f = &keyFeed{feedID: id, dispatcher: d, coveredFrom: d.dispatched}
+		d.feeds[id] = f
+		for t := range id.keys.Terms() {
+			index := d.indexFor(t, +1)
+			index[t.Text] = append(index[t.Text], f)
+		}
+	}
+	f.subscriptions++
+	d.subscriptions++
+	from, at = d.dispatched, f.position()
+	d.unlock()
+	return f, from, at
+}
+
+// leave undoes join for a subscription that has passed the matches below offset passed.
+func (d *dispatcher) leave(f *keyFeed, passed uint64) {
+	d.mu.Lock()
+	defer d.unlock()
+	f.pass(passed, math.MaxUint64)
+	d.subscriptions--
+	if f.subscriptions--; f.subscriptions > 0 {
+		return
+	}
+	delete(d.feeds, f.feedID)
+	for t := range f.keys.Terms() {
+		index := d.indexFor(t, -1)
+		rest := slices.DeleteFunc(index[t.Text], func(other *keyFeed) bool { return other == f })
+		if delete(index, t.Text); len(rest) > 0 {
+			index[t.Text] = rest
+		}
+	}
+	if f.awaitsCommit {
+		d.awaiting = slices.DeleteFunc(d.awaiting, func(other *keyFeed) bool { return other == f })
+	}
+	if len(d.feeds) == 0 {
+		d.timer.Stop()
+		d.feeds, d.byKey, d.byPrefix, d.timer = nil, nil, nil, nil
+		d.shard.tail.budget.Untrack(d.shard.tail.tier, d)
+	}
+}
+
+// indexFor returns the index of t's kind. For a prefix, it adds change to the number of feeds that use its length.
+func (d *dispatcher) indexFor(t wire.KeyTerm, change int) map[string][]*keyFeed {
+	if !t.Prefix {
+		return d.byKey
+	}
+	i, found := slices.BinarySearchFunc(d.prefixLengths, len(t.Text), func(p prefixLength, n int) int { return p.length - n })
+	if !found {
+		d.prefixLengths = slices.Insert(d.prefixLengths, i, prefixLength{length: len(t.Text)})
+	}
+	if d.prefixLengths[i].feeds += change; d.prefixLengths[i].feeds == 0 {
+		d.prefixLengths = slices.Delete(d.prefixLengths, i, i+1)
+	}
+	return d.byPrefix
+}
+
+// startRound makes the subscriptions report their positions, if the shard has had a commit since the last round. It also
+// repeats any wake-up that was lost.
+func (d *dispatcher) startRound() {
+	var due []Waker
+	d.mu.Lock()
+	if d.timer != nil {
+		d.timer.Reset(d.shard.pollDelay() * time.Duration(min(1+d.subscriptions/subscriptionsPerInterval, maxNoticeIntervals)))
+	}
+	if d.reported != d.dispatched {
+		d.reported = d.dispatched
+		d.round.Add(1)
+		for _, f := range d.feeds {
+			due = append(due, f.wakers...)
+		}
+	}
+	d.mu.Unlock()
+	wakeFeeds(due)
+}

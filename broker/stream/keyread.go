@@ -1,0 +1,65 @@
+package stream
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+// maxFilteredSteps limits the ring chunks and log pages that one filtered Read examines.
+const maxFilteredSteps = 256
+
+func keyQuery(keys wire.KeyFilter) *seglog.KeyQuery {
+	q := &seglog.KeyQuery{Match: func(key []byte) bool { return keys.Match(key, true) }}
+	for t := range keys.Terms() {
+		if t.Prefix {
+			q.HasPrefixes, q.Prefixes = true, append(q.Prefixes, []byte(t.Text))
+		} else {
+			q.Keys = append(q.Keys, []byte(t.Text))
+		}
+	}
+	return q
+}
+
+// matching returns a reader of the records of r that keys selects.
+func matching(r Reader, keys wire.KeyFilter) Reader {
+	if keys.IsZero() {
+		return r
+	}
+	return MatchingReader(r, keyQuery(keys))
+}
+
+// OffsetOfLast returns the offset of the nth last record that keys selects, or of the oldest if there are fewer. If there
+// is none, it returns the committed mark. It may scan the whole shard, so ctx should have a deadline.
+func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int) (uint64, error) {
+	if !keys.IsZero() {
+		offset, _, err := s.OffsetOfLastMatches(ctx, keyQuery(keys), n)
+		return offset, err
+	}
+	mark := s.Mark()
+	offset := mark
+	// Each window has as many offsets as records are missing, and doubles only to cross offsets without records.
+	for end, window := mark, uint64(n); n > 0 && end > s.Oldest(); {
+		from := max(s.Oldest(), end-min(window, end))
+		var found []uint64
+		for at := from; at < end; {
+			records, next, err := s.read(ctx, ReadOptions{From: at, End: end, MaxBytes: readPageBytes}, mark)
+			if lost, ok := errors.AsType[*CursorError](err); ok {
+				next = max(lost.Available, at+1)
+			} else if err != nil {
+				return 0, err
+			}
+			for i := range records {
+				found = append(found, records[i].Offset)
+			}
+			at, found = next, found[max(len(found)-n, 0):]
+		}
+		if end, window = from, min(2*window, 1<<62); len(found) > 0 {
+			offset, n = found[0], n-len(found)
+			window = uint64(n)
+		}
+	}
+	return offset, nil
+}

@@ -1,0 +1,224 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+)
+
+// StreamConfig configures a StreamSubscription.
+type StreamConfig struct {
+	// SubscribeConfig applies to every shard. Shard is ignored, and Start must not be an offset. The callbacks can run
+	// concurrently, on other goroutines than the caller of Next.
+	SubscribeConfig
+	// Since, if set, replaces Start with the first record that was appended at or after that time.
+	Since time.Time
+	// Positions, if set, replaces Start and Since with an earlier result of StreamSubscription.Positions. Shards that
+	// were added since then start at their oldest record.
+	Positions []uint64
+}
+
+// ShardEvent is an event and the shard that it was read from.
+type ShardEvent struct {
+	Event
+	Shard uint32
+}
+
+// StreamSubscription reads all shards of a stream, including those that are added later. Its methods are safe for
+// concurrent use.
+type StreamSubscription struct {
+	events   chan ShardEvent
+	lifetime context.Context // its cause is the error that ended the subscription
+	end      context.CancelCauseFunc
+	tasks    sync.WaitGroup
+
+	mu     sync.Mutex
+	shards []*shardProgress
+	open   int // number of shards that have not reported the stream's deletion
+}
+
+// shardProgress is the state of one shard of a StreamSubscription. StreamSubscription.mu guards it.
+type shardProgress struct {
+	position, live uint64
+	// historyRead is closed when this shard and all lower ones have reached their live offsets.
+	historyRead chan struct{}
+	hasTurn     bool // whether the lower shards have reached their live offsets, and this one has not
+}
+
+// SubscribeAll subscribes to every shard of a stream. Use it with SubscribeConfig.Keys to receive all records of a key,
+// which can be in several shards. With a key filter, the stored records of each shard precede those of higher shards,
+// which keeps a key's history in order after shards were added. New records are ordered only within a shard.
+func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
+	if cfg.Start.kind == startAt {
+		return nil, errors.New("felix: SubscribeAll cannot start at one offset, because each shard has its own; set Positions")
+	}
+	shards, err := c.Shards(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	all := &StreamSubscription{events: make(chan ShardEvent)}
+	all.lifetime, all.end = context.WithCancelCause(context.Background())
+	var subs []*Subscription
+	for shard := range max(shards.Count, uint32(len(cfg.Positions)), 1) {
+		sub, err := all.subscribe(ctx, c, s, &cfg, shard)
+		if err != nil {
+			for _, sub := range subs {
+				_ = sub.Close() // Subscription.Close always returns nil
+			}
+			all.end(err)
+			return nil, err
+		}
+		subs = append(subs, sub)
+	}
+	var previous <-chan struct{}
+	all.open = len(subs)
+	for _, sub := range subs {
+		turn := all.start(sub, previous)
+		if !cfg.Keys.IsZero() {
+			previous = turn
+		}
+	}
+	all.tasks.Go(func() {
+		config := func(shard uint32) SubscribeConfig { return all.shardConfig(&cfg, shard) }
+		for sub, err := range c.FollowShards(all.lifetime, s, uint32(len(subs)), config) {
+			if err != nil {
+				all.end(err)
+				return
+			}
+			all.mu.Lock()
+			all.open++
+			all.mu.Unlock()
+			all.start(sub, previous)
+		}
+	})
+	return all, nil
+}
+
+func (a *StreamSubscription) shardConfig(cfg *StreamConfig, shard uint32) SubscribeConfig {
+	one := cfg.SubscribeConfig
+	one.Shard = shard
+	one.OnPosition = func(position uint64) {
+		a.advance(shard, position)
+		if cfg.OnPosition != nil {
+			cfg.OnPosition(position)
+		}
+	}
+	return one
+}
+
+func (a *StreamSubscription) subscribe(ctx context.Context, c *Client, s Stream, cfg *StreamConfig, shard uint32) (*Subscription, error) {
+	one := a.shardConfig(cfg, shard)
+	switch {
+	case int(shard) < len(cfg.Positions):
+		one.Start = At(cfg.Positions[shard])
+	case len(cfg.Positions) > 0:
+		one.Start = Earliest()
+		sub, err := c.Subscribe(ctx, s, one)
+		if err == nil {
+			sub.reportRemovedRecords()
+		}
+		return sub, err
+	case !cfg.Since.IsZero():
+		return c.SubscribeSince(ctx, s, cfg.Since, one)
+	}
+	return c.Subscribe(ctx, s, one)
+}
+
+// start reads the next shard once previous, which may be nil, is closed. It returns the shard's historyRead.
+func (a *StreamSubscription) start(sub *Subscription, previous <-chan struct{}) <-chan struct{} {
+	p := &shardProgress{position: sub.Position(), live: sub.LiveOffset(), historyRead: make(chan struct{})}
+	a.mu.Lock()
+	a.shards = append(a.shards, p)
+	a.mu.Unlock()
+	a.tasks.Go(func() {
+		defer func() { _ = sub.Close() }() // Subscription.Close always returns nil
+		if previous != nil {
+			select {
+			case <-previous:
+			case <-a.lifetime.Done():
+			}
+		}
+		a.mu.Lock()
+		p.hasTurn = true
+		a.mu.Unlock()
+		a.advance(sub.Shard(), sub.Position())
+		err := a.read(sub)
+		if err != io.EOF { //nolint:errorlint // a wrapped EOF is not the clean end
+			a.end(fmt.Errorf("shard %d: %w", sub.Shard(), err))
+			return
+		}
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if p.endTurn(); a.open == 1 {
+			a.end(io.EOF)
+		}
+		a.open--
+	})
+	return p.historyRead
+}
+
+func (p *shardProgress) endTurn() {
+	if p.hasTurn {
+		p.hasTurn = false
+		close(p.historyRead)
+	}
+}
+
+func (a *StreamSubscription) read(sub *Subscription) error {
+	for {
+		e, err := sub.Next(a.lifetime)
+		if err != nil {
+			return err
+		}
+		select {
+		case a.events <- ShardEvent{e, sub.Shard()}:
+		case <-a.lifetime.Done():
+			return a.lifetime.Err()
+		}
+	}
+}
+
+func (a *StreamSubscription) advance(shard uint32, position uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p := a.shards[shard]
+	if p.position = max(p.position, position); p.position >= p.live {
+		p.endTurn()
+	}
+}
+
+// Next blocks until an event is available and returns it. Its errors are those of Subscription.Next. An error of one
+// shard ends the whole subscription, except that io.EOF follows the last record of all shards.
+func (a *StreamSubscription) Next(ctx context.Context) (ShardEvent, error) {
+	select {
+	case e := <-a.events:
+		a.advance(e.Shard, e.Offset+1)
+		return e, nil
+	case <-a.lifetime.Done():
+		return ShardEvent{}, context.Cause(a.lifetime)
+	case <-ctx.Done():
+		return ShardEvent{}, ctx.Err()
+	}
+}
+
+// Positions returns the offset at which each shard continues. Pass it in StreamConfig.Positions to resume later.
+func (a *StreamSubscription) Positions() []uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	positions := make([]uint64, 0, len(a.shards))
+	for _, p := range a.shards {
+		positions = append(positions, p.position)
+	}
+	return positions
+}
+
+// Close unsubscribes from all shards and always returns nil. A concurrent Next returns ErrClosed. Do not call Close from
+// a callback.
+func (a *StreamSubscription) Close() error {
+	a.end(ErrClosed)
+	a.tasks.Wait()
+	return nil
+}
