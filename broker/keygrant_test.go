@@ -136,6 +136,8 @@ func TestKeyGrantMintedByTheNodeExample(t *testing.T) {
 	out, err := exec.CommandContext(bounded(t), node, script, filepath.Join(n.dir, "dev", "key.pem"), tenant, "ann@example.com*").Output()
 	testkit.Must(t, err)
 	for key, want := range map[string]int{"ann@example.com*": http.StatusOK, "ann@example.com.au": http.StatusForbidden} {
-		wantDataAPIStatus(t, n.broker.HTTPURL(), fmt.Sprint("POST chat/records?key=", key), strings.TrimSpace(string(out)), want)
+		for _, method := range []string{"POST", "GET"} {
+			wantDataAPIStatus(t, n.broker.HTTPURL(), fmt.Sprint(method, " chat/records?key=", key), strings.TrimSpace(string(out)), want)
+		}
 	}
 }

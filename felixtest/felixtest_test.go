@@ -123,3 +123,12 @@ func TestMistakesFailTheTest(t *testing.T) {
 		}
 	}
 }
+
+// docs/start/go-client.md shows this test.
+func TestCheckout(t *testing.T) {
+	b := felixtest.Start(t)
+	orders := b.CreateStream(t, "orders", felixtest.Shards(4))
+	if _, err := b.Client().Publish(t.Context(), orders, client.Message{Payload: []byte("order 1")}); err != nil {
+		t.Fatal(err)
+	}
+}

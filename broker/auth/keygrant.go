@@ -40,8 +40,8 @@ func parseKeyResource(resource string) (keyRange, error) {
 }
 
 func checkKeyPermission(action Action, resource string) error {
-	if action != StreamPublish {
-		return fmt.Errorf("only %s can be granted on record keys", StreamPublish)
+	if action != StreamPublish && action != StreamRead {
+		return fmt.Errorf("only %s and %s can be granted on record keys", StreamPublish, StreamRead)
 	}
 	_, err := parseKeyResource(resource)
 	return err
@@ -60,13 +60,25 @@ func (keys RecordKeys) Contains(key []byte) bool {
 	})
 }
 
+// Covers reports whether the set contains key or, if prefix is set, all keys that begin with key.
+func (keys RecordKeys) Covers(key string, prefix bool) bool {
+	return slices.ContainsFunc(keys, func(r keyRange) bool {
+		return r.prefix && strings.HasPrefix(key, r.key) || !prefix && key == r.key
+	})
+}
+
+// keyParent returns the part of a resource that precedes a key of s.
+func keyParent(s Stream) string {
+	return KeyResourcePrefix + s.Tenant + "/" + s.Namespace + "/" + s.Name
+}
+
 // GrantedKeys returns the record keys of a stream that the principal's grants by key name for an action. Decide and
 // AllowsStream ignore those grants, so a caller that does not check keys denies their holder.
 func (p *Principal) GrantedKeys(action Action, s Stream) (keys RecordKeys) {
 	if p == nil || p.Tenant != s.Tenant {
 		return nil
 	}
-	parent := KeyResourcePrefix + s.Tenant + "/" + s.Namespace + "/" + s.Name
+	parent := keyParent(s)
 	for _, g := range p.grants[action] {
 		if g.keys != nil && g.parent.match(parent) {
 			keys = append(keys, *g.keys)

@@ -1,6 +1,9 @@
 package auth
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 var feed = Stream{Tenant: "t", Namespace: "ns", Name: "feed"}
 
@@ -47,4 +50,22 @@ func FuzzEscapedKeyGrantsOnlyItself(f *testing.F) {
 			t.Errorf("the grant for %q is %+v", key, keys)
 		}
 	})
+}
+
+func TestReadOnlyKeepsOnlyTheReadableKeysOfItsStream(t *testing.T) {
+	p := NewPrincipal("ann", "t", []string{"stream.read:key:t/ns/*/ann", "stream.read:key:t/ns/feed/room/*", "stream.publish:key:t/ns/feed/bob"}).
+		ReadOnly(feed, time.Now().Add(time.Hour))
+	for want, ranges := range map[bool][]keyRange{
+		true:  {{"ann", false}, {"room/", true}, {"room/1", true}, {"room/1", false}},
+		false: {{"ann", true}, {"anna", false}, {"room", true}, {"", true}, {"bob", false}},
+	} {
+		for _, r := range ranges {
+			if p.GrantedKeys(StreamRead, feed).Covers(r.key, r.prefix) != want {
+				t.Errorf("%+v: want %v", r, want)
+			}
+		}
+	}
+	if p.AllowsStream(StreamRead, "t", "ns", "feed") || p.GrantedKeys(StreamRead, Stream{"t", "ns", "other"}) != nil || p.GrantedKeys(StreamPublish, feed) != nil {
+		t.Error("the principal has more than the keys of its stream")
+	}
 }

@@ -17,7 +17,7 @@ func (p *Principal) GrantsOnlyReads() bool {
 }
 
 // ReadOnly returns a principal with p's identity whose only permission is StreamRead on s. It has that permission only
-// while p has it. Its access ends at the given time, or earlier with p's.
+// while p has it, and only for the keys that p may read. Its access ends at the given time, or earlier with p's.
 func (p *Principal) ReadOnly(s Stream, until time.Time) *Principal {
 	narrow := &Principal{Subject: p.Subject, Tenant: p.Tenant, Expires: p.Expires, homeTenant: p.homeTenant}
 	if p.Expires.IsZero() || until.Before(p.Expires) {
@@ -29,6 +29,12 @@ func (p *Principal) ReadOnly(s Stream, until time.Time) *Principal {
 		// The pattern is not compiled from the name, so that an asterisk in the name is not a wildcard.
 		only := pattern{first: StreamResource(s.Tenant, s.Namespace, s.Name), exact: true}
 		narrow.grants = grants{StreamRead: {{pattern: only}}}
+	} else {
+		only := pattern{first: keyParent(s), exact: true}
+		narrow.grants = grants{}
+		for _, keys := range p.GrantedKeys(StreamRead, s) {
+			narrow.grants[StreamRead] = append(narrow.grants[StreamRead], grant{pattern: only, parent: only, keys: &keys})
+		}
 	}
 	lifetime := Lifetime{Until: until, Now: time.Now}
 	if p.lifetime != nil {

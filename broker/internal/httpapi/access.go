@@ -45,6 +45,9 @@ func streamTarget(r *http.Request) wire.Target {
 	return wire.Target{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Name: r.PathValue("stream")}
 }
 
+// authenticateOnly is the action of a request whose operation does all the authorization.
+const authenticateOnly auth.Action = ""
+
 func isRead(action auth.Action) bool {
 	return action == auth.StreamRead || action == auth.CacheRead
 }
@@ -108,7 +111,7 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 		e = r.Authenticate(r.name.Tenant, token)
 	}
 	switch {
-	case e != nil:
+	case e != nil, action == authenticateOnly:
 	case isRead(action):
 		r.source, e = r.OpenFilteredSource(r.target, r.keys)
 	case action == auth.StreamPublish: // authorize a write now, to reject it before its body is read

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -32,17 +31,17 @@ func (h *handler) readToken(w http.ResponseWriter, r *http.Request, query url.Va
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	req, err := h.openRequest(ctx, abort, r, auth.StreamRead)
+	req, err := h.openRequest(ctx, abort, r, authenticateOnly)
 	if err != nil {
 		return err
 	}
 	defer req.close()
-	if _, err := req.source.Stream(); err != nil {
-		return err
-	}
 	token, expires, e := req.IssueReadToken(strings.TrimSpace(original), req.name, time.Duration(ttl)*time.Second)
 	if e != nil {
 		return e
+	}
+	if _, err := h.svc.Lookup(req.target); err != nil {
+		return err
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
 	writeJSON(w, http.StatusOK, readTokenBody{token, int64(max(time.Until(expires).Round(time.Second), 0) / time.Second)})

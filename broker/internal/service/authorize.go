@@ -52,6 +52,9 @@ func notGrantedError(p *auth.Principal, action auth.Action, t *wire.Target) *str
 	if action == auth.StreamPublish && p.GrantedKeys(action, authStream(t)) != nil {
 		hint = "; a grant by key allows no commits or conditional publishes"
 	}
+	if action == auth.StreamRead && readableKeys(p, t) != nil {
+		hint = "; the token grants only some keys, so the request needs a key filter that selects no others"
+	}
 	return Errorf(wire.CodeForbidden, "%s on %s is not granted%s", describeAction(action), describeTarget(t), hint)
 }
 

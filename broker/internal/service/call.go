@@ -72,7 +72,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	if c.svc.Draining() {
 		return nil, DrainingError()
 	}
-	if _, e := s.Authorize(h.Action, c.Target); e != nil {
+	if e := c.authorize(); e != nil {
 		return nil, e
 	}
 	if h.validate != nil {

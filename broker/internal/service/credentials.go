@@ -106,7 +106,7 @@ func (s *Service) CheckCredentials() {
 }
 
 func (sub *Subscription) allowedFor(p *auth.Principal) bool {
-	d, err := decideTarget(sub.conn.ctx, p, readAction(&sub.target), &sub.target)
+	d, err := sub.decide(sub.conn.ctx, p)
 	return err == nil && d.Allowed
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/readtoken"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -18,7 +17,7 @@ func (s *Service) tokens() readtoken.Tokens {
 // The new token expires after ttl, or with the original if that is sooner.
 func (s *Session) IssueReadToken(original string, name stream.Name, ttl time.Duration) (token string, expires time.Time, e *stream.Error) {
 	target := StreamTarget(name)
-	if _, e := s.Authorize(auth.StreamRead, target); e != nil {
+	if e := s.authorizeAnyKey(&target); e != nil {
 		return "", expires, e
 	}
 	expires = time.Now().Add(ttl)

@@ -44,7 +44,7 @@ func (s *Session) OpenFilteredSource(target wire.Target, keys wire.KeyFilter) (S
 	if e := checkSelection(&target, keys, 0); e != nil {
 		return Source{}, e
 	}
-	d, e := s.Authorize(readAction(&target), target)
+	d, e := s.authorizeRead(&target, keys)
 	if e != nil {
 		return Source{}, e
 	}
@@ -78,7 +78,7 @@ func (src *Source) reauthorize() *stream.Error {
 	ctx, cancel := context.WithTimeout(c.ctx, authorizerTimeout)
 	defer cancel()
 	next := *a
-	d, err := decideTarget(ctx, principal, readAction(&next.target), &next.target)
+	d, err := next.decide(ctx, principal)
 	if err != nil {
 		d = auth.Decision{Allowed: true, Until: time.Now().Add(grantRefreshInterval)}
 	} else if !d.Allowed {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
@@ -26,14 +27,15 @@ publish, subscribe and manage on all of the tenant's streams, and read, write an
 Use --read for dashboards and browsers. A token with --subscribe can also take and acknowledge the records of the
 stream's consumer groups.
 
---publish-key and --publish-key-prefix restrict --publish to records with the given keys.
+--publish-key and --publish-key-prefix restrict --publish to records with the given keys. --read-key and
+--read-key-prefix do the same for --read.
 
 The default key belongs to the development broker or cluster that --context selects, or else to those started in the
 current directory. If you pass --key, you must also pass --tenant, because a key file does not identify its tenant.`,
 		Example: `  felix token mint --subject alice
   felix token mint --key shop.pem --tenant shop --subject till-1 --publish orders --subscribe 'prices/*'
   felix token mint --subject dashboard --read '*' --expires 10m
-  felix token mint --subject ann --publish chat --publish-key ann
+  felix token mint --subject ann --read feed --read-key ann --publish chat --publish-key ann
   felix token mint --perm 'group.consume:group:dev/default/orders/billing'`,
 		Args: checkArgs(cobra.NoArgs),
 	}
@@ -43,12 +45,12 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 	tenant := f.String("tenant", devTenant, "tenant that the token is for")
 	subject := f.String("subject", "cli", "subject of the token, shown in 'felix subs' and in broker logs")
 	expires := f.Duration("expires", 24*time.Hour, "lifetime of the token")
-	publish := f.StringArray("publish", nil, "allow publishing to streams that match this pattern; may be repeated")
-	keys := f.StringArray("publish-key", nil, "restrict --publish to records with this key; may be repeated")
-	prefixes := f.StringArray("publish-key-prefix", nil, "restrict --publish to records whose key has this prefix; may be repeated")
-	read := f.StringArray("read", nil, "allow reading and subscribing to streams that match this pattern, without consumer groups; may be repeated")
-	subscribe := f.StringArray("subscribe", nil, "like --read, but also allow consuming in groups; may be repeated")
-	manage := f.StringArray("manage", nil, "allow creating, updating, deleting and inspecting streams that match this pattern; may be repeated")
+	grants := []*grantFlags{
+		addGrantFlag(f, auth.StreamPublish, "publish", "allow publishing to streams that match this pattern").withKeys(f),
+		addGrantFlag(f, auth.StreamRead, "read", "allow reading and subscribing to streams that match this pattern, without consumer groups").withKeys(f),
+		addGrantFlag(f, auth.StreamSubscribe, "subscribe", "like --read, but also allow consuming in groups"),
+		addGrantFlag(f, auth.StreamManage, "manage", "allow creating, updating, deleting and inspecting streams that match this pattern"),
+	}
 	perms := f.StringArray("perm", nil, "grant a permission, as ACTION:RESOURCE; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if given := cmd.Flags().Changed; given("key") && !given("tenant") {
@@ -57,26 +59,13 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 		if *expires <= 0 {
 			return usagef("--expires %s: must be positive", *expires)
 		}
-		all, wholeStreams := *perms, *publish
-		if f.Changed("publish-key") || f.Changed("publish-key-prefix") {
-			if len(*publish) == 0 || slices.Contains(*keys, "") || slices.Contains(*prefixes, "") {
-				return usagef("--publish-key and --publish-key-prefix require --publish, and cannot be empty")
+		all := *perms
+		for _, g := range grants {
+			granted, err := g.permissions(*tenant)
+			if err != nil {
+				return err
 			}
-			for _, s := range *publish {
-				if strings.Count(s, "/") > 1 {
-					return usagef("--publish %q: must be NAME or NAMESPACE/NAME", s)
-				}
-				all = append(all, keyPermissions(*tenant, s, *keys, *prefixes)...)
-			}
-			wholeStreams = nil
-		}
-		for _, granted := range []struct {
-			action  auth.Action
-			streams []string
-		}{{auth.StreamPublish, wholeStreams}, {auth.StreamRead, *read}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
-			for _, s := range granted.streams {
-				all = append(all, streamPermission(granted.action, *tenant, s))
-			}
+			all = append(all, granted...)
 		}
 		if len(all) == 0 {
 			for _, action := range []auth.Action{auth.StreamPublish, auth.StreamSubscribe, auth.StreamManage} {
@@ -119,14 +108,44 @@ func streamPermission(action auth.Action, tenant, pattern string) string {
 	return string(action) + ":" + auth.StreamResource(tenant, namespace, name)
 }
 
-// keyPermissions returns the permissions to publish keys and key prefixes to the streams that match pattern.
-func keyPermissions(tenant, pattern string, keys, prefixes []string) (all []string) {
-	head := strings.Replace(streamPermission(auth.StreamPublish, tenant, pattern), ":stream:", ":"+auth.KeyResourcePrefix, 1) + "/"
-	for _, key := range keys {
-		all = append(all, head+auth.EscapeKey(key))
+// grantFlags holds the flags that grant one action: stream patterns, and optionally the only keys to grant in them.
+type grantFlags struct {
+	action                  auth.Action
+	name                    string
+	streams, keys, prefixes []string
+}
+
+func addGrantFlag(f *pflag.FlagSet, action auth.Action, name, usage string) *grantFlags {
+	g := &grantFlags{action: action, name: name}
+	f.StringArrayVar(&g.streams, name, nil, usage+"; may be repeated")
+	return g
+}
+
+func (g *grantFlags) withKeys(f *pflag.FlagSet) *grantFlags {
+	f.StringArrayVar(&g.keys, g.name+"-key", nil, "restrict --"+g.name+" to records with this key; may be repeated")
+	f.StringArrayVar(&g.prefixes, g.name+"-key-prefix", nil, "restrict --"+g.name+" to records whose key has this prefix; may be repeated")
+	return g
+}
+
+func (g *grantFlags) permissions(tenant string) (all []string, err error) {
+	byKey := len(g.keys)+len(g.prefixes) > 0
+	if byKey && (len(g.streams) == 0 || slices.Contains(g.keys, "") || slices.Contains(g.prefixes, "")) {
+		return nil, usagef("--%[1]s-key and --%[1]s-key-prefix require --%[1]s, and cannot be empty", g.name)
 	}
-	for _, prefix := range prefixes {
-		all = append(all, head+auth.EscapeKey(prefix)+"*")
+	for _, pattern := range g.streams {
+		whole := streamPermission(g.action, tenant, pattern)
+		if !byKey {
+			all = append(all, whole)
+		} else if strings.Count(whole, "/") != 2 {
+			return nil, usagef("--%s %q: must be NAME or NAMESPACE/NAME", g.name, pattern)
+		}
+		head := strings.Replace(whole, ":stream:", ":"+auth.KeyResourcePrefix, 1) + "/"
+		for _, key := range g.keys {
+			all = append(all, head+auth.EscapeKey(key))
+		}
+		for _, prefix := range g.prefixes {
+			all = append(all, head+auth.EscapeKey(prefix)+"*")
+		}
 	}
-	return all
+	return all, nil
 }

@@ -1,0 +1,161 @@
+package broker_test
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/wstest"
+)
+
+const readAnn = "stream.read:key:dev/default/demo/ann"
+
+// publishAroundAnn stores one record of the key ann. The payload of the records before and after it is "secret".
+func publishAroundAnn(t *testing.T, owner *client.Client) {
+	t.Helper()
+	for _, key := range []string{"bob", "", "anna", "ann", "bob"} {
+		m := client.Message{Key: []byte(key), Payload: []byte("secret")}
+		if key == "ann" {
+			m.Payload = []byte("mine")
+		}
+		_, err := owner.Publish(t.Context(), streamOf("demo"), m)
+		testkit.Must(t, err)
+	}
+}
+
+// wantNativeReadsOnlyAnn tries subscriptions and every type of shard request. A new type fails unless it is forbidden.
+func wantNativeReadsOnlyAnn(t *testing.T, c *client.Client) {
+	t.Helper()
+	ctx, demo, ann := t.Context(), streamOf("demo"), client.Keys("ann")
+	for _, keys := range []client.KeyFilter{{}, client.Keys("bob"), client.Keys("ann", "bob"), client.KeyPrefixes("ann"), client.KeyPrefixes("")} {
+		if _, err := c.Subscribe(ctx, demo, client.SubscribeConfig{Keys: keys}); !isForbidden(err) {
+			t.Errorf("subscription to %v: got %v, want forbidden", keys, err)
+		}
+		if _, _, err := c.Read(ctx, demo, client.ReadConfig{Keys: keys, Last: 1}); !isForbidden(err) {
+			t.Errorf("read of %v: got %v, want forbidden", keys, err)
+		}
+	}
+	for _, start := range []client.Start{client.Earliest(), client.At(1), client.Last(3)} {
+		sub, err := c.Subscribe(ctx, demo, client.SubscribeConfig{Keys: ann, Start: start})
+		testkit.Must(t, err)
+		if e, err := sub.Next(bounded(t)); err != nil || string(e.Payload) != "mine" {
+			t.Errorf("subscription from %v: %q, %v", start, e.Payload, err)
+		}
+	}
+	for _, last := range []uint32{0, 3} {
+		if events, _, err := c.Read(ctx, demo, client.ReadConfig{Keys: ann, Last: last}); err != nil || len(events) != 1 || string(events[0].Payload) != "mine" {
+			t.Errorf("read with last %d: %v, %v", last, events, err)
+		}
+	}
+	for name := range service.Handlers {
+		request, ok := wire.NewMessage(name).(wire.ShardRequest)
+		if !ok {
+			t.Fatalf("%s is not a shard request", name)
+		}
+		testkit.Must(t, json.Unmarshal([]byte(`{"tenant_id": "dev", "namespace": "default", "stream": "demo", "group": "g", "cache": "demo"}`), request))
+		if _, err := c.Request(ctx, request, nil); name == "offset_for_time" && err != nil || name != "offset_for_time" && !isForbidden(err) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestKeyGrantReadsOnlyItsKeyThroughEveryBroker(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, withHTTP)
+		_, _, err := c.Node("n1").Admin().CreateStream(t.Context(), admin.StreamSpec{Name: named("demo")}, "")
+		testkit.Must(t, err)
+		publishAroundAnn(t, c.Node("n1").Client())
+		c.AddRelay("relay", c.Nodes(), withHTTP).Start()
+		token := c.Mint(readAnn)
+		for _, n := range c.Nodes() {
+			wantNativeReadsOnlyAnn(t, n.Client(func(cfg *client.Config) { cfg.Token = token }))
+
+			socket := openWebSocket(t, c, n)
+			socket.Authenticate("dev", token) // replaces the cluster's token
+			get := func(path string) *wstest.Call {
+				return socket.Start(wstest.Request{Op: "GET", Path: "/v1/streams/dev/default/demo/" + path})
+			}
+			for _, path := range []string{"records", "events", "records?key=bob", "events?key_prefix=ann"} {
+				if _, end := get(path).Wait(); end.Status != http.StatusForbidden {
+					t.Errorf("WebSocket %s: %+v", path, end)
+				}
+			}
+			events := ssetest.NewReader(get("events?key=ann&from=earliest"))
+			wantSocketEvent(t, events, "start", "")
+			wantSocketEvent(t, events, "", "mine")
+		}
+	})
+}
+
+func TestKeyGrantReadsOnlyItsKeyOnEveryHTTPRoute(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, withPlainHTTP)
+	publishAroundAnn(t, n.dial())
+	signed, since := n.tokenWith(readAnn), "&since="+time.Unix(1, 0).UTC().Format(time.RFC3339)
+	exchanged, _ := exchangeToken(t, n.broker.HTTPURL(), "", signed)
+	forbidden := func(request string) func(base, token string) {
+		return func(base, token string) { wantDataAPIStatus(t, base, request, token, http.StatusForbidden) }
+	}
+	// cache escapes from the path of streams, which callDataAPI prepends. The server redirects to the clean path.
+	const cache = " ../../../caches/dev/default/demo/"
+	reads := func(resource string, check func(body io.Reader)) func(base, token string) {
+		return func(base, token string) {
+			for _, query := range []string{"", "?last=1", "?key=bob", "?key=ann&key=bob", "?key_prefix=ann", "?key_prefix=", "?key_base64=Ym9i"} {
+				forbidden("GET demo/"+resource+query)(base, token)
+			}
+			for _, query := range []string{"&from=earliest", "&last=3", since} {
+				_, body := callDataAPI(t, base, "GET demo/"+resource+"?key=ann"+query, token)
+				check(body)
+			}
+		}
+	}
+	cases := map[string]func(base, token string){
+		"readPage": reads("records", func(body io.Reader) {
+			if text, err := io.ReadAll(body); err != nil || !strings.Contains(string(text), "mine") || strings.Contains(string(text), "secret") {
+				t.Errorf("page: %s, %v", text, err)
+			}
+		}),
+		"subscribe": reads("events", func(body io.Reader) {
+			events := ssetest.NewReader(body)
+			wantSocketEvent(t, events, "start", "")
+			wantSocketEvent(t, events, "", "mine")
+		}),
+		"publish":       forbidden("POST demo/records?key=ann"),
+		"readToken":     forbidden("POST other/read-token"),
+		"getValue":      forbidden("GET" + cache + "value?key=ann"),
+		"putValue":      forbidden("PUT" + cache + "value?key=ann"),
+		"deleteValue":   forbidden("DELETE" + cache + "value?key=ann"),
+		"watch":         forbidden("GET" + cache + "events?key=ann"),
+		"openWebSocket": func(string, string) {}, // see TestKeyGrantReadsOnlyItsKeyThroughEveryBroker
+	}
+	spec, err := os.ReadFile("../docs/reference/http-api.openapi.yaml") // TestOpenAPIMatchesTheCode ties it to the routes
+	testkit.Must(t, err)
+	operations := regexp.MustCompile(`operationId: (\w+)`).FindAllStringSubmatch(string(spec), -1)
+	if len(operations) != len(cases) {
+		t.Fatalf("every operation needs a case: %v", operations)
+	}
+	for _, operation := range operations {
+		cases[operation[1]](n.broker.HTTPURL(), signed)
+		cases[operation[1]](n.broker.HTTPURL(), exchanged)
+	}
+
+	console := n.http()
+	console.Token = signed
+	cases["readPage"](console.BaseURL, signed)
+	cases["subscribe"](console.BaseURL, signed)
+	if streams, err := console.Streams(bounded(t), "", ""); err != nil || len(streams) != 0 {
+		t.Errorf("the admin API lists %v, %v", streams, err)
+	}
+}
