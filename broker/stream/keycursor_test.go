@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -380,4 +381,45 @@ func BenchmarkMillionKeys(b *testing.B) {
 		publishKeys(1_000_000)
 		b.ReportMetric((liveHeapBytes()-before)/(1<<20), "MiB/million-keys")
 	}
+}
+
+type wakeSignal chan struct{}
+
+func (w wakeSignal) Wake() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+// A lost wake-up stalls a subscriber, because no position round is due.
+func TestFilteredSubscribersJoinWhileRecordsCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds = 200
+		s := openShard(t, Config{TailBytes: 1 << 10, PollInterval: time.Hour}, &fakeLog{auto: true})
+		var subscribers sync.WaitGroup
+		for i := range uint64(rounds) {
+			if i%20 == 0 {
+				subscribers.Go(func() {
+					c, wake := subscribeKeys(t, s, i+1, earliest, []string{"a", "a*"}[i/20%2]), make(wakeSignal, 1)
+					c.WakeSource().Watch(wake)
+					for c.drain(t) == Idle && len(c.offsets) < rounds && !t.Failed() {
+						if s.keys.Shrink(int64(i), true); c.Changed() {
+							continue
+						}
+						select {
+						case <-wake:
+						case <-time.After(time.Minute):
+							t.Errorf("subscriber %d stalled after %d records", i, len(c.offsets))
+						}
+					}
+					if len(c.offsets) != rounds {
+						t.Errorf("subscriber %d received %d records and ended with %+v", i, len(c.offsets), c.End())
+					}
+				})
+			}
+			publishRecords(t, s, keyedBatch("payload", "b", "a", "-"))
+		}
+		subscribers.Wait()
+	})
 }
