@@ -5,6 +5,7 @@
 //	peers fanout --size 256 --fanout 1000 --rate 10    # paced
 //	peers publish --publishers 64 --replicas 3         # JetStream
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
+//	peers keyed --server centrifuge                    # one key, subject or channel for each connection
 //
 // It prints one line of name=value pairs, named as in Felix's report, and fails unless every record is accounted for.
 // It is a separate module, so that Felix does not depend on NATS or centrifuge. Scenarios are added with register.

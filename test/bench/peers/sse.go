@@ -32,7 +32,7 @@ var _ = register("sse", func(f *flag.FlagSet) scenario {
 	rate := f.Int("rate", 0, "records per second; 0 saturates the subscribers")
 	delay := f.Duration("write-delay", 0, "time for which centrifuge collects messages for one write")
 	return func(ctx context.Context, o options) (metrics, error) {
-		l := &sseLoad{options: o, server: sseServer{writeDelay: *delay}, rate: *rate, received: make([]atomic.Int64, *fanout)}
+		l := &sseLoad{options: o, server: sseServer{subcommand: []string{centrifugeCommand, "--write-delay", delay.String()}}, rate: *rate, received: make([]atomic.Int64, *fanout)}
 		var readers sync.WaitGroup
 		defer readers.Wait()
 		defer l.server.stop()

@@ -29,7 +29,8 @@ type sseServer struct {
 	tls                        *tls.Config
 	client                     *http.Client
 	cmd                        *exec.Cmd
-	writeDelay                 time.Duration // time for which centrifuge batches writes; unused for Felix
+	subcommand                 []string // the subcommand and flags that run centrifuge
+	nativeAddr                 string   // address of Felix's native protocol
 }
 
 // start runs the Felix binary at the path felix, or centrifuge if that path is empty. The caller must call stop even
@@ -47,14 +48,14 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	}
 	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // X25519 speeds up the handshakes, which are not measured
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls}, Timeout: timeout}
-	ports, err := freePorts(2)
+	ports, err := freePorts(3)
 	if err = errors.Join(err,
 		s.writeFile(sseCertFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.Certificate})),
 		s.writeFile(sseKeyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: id.Key})),
 	); err != nil {
 		return err
 	}
-	if s.addr = localAddr(ports[0]); felix != "" {
+	if s.addr, s.nativeAddr = localAddr(ports[0]), localAddr(ports[2]); felix != "" {
 		return s.startFelix(ctx, felix, localAddr(ports[1]))
 	}
 	self, err := os.Executable()
@@ -62,7 +63,7 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 		return err
 	}
 	s.publishPath, s.subscribePath = "/records", "/events?cf_connect="+url.QueryEscape(`{"id":1,"connect":{}}`)
-	return s.run(ctx, self, centrifugeCommand, "--addr", s.addr, "--write-delay", s.writeDelay.String())
+	return s.run(ctx, self, append(s.subcommand, "--addr", s.addr)...)
 }
 
 func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
@@ -79,7 +80,7 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 	}
 	s.publishPath, s.subscribePath = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
 	err = s.run(ctx, felix, "serve", "--config", "felix.yaml", "--data", "", "--keys", "b=b.jwks", "--log-level", "error",
-		"--tls-cert", sseCertFile, "--tls-key", sseKeyFile, "--listen", "127.0.0.1:0", "--admin", admin, "--http", s.addr)
+		"--tls-cert", sseCertFile, "--tls-key", sseKeyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr)
 	if err != nil {
 		return err
 	}
@@ -139,8 +140,10 @@ func (s *sseServer) post(ctx context.Context, url, contentType string, body []by
 	return err
 }
 
+func (s *sseServer) pid() int { return s.cmd.Process.Pid }
+
 func (s *sseServer) usage() (usage, error) {
-	pid := s.cmd.Process.Pid
+	pid := s.pid()
 	var cpu unix.Timespec
 	// The expression computes the process's CPU clock ID, as clock_getcpuclockid(3) does on Linux.
 	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil {
