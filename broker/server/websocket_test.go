@@ -281,22 +281,31 @@ func TestWebSocketDeliversCommittedRecordsBeforeShutdown(t *testing.T) {
 	})
 }
 
-// This test uses real sockets, whose writes can be partial.
+// This test uses real sockets, whose writes can be partial and whose readers are parked.
 func TestWebSocketOverTLS(t *testing.T) {
 	t.Parallel()
 	f := startHTTPFixture(t, "tls", egress.Config{})
 	f.memory("s", 1, nil)
 	config := clientTLS().Clone()
 	config.NextProtos, config.ServerName = nil, "localhost"
-	conn, err := wstest.Dial(t.Context(), ws.Dialer{TLSConfig: config}, "wss://"+f.server.HTTPAddr().String(), nil)
-	testkit.Must(t, err)
-	defer conn.Close()
+	dial := func() *wstest.Client {
+		conn, err := wstest.Dial(t.Context(), ws.Dialer{TLSConfig: config}, "wss://"+f.server.HTTPAddr().String(), nil)
+		testkit.Must(t, err)
+		t.Cleanup(conn.Close)
+		return conn
+	}
+	conn := dial()
 	c, large := &socketClient{conn, t, "good"}, strings.Repeat("x", 2<<20)
 	c.wantEnd(c.post("s", large), 200, "")
 	a, b := c.events("s/events?from=0", wsapi.MaxCredit, "0"), c.events("s/events?from=0&format=json", wsapi.MaxCredit, "0")
 	a.want("", large, "1")
 	b.want("", large, "1")
 	f.check("GET ../../../websocket", nil, 400, "handshake")
+	idle := &socketClient{dial(), t, "good"}
+	idle.wantEnd(idle.post("s", "a"), 200, "")
 	conn.Close()
+	testkit.Eventually(t, "only the idle connection is left", func() bool { return len(f.server.svc.Conns()) == 1 })
+	f.stop()
+	idle.wantClose(1001, "draining")
 	f.awaitNoRequests()
 }

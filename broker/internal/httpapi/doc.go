@@ -17,5 +17,5 @@
 //
 // An event stream has one goroutine, which waits for the response to end and then for its feeders. [Listener] lets an
 // event stream hijack its HTTP/1 connection. That frees the buffers of net/http and lets an egress lane write without
-// waking a feeder.
+// waking a feeder. An idle WebSocket and its subscriptions have no goroutine.
 package httpapi

@@ -51,16 +51,14 @@ func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	if f.Records.Count == 0 {
 		return appendID(dst, f.Base, s.tag), nil
 	}
-	out := bytes.NewBuffer(dst)
-	encoder := newEncoder(out)
 	for r := range f.All() {
-		out.WriteString("data: ")
-		if err := encoder.Encode(recordOf(s.shard, &r)); err != nil {
+		data, err := appendRecord(append(dst, "data: "...), s.shard, &r)
+		if err != nil {
 			return nil, err
 		}
-		out.Write(appendID(out.AvailableBuffer(), r.Offset+1, s.tag))
+		dst = appendID(data, r.Offset+1, s.tag)
 	}
-	return out.Bytes(), nil
+	return dst, nil
 }
 
 func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }

@@ -35,7 +35,7 @@ const (
 	reasonQueueFull = "request_queue_full"
 )
 
-// socket is a WebSocket connection. Its one goroutine reads messages, and passes each request to the HTTP routes.
+// socket is a WebSocket connection. It passes each request to the HTTP routes, and has no goroutine while it is idle.
 type socket struct {
 	*handler
 	api      http.Handler
@@ -48,9 +48,12 @@ type socket struct {
 
 	principal atomic.Pointer[auth.Principal] // from the newest token; nil until authenticated
 	closing   atomic.Bool
+	alive     atomic.Bool    // whether a frame has arrived since the last ping
 	tasks     sync.WaitGroup // requests that have not sent their End message
 
 	// Only the reading goroutine uses these fields.
+	top       net.Conn // admitted, or TLS over it
+	in        *bufio.Reader
 	session   service.Session
 	reserved  int64           // memory reserved for the message that is being read
 	lastWrite <-chan struct{} // closed when the next POST, PUT or DELETE may start; nil before the first
@@ -67,14 +70,18 @@ func (s *socket) start(top net.Conn) {
 	s.mu.Lock()
 	s.timer = time.AfterFunc(s.svc.AuthTimeout, s.tick)
 	s.mu.Unlock()
-	go s.run(top) // Service.Close waits for this goroutine, because it closes s.conn
+	s.top, s.in = top, bufio.NewReaderSize(top, socketReadBytes)
+	go s.run() // Service.Close waits for the reader, because it closes s.conn
 }
 
-func (s *socket) run(top net.Conn) {
-	in := bufio.NewReaderSize(top, socketReadBytes)
+// run serves messages until the connection is idle, and then continues on a new goroutine when data arrives.
+func (s *socket) run() {
 	var err error
 	for err == nil && !s.closing.Load() {
-		err = s.serveMessage(in)
+		if s.admitted.ParkIfIdle(s.in, s.top, s.run) {
+			return
+		}
+		err = s.serveMessage()
 	}
 	switch {
 	case errors.Is(err, wsapi.ErrMalformed):
@@ -108,27 +115,33 @@ func (s *socket) close(code ws.StatusCode, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.timer.Stop()
+	defer s.admitted.Interrupt()
 	_ = s.admitted.SetReadDeadline(time.Now().Add(closeGrace)) // fails only on a closed connection
 }
 
-// tick closes a connection that has no valid token, and otherwise sends a ping.
+// tick closes a connection that has no valid token or is unresponsive, and otherwise sends a ping.
 func (s *socket) tick() {
 	switch p := s.principal.Load(); {
 	case p == nil:
 		s.close(ws.StatusPolicyViolation, newError(wire.CodeUnauthenticated, "", "the connection did not authenticate within %v", s.svc.AuthTimeout))
 	case p.Ended() != "" && !s.svc.KeepExpiredSessions:
 		s.close(ws.StatusPolicyViolation, service.CredentialsEnded(p.Ended()))
+	case !s.alive.Swap(false):
+		s.close(ws.StatusGoingAway, nil)
 	default:
 		s.out.Ping()
 		s.scheduleTick()
 	}
 }
 
+// pingInterval is five sixths of the idle timeout, which is the least for which proxies must keep a quiet connection.
+func (s *socket) pingInterval() time.Duration { return s.keepAlive * 5 / 2 }
+
 func (s *socket) scheduleTick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing.Load() {
-		s.timer.Reset(s.keepAlive)
+		s.timer.Reset(s.pingInterval())
 	}
 }
 
@@ -152,12 +165,13 @@ func (s *socket) busy() bool {
 // IsCancellation implements service.Transport. While the connection is open, only the client cancels a subscription.
 func (s *socket) IsCancellation(err error) bool { return errors.Is(err, context.Canceled) }
 
-// Alive implements wsapi.FrameHandler. It extends the read deadline by the idle timeout.
+// Alive implements wsapi.FrameHandler. The read deadline limits the time in which a message must arrive.
 func (s *socket) Alive() {
+	s.alive.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing.Load() {
-		_ = s.admitted.SetReadDeadline(time.Now().Add(3 * s.keepAlive)) // fails only on a closed connection
+		_ = s.admitted.SetReadDeadline(time.Now().Add(2 * s.pingInterval())) // fails only on a closed connection
 	}
 }
 
@@ -174,7 +188,7 @@ func (s *socket) Reserve(n int) bool {
 }
 
 // serveMessage reads and handles one message. An error ends the connection.
-func (s *socket) serveMessage(in io.Reader) error {
+func (s *socket) serveMessage() error {
 	defer func() {
 		s.svc.Memory.Release(memory.Connections, s.reserved)
 		s.reserved = 0
@@ -183,8 +197,8 @@ func (s *socket) serveMessage(in io.Reader) error {
 	if authenticated {
 		limit = wsapi.MaxMessage
 	}
-	m, err := wsapi.ReadMessage(in, limit, s)
-	if err != nil {
+	m, err := wsapi.ReadMessage(s.in, limit, s)
+	if err != nil || m.Control {
 		return err
 	}
 	r, err := wsapi.ParseRequest(m.Bytes)

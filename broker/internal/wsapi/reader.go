@@ -19,6 +19,8 @@ type Message struct {
 	Size int64
 	// Truncated is set if the message exceeded the limit or memory was refused.
 	Truncated bool
+	// Control is set if there was only a ping or a pong, so that the caller can park an idle connection.
+	Control bool
 }
 
 // FrameHandler receives the events of ReadMessage.
@@ -48,7 +50,8 @@ func ReadMessage(r io.Reader, limit int, on FrameHandler) (m Message, err error)
 			on.Alive()
 		}
 		if h.OpCode.IsControl() {
-			if err := readControl(r, h, on); err != nil {
+			m.Control = !state.Fragmented()
+			if err := readControl(r, h, on); err != nil || m.Control {
 				return m, err
 			}
 			continue

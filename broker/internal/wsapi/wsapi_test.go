@@ -48,9 +48,12 @@ func TestReadMessageJoinsFragmentsWithinItsLimits(t *testing.T) {
 		}
 		limit, on := rapid.IntRange(1, 16*freeBytes).Draw(t, "limit"), &recorder{budget: rapid.IntRange(0, 32*freeBytes).Draw(t, "budget")}
 		r := bytes.NewReader(in)
+		if m, err := ReadMessage(r, limit, on); err != nil || !m.Control {
+			t.Fatalf("the first ping returned %+v, %v", m, err)
+		}
 		m, err := ReadMessage(r, limit, on)
 		switch {
-		case err != nil || r.Len() != 0 || m.Size != int64(len(whole)) || strings.Join(on.pings, "") != strings.Repeat("hi", len(sizes)):
+		case err != nil || m.Control || r.Len() != 0 || m.Size != int64(len(whole)) || strings.Join(on.pings, "") != strings.Repeat("hi", len(sizes)):
 			t.Fatalf("size %d, %d unread bytes, pings %q, %v", m.Size, r.Len(), on.pings, err)
 		case !bytes.HasPrefix(whole, m.Bytes) || m.Truncated != (len(m.Bytes) < len(whole)):
 			t.Fatalf("retained %d of %d bytes, truncated %t", len(m.Bytes), len(whole), m.Truncated)

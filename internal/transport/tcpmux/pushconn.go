@@ -1,51 +1,90 @@
 package tcpmux
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/transport/rawio"
 )
 
-// PushConn provides non-blocking writes for protocols without multiplexing, such as Server-Sent Events. It is an
-// ordinary connection until Detach. After Detach, writes never block and data from the peer is discarded.
+// PushConn provides non-blocking writes for protocols such as Server-Sent Events and WebSocket. It is an
+// ordinary connection until Detach. After Detach, writes never block.
 type PushConn struct {
 	net.Conn
-	socket *socket // non-blocking writer; nil until Detach
+	socket atomic.Pointer[socket] // non-blocking writer; nil until Detach
 }
 
 // Detach switches the connection to non-blocking writes. It must not be called concurrently with Write.
-func (c *PushConn) Detach() { c.socket = newSocket(c.Conn) }
+func (c *PushConn) Detach() { c.socket.Store(newSocket(c.Conn)) }
 
 func (c *PushConn) Write(p []byte) (int, error) {
-	if c.socket == nil {
-		return c.Conn.Write(p)
+	if s := c.socket.Load(); s != nil {
+		return s.Write(p)
 	}
-	return c.socket.Write(p)
+	return c.Conn.Write(p)
+}
+
+func (c *PushConn) Read(p []byte) (int, error) {
+	if s := c.socket.Load(); s != nil {
+		return s.Read(p)
+	}
+	return c.Conn.Read(p)
+}
+
+// Close closes the connection and resumes a parked reader.
+func (c *PushConn) Close() error {
+	c.Interrupt()
+	return c.Conn.Close()
+}
+
+// ParkIfIdle returns false if in has data or an error to report, or if the caller must wait in Read. Otherwise it frees
+// the TLS read buffers and returns true, and later calls resume on a new goroutine. in reads from top, which is c or a TLS
+// connection over c. A parked reader does not notice its deadline. The caller must have called Detach.
+func (c *PushConn) ParkIfIdle(in *bufio.Reader, top io.Reader, resume func()) bool {
+	reader := &c.socket.Load().reader
+	reader.NoWait = true
+	_, err := in.Peek(1)
+	if reader.NoWait = false; !errors.Is(err, rawio.ErrWouldBlock) {
+		return false
+	}
+	releaseReadBuffers(top)
+	return reader.Park(resume)
+}
+
+// Interrupt resumes a parked reader, and prevents further parking.
+func (c *PushConn) Interrupt() {
+	if s := c.socket.Load(); s != nil {
+		s.reader.Interrupt()
+	}
 }
 
 // Push writes p in one system call. The top writer is c itself or a TLS connection over c. The caller must have called
 // Detach, and must wait until the connection is writable, so that the backlog is at most one write.
 func (c *PushConn) Push(top io.Writer, p []byte) error {
-	c.socket.corked.Store(true)
-	defer c.socket.uncork()
+	c.socket.Load().corked.Store(true)
+	defer c.socket.Load().uncork()
 	_, err := top.Write(p)
 	return err
 }
 
 // Writable reports whether the kernel has accepted all earlier writes.
-func (c *PushConn) Writable() bool { return !c.socket.congested.Load() }
+func (c *PushConn) Writable() bool { return !c.socket.Load().congested.Load() }
 
 // AwaitWritable blocks until the connection is writable. It returns an error if a write has failed, ctx ends or the
 // timeout expires. Only one goroutine may wait at a time.
 func (c *PushConn) AwaitWritable(ctx context.Context, timeout time.Duration) error {
 	for !c.Writable() {
-		if err := c.socket.writeError(); err != nil {
+		if err := c.socket.Load().writeError(); err != nil {
 			return err
 		}
 		select {
-		case <-c.socket.drained:
+		case <-c.socket.Load().drained:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(timeout):
@@ -61,5 +100,5 @@ func (c *PushConn) AwaitClose() {
 	for err := error(nil); err == nil; {
 		_, err = c.Read(discard[:])
 	}
-	c.socket.shutdown()
+	c.socket.Load().shutdown()
 }
