@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -14,10 +15,30 @@ type Group struct {
 	client *Client
 	stream Stream
 	name   string
+	losses *pendingLosses
+}
+
+// pendingLosses stores the losses that polls without records have reported, until a Delivery can carry them.
+type pendingLosses struct {
+	mu      sync.Mutex
+	byShard map[uint32]uint64
+}
+
+func (p *pendingLosses) report(shard uint32, lost uint64, deliveries []Delivery) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(deliveries) > 0 {
+		deliveries[0].Lost = p.byShard[shard] + lost
+		delete(p.byShard, shard)
+	} else if lost > 0 {
+		p.byShard[shard] += lost
+	}
 }
 
 // Group returns a handle to a consumer group. It sends no request.
-func (c *Client) Group(s Stream, name string) *Group { return &Group{c, s, name} }
+func (c *Client) Group(s Stream, name string) *Group {
+	return &Group{client: c, stream: s, name: name, losses: &pendingLosses{byShard: map[uint32]uint64{}}}
+}
 
 // Delivery is a record that a consumer has claimed. It remains valid after later polls. Payload shares memory with the
 // poll response, so retaining Payload keeps the whole response in memory.
@@ -28,7 +49,7 @@ type Delivery struct {
 	// Attempts counts the deliveries of the record, including this one, so it starts at 1.
 	Attempts uint32
 	// Skipped counts the offsets before this one that were not delivered: control records, gaps left by a restore, and
-	// records that retention removed.
+	// records that retention removed. Use Lost to detect a loss.
 	Skipped uint64
 	// Metadata is nil unless it was requested.
 	Metadata *Metadata
@@ -36,6 +57,9 @@ type Delivery struct {
 	// DeadLetter fail with code not_found after the record's stream is deleted. Incarnation is empty if the broker or
 	// relay is too old to report it.
 	Incarnation string
+	// Lost counts the shard's records that retention or a trim removed before the group finished them, since the last
+	// report. Each loss is reported once, to one consumer. It is 0 if the broker does not apply group policies.
+	Lost uint64
 }
 
 // PollOptions configures Group.Poll.
@@ -44,10 +68,11 @@ type PollOptions struct {
 	MaxRecords int
 	// Wait is how long to wait for the first record, up to 30s. If none arrives, Poll returns an empty result.
 	Wait time.Duration
-	// Visibility is how long the returned records stay claimed before redelivery, up to 12h. Defaults to 30s.
+	// Visibility is how long the returned records stay claimed before redelivery, up to 12h. Defaults to the
+	// group's policy, or to 30s if the broker does not apply policies.
 	Visibility time.Duration
-	// MaxAttempts is the delivery limit. A record at the limit becomes a dead letter when it is next due. Defaults to
-	// 5.
+	// MaxAttempts is the number of failed attempts after which a record becomes a dead letter. Defaults to the group's
+	// policy, or to 5 if the broker does not apply policies.
 	MaxAttempts uint32
 	// Consumer optionally names the consumer. With Reclaim, the first poll of a connection takes over the claims that
 	// were made under this name on older connections.
@@ -67,6 +92,20 @@ type GroupInfo struct {
 	// InFlight counts claimed and delayed records, and Owed counts those that are due for redelivery.
 	InFlight, Owed uint64
 	DeadLetters    uint64
+
+	// The remaining fields are zero if the broker does not apply group policies.
+
+	// Settings is also set on an added shard that the group has not polled yet, where Exists is false.
+	Settings GroupSettings
+	// Lost counts the records that retention or a trim removed before the group finished them.
+	Lost uint64
+	// Waiting counts the records that an ordered group has read and that wait for an earlier record of their key.
+	Waiting uint64
+	// Held reports that an ordered group delivers no new records from this shard until earlier records are finished,
+	// because shards were added or the group has just become ordered.
+	Held bool
+	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
+	DeadLetterBytes uint64
 }
 
 func (g *Group) ref(shard uint32) wire.GroupRef {
@@ -91,33 +130,41 @@ func ceilMillis(d time.Duration) uint64 {
 
 // Poll claims and returns records of one shard. If the group does not exist, Poll creates it at the oldest record.
 func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delivery, error) {
-	deliveries, _, err := g.poll(ctx, g.ref(shard), o)
-	return deliveries, err
+	request := o.request()
+	request.GroupRef = g.ref(shard)
+	deliveries, response, err := g.poll(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	g.losses.report(shard, response.Lost, deliveries)
+	return deliveries, nil
 }
 
-// poll implements Poll, and also returns the incarnation of the stream that responded.
-func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]Delivery, string, error) {
+func (o PollOptions) request() *wire.GroupPoll {
 	request := &wire.GroupPoll{
-		GroupRef: ref, MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
+		MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
 		VisibilityMS: ceilMillis(o.Visibility), MaxAttempts: o.MaxAttempts, Reclaim: o.Reclaim, Metadata: o.Metadata, Packed: true,
 	}
 	if o.Consumer != "" {
 		request.Consumer = &o.Consumer
 	}
+	return request
+}
+
+// poll sends a poll and decodes the records of its response.
+func (g *Group) poll(ctx context.Context, request *wire.GroupPoll) ([]Delivery, *wire.GroupRecords, error) {
 	response, err := call[*wire.GroupRecords](ctx, g.client, request)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	deliveries := make([]Delivery, 0, min(int(request.MaxRecords), wire.MaxGroupBatch, len(response.Packed)/64))
 	add := func(r wire.GroupRecord) {
 		d := Delivery{
-			Shard: ref.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore,
+			Shard: request.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore,
 			Incarnation: response.Incarnation,
 		}
-		if o.Metadata {
-			d.Metadata = NewMetadata(wire.Attributes{
-				TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,
-			})
+		if request.Metadata {
+			d.Metadata = groupRecordMetadata(&r)
 		}
 		deliveries = append(deliveries, d)
 	}
@@ -125,9 +172,13 @@ func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]D
 		add(r)
 	}
 	if err := wire.UnpackGroupRecords(response.Packed, add); err != nil {
-		return nil, "", &ProtocolError{Where: whereControl, Err: err}
+		return nil, nil, &ProtocolError{Where: whereControl, Err: err}
 	}
-	return deliveries, response.Incarnation, nil
+	return deliveries, response, nil
+}
+
+func groupRecordMetadata(r *wire.GroupRecord) *Metadata {
+	return NewMetadata(wire.Attributes{TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers})
 }
 
 // Ack acknowledges a record, even if its claim has expired. It is idempotent.
@@ -135,7 +186,8 @@ func (g *Group) Ack(ctx context.Context, d Delivery) error {
 	return g.send(ctx, &wire.GroupAck{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset})
 }
 
-// Nack returns a record for redelivery after delay. It fails with code stale_claim if the claim has ended.
+// Nack returns a record for redelivery after delay. If delay is 0, the group's backoff may apply. It fails with code
+// stale_claim if the claim has ended.
 func (g *Group) Nack(ctx context.Context, d Delivery, delay time.Duration) error {
 	return g.send(ctx, &wire.GroupNack{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
 }
@@ -148,31 +200,8 @@ func (g *Group) Extend(ctx context.Context, d Delivery, length time.Duration) er
 	return err
 }
 
-// DeadLetter makes a record a dead letter without further attempts.
-func (g *Group) DeadLetter(ctx context.Context, d Delivery) error {
-	return g.send(ctx, &wire.GroupDeadLetter{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset})
-}
-
-// DeadLetters returns the offsets of a shard's dead letters in ascending order.
-func (g *Group) DeadLetters(ctx context.Context, shard uint32) ([]uint64, error) {
-	response, err := call[*wire.GroupDeadLetterList](ctx, g.client, &wire.GroupDeadLetters{GroupRef: g.ref(shard)})
-	if err != nil {
-		return nil, err
-	}
-	return response.Offsets, nil
-}
-
-// Redrive queues a dead letter for redelivery and resets its delivery count.
-func (g *Group) Redrive(ctx context.Context, shard uint32, offset uint64) error {
-	return g.send(ctx, &wire.GroupRedrive{GroupRef: g.ref(shard), Offset: offset})
-}
-
-// Discard removes a record from the group's dead letters without redelivering it.
-func (g *Group) Discard(ctx context.Context, shard uint32, offset uint64) error {
-	return g.send(ctx, &wire.GroupDiscard{GroupRef: g.ref(shard), Offset: offset})
-}
-
-// Create creates the group at the given position if it does not exist, and returns the group's cursor.
+// Create creates the group on one shard at the given position if it does not exist, and returns the group's cursor. See
+// also CreateWith.
 func (g *Group) Create(ctx context.Context, shard uint32, start Start) (offset uint64, created bool, err error) {
 	return g.seek(ctx, shard, start, true)
 }
@@ -197,7 +226,13 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	if err != nil {
 		return GroupInfo{}, err
 	}
-	info := GroupInfo{Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters}
+	info := GroupInfo{
+		Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters,
+		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, DeadLetterBytes: r.DeadLetterBytes,
+	}
+	if r.Policy != nil {
+		info.Settings = GroupSettings{Policy: groupPolicyOf(r.Policy), Ordered: r.Ordered}
+	}
 	if r.Committed != nil {
 		info.Exists, info.Committed = true, *r.Committed
 	}

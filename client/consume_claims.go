@@ -1,0 +1,98 @@
+package client
+
+import (
+	"slices"
+	"time"
+)
+
+// maintainLoop calls maintain periodically until done is closed.
+func (q *jobQueue) maintainLoop(done <-chan struct{}) {
+	for {
+		select {
+		case <-time.After(q.maintain(time.Now())):
+		case <-q.wakeMaintenance:
+		case <-done:
+			return
+		}
+	}
+}
+
+// maintain applies the queue's time limits and schedules the extension of claims. It returns the time until its next
+// call.
+func (q *jobQueue) maintain(now time.Time) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.jobs) > 0 && now.Sub(q.jobs[0].queuedAt) > maxQueueTime { // the handlers have become slower
+		q.releaseQueued()
+		q.pace.reset()
+	}
+	for _, s := range q.shards {
+		if s.reserved > 0 && now.Sub(s.reservedAt) >= maxReservation {
+			q.endReservation(s)
+		}
+	}
+	check := func(j *job) {
+		switch age := now.Sub(j.claimedAt); {
+		case j.done:
+		case age >= j.terms.visibility: // the broker was unreachable, or the process was suspended
+			q.claimLost(j)
+		case age >= j.terms.visibility/3 && !j.renewing:
+			j.renewing, j.shard.renewals = true, append(j.shard.renewals, j)
+			signal(j.shard.wakeSettle)
+		}
+	}
+	for _, w := range q.slots {
+		if w.job != nil {
+			check(w.job)
+		}
+	}
+	for _, j := range q.jobs {
+		check(j)
+	}
+	q.removeLostJobs()
+	return q.interval
+}
+
+// claimLost cancels a job's handler or, if the job is queued, releases it. The caller must then call removeLostJobs.
+func (q *jobQueue) claimLost(j *job) {
+	if i := slices.IndexFunc(q.slots, func(w *slot) bool { return w.job == j }); i >= 0 {
+		q.slots[i].cancel(ErrClaimLost)
+	} else {
+		q.release(j)
+	}
+}
+
+func (q *jobQueue) removeLostJobs() {
+	q.jobs = slices.DeleteFunc(q.jobs, func(j *job) bool { return j.done })
+	if len(q.jobs) > 0 {
+		q.runnable.Broadcast() // a suspect may have been blocking the other jobs
+	}
+	q.grantTurns()
+}
+
+// takeRenewals returns the unfinished jobs of a shard whose claims are due for an extension.
+func (q *jobQueue) takeRenewals(s *shardQueue) []*job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	jobs := slices.DeleteFunc(s.renewals, func(j *job) bool { return j.done })
+	s.renewals = nil
+	return jobs
+}
+
+// renewed applies the response to an extension. stale is the number of stale claims for each offset.
+func (q *jobQueue) renewed(jobs []*job, stale map[uint64]int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	for _, j := range jobs {
+		if stale[j.Offset] == 0 {
+			j.claimedAt, j.renewing = now, false
+			continue
+		}
+		stale[j.Offset]-- // a redelivered record can have two jobs, and then the earlier job has the stale claim
+		if !j.done {
+			q.claimLost(j)
+		}
+	}
+	q.removeLostJobs()
+}
