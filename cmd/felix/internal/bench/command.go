@@ -138,6 +138,10 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	if o.Scenario == scenarioFailover {
 		f.IntVar(&o.Kills, "kills", 5, "number of times to kill the leader")
 	}
+	if o.Scenario == scenarioConsume {
+		f.BoolVar(&o.Ordered, "ordered", false, "use an ordered group, and verify the order of each key")
+		f.IntVar(&o.Keys, "keys", 0, "number of keys that the records use in rotation (default no keys)")
+	}
 	f.IntVar(&o.Procs, "procs", 0, "GOMAXPROCS of the broker (default chosen by the Go runtime)")
 	f.Uint64Var(&o.Seed, "seed", 0, "seed for record payloads (default random)")
 

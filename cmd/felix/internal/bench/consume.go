@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/client"
@@ -30,7 +31,7 @@ func (b *bench) consume(ctx context.Context) (*report, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := c.Group(s.streams[0], consumeGroup).Seek(ctx, 0, client.Latest()); err != nil {
+		if err := s.resetGroup(ctx, c); err != nil {
 			return nil, err
 		}
 		if err := s.fillStreams(ctx); err != nil {
@@ -38,6 +39,25 @@ func (b *bench) consume(ctx context.Context) (*report, error) {
 		}
 		return s.drainGroup(ctx, c)
 	})
+}
+
+// resetGroup recreates the group at the end of the stream.
+func (s *session) resetGroup(ctx context.Context, c *client.Client) error {
+	if shards, err := c.Shards(ctx, s.streams[0]); err != nil {
+		return err
+	} else if shards.Count > 1 && s.p.Keys > 0 {
+		return &UsageError{errors.New("--keys requires a stream with one shard")}
+	}
+	g := c.Group(s.streams[0], consumeGroup)
+	_, err := g.Delete(ctx, 0) // an earlier run on this stream may have used other settings
+	switch {
+	case err != nil:
+	case s.p.Ordered:
+		_, err = g.Configure(ctx, client.GroupConfig{Ordered: true, Start: new(client.Latest())})
+	default:
+		_, err = g.Seek(ctx, 0, client.Latest())
+	}
+	return err
 }
 
 func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, err error) {
@@ -52,6 +72,7 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	consuming, stop := context.WithTimeout(ctx, consumeTimeout)
 	defer stop()
 	all, ended := make(chan struct{}), make(chan error, 1)
+	reordered := 0
 	before, _ := ownCPU()
 	start := time.Now()
 	go func() {
@@ -63,6 +84,9 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 			case seen[r.publisher][r.seq]:
 				sum.Repeated++
 			default:
+				if keys := uint64(s.p.Keys); s.p.Ordered && r.seq >= keys && !seen[r.publisher][r.seq-keys] {
+					reordered++
+				}
 				seen[r.publisher][r.seq] = true
 				if sum.Delivered++; sum.Delivered == sum.Expected {
 					close(all)
@@ -89,5 +113,8 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	}
 	r := newReport(s, m)
 	r.setTotals(sum)
+	if reordered > 0 {
+		return r, fmt.Errorf("bench: %d records were delivered before an earlier record of their key", reordered)
+	}
 	return r, sum.err()
 }

@@ -81,6 +81,8 @@ type params struct {
 	Baseline   bool    `json:"baseline"`
 	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0 uses the default
 	Kills      int     `json:"kills,omitempty"`
+	Ordered    bool    `json:"ordered,omitempty"` // whether the consumer group is ordered
+	Keys       int     `json:"keys,omitempty"`    // number of distinct record keys; 0 publishes without keys
 	Seed       uint64  `json:"seed"`
 
 	Transport client.Transport `json:"transport,omitempty"` // client transport; empty means QUIC
@@ -155,6 +157,7 @@ func (p *params) Validate() error {
 		{"--window", p.Window, 1},
 		{"--stalled", p.Stalled, 0},
 		{"--procs", p.Procs, 0},
+		{"--keys", p.Keys, 0},
 		{"--volume", int(p.Volume), 0},
 		{"--duration", int(p.Duration), 1},
 		{"--warmup", int(p.Warmup), 0},
@@ -165,6 +168,9 @@ func (p *params) Validate() error {
 	}
 	if n := p.Publishers * p.Streams; n > maxPublishers {
 		fail("--publishers x --streams is %d, the limit is %d", n, maxPublishers)
+	}
+	if p.Ordered && p.Keys == 0 {
+		fail("--ordered requires --keys, because records without a key are not ordered")
 	}
 	if p.Stalled >= p.Fanout && p.Fanout > 0 {
 		fail("--stalled %d must be less than --fanout %d", p.Stalled, p.Fanout)

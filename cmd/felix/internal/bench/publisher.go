@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"felix.dev/felix/client"
@@ -26,6 +27,8 @@ type publisher struct {
 	buf         []byte
 	// perStream is the number of publishers on the stream.
 	perStream int
+	// keys is the number of keys that the records use in rotation, or 0 for none.
+	keys uint64
 	// seq is the next sequence number, which equals the number of records published.
 	seq uint64
 }
@@ -85,7 +88,11 @@ func (p *publisher) publishAtRate(ctx context.Context, start time.Duration, peri
 
 func (p *publisher) send(ctx context.Context, r record) error {
 	p.pattern.write(p.buf, r)
-	if _, err := p.pub.Publish(ctx, client.Message{Payload: p.buf}); err != nil {
+	m := client.Message{Payload: p.buf}
+	if p.keys > 0 {
+		m.Key = strconv.AppendUint(nil, r.seq%p.keys, 10)
+	}
+	if _, err := p.pub.Publish(ctx, m); err != nil {
 		return fmt.Errorf("bench: publish: %w", err)
 	}
 	p.seq++

@@ -176,7 +176,7 @@ func (s *session) openPublishers(ctx context.Context, conns int) error {
 			}
 			p := &publisher{
 				id: uint16(n), pub: pub, pattern: s.pattern, clock: s.clock, sampleEvery: s.sampleEvery,
-				buf: make([]byte, s.p.Size), perStream: s.p.Publishers,
+				buf: make([]byte, s.p.Size), perStream: s.p.Publishers, keys: uint64(s.p.Keys),
 			}
 			if len(s.windows) > 0 {
 				p.window = s.windows[at]

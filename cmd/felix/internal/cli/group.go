@@ -4,6 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,15 +24,18 @@ The first consumer creates the group at the oldest record.`,
 		`  felix sub orders --group billing
   felix group list
   felix group describe orders billing`)
-	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupCreate(), a.groupSeek(), a.groupDelete(), a.groupDeadLetters(),
-		a.deadLetterAction("redrive", "Deliver dead letters again", "redrove", (*client.Group).Redrive),
-		a.deadLetterAction("discard", "Remove dead letters without delivering them", "discarded", (*client.Group).Discard))
+	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupCreate(), a.groupUpdate(), a.groupSeek(), a.groupDelete(), a.groupDeadLetters(),
+		a.deadLetterAction("redrive", "Deliver dead letters again", "redrove", (*client.Group).Redrive, (*client.Group).RedriveAll),
+		a.deadLetterAction("discard", "Remove dead letters without delivering them", "discarded", (*client.Group).Discard, (*client.Group).DiscardAll))
 	return cmd
 }
 
 // selectedGroup is the group and the shards that a command line names.
 type selectedGroup struct {
 	*client.Group
+	app    *app
+	client *client.Client
+	stream client.Stream
 	name   string
 	shards []uint32
 	args   []string // arguments after STREAM GROUP
@@ -56,7 +63,7 @@ func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGr
 		if err != nil {
 			return err
 		}
-		return run(cmd.Context(), selectedGroup{c.Group(stream, args[1]), args[1], shards, args[2:]})
+		return run(cmd.Context(), selectedGroup{c.Group(stream, args[1]), a, c, stream, args[1], shards, args[2:]})
 	}
 	return cmd
 }
@@ -88,8 +95,50 @@ func (g selectedGroup) parsePosition(text string) (client.Start, error) {
 	return start, g.requireOneShard()
 }
 
-func (g selectedGroup) notFoundError() error {
-	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: fmt.Sprintf("consumer group %q not found", g.name)}
+// requireExists returns an error if the group exists on no shard of the stream, whether selected or not.
+func (g selectedGroup) requireExists(ctx context.Context) error {
+	shards, err := g.client.Shards(ctx, g.stream)
+	if err != nil {
+		return err
+	}
+	others := make([]uint32, shards.Count)
+	for i := range others {
+		others[i] = uint32(i)
+	}
+	for _, shard := range slices.Concat(g.shards, others) { // selected shards first, because others may be unavailable
+		if info, err := g.Describe(ctx, shard); err != nil {
+			return fmt.Errorf("shard %d: %w", shard, err)
+		} else if info.Exists {
+			return nil
+		}
+	}
+	return g.notFoundError(ctx)
+}
+
+func (g selectedGroup) notFoundError(ctx context.Context) error {
+	message := fmt.Sprintf("consumer group %q not found", g.name)
+	if similar := g.similarNames(ctx); len(similar) > 0 {
+		message += ", did you mean " + strings.Join(similar, " or ") + "?"
+	}
+	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: message}
+}
+
+// similarNames returns the quoted names of up to three similar groups, or nil if the admin API cannot list the groups.
+func (g selectedGroup) similarNames(ctx context.Context) (similar []string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_ = g.app.withAdmin(ctx, func(ctx context.Context, q adminClient) error { // the suggestion is optional
+		list, err := q.ConsumerGroups(ctx, admin.ConsumerGroupQuery{Tenant: q.tenant, Namespace: g.stream.Namespace, Stream: g.stream.Name})
+		for _, other := range list.Groups {
+			matcher := &cobra.Command{SuggestionsMinimumDistance: 2} // applies the same rule as for misspelled commands
+			matcher.AddCommand(&cobra.Command{Use: other.Group, Run: func(*cobra.Command, []string) {}})
+			if len(similar) < 3 && len(matcher.SuggestionsFor(g.name)) > 0 {
+				similar = append(similar, strconv.Quote(other.Group))
+			}
+		}
+		return err
+	})
+	return similar
 }
 
 const reasonNoGroup = "no_such_group"
@@ -137,70 +186,17 @@ func (a *app) groupList() *cobra.Command {
 	return cmd
 }
 
-func (a *app) groupDescribe() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "describe STREAM GROUP", Short: "Show a group's progress on each shard",
-		Long:    "Show a group's progress on each shard that it has polled. All records below COMMITTED are finished.",
-		Example: "  felix group describe orders billing", Args: checkArgs(cobra.ExactArgs(2)),
-	}
-	output := outputFlag(cmd)
-	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
-		var rows []admin.ConsumerGroupShard
-		t := term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
-		if err := g.forEachShard(func(shard uint32) error {
-			i, err := g.Describe(ctx, shard)
-			if i.Exists {
-				t.Row(shard, i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters)
-				rows = append(rows, admin.ConsumerGroupShard{
-					Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
-				})
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-		if rows == nil {
-			return g.notFoundError()
-		}
-		return printAs(a.env.Stdout, output.value, rows, func() *term.Table { return t })
-	})
-}
-
-func (a *app) groupCreate() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "create STREAM GROUP", Short: "Create a group at a position",
-		Long:    "Create a group at a position. A group that exists keeps its position.",
-		Example: "  felix group create orders billing --from latest", Args: checkArgs(cobra.ExactArgs(2)),
-	}
-	from := cmd.Flags().String("from", "earliest", "start position: earliest, latest or an offset")
-	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
-		start, err := g.parsePosition(*from)
-		if err != nil {
-			return err
-		}
-		return g.forEachShard(func(shard uint32) error {
-			offset, created, err := g.Create(ctx, shard, start)
-			if err != nil {
-				return err
-			}
-			outcome := "already exists"
-			if created {
-				outcome = "created"
-			}
-			_, err = fmt.Fprintf(a.env.Stdout, "shard %d: %s at offset %d\n", shard, outcome, offset)
-			return err
-		})
-	})
-}
-
 func (a *app) groupSeek() *cobra.Command {
 	return a.withGroup(&cobra.Command{
 		Use: "seek STREAM GROUP POSITION", Short: "Replay or skip records",
-		Long: `Move a group to earliest, latest or an offset, and create it if necessary. Earlier records are skipped. Later
+		Long: `Move an existing group to earliest, latest or an offset. Earlier records are skipped. Later
 records are delivered again, even if they were acknowledged. Dead letters are kept.`,
 		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: checkArgs(cobra.ExactArgs(3)),
 	}, func(ctx context.Context, g selectedGroup) error {
 		start, err := g.parsePosition(g.args[0])
+		if err == nil {
+			err = g.requireExists(ctx)
+		}
 		if err != nil {
 			return err
 		}
@@ -229,7 +225,7 @@ func (a *app) groupDelete() *cobra.Command {
 			return err
 		}
 		if !found {
-			return g.notFoundError()
+			return g.notFoundError(ctx)
 		}
 		_, err := fmt.Fprintf(a.env.Stdout, "deleted group %q\n", g.name)
 		return err

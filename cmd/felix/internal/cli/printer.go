@@ -53,7 +53,7 @@ type jsonRecord struct {
 
 type jsonPrinter struct{}
 
-func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
+func newJSONRecord(shard uint32, e client.Event) jsonRecord {
 	r := jsonRecord{Shard: shard, Gap: e.Gap, Skipped: e.Skipped, jsonMetadata: newJSONMetadata(e.Metadata)}
 	if e.HasOffset {
 		r.Offset = &e.Offset
@@ -64,7 +64,11 @@ func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
 	} else {
 		r.Base64 = e.Payload
 	}
+	return r
+}
+
+func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
-	return encoder.Encode(r)
+	return encoder.Encode(newJSONRecord(shard, e))
 }

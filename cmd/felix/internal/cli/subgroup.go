@@ -36,7 +36,7 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	began := time.Now()
 	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
-	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", OnError: func(err error) {
+	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", GracePeriod: -1, OnError: func(err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.lastRetried = err

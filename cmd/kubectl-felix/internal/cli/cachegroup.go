@@ -45,6 +45,7 @@ func (a *app) groupCommand() *cobra.Command {
 	for _, s := range []clientSubcommand{
 		{"describe", "STREAM GROUP", "Show a group's progress on each shard", 1, 1},
 		{"create", "STREAM GROUP", "Create a group at a position", 1, 1},
+		{"update", "STREAM GROUP", "Change a group's retry policy or ordering", 1, 1},
 		{"seek", "STREAM GROUP POSITION", "Replay or skip records", 2, 2},
 		{"delete", "STREAM GROUP", "Delete a group and its dead letters", 1, 1},
 		{"dead-letters", "STREAM GROUP", "List the records that a group failed to process", 1, 1},

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/term"
+)
+
+// groupShard is an element of the list that `felix group describe` prints. It extends admin.ConsumerGroupShard.
+type groupShard struct {
+	Shard       uint32            `json:"shard"`
+	Committed   uint64            `json:"committed"`
+	Tail        uint64            `json:"tail"`
+	Lag         uint64            `json:"lag"`
+	InFlight    uint64            `json:"in_flight"`
+	DeadLetters uint64            `json:"dead_letters"`
+	Lost        uint64            `json:"lost"`
+	Policy      *wire.GroupPolicy `json:"policy,omitempty"`
+	Ordered     bool              `json:"ordered,omitempty"`
+	Waiting     uint64            `json:"waiting,omitempty"`
+	Held        bool              `json:"held,omitempty"`
+}
+
+func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
+	row := groupShard{
+		Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
+		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held,
+	}
+	if !i.Exists { // the group will start at the shard's oldest record
+		row.Committed = i.Tail - min(i.Lag, i.Tail)
+	}
+	if p := i.Settings.Policy; p != (client.GroupPolicy{}) {
+		row.Policy = &wire.GroupPolicy{
+			MaxAttempts: p.MaxAttempts, BackoffMS: uint64(p.Backoff.Milliseconds()),
+			MaxBackoffMS: uint64(p.MaxBackoff.Milliseconds()), VisibilityMS: uint64(p.Visibility.Milliseconds()),
+		}
+	}
+	return row
+}
+
+func groupShardNote(i client.GroupInfo) string {
+	switch {
+	case !i.Exists:
+		return "not polled yet"
+	case i.Held:
+		return "held until earlier records are finished"
+	case i.Waiting > 0:
+		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key"
+	}
+	return ""
+}
+
+func (a *app) groupDescribe() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "describe STREAM GROUP", Short: "Show a group's policy and its progress on each shard",
+		Long: `Show a group's policy and its progress on each shard. All records below COMMITTED are finished. LOST counts the
+records that retention or a trim removed before the group finished them.`,
+		Example: "  felix group describe orders billing", Args: checkArgs(cobra.ExactArgs(2)),
+	}
+	output := outputFlag(cmd)
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+		if err := g.requireExists(ctx); err != nil {
+			return err
+		}
+		var rows []groupShard
+		var settings client.GroupSettings
+		t := term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS", ">LOST", "?NOTE")
+		if err := g.forEachShard(func(shard uint32) error {
+			info, err := g.Describe(ctx, shard)
+			row, lost := newGroupShard(shard, info), any("-")
+			if row.Policy != nil {
+				settings, lost = info.Settings, info.Lost
+			}
+			rows = append(rows, row)
+			t.Row(shard, row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters, lost, groupShardNote(info))
+			return err
+		}); err != nil {
+			return err
+		}
+		if err := printAs(a.env.Stdout, output.value, rows, func() *term.Table { return t }); err != nil {
+			return err
+		}
+		if output.value == "json" || output.value == "yaml" || settings == (client.GroupSettings{}) {
+			return nil
+		}
+		_, err := fmt.Fprintf(a.env.Stdout, "\nPolicy: %s\n", formatGroupSettings(settings))
+		return err
+	})
+}
