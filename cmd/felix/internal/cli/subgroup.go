@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/internal/term"
 )
 
 // checkGroupFlags rejects the flags of `felix sub` that conflict with --group.
@@ -43,6 +44,11 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.retries.failed(err)
 	}}
 	cfg.OnResumed = func(uint32) { r.retries.recovered("resumed") }
+	cfg.OnLost = func(shard uint32, records uint64) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notice("the group lost %s of shard %d to retention or a trim", term.Plural(records, "record"), shard)
+	}
 	var ready atomic.Int64 // number of shards that have been polled successfully
 	cfg.OnReady = func(uint32) {
 		r.mu.Lock()
@@ -83,11 +89,12 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 
-// reportRemoved prints a notice if offsets that the group skipped before delivery d are unavailable.
+// reportRemoved prints a notice if offsets that the group skipped before delivery d are unavailable and the
+// broker reported no loss, as is always the case without group policies.
 // Delivery.Skipped also counts control records and offset gaps, so a read must confirm that they are unavailable. That
 // read fails in the same way inside a restore's offset gap, so the notice claims neither a removal nor a loss.
 func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
-	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
+	if d.Skipped == 0 || d.Lost > 0 || d.Attempts > 1 || r.opts.quiet {
 		return
 	}
 	from := d.Offset - min(d.Skipped, d.Offset)
