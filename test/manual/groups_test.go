@@ -2,6 +2,7 @@ package manual
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"felix.dev/felix/client"
@@ -12,7 +13,9 @@ import (
 func TestConsume(t *testing.T) {
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		c := node.Client()
-		_, err := c.Publish(ctx, orders, client.Message{Payload: []byte("lamp")})
+		_, err := c.Publish(ctx, orders, client.Message{})
+		testkit.Must(t, err)
+		_, err = c.Publish(ctx, orders, client.Message{Payload: []byte("lamp")})
 		testkit.Must(t, err)
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
@@ -25,6 +28,9 @@ func TestConsume(t *testing.T) {
 		if billed != "lamp" {
 			t.Errorf("billed %q: %v", billed, err)
 		}
+		if dead, err := c.Group(orders, "billing").DeadLetters(t.Context(), 0); len(dead) != 1 {
+			t.Errorf("dead letters: %v, %v", dead, err)
+		}
 	})
 }
 
@@ -32,7 +38,10 @@ func consume(ctx context.Context, c *client.Client, bill func(context.Context, [
 	orders := client.Stream{Namespace: "default", Name: "orders"}
 	err := c.Consume(ctx, orders, "billing", client.ConsumeConfig{Concurrency: 8},
 		func(ctx context.Context, d client.Delivery) error {
-			return bill(ctx, d.Payload) // nil acknowledges; an error retries after RetryDelay
+			if len(d.Payload) == 0 {
+				return client.GiveUp(errors.New("empty order"))
+			}
+			return bill(ctx, d.Payload) // nil acknowledges; an error retries after the group's backoff
 		})
 	return err
 }
