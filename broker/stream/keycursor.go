@@ -101,8 +101,9 @@ func (s *Subscription) backlog(mark uint64) (next, records uint64) {
 	return next, records
 }
 
-// readFeed appends the subscription's next matches to dst, and moves the cursor up to the first of them. It does neither
-// if the feed does not cover the cursor. limit is the offset up to which the result is complete.
+// readFeed appends the subscription's next matches to dst, and moves the cursor up to the first of them. If the feed
+// does not cover the cursor, it only skips offsets that are known not to match. limit is the offset up to which the
+// result is complete.
 func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit uint64) {
 	d, k, next := &s.shard.keys, s.keys, s.next.Load()
 	f := k.feed
@@ -116,7 +117,8 @@ func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit u
 	if len(matches) > 0 {
 		at = matches[0].before
 	}
-	k.inFeed = next >= f.coveredFrom
+	quietFrom, quietTo := f.quietFrom, min(f.quietTo, limit)
+	k.inFeed, f.quietUnseen = next >= f.coveredFrom, false
 	for _, m := range matches {
 		if !k.inFeed || m.base >= limit || len(dst) == cap(dst) || len(dst) > 0 && m.after.bytes-at.bytes > uint64(maxBytes) {
 			break
@@ -125,6 +127,11 @@ func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit u
 	}
 	d.unlock()
 	if k.caughtUp = k.inFeed && len(dst) == 0; !k.inFeed {
+		if quietFrom <= next && next < quietTo {
+			s.skipTo(quietTo)
+			s.setCursor(cursor{})
+			s.releasePage()
+		}
 		return nil, limit
 	}
 	if k.caughtUp {
@@ -162,15 +169,15 @@ func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Pie
 			}
 			continue
 		}
+		if !mayScan && !k.inFeed { // before the position notice, because the caller follows a piece with a call of Next
+			return Piece{}, Idle
+		}
 		if p, ok := s.positionNotice(round); ok {
 			return p, Ready
 		}
 		if k.inFeed {
 			s.releaseScratch()
 			return Piece{}, s.enterIdle(limit)
-		}
-		if !mayScan {
-			return Piece{}, Idle
 		}
 		before := s.next.Load()
 		p, st, ok := s.step(maxBytes, pageBytes)

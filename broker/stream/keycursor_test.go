@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // filterOf returns the filter for terms, of which those that end in * are prefixes.
@@ -261,13 +264,7 @@ func TestStalledSubscribersQueueLimitedMemory(t *testing.T) {
 }
 
 func TestFilteredSubscriberReadsWhatAMirrorJumpedOver(t *testing.T) {
-	log := &fakeLog{auto: true}
-	source := openShard(t, Config{}, log)
-	s, err := OpenMirror(Config{}, Mirrored{Proposer: struct{ Proposer }{}, History: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer closeShard(t, s, EndShutdown)
+	source, s, _ := openMirrorOfKeys(t)
 	c := subscribeKeys(t, s, 1, wire.Start{}, "a")
 	c.drain(t)
 	publishRecords(t, source, keyedBatch("", "b", "a", "b"))
@@ -422,4 +419,124 @@ func TestFilteredSubscribersJoinWhileRecordsCommit(t *testing.T) {
 		}
 		subscribers.Wait()
 	})
+}
+
+// Other keys push a parked subscriber's position out of the ring. The match is still there when the feed drops it.
+func TestQuietSubscriberHasNoGapWhenItsFeedDropsAMatch(t *testing.T) {
+	s := openShard(t, Config{TailBytes: 16 << 10}, nil)
+	c := subscribeKeys(t, s, 1, wire.Start{}, "quiet")
+	var want []uint64
+	for range 3 {
+		for range 200 {
+			publishRecords(t, s, keyedBatch(strings.Repeat("x", 1000), "busy"))
+		}
+		for range 2 {
+			want = append(want, s.Mark())
+			publishRecords(t, s, keyedBatch("", "quiet", "busy"))
+			s.keys.Shrink(0, true)
+		}
+		if status := c.drain(t); status != Idle || !slices.Equal(c.offsets, want) {
+			t.Fatalf("status %v, end %+v, offsets %v, want %v", status, c.End(), c.offsets, want)
+		}
+	}
+}
+
+// openMirrorOfKeys returns a mirror of a new source, and a function that commits a batch to both.
+func openMirrorOfKeys(t *testing.T) (source, mirror *Shard, feed func(keys ...string)) {
+	t.Helper()
+	log := &fakeLog{auto: true}
+	source = openShard(t, Config{}, log)
+	mirror, err := OpenMirror(Config{PollInterval: time.Hour}, Mirrored{Proposer: struct{ Proposer }{}, History: log})
+	testkit.Must(t, err)
+	t.Cleanup(func() { closeShard(t, mirror, EndShutdown) })
+	return source, mirror, func(keys ...string) {
+		publishRecords(t, source, keyedBatch("", keys...))
+		testkit.Must(t, mirror.Feed(mirror.Mark(), 1, []wire.Records{keyedBatch("", keys...)}))
+	}
+}
+
+func TestQuietSubscriberReadsOnlyTheHistoryThatAMirrorJumpedOver(t *testing.T) {
+	source, s, feed := openMirrorOfKeys(t)
+	c := subscribeKeys(t, s, 1, wire.Start{}, "a")
+	feed("b", "b", "b")
+	publishRecords(t, source, keyedBatch("", "b", "a"))
+	testkit.Must(t, s.Jump(5))
+	s.keys.startRound()
+	// Egress calls Next on the committing goroutine after a direct write, and Next would then read the history.
+	if p, ok := c.Direct(1200); ok {
+		t.Errorf("Direct returned %+v although the subscription must read the history", p)
+	}
+	if next := c.Info().Next; next != 3 {
+		t.Errorf("the history read starts at %d, although no record below 3 matched", next)
+	}
+	if status := c.drain(t); status != Idle || !slices.Equal(c.offsets, []uint64{4}) {
+		t.Errorf("status %v, offsets %v", status, c.offsets)
+	}
+}
+
+func TestMatchesAreLimitedWhileOneBatchIsDispatched(t *testing.T) {
+	s := openShard(t, Config{TailBytes: minMatchLimit}, nil)
+	publishRecords(t, s, keyedBatch("", slices.Repeat([]string{"all/a", "all/b"}, 500)...))
+	for i := range uint64(50) {
+		subscribeKeys(t, s, i+1, wire.Start{}, "all/*", fmt.Sprint("user-", i))
+	}
+	at, _, _, _ := s.tail.seek(0)
+	d := &s.keys
+	d.mu.Lock()
+	defer d.unlock()
+	if d.dispatchFrames(visibleRange{at.chunk, 0, int(at.chunk.visible.Load())}); d.queuedBytes == 0 || d.queuedBytes > 2*minMatchLimit {
+		t.Errorf("%d bytes are queued before the commit ends", d.queuedBytes)
+	}
+}
+
+// rewindCounter counts the reads that do not continue the previous one. Each costs a relay a new upstream subscription.
+type rewindCounter struct {
+	Reader
+	next           uint64
+	reads, rewinds int
+}
+
+func (r *rewindCounter) Seek(offset uint64) {
+	if offset != r.next {
+		r.rewinds++
+	}
+	r.Reader.Seek(offset)
+}
+
+func (r *rewindCounter) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
+	page, err := r.Reader.Read(limit, maxBytes, buf)
+	r.next, r.reads = page.Next, r.reads+1
+	return page, err
+}
+
+func TestFilteredScanReadsTheHistorySequentially(t *testing.T) {
+	const batches = 3000
+	for _, spacing := range []uint64{1, 3, 1000} {
+		log, _, err := seglog.Open(seglog.Config{FS: faultfs.New(1), Dir: "/log", Fsync: seglog.FsyncManual})
+		testkit.Must(t, err)
+		for i := range uint64(batches) {
+			key := "other"
+			if i%spacing == 0 {
+				key = "mine"
+			}
+			testkit.Must(t, log.Append([]seglog.Record{historyBatch(i, make([]byte, 1000), key)}))
+		}
+		history := &rewindCounter{Reader: Segments(log).Reader(0)}
+		r, matches := matching(history, filterOf("mine")), uint64(0)
+		for next := uint64(0); next < batches; { // as a subscription does, continue after the last frame
+			r.Seek(next)
+			page, err := r.Read(batches, 64<<10, nil)
+			testkit.Must(t, err)
+			next = page.Next
+			for frames := page.Frames; len(frames) > 0; {
+				info, err := wire.PeekOffsetFrame(frames)
+				testkit.Must(t, err)
+				next, matches, frames = info.Base+uint64(info.Count), matches+uint64(info.Count), frames[info.Size:]
+			}
+		}
+		if history.rewinds > 0 || matches != batches/spacing {
+			t.Errorf("one match in %d records: %d matches, and %d of %d reads went back", spacing, matches, history.rewinds, history.reads)
+		}
+		testkit.Must(t, log.Close())
+	}
 }

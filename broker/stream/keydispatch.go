@@ -44,6 +44,7 @@ type dispatcher struct {
 	commits       uint64
 	subscriptions int
 	queuedBytes   int64
+	checkedBytes  int64       // queuedBytes after the last limitMatches
 	timer         *time.Timer // starts the next round; nil without feeds
 	reported      uint64      // dispatched at the last round
 }
@@ -75,10 +76,11 @@ func (s *Shard) announceJump() {
 	clear(d.visible)
 	d.visible = d.visible[:0]
 	d.mu.Lock()
+	before := d.dispatched
 	d.dispatched = s.mark.Load()
 	var due []Waker
 	for _, f := range d.feeds {
-		f.restart(d.dispatched)
+		f.restart(before, d.dispatched)
 		f.version.Add(1)
 		due = append(due, f.wakers...)
 	}
@@ -126,17 +128,23 @@ func (d *dispatcher) commit(mark uint64) {
 			d.schedule(f)
 		}
 		d.awaiting = nil
-		if d.queuedBytes > minMatchLimit {
-			if limit := max(d.shard.tail.shapeLimit()*shapeCacheDivisor, minMatchLimit); d.queuedBytes > limit {
-				d.shrink(limit - limit/4)
-			}
-		}
+		d.limitMatches()
 	}
 	d.unlock()
 	wakeFeeds(d.due)
 	clear(d.due)
 	clear(d.visible)
 	d.due, d.visible = d.due[:0], d.visible[:0]
+}
+
+// limitMatches drops matches if they exceed the shard's limit. The caller holds mu.
+func (d *dispatcher) limitMatches() {
+	if d.queuedBytes > minMatchLimit {
+		if limit := max(d.shard.tail.shapeLimit()*shapeCacheDivisor, minMatchLimit); d.queuedBytes > limit {
+			d.shrink(limit - limit/4)
+		}
+	}
+	d.checkedBytes = d.queuedBytes
 }
 
 // schedule makes the current commit wake the subscriptions of f.
@@ -157,7 +165,7 @@ func (d *dispatcher) dispatchFrames(r visibleRange) {
 		}
 		if err != nil { // the subscriptions scan the frame themselves, and report the error
 			for _, f := range d.feeds {
-				f.restart(d.dispatched)
+				f.restart(0, d.dispatched)
 				d.schedule(f)
 			}
 			return
@@ -169,6 +177,9 @@ func (d *dispatcher) dispatchFrames(r visibleRange) {
 					break
 				}
 				copied = d.deliver(d.byPrefix[string(run.Key[:p.length])], copied, run, r.chunk, info.Base)
+			}
+			if d.queuedBytes > d.checkedBytes+minMatchLimit/2 { // one batch adds a match for each run and each feed
+				d.limitMatches()
 			}
 		}
 		frames = frames[info.Size:]

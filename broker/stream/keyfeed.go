@@ -80,6 +80,11 @@ type keyFeed struct {
 	lastFrame     uint64    // 1 + the base offset of the batch with the last match
 	lastCommit    uint64    // the last value of dispatcher.commits at which the feed was woken
 	awaitsCommit  bool      // whether the feed is in dispatcher.awaiting
+
+	// No record in [quietFrom, quietTo) matches. The range precedes the first match that the feed dropped unread. A
+	// parked subscription skips it, because those offsets may have left the ring and the log although the match has not.
+	quietFrom, quietTo uint64
+	quietUnseen        bool // whether no subscription has read the feed since the range was set
 }
 
 func (f *keyFeed) position() position { return position{f.entries.Load(), f.bytes.Load()} }
@@ -167,12 +172,22 @@ func (f *keyFeed) backlogBytes() int64 {
 // trim drops the oldest matches until the backlog is within limit. It keeps those from offset needed on.
 func (f *keyFeed) trim(limit int64, needed uint64) {
 	for f.backlogBytes() > limit && f.matches[0].end() <= needed {
+		f.noteQuiet(f.matches[0].base)
 		f.dropOldest()
 	}
 }
 
-// restart empties the feed, which then covers the offsets from mark on.
-func (f *keyFeed) restart(mark uint64) {
+// noteQuiet records that no record in [coveredFrom, to) matches, unless the subscriptions have yet to see an earlier range.
+func (f *keyFeed) noteQuiet(to uint64) {
+	if !f.quietUnseen {
+		f.quietFrom, f.quietTo, f.quietUnseen = f.coveredFrom, to, true
+	}
+}
+
+// restart empties the feed, which then covers the offsets from mark on. The feed has received every record below
+// the dispatched offset.
+func (f *keyFeed) restart(dispatched, mark uint64) {
 	f.trim(0, math.MaxUint64)
+	f.noteQuiet(dispatched)
 	f.coveredFrom, f.lastFrame = mark, 0
 }

@@ -41,6 +41,9 @@ type matchingReader struct {
 	query *seglog.KeyQuery
 	next  uint64
 	known seglog.KeyRange // result of the last lookup
+	// matchedTo is the offset after the last match, and no record in [matchedTo, scannedTo) matches. Callers continue
+	// after the last frame of a page. Reading that range again would cost a relay a new upstream subscription.
+	matchedTo, scannedTo uint64
 }
 
 func (m *matchingReader) Seek(offset uint64) { m.next = offset }
@@ -60,6 +63,10 @@ func (m *matchingReader) Release() {
 func (m *matchingReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	start := m.next
 	out := seglog.Page{First: start, Frames: buf[:0]}
+	if m.matchedTo <= start && start < min(m.scannedTo, limit) {
+		m.next = min(m.scannedTo, limit)
+	}
+	m.matchedTo = start
 	var scratch []byte
 	if b, ok := pagePool.Get().(*[]byte); ok {
 		scratch = *b
@@ -87,6 +94,7 @@ func (m *matchingReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 			m.next = max(at, in.Next)
 		}
 		if err != nil && m.next == start {
+			m.scannedTo = start
 			return seglog.Page{First: start, Next: start, Frames: buf[:0]}, err
 		}
 		if in.Need > 0 && out.Records == 0 {
@@ -95,8 +103,11 @@ func (m *matchingReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 		if err != nil || in.Need > 0 || m.next == at { // the next Read reports an error again
 			break
 		}
+		if !m.known.Indexed && len(out.Frames) > maxBytes/4 { // otherwise out could fill up in the middle of the next page
+			break
+		}
 	}
-	out.Next = m.next
+	out.Next, m.scannedTo = m.next, m.next
 	return out, nil
 }
 
@@ -160,7 +171,7 @@ func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 				stored.TimeMicros, stored.Publisher = 0, nil // both carry over from the previous record
 			}
 			run = wire.Records{Count: run.Count + 1, Bytes: wire.AppendRecord(run.Bytes, payload), Meta: run.Meta.Append(1, stored)}
-			previous, m.next = a, offset+1
+			previous, m.next, m.matchedTo = a, offset+1, offset+1
 			if len(out.Frames)+wire.OffsetFrameOverhead+run.Size() >= maxBytes {
 				flush()
 				return nil
