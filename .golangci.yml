@@ -97,7 +97,7 @@ linters:
 
         product:
           list-mode: lax
-          files: ["$all", "!$test", "!**/test/**", "!**/hack/**", "!**/internal/testkit/**"]
+          files: ["$all", "!$test", "!**/test/**", "!**/hack/**", "!**/internal/testkit/**", "!**/felixtest/**"]
           deny:
             - { pkg: "log$", desc: "use log/slog, passed in" }
             - { pkg: "testing", desc: "it is for tests" }

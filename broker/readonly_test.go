@@ -61,7 +61,7 @@ func callDataAPI(t *testing.T, base, request, bearer string) (status int, body i
 	if req.Close = true; bearer != "" {
 		req.Header.Set("Authorization", "Bearer "+bearer)
 	}
-	resp, err := http.DefaultClient.Do(req) //nolint:bodyclose // closed by the cleanup
+	resp, err := http.DefaultClient.Do(req)
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = resp.Body.Close() })
 	return resp.StatusCode, resp.Body

@@ -134,7 +134,10 @@ func (f KeyFilter) term(i int) KeyTerm {
 // Terms yields the keys and prefixes in ascending order. No key matches more than one of them.
 func (f KeyFilter) Terms() iter.Seq[KeyTerm] {
 	return func(yield func(KeyTerm) bool) {
-		for i := 0; i < f.Len() && yield(f.term(i)); i++ {
+		for i := range f.Len() {
+			if !yield(f.term(i)) {
+				return
+			}
 		}
 	}
 }

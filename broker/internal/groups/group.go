@@ -156,6 +156,8 @@ func (g *group) resolveStart(start wire.Start) (uint64, error) {
 		return g.at.oldest, nil
 	case wire.StartLatest:
 		return g.at.tail, nil
+	case wire.StartLast:
+		return 0, invalidError("a consumer group cannot start at the last N records; give an offset")
 	case wire.StartOffset:
 	}
 	if start.Offset < g.at.oldest || start.Offset > g.at.tail {

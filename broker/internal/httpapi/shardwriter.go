@@ -102,7 +102,7 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 			out = append(out, line...)
 		} else if s.id = addDigits(s.id, line); complete {
 			w.cursor[s.index], s.id = wire.StartAt(s.id), 0
-			out = append(w.eventID.append(append(out, idField...)), '\n')
+			out = append(w.append(append(out, idField...)), '\n')
 		}
 		if complete {
 			s.field = 0

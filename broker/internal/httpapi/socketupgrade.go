@@ -46,7 +46,7 @@ func (h *handler) upgrade(w http.ResponseWriter, r *http.Request, api http.Handl
 		_ = admitted.Close() // Upgrade has responded
 		s.cancel()
 		s.conn.Close()
-		return nil //nolint:nilerr // the connection is hijacked
+		return nil // the connection is hijacked
 	}
 	s.start(top)
 	return nil

@@ -66,7 +66,7 @@ func (t Tokens) Issue(original string, s auth.Stream, expires time.Time) (string
 	if err != nil {
 		return "", fmt.Errorf("encode the read token: %w", err)
 	}
-	return prefix + base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), nil
+	return prefix + base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), nil //nolint:gosec // the AEAD generates a random nonce
 }
 
 // Verify verifies a read token, and passes any other token to t.Originals.

@@ -39,7 +39,7 @@ func (ss *session) subscribe(m *wire.Subscribe) {
 			start = oldest
 		case wire.StartOffset:
 			start = m.Start.Offset
-		case wire.StartLatest:
+		case wire.StartLatest, wire.StartLast: // clients do not send StartLast, because key filters are not offered
 		}
 	}
 	if start < oldest {

@@ -86,7 +86,7 @@ func (c *Client) AwaitClose() (code int, cause End) {
 func (c *Client) read(r io.Reader) {
 	defer close(c.done)
 	for open := true; open; {
-		f, err := ws.ReadFrame(r)
+		f, err := ws.ReadFrame(r) //nolint:staticcheck // the peer is the test's own broker, so frame sizes are trusted
 		if f.Header.OpCode == ws.OpPing {
 			c.SendFrame(ws.NewPongFrame(f.Payload))
 		}
