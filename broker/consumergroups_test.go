@@ -193,14 +193,18 @@ func TestConsumeExtendsClaimsAndReleasesPrefetchedRecords(t *testing.T) {
 	testkit.Must(t, c.Consume(ctx, streamOf("s"), "g", client.ConsumeConfig{Visibility: visibility}, func(ctx context.Context, d client.Delivery) error {
 		if d.Offset == 20 {
 			time.Sleep(visibility)
-			if info, err := g.Describe(ctx, 0); err != nil || info.Owed != 0 || info.InFlight == 0 {
+			// The handler's claim is extended, and the records behind it are released to other consumers.
+			if d := pollFor(t, g, 21)[0]; d.Attempts != 1 {
+				t.Errorf("a released record has %d attempts", d.Attempts)
+			}
+			if info, err := g.Describe(ctx, 0); err != nil || info.Committed != 20 || info.InFlight != 2 {
 				t.Errorf("while the handler runs: %+v, %v", info, err)
 			}
 			stop()
 		}
 		return nil
 	}))
-	if d := pollFor(t, g, 21)[0]; d.Attempts != 1 {
+	if d := pollFor(t, g, 22)[0]; d.Attempts != 1 {
 		t.Errorf("an unhandled record has %d attempts", d.Attempts)
 	}
 }

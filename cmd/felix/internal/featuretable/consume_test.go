@@ -93,7 +93,7 @@ func TestSubReportsRecordsThatItsGroupLost(t *testing.T) {
 		w.administer("stream", "trim", "s", "--shard", "0", "--before", "2")
 		w.administer("pub", "s", "after the control record")
 		_, stderr, _ := w.runFelix(n, "sub", "s", "--group", "g", "-n", "2")
-		if strings.Count(stderr, "skipped") != 1 || !strings.Contains(stderr, "offsets 0 to 1 of shard 0") {
+		if strings.Count(stderr, "the group") != 1 || !strings.Contains(stderr, "lost 2 records of shard 0") {
 			t.Errorf("standard error: %s", stderr)
 		}
 	})
