@@ -14,5 +14,14 @@ var _ = addCases(func(s settings, p *plan) {
 		commands := s.overEachTransport(slices.Concat(load, []string{"--durability", c.durability})...)
 		p.addGroup(name, slices.Insert(commands, 1, s.peerCommand(c.peer, slices.Concat(load, []string{"--replicas", c.replicas})...))...)
 		p.addPeerCells(name, c.durability+", consume and acknowledge 256 B", c.peer, target{throughput, factors{1.5, 1.5}})
+
+		const ordered, unordered = "ordered", "unordered"
+		name = comparePrefix + c.durability + " ordered consume"
+		keyed := slices.Concat(load, []string{"--durability", c.durability, "--keys", "1000"})
+		a, b := s.felixCommand(append(slices.Clone(keyed), "--ordered")...), s.felixCommand(keyed...)
+		a.name, b.name = ordered, unordered
+		p.addGroup(name, a, b)
+		p.addRatioCell(name, c.durability+", ordered group over 1,000 keys: records/s", "1/s", rate(ordered), rate(unordered), atLeast, 0.5)
+		p.cells[len(p.cells)-1].unplotted = true
 	}
 })
