@@ -99,7 +99,9 @@ type OIDCRule struct {
 
 	// Permissions to grant, as ACTION:RESOURCE, such as stream.publish:stream:shop/default/*. ACTION is stream.publish,
 	// stream.read, stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume,
-	// group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
+	// group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*. For
+	// stream.read and stream.publish, the RESOURCE key:TENANT/NAMESPACE/STREAM/KEY grants only the records with that
+	// key. KEY is percent-encoded, a final * makes it a prefix, and ${CLAIM} in it stands for a claim of the token.
 	// +required
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1

@@ -44,6 +44,9 @@ const (
 	// ConditionDatabaseReachable is True when the brokers can use the stream's database. It is set only with durability
 	// Postgres.
 	ConditionDatabaseReachable = "DatabaseReachable"
+	// ConditionGroupsApplied is True when the brokers have confirmed every entry of spec.groups. It is set only if
+	// spec.groups has entries.
+	ConditionGroupsApplied = "GroupsApplied"
 )
 
 // BrokerConditions returns the condition types of a FelixBroker in status order.
@@ -56,10 +59,11 @@ func BrokerConditions() []string {
 }
 
 // StreamConditions returns the condition types of a FelixStream in status order. DatabaseReachable appears in the
-// status only with durability Postgres.
+// status only with durability Postgres, and GroupsApplied only if spec.groups has entries.
 func StreamConditions() []string {
 	return []string{
 		ConditionReady, ConditionInSync, ConditionConfigApplied, ConditionPlaced, ConditionDatabaseReachable, ConditionSupported,
+		ConditionGroupsApplied,
 	}
 }
 

@@ -53,6 +53,7 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="self.durability != 'Memory' || !has(self.subscriberQueue) || !has(self.subscriberQueue.onFull) || self.subscriberQueue.onFull != 'CatchUp'",message="onFull: CatchUp is not allowed with durability Memory, which has no log to read from",fieldPath=.subscriberQueue.onFull
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.onFull) || self.retention.onFull != 'RejectNew' || has(self.retention.maxBytes)",message="retention.onFull: RejectNew requires retention.maxBytes",fieldPath=.retention.onFull
 // +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull != 'RejectNew'",optionalOldSelf=true,message="retention.onFull: RejectNew is not supported with durability Postgres",fieldPath=.retention.onFull
+// +kubebuilder:validation:XValidation:rule="!has(self.groups) || size(self.groups) == 0 || self.durability != 'Memory'",message="groups are not allowed with durability Memory, which has no log to read from",fieldPath=.groups
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
@@ -126,6 +127,16 @@ type FelixStreamSpec struct {
 	// +kubebuilder:validation:Enum=None;Zstd
 	Compression string `json:"compression,omitempty"`
 
+	// List of up to 64 consumer groups that the operator creates and configures, keyed by name. Removing an entry
+	// leaves the group, its settings and its position on the brokers. Groups that are not listed are not changed.
+	// Requires format version 7 and is not allowed with durability Memory. The GroupsApplied condition reports the
+	// result. Can be changed.
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=64
+	Groups *[]ConsumerGroup `json:"groups,omitempty"`
+
 	// Effect of deleting this FelixStream. Retain leaves the stream and its records on the brokers, and a new
 	// FelixStream of the same name adopts them. Delete also deletes the stream from the brokers, if they are reachable.
 	// Defaults to Retain. Can be changed.
@@ -140,8 +151,9 @@ type FelixStreamSpec struct {
 	// +kubebuilder:default=Fail
 	AdoptionPolicy AdoptionPolicy `json:"adoptionPolicy,omitempty"`
 
-	// Action when the stream is changed or deleted directly on the brokers. Correct restores the settings, and recreates
-	// a deleted stream empty. Report only sets a condition with reason Drifted. Defaults to Correct. Can be changed.
+	// Action when the stream or a group in spec.groups is changed or deleted directly on the brokers. Correct restores
+	// the settings, and recreates a deleted stream empty and a deleted group at its start. Report only sets a condition
+	// with reason Drifted. Defaults to Correct. Can be changed.
 	// +optional
 	// +kubebuilder:default=Correct
 	DriftPolicy DriftPolicy `json:"driftPolicy,omitempty"`

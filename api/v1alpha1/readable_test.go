@@ -42,6 +42,7 @@ shards: 1
 retention: {maxBytes: 1Gi, maxAge: 24h}
 replayRingMaxBytes: 1Mi
 subscriberQueue: {capacity: 10, maxBytes: 1Mi}
+groups: [{name: a, maxAttempts: 1, backoff: 1s, maxBackoff: 1m, visibility: 1m, ordered: true, start: Latest}]
 `, func() any { return new(v1alpha1.FelixStream) }},
 		{"FelixCache", "felixcaches", `
 brokerRef: {name: felix}

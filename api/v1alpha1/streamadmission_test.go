@@ -83,6 +83,17 @@ func streamExamples() []example {
 		{name: "a queue of nothing", to: least + "subscriberQueue: {capacity: 0}", want: "capacity"},
 		{name: "catching up in memory", to: least + "durability: Memory\nsubscriberQueue: {onFull: CatchUp}", want: "CatchUp is not allowed with durability Memory"},
 
+		{name: "groups", from: least, to: least + "groups: [{name: a}, {name: é/b, maxAttempts: 3, backoff: 1ms, maxBackoff: 12h, visibility: 1m30s, ordered: true, start: Latest}]"},
+		{name: "groups removed", from: least + "groups: [{name: a}]", to: least},
+		{name: "group name with a control character", to: least + `groups: [{name: "a\tb"}]`, want: "groups[0].name"},
+		{name: "groups in memory", to: least + "durability: Memory\ngroups: [{name: a}]", want: "groups are not allowed with durability Memory"},
+		{name: "no attempts", to: least + "groups: [{name: a, maxAttempts: 0}]", want: "maxAttempts"},
+		{name: "zero backoff", to: least + "groups: [{name: a, backoff: 0s}]", want: "backoff must be between 1ms and 12h"},
+		{name: "backoff in days", to: least + "groups: [{name: a, backoff: 1d}]", want: "groups[0].backoff"},
+		{name: "long maxBackoff", to: least + "groups: [{name: a, maxBackoff: 13h}]", want: "maxBackoff must be between 1ms and 12h"},
+		{name: "maxBackoff below backoff", to: least + "groups: [{name: a, backoff: 1m, maxBackoff: 1s}]", want: "maxBackoff must not be less than backoff"},
+		{name: "short visibility", to: least + "groups: [{name: a, visibility: 99ms}]", want: "visibility must be between 100ms and 12h"},
+
 		{name: "policies", to: least + "deletionPolicy: Delete\nadoptionPolicy: Adopt\ndriftPolicy: Report"},
 		{name: "an unknown policy", to: least + "driftPolicy: Ignore", want: "driftPolicy"},
 	}

@@ -48,8 +48,15 @@ type FelixStreamStatus struct {
 	// +kubebuilder:validation:MaxLength=128
 	Applied string `json:"applied,omitempty"`
 
-	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported and, with durability Postgres,
-	// DatabaseReachable.
+	// Settings that the brokers last confirmed for the entries of spec.groups.
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=64
+	Groups []ConsumerGroupStatus `json:"groups,omitempty"`
+
+	// Current conditions: Ready, InSync, ConfigApplied, Placed and Supported. Also DatabaseReachable with durability
+	// Postgres, and GroupsApplied if spec.groups has entries.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

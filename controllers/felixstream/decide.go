@@ -49,6 +49,8 @@ type decision struct {
 	// settingsProblem explains why a usable stream does not have the settings in the spec.
 	settingsProblem *status.StreamProblem
 	retry           bool // whether to requeue after RetryInterval
+
+	groups *status.GroupsObservation // result of reconcileGroups, or nil
 }
 
 type pendingEvent struct {

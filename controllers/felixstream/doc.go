@@ -2,9 +2,9 @@
 // the FelixStream's spec, and reports the stream's state in the status.
 //
 // A reconcile reads the Kubernetes objects and the cluster's streams, decides with a pure function, makes at most one
-// change through the admin API, and writes the status if it changed. The operator can be killed between any two steps:
-// the catalog records the owning FelixStream's namespace, name and UID, and updates and deletions are conditional on
-// that owner.
+// change to the stream through the admin API, and writes the status if it changed. The operator can be killed between
+// any two steps: the catalog records the owning FelixStream's namespace, name and UID, and updates and deletions are
+// conditional on that owner.
 //
 // # Ownership
 //
@@ -20,6 +20,12 @@
 //
 // Settings are applied if the spec has changed since the brokers last confirmed it (status.applied). Any other
 // difference is drift, which is handled according to driftPolicy.
+//
+// # Consumer groups
+//
+// After the stream, a reconcile reads each group in spec.groups and replaces its settings if necessary. The brokers
+// choose the defaults, so a group is compared with the settings that they last confirmed (status.groups). A failure
+// affects only the GroupsApplied condition. Groups are never deleted or moved.
 //
 // # Invariants
 //

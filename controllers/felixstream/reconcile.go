@@ -43,6 +43,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 		return ctrl.Result{}, err
 	}
 	d = r.executeDecision(ctx, s, d, cluster)
+	d = r.reconcileGroups(ctx, s, d, cluster)
 	settled, err := r.writeStatus(ctx, s, d)
 	if err != nil {
 		return ctrl.Result{}, err

@@ -25,8 +25,8 @@ func TestStreamLifecycle(t *testing.T) {
 	}
 	s := w.stream("orders")
 	for _, kind := range v1alpha1.StreamConditions() {
-		if kind == v1alpha1.ConditionDatabaseReachable {
-			continue // the stream is not in a database
+		if kind == v1alpha1.ConditionDatabaseReachable || kind == v1alpha1.ConditionGroupsApplied {
+			continue // the stream is not in a database and has no groups
 		}
 		w.wantReason("orders", kind, map[string]string{
 			v1alpha1.ConditionReady: v1alpha1.ReasonServing, v1alpha1.ConditionInSync: v1alpha1.ReasonAsExpected,

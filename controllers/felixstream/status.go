@@ -19,7 +19,7 @@ import (
 const fieldManager = desired.FieldManager
 
 func observation(s *snapshot, d decision) status.StreamObservation {
-	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem}
+	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem, Groups: d.groups}
 	if setting := unsupportedSetting(s.stream); setting != "" {
 		o.Unsupported = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 	}

@@ -23,8 +23,8 @@ const (
 	// minBackoff is the first delay before unresponsive pods are retried. It doubles up to maxBackoff.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
-	// maxBackoffEntries caps a FelixBroker's backoff states, one per call kind and pod list. At the cap, all are
-	// cleared.
+	// maxBackoffEntries caps a FelixBroker's backoff states, one per scope, call kind and pod list. At the cap, all
+	// are cleared.
 	maxBackoffEntries = 512
 )
 
@@ -48,9 +48,9 @@ func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 // changes time out.
 func (c *clusterClient) backoffKey(k callKind) string {
 	if k == changeCall {
-		return "changing " + strings.Join(c.target.Pods, " ")
+		return c.backoffScope + "changing " + strings.Join(c.target.Pods, " ")
 	}
-	return strings.Join(c.target.Pods, " ")
+	return c.backoffScope + strings.Join(c.target.Pods, " ")
 }
 
 // checkBackoff returns the last error while the call is in backoff, and nil otherwise.

@@ -17,6 +17,8 @@ type clusterClient struct {
 	pool      *connPool
 	slots     *[numCallKinds]chan struct{}
 	freeBytes *atomic.Int64
+	// backoffScope, if set, separates this client's backoff from that of the cluster's other calls.
+	backoffScope string
 }
 
 type call func(context.Context, *admin.Client) error

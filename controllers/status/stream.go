@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -34,6 +35,16 @@ type StreamObservation struct {
 	Replicas int
 	// Applied is the hash of the settings that the brokers confirmed in this reconcile, or empty.
 	Applied string
+	// Groups is the result of reconciling spec.groups, or nil if the groups were not observed.
+	Groups *GroupsObservation
+}
+
+// GroupsObservation is the observed state of the consumer groups in a FelixStream's spec.
+type GroupsObservation struct {
+	// Confirmed has the settings that the brokers confirmed in this reconcile, by group name.
+	Confirmed map[string]v1alpha1.ConsumerGroupStatus
+	// Problem explains why a group differs from its entry, or is nil.
+	Problem *StreamProblem
 }
 
 // Stream computes the status of a FelixStream. Fields that were not observed keep their previous values.
@@ -48,7 +59,25 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 		out.StreamID = o.Actual.Incarnation
 		setShardStatus(&out, o.Actual)
 	}
+	out.Groups = groupStatuses(s, o.Groups)
 	out.Conditions = StreamConditions(s, o)
+	return out
+}
+
+// groupStatuses returns the last confirmed settings of each group that is still in the spec. o may be nil.
+func groupStatuses(s *v1alpha1.FelixStream, o *GroupsObservation) (out []v1alpha1.ConsumerGroupStatus) {
+	latest := map[string]v1alpha1.ConsumerGroupStatus{}
+	for _, g := range s.Status.Groups {
+		latest[g.Name] = g
+	}
+	if o != nil {
+		maps.Copy(latest, o.Confirmed)
+	}
+	for _, g := range s.ConsumerGroups() {
+		if confirmed, ok := latest[g.Name]; ok {
+			out = append(out, confirmed)
+		}
+	}
 	return out
 }
 
@@ -56,7 +85,7 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 func StreamConditions(s *v1alpha1.FelixStream, o StreamObservation) []metav1.Condition {
 	conditions := make([]metav1.Condition, 0, len(v1alpha1.StreamConditions()))
 	for _, kind := range v1alpha1.StreamConditions() {
-		if kind == v1alpha1.ConditionDatabaseReachable && !s.InDatabase() {
+		if kind == v1alpha1.ConditionDatabaseReachable && !s.InDatabase() || kind == v1alpha1.ConditionGroupsApplied && len(s.ConsumerGroups()) == 0 {
 			continue
 		}
 		c := streamCondition(s, kind, o)
@@ -91,6 +120,14 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 			return falseCondition(o.Settings)
 		}
 		return trueCondition(v1alpha1.ReasonApplied, "the brokers have confirmed all settings")
+	case v1alpha1.ConditionGroupsApplied:
+		switch {
+		case o.Groups == nil:
+			return metav1.Condition{Status: metav1.ConditionUnknown, Reason: v1alpha1.ReasonApplying, Message: "the consumer groups have not been read yet"}
+		case o.Groups.Problem != nil:
+			return falseCondition(o.Groups.Problem)
+		}
+		return trueCondition(v1alpha1.ReasonApplied, "the brokers have confirmed all consumer groups")
 	case v1alpha1.ConditionDatabaseReachable:
 		return databaseReachable(o)
 	case v1alpha1.ConditionInSync:

@@ -116,7 +116,9 @@ func TestStreamConditions(t *testing.T) {
 				t.Errorf("%s: got %+v", tc.name, c)
 			}
 		}
-		all := slices.DeleteFunc(v1alpha1.StreamConditions(), func(kind string) bool { return kind == v1alpha1.ConditionDatabaseReachable })
+		all := slices.DeleteFunc(v1alpha1.StreamConditions(), func(kind string) bool {
+			return kind == v1alpha1.ConditionDatabaseReachable || kind == v1alpha1.ConditionGroupsApplied
+		})
 		if diff := cmp.Diff(all, types); diff != "" {
 			t.Errorf("%s: types (-want +got)\n%s", tc.name, diff)
 		}

@@ -64,7 +64,8 @@ func TestPostgresStreamConditions(t *testing.T) {
 		if diff := cmp.Diff(strings.Fields(tc.want), got); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", tc.name, diff)
 		}
-		if diff := cmp.Diff(v1alpha1.StreamConditions(), types); diff != "" {
+		all := slices.DeleteFunc(v1alpha1.StreamConditions(), func(kind string) bool { return kind == v1alpha1.ConditionGroupsApplied })
+		if diff := cmp.Diff(all, types); diff != "" {
 			t.Errorf("%s: types (-want +got)\n%s", tc.name, diff)
 		}
 	}

@@ -181,7 +181,9 @@ spec:
                                 description: |-
                                   Permissions to grant, as ACTION:RESOURCE, such as stream.publish:stream:shop/default/*. ACTION is stream.publish,
                                   stream.read, stream.subscribe, stream.manage, stream.trim, cache.read, cache.write, cache.manage, group.consume,
-                                  group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*.
+                                  group.manage, ns.manage, tenant.manage or node.view. The RESOURCE of node.view must be cluster:*. For
+                                  stream.read and stream.publish, the RESOURCE key:TENANT/NAMESPACE/STREAM/KEY grants only the records with that
+                                  key. KEY is percent-encoded, a final * makes it a prefix, and ${CLAIM} in it stands for a claim of the token.
                                 items:
                                   maxLength: 512
                                   pattern: ^stream\.(publish|subscribe|manage):\S+$|^(stream\.(read|trim)|cache\.(read|write|manage)|group\.(consume|manage)|(ns|tenant)\.manage):\S+$|^node\.view:cluster:\*$

@@ -121,8 +121,9 @@ spec:
               driftPolicy:
                 default: Correct
                 description: |-
-                  Action when the stream is changed or deleted directly on the brokers. Correct restores the settings, and recreates
-                  a deleted stream empty. Report only sets a condition with reason Drifted. Defaults to Correct. Can be changed.
+                  Action when the stream or a group in spec.groups is changed or deleted directly on the brokers. Correct restores
+                  the settings, and recreates a deleted stream empty and a deleted group at its start. Report only sets a condition
+                  with reason Drifted. Defaults to Correct. Can be changed.
                 enum:
                 - Correct
                 - Report
@@ -142,6 +143,87 @@ spec:
                 x-kubernetes-validations:
                 - message: durability cannot be changed
                   rule: self == oldSelf
+              groups:
+                description: |-
+                  List of up to 64 consumer groups that the operator creates and configures, keyed by name. Removing an entry
+                  leaves the group, its settings and its position on the brokers. Groups that are not listed are not changed.
+                  Requires format version 7 and is not allowed with durability Memory. The GroupsApplied condition reports the
+                  result. Can be changed.
+                items:
+                  description: ConsumerGroup is the desired configuration of a consumer
+                    group.
+                  properties:
+                    backoff:
+                      description: |-
+                        Delay before the first retry of a record, as a duration from 1ms to 12h. It doubles with each failure, up to
+                        maxBackoff. Defaults to 1s, or to maxBackoff if that is less. Can be changed.
+                      maxLength: 32
+                      pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: backoff must be between 1ms and 12h
+                        rule: duration(self) >= duration('1ms') && duration(self)
+                          <= duration('12h')
+                    maxAttempts:
+                      description: Number of failed attempts after which a record
+                        becomes a dead letter. Defaults to 15. Can be changed.
+                      format: int32
+                      minimum: 1
+                      type: integer
+                    maxBackoff:
+                      description: |-
+                        Longest delay between two attempts, as a duration from 1ms to 12h. Defaults to 1m, or to backoff if that is
+                        greater. Can be changed.
+                      maxLength: 32
+                      pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: maxBackoff must be between 1ms and 12h
+                        rule: duration(self) >= duration('1ms') && duration(self)
+                          <= duration('12h')
+                    name:
+                      description: Name that consumers use to join the group, in up
+                        to 255 bytes without control characters.
+                      maxLength: 255
+                      minLength: 1
+                      pattern: ^[^\x00-\x1f\x7f-\x9f]*$
+                      type: string
+                    ordered:
+                      description: |-
+                        Whether at most one record per key is in progress, in offset order. Different keys are still processed in
+                        parallel. Defaults to false. Can be changed.
+                      type: boolean
+                    start:
+                      description: |-
+                        Where the group begins if the operator creates it. Earliest is the oldest retained record. Latest skips the
+                        existing records. Defaults to Earliest. Changing it does not move an existing group.
+                      enum:
+                      - Earliest
+                      - Latest
+                      type: string
+                    visibility:
+                      description: |-
+                        Time for which a delivered record is hidden from other consumers, as a duration from 100ms to 12h. A record whose
+                        consumer neither settles nor extends it in that time is delivered again. Defaults to 30s. Can be changed.
+                      maxLength: 32
+                      pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: visibility must be between 100ms and 12h
+                        rule: duration(self) >= duration('100ms') && duration(self)
+                          <= duration('12h')
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: maxBackoff must not be less than backoff
+                    rule: '!has(self.backoff) || !has(self.maxBackoff) || duration(self.backoff)
+                      <= duration(self.maxBackoff)'
+                maxItems: 64
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               postgres:
                 description: Database that stores the stream. Required with durability
                   Postgres and not allowed otherwise. Immutable.
@@ -346,6 +428,11 @@ spec:
               optionalOldSelf: true
               rule: oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull
                 != 'RejectNew'
+            - fieldPath: .groups
+              message: groups are not allowed with durability Memory, which has no
+                log to read from
+              rule: '!has(self.groups) || size(self.groups) == 0 || self.durability
+                != ''Memory'''
           status:
             description: |-
               Most recently observed state of the stream. Set by the operator. Offsets and sizes are refreshed every five
@@ -366,8 +453,8 @@ spec:
                 x-kubernetes-int-or-string: true
               conditions:
                 description: |-
-                  Current conditions: Ready, InSync, ConfigApplied, Placed, Supported and, with durability Postgres,
-                  DatabaseReachable.
+                  Current conditions: Ready, InSync, ConfigApplied, Placed and Supported. Also DatabaseReachable with durability
+                  Postgres, and GroupsApplied if spec.groups has entries.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -426,6 +513,54 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
+                x-kubernetes-list-type: map
+              groups:
+                description: Settings that the brokers last confirmed for the entries
+                  of spec.groups.
+                items:
+                  description: |-
+                    ConsumerGroupStatus is the configuration that the brokers last confirmed for an entry of spec.groups, including
+                    defaults.
+                  properties:
+                    applied:
+                      description: Hash of the entry that the brokers confirmed. The
+                        operator uses it to detect drift.
+                      maxLength: 128
+                      type: string
+                    backoff:
+                      description: Delay before the first retry of a record, as a
+                        duration.
+                      maxLength: 32
+                      type: string
+                    maxAttempts:
+                      description: Number of failed attempts after which a record
+                        becomes a dead letter.
+                      format: int64
+                      type: integer
+                    maxBackoff:
+                      description: Longest delay between two attempts, as a duration.
+                      maxLength: 32
+                      type: string
+                    name:
+                      description: Name of the group.
+                      maxLength: 255
+                      type: string
+                    ordered:
+                      description: Whether the group is ordered by key. Omitted when
+                        false.
+                      type: boolean
+                    visibility:
+                      description: Time for which a delivered record is hidden from
+                        other consumers, as a duration.
+                      maxLength: 32
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
                 x-kubernetes-list-type: map
               observedGeneration:
                 description: The metadata.generation that this status describes.

@@ -16,6 +16,8 @@ type stream struct {
 	owners      []string // owning broker of each shard; empty for Quorum and PostgreSQL shards
 	records     []uint64 // record count of each shard
 	bytes       []int64
+
+	consumerGroups map[string]admin.GroupSettings
 }
 
 const durabilityPostgres = "Postgres"
@@ -77,7 +79,7 @@ func (s *Sim) create(spec admin.StreamSpec) (admin.Stream, bool, error) {
 		return admin.Stream{}, false, &admin.Error{Code: admin.CodeAlreadyExists, Retry: admin.RetryFatal, Message: "the stream exists with different settings"}
 	}
 	s.lastID++
-	x := &stream{spec: spec, incarnation: fmt.Sprintf("incarnation-%d", s.lastID)}
+	x := &stream{spec: spec, incarnation: fmt.Sprintf("incarnation-%d", s.lastID), consumerGroups: map[string]admin.GroupSettings{}}
 	s.addShards(x)
 	s.streams[spec.String()] = x
 	return s.streamStatus(x), true, nil

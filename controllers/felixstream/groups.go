@@ -1,0 +1,169 @@
+package felixstream
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	ctrl "sigs.k8s.io/controller-runtime"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/controllers/status"
+)
+
+// reconcileGroups applies spec.groups to a stream that the FelixStream owns, and returns d with the result.
+func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
+	if len(s.stream.ConsumerGroups()) == 0 || d.blockingProblem != nil || s.actual == nil {
+		return d
+	}
+	d.groups = &status.GroupsObservation{Confirmed: map[string]v1alpha1.ConsumerGroupStatus{}}
+	api, ok := cluster.(fleet.ConsumerGroups)
+	if !ok {
+		d.groups.Problem = newProblem(v1alpha1.ReasonNotSupported, "the operator's dialer does not support consumer groups")
+		return d
+	}
+	for _, g := range s.stream.ConsumerGroups() {
+		problem, err := r.reconcileGroup(ctx, s, api, g, d.groups.Confirmed)
+		var failure groupError
+		if err != nil {
+			ctrl.LoggerFrom(ctx).V(1).Info("consumer group request failed", "group", g.Name, "error", err.Error())
+			failure = classifyGroupError(s.broker, g.Name, err)
+			problem, d.retry = failure.problem, d.retry || failure.retry
+		}
+		switch {
+		case d.groups.Problem == nil:
+			d.groups.Problem = problem
+		case problem != nil:
+			d.groups.Problem.Message += "; " + problem.Message
+		}
+		if failure.affectsAll {
+			break
+		}
+	}
+	return d
+}
+
+// reconcileGroup adds g to confirmed if the brokers have its settings. Otherwise it returns the drift that it left, or
+// the error of a request.
+func (r *Reconciler) reconcileGroup(ctx context.Context, s *snapshot, api fleet.ConsumerGroups, g v1alpha1.ConsumerGroup,
+	confirmed map[string]v1alpha1.ConsumerGroupStatus,
+) (*status.StreamProblem, error) {
+	var actual *admin.GroupSettings
+	switch settings, err := api.GroupSettings(ctx, wireName(s.stream), g.Name); {
+	case err == nil:
+		actual = &settings
+	case lacksRoute(err) || !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
+		return nil, err
+	}
+	event, drift := decideGroup(s, g, actual)
+	if event == nil {
+		return drift, nil
+	}
+	settings, err := api.ApplyGroup(ctx, wireName(s.stream), g.Name, groupConfig(g))
+	if err != nil {
+		return nil, err
+	}
+	confirmed[g.Name] = groupStatus(g, settings)
+	if actual == nil || *actual != settings {
+		r.recordEvent(s.stream, event)
+	}
+	return nil, nil
+}
+
+// decideGroup returns the event to record if g must be applied, or else the drift to report, if any. actual is nil if
+// the group does not exist.
+func decideGroup(s *snapshot, g v1alpha1.ConsumerGroup, actual *admin.GroupSettings) (*pendingEvent, *status.StreamProblem) {
+	statuses := s.stream.Status.Groups
+	i := slices.IndexFunc(statuses, func(last v1alpha1.ConsumerGroupStatus) bool { return last.Name == g.Name })
+	// If the brokers have already confirmed this entry, any difference is drift caused by an external change.
+	applied := i >= 0 && statuses[i].Applied == groupHash(g)
+	report := applied && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport
+	switch {
+	case actual == nil && report:
+		return nil, newProblem(v1alpha1.ReasonDrifted, "group %q no longer exists and is not recreated because driftPolicy is Report", g.Name)
+	case actual == nil && i >= 0:
+		return &pendingEvent{
+			warning: true, reason: "GroupRecreated", action: "Create",
+			text: fmt.Sprintf("consumer group %q was missing from the brokers and has been recreated at its start", g.Name),
+		}, nil
+	case actual == nil:
+		return &pendingEvent{reason: "GroupCreated", action: "Create", text: fmt.Sprintf("created consumer group %q", g.Name)}, nil
+	case applied && statuses[i] == groupStatus(g, *actual):
+		return nil, nil
+	case report:
+		return nil, newProblem(v1alpha1.ReasonDrifted, "group %q differs from the spec: it has %s", g.Name, formatGroup(*actual))
+	}
+	event := &pendingEvent{reason: "GroupChanged", action: "Update", text: fmt.Sprintf("updated consumer group %q, which had %s", g.Name, formatGroup(*actual))}
+	if applied {
+		event.warning, event.reason = true, "DriftCorrected"
+	}
+	return event, nil
+}
+
+func groupConfig(g v1alpha1.ConsumerGroup) admin.GroupConfig {
+	duration := func(d *metav1.Duration) admin.Duration {
+		if d == nil {
+			return 0
+		}
+		return admin.Duration(d.Duration)
+	}
+	return admin.GroupConfig{Ordered: &g.Ordered, Start: strings.ToLower(g.Start), GroupPolicy: admin.GroupPolicy{
+		MaxAttempts: uint32(max(g.MaxAttempts, 0)), Backoff: duration(g.Backoff), MaxBackoff: duration(g.MaxBackoff), Visibility: duration(g.Visibility),
+	}}
+}
+
+// groupHash identifies the settings of g. It omits start, which has no effect on an existing group.
+func groupHash(g v1alpha1.ConsumerGroup) string {
+	p := groupConfig(g).GroupPolicy
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %d %t", p.MaxAttempts, p.Backoff, p.MaxBackoff, p.Visibility, g.Ordered))
+	return hex.EncodeToString(sum[:12])
+}
+
+func groupStatus(g v1alpha1.ConsumerGroup, s admin.GroupSettings) v1alpha1.ConsumerGroupStatus {
+	return v1alpha1.ConsumerGroupStatus{
+		Name: g.Name, Applied: groupHash(g), MaxAttempts: int64(s.MaxAttempts), Ordered: s.Ordered,
+		Backoff: time.Duration(s.Backoff).String(), MaxBackoff: time.Duration(s.MaxBackoff).String(), Visibility: time.Duration(s.Visibility).String(),
+	}
+}
+
+func formatGroup(s admin.GroupSettings) string {
+	return fmt.Sprintf("maxAttempts %d, backoff %s, maxBackoff %s, visibility %s, ordered %t",
+		s.MaxAttempts, time.Duration(s.Backoff), time.Duration(s.MaxBackoff), time.Duration(s.Visibility), s.Ordered)
+}
+
+// groupError classifies the error of a consumer group request.
+type groupError struct {
+	problem *status.StreamProblem
+	// affectsAll reports that requests for the stream's other groups would fail too.
+	affectsAll bool
+	// retry reports that the failure is likely to end soon.
+	retry bool
+}
+
+func classifyGroupError(b *v1alpha1.FelixBroker, group string, err error) groupError {
+	response, responded := errors.AsType[*admin.Error](err)
+	switch {
+	case lacksRoute(err), responded && response.Detail != nil && response.Detail.Reason == "not_finalized":
+		return groupError{affectsAll: true, problem: newProblem(v1alpha1.ReasonNotSupported,
+			"spec.groups requires format version 7; upgrade FelixBroker %s and finalize the upgrade", b.Name)}
+	case responded && response.Code == "feature_not_enabled":
+		return groupError{affectsAll: true, problem: newProblem(v1alpha1.ReasonNotSupported, "the brokers cannot apply spec.groups: %s", response.Message)}
+	}
+	v := classifyError(b, err)
+	return groupError{affectsAll: !v.permanent, retry: !v.permanent, problem: newProblem(v.problem.Reason, "group %q: %s", group, v.problem.Message)}
+}
+
+// lacksRoute reports whether the broker is of a release without the requested route. Only the message distinguishes
+// that response from a missing group.
+func lacksRoute(err error) bool {
+	response, responded := errors.AsType[*admin.Error](err)
+	return responded && response.Code == admin.CodeNotFound && strings.HasPrefix(response.Message, "no such path")
+}
