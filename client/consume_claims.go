@@ -80,13 +80,13 @@ func (q *jobQueue) takeRenewals(s *shardQueue) []*job {
 }
 
 // renewed applies the response to an extension. stale is the number of stale claims for each offset.
-func (q *jobQueue) renewed(jobs []*job, stale map[uint64]int) {
+func (q *jobQueue) renewed(jobs []*job, stale map[uint64]int, deadline uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
 	for _, j := range jobs {
 		if stale[j.Offset] == 0 {
-			j.claimedAt, j.renewing = now, false
+			j.claimedAt, j.deadline, j.renewing = now, deadline, false
 			continue
 		}
 		stale[j.Offset]-- // a redelivered record can have two jobs, and then the earlier job has the stale claim

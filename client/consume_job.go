@@ -32,6 +32,7 @@ type job struct {
 
 	// The remaining fields are guarded by jobQueue.mu.
 	claimedAt time.Time // when the broker last confirmed the claim
+	deadline  uint64    // the claim's wire.GroupRange.Deadline, or 0 if the broker reported none
 	queuedAt  time.Time
 	renewing  bool
 	done      bool
@@ -106,7 +107,7 @@ func appendRange(ranges []wire.GroupRange, r wire.GroupRange) []wire.GroupRange 
 	if n := len(ranges); n > 0 {
 		last := &ranges[n-1]
 		if last.Action == r.Action && last.Attempts == r.Attempts && last.Millis == r.Millis && last.Reason == r.Reason &&
-			last.Offset+uint64(last.Count) == r.Offset && last.Count < wire.MaxGroupBatch {
+			last.Deadline == r.Deadline && last.Offset+uint64(last.Count) == r.Offset && last.Count < wire.MaxGroupBatch {
 			last.Count++
 			return ranges
 		}

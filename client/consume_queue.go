@@ -263,6 +263,9 @@ func (q *jobQueue) settle(j *job, outcome wire.GroupRange) {
 	j.done = true
 	s.unfinished--
 	s.unfinishedBytes -= j.size
+	if outcome.Action == wire.GroupActionRelease && !j.renewing { // an extension in flight changes the deadline
+		outcome.Deadline = j.deadline
+	}
 	if outcome.Action == wire.GroupActionGiveUp && !j.terms.hasPolicy {
 		s.outcomes.deadLetters = append(s.outcomes.deadLetters, j)
 	} else {

@@ -89,7 +89,7 @@ func (s *shardConsumer) poll(ctx context.Context, request *wire.GroupPoll) error
 	jobs := make([]job, len(deliveries))
 	for i, d := range deliveries {
 		_, suspect := slices.BinarySearch(response.Suspects, d.Offset)
-		jobs[i] = job{Delivery: d, shard: s.queued, terms: terms, size: deliverySize(&d), suspect: suspect}
+		jobs[i] = job{Delivery: d, shard: s.queued, terms: terms, size: deliverySize(&d), suspect: suspect, deadline: response.Deadline}
 	}
 	s.queue.admit(s.queued, jobs, int(request.MaxRecords), response.Lost)
 	return nil
@@ -142,7 +142,7 @@ func (s *shardConsumer) sendOutcomes(ctx context.Context) error {
 			return err
 		}
 	}
-	stale, err := s.settle(ctx, batch.ranges) // the broker redelivers the records of stale claims
+	stale, _, err := s.settle(ctx, batch.ranges) // the broker redelivers the records of stale claims
 	if err != nil {
 		return err
 	}
@@ -181,16 +181,16 @@ func (s *shardConsumer) extendClaims(ctx context.Context) error {
 		r.Millis = ceilMillis(j.terms.visibility)
 		ranges = appendRange(ranges, r)
 	}
-	stale, err := s.settle(ctx, ranges)
+	stale, deadline, err := s.settle(ctx, ranges)
 	if err == nil {
-		s.queue.renewed(jobs, stale)
+		s.queue.renewed(jobs, stale, deadline)
 	}
 	return err
 }
 
-// settle sends ranges and returns the number of stale claims for each offset.
-func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (map[uint64]int, error) {
-	stale := map[uint64]int{}
+// settle sends ranges and returns the number of stale claims for each offset, and the deadline of extended claims.
+func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (stale map[uint64]int, deadline uint64, _ error) {
+	stale = map[uint64]int{}
 	for len(ranges) > 0 {
 		n := 0
 		for total, text := uint32(0), 0; n < len(ranges) && total+ranges[n].Count <= wire.MaxGroupBatch && text < maxSettleReasonBytes; n++ {
@@ -202,7 +202,7 @@ func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (m
 			return err
 		})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		for _, offset := range response.Stale {
 			stale[offset]++
@@ -214,9 +214,9 @@ func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (m
 					s.index, len(response.Deferred)),
 			})
 		}
-		ranges = ranges[n:]
+		ranges, deadline = ranges[n:], response.Deadline
 	}
-	return stale, nil
+	return stale, deadline, nil
 }
 
 // retry repeats a request until it succeeds, fails permanently or ctx ends.

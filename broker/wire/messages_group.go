@@ -72,6 +72,9 @@ type GroupRange struct {
 	Millis uint64 `json:"ms,omitempty"`
 	// Reason is the handler's error for a retry or give_up. The broker truncates it to MaxGroupReason bytes.
 	Reason string `json:"reason,omitempty"`
+	// Deadline, if set, restricts a release to the claim with this deadline, which makes the release safe to repeat.
+	// Attempts is not enough, because the claim after a release has the same number.
+	Deadline uint64 `json:"deadline,omitempty"`
 }
 
 // GroupRecord is a claimed record. Payload must not be nil.
@@ -284,6 +287,8 @@ type GroupRecords struct {
 	Suspects []uint64 `json:"suspects,omitempty"`
 	// Lost counts the records that were removed before the group finished them, and that no earlier poll reported.
 	Lost uint64 `json:"lost,omitempty"`
+	// Deadline is the end of the records' claims in an ordered group, in Unix milliseconds. See GroupRange.Deadline.
+	Deadline uint64 `json:"deadline,omitempty"`
 }
 
 // MessageType returns "group_records".
@@ -316,6 +321,8 @@ type GroupSettled struct {
 	// after the group's maximum backoff. DeferredReason names the limit.
 	Deferred       []uint64 `json:"deferred,omitempty"`
 	DeferredReason string   `json:"deferred_reason,omitempty"`
+	// Deadline is the new end of the last claim that the request extended in an ordered group. See GroupRange.Deadline.
+	Deadline uint64 `json:"deadline,omitempty"`
 }
 
 // MessageType returns "group_settled".

@@ -93,6 +93,9 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 		if r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy) && !g.legacy {
 			response.Policy, response.Ordered, response.Suspects = new(g.effectivePolicy()), g.ordered, p.suspects
 			response.Lost, g.unreported = g.unreported, 0
+			if g.ordered && len(p.records) > 0 {
+				response.Deadline = g.at.now + p.visibilityMS
+			}
 		}
 		if drainedFor, recheck = g.startCheck(), 0; len(p.records) == 0 && !p.unfinished {
 			recheck = r.recheckAfter(g)

@@ -125,7 +125,11 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 	case wire.GroupActionNack:
 		return g.nack(offset, r.Attempts, r.Millis, r.Reason)
 	case wire.GroupActionExtend:
-		return g.extend(offset, r.Attempts, r.Millis)
+		err := g.extend(offset, r.Attempts, r.Millis)
+		if err == nil && g.ordered {
+			out.Deadline = g.at.now + clampMillis(r.Millis)
+		}
+		return err
 	default:
 	}
 	e, err := g.findClaim(offset, r.Attempts)
@@ -134,7 +138,14 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 	}
 	switch r.Action {
 	case wire.GroupActionRelease: // the record's processing never began, so the delivery does not count
-		e.set(available, 0)
+		switch r.Deadline {
+		case 0:
+			e.set(available, 0)
+		case e.deadline:
+			g.delay(e, 1) // so that the next claim has another deadline
+		default:
+			return staleClaimError(offset, wire.RetryFatal)
+		}
 		e.attempts--
 	case wire.GroupActionStart:
 		e.flags |= expiryCounts
