@@ -101,14 +101,14 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	if err != nil {
 		return result, err
 	}
-	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}, MessageID: u.messageID}
+	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}}
 	var place stream.Place
 	var received time.Time
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(limit); err == nil {
 			received = time.Now()
-			if len(u.headers) > 0 && p.Records.Count > 0 {
-				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers})
+			if len(u.headers)+len(u.messageID) > 0 && p.Records.Count > 0 {
+				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers, ID: u.messageID})
 			}
 			place, err = h.admitPublish(req, p) // inside Receive, so the body's memory stays reserved meanwhile
 		}

@@ -27,9 +27,7 @@ func (p Pin) Fits(st *stream.Stream) bool {
 type Publish struct {
 	stream.Publish
 	Pin Pin
-	// MessageID, if not empty, deduplicates the batch as a whole. Records must then have no metadata.
-	MessageID []byte
-	// Duplicate is set by Session.Commit if nothing was stored because the shard knew MessageID.
+	// Duplicate is set by Session.Commit if nothing was stored because the shard knew the message ID.
 	Duplicate bool
 
 	cost int64 // bytes charged to each budget below that is not nil
@@ -71,7 +69,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e != nil {
 		return nil, e
 	}
-	if e := s.svc.prepareIDs(p); e != nil {
+	if e := s.svc.checkIDs(p); e != nil {
 		return nil, e
 	}
 	if r.keys != nil && p.Records.Meta.HasIDs() {

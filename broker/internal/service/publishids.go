@@ -6,15 +6,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// prepareIDs stores Publish.MessageID in the records' metadata, and rejects message IDs that cannot be honoured.
-func (s *Service) prepareIDs(p *Publish) *stream.Error {
+// checkIDs rejects message IDs that cannot be honoured.
+func (s *Service) checkIDs(p *Publish) *stream.Error {
 	r := &p.Records
-	if len(p.MessageID) > 0 {
-		if len(r.Meta) > 0 {
-			return stream.MessageIDError(wire.CodeInvalidRequest, "a batch with one message ID cannot have metadata for each record")
-		}
-		r.Meta = r.Meta.Append(r.Count, wire.Attributes{Keyed: p.Keyed, Key: p.Key, ID: p.MessageID})
-	}
 	if !r.Meta.HasIDs() {
 		return nil
 	}
