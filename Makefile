@@ -71,7 +71,7 @@ image-tar: build ## Pack broker, operator and the tests' client into dist/felix-
 	hack/k8s/image.sh $(IMAGE_TAR_NAME) dist/felix-image.tar
 
 .PHONY: dist
-dist: ## Build release archives, checksums, the chart and the install and krew manifests (PLATFORMS, IMAGE)
+dist: ## Build release archives, checksums, the chart, the npm package and the install and krew manifests (PLATFORMS, IMAGE)
 	VERSION=$(VERSION) IMAGE=$(IMAGE) hack/dist.sh
 
 .PHONY: clean
@@ -139,9 +139,9 @@ test-postgres: ## Test PostgreSQL streams against a real server
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
 .PHONY: test-browser
-test-browser: bin/felix ## Test the console, EventSource through nginx and the web example in Chromium (SCREENSHOTS=/some/dir)
+test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
 	for need in browser postgres python; do hack/need.sh $$need; done
-	hack/npm.sh test
+	if bin=$$(hack/prebuilt.sh nodejs); then PATH=$$bin:$$PATH; fi; hack/npm.sh test
 
 .PHONY: test-s3
 test-s3: ## Test backups against a real S3 server
@@ -196,6 +196,10 @@ lint: ## golangci-lint with the list in .golangci.yml
 .PHONY: generate
 generate: ## Regenerate all generated files
 	go generate ./...
+
+.PHONY: js
+js: ## Rebuild the JavaScript client from client/js (needs Node.js)
+	hack/npm.sh build
 
 .PHONY: manifests
 manifests: ## Regenerate the CRDs, their reference (docs/reference/crds.md), the roles and the deepcopy functions of the operator

@@ -119,6 +119,7 @@ EOF
 }
 
 package_chart
+client/js/pack.sh "$semver" >"$out/felix-client-$semver.tgz"
 install_manifest >"$out/install.yaml"
 for platform in $platforms; do
 	build_archives "$platform"

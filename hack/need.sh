@@ -7,7 +7,7 @@
 #   hack/need.sh postgres  initdb and postgres, for PostgreSQL streams
 #   hack/need.sh pgbouncer a connection pooler, for the PostgreSQL tests
 #   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
-#   hack/need.sh nodejs    Node.js 20 or later and npm, for the JavaScript checks and the browser tests
+#   hack/need.sh nodejs    Node.js 20.19 or later and npm, for the JavaScript checks and the browser tests
 #   hack/need.sh browser   Chromium and nginx
 #   hack/need.sh link      the tools that delay packets between network namespaces, for test/bench/link.sh
 #   hack/need.sh curl

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs pinned conda-forge packages once and prints the directory of their programs. Exits 1 if the caller must build
-# from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set. SeaweedFS has no source
-# build, so it ignores that variable.
+# from source instead: micromamba is missing, the installation failed, or FELIX_FROM_SOURCE is set. SeaweedFS and Node.js
+# have no source build, so they ignore that variable.
 #
-#   hack/prebuilt.sh kubernetes|helm|kustomize|seaweedfs
+#   hack/prebuilt.sh kubernetes|helm|kustomize|seaweedfs|nodejs
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 
@@ -12,9 +12,10 @@ kubernetes) packages=(kubernetes-{server,node,client}"=1.34.3") ;;
 helm) packages=(kubernetes-helm=4.2.0) ;;
 kustomize) packages=(kustomize=5.8.1) ;;
 seaweedfs) packages=(seaweedfs=4.18) ;;
+nodejs) packages=(nodejs=22.22.3) ;;
 *) exit 1 ;;
 esac
-[[ -z ${FELIX_FROM_SOURCE:-} || $1 == seaweedfs ]] && command -v micromamba >/dev/null || exit 1
+[[ -z ${FELIX_FROM_SOURCE:-} || $1 == seaweedfs || $1 == nodejs ]] && command -v micromamba >/dev/null || exit 1
 
 prefix=$cache/prebuilt/$1-${packages[0]#*=}
 mkdir -p "$cache/prebuilt"

@@ -68,7 +68,7 @@ check "golangci-lint, with every go vet check" "$lint" run ./...
 check "config/ can be built" kustomized
 check "shell scripts parse" shell
 check "shellcheck and ruff" hack/lint-scripts.sh
-check "JavaScript types and lint (tsc, ESLint)" hack/npm.sh check
+check "JavaScript build, types and lint (tsc, ESLint)" hack/npm.sh check
 
 if [ ${#failed[@]} -gt 0 ]; then
 	echo "verify: ${#failed[@]} failed:"

@@ -1,35 +1,9 @@
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { column, launch, open, screenshot, shows, showsColumn } from "./support/browser.js";
 import { felix, startCluster } from "./support/felix.js";
-import { eventually, freePort, root, Sandbox, which } from "./support/host.js";
-
-/** Starts nginx with the manual's configuration, changed to prefer one broker, and returns its URL. */
-async function startNginx(sandbox, preferred, others) {
-  const address = `127.0.0.1:${await freePort()}`;
-  const servers = [preferred.http, ...others.map((broker) => `${broker.http} backup`)];
-  const blankPage = 'location / { default_type text/html; return 200 "<!doctype html>"; }';
-  const [, documented] = /```nginx\n([^`]*)```/.exec(readFileSync(join(root, "docs/guides/http-proxies.md"), "utf8"));
-  const site = documented.replace(/server \S+;/g, () => `server ${servers.shift()};`).replace(/listen 443(.*?);/, `listen ${address}$1; ${blankPage}`).replaceAll("/etc/nginx", sandbox.dir);
-  sandbox.run("openssl", ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=nginx", "-keyout", "tls.key", "-out", "tls.crt"]);
-  writeFileSync(
-    join(sandbox.dir, "nginx.conf"),
-    `daemon off;
-    master_process off;
-    pid nginx.pid;
-    events {}
-    http {
-      access_log off;
-      ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path temp;`).join(" ")}
-      ${site}
-    }`,
-  );
-  const nginx = sandbox.start(which("nginx", "/usr/sbin"), ["-p", sandbox.dir, "-c", "nginx.conf", "-e", "stderr"]);
-  await eventually(() => fetch(`http://${address}/`, { method: "HEAD" }).catch(() => assert.fail(nginx.output))); // any status will do
-  return `https://${address}/`;
-}
+import { eventually, Sandbox } from "./support/host.js";
+import { startNginx } from "./support/nginx.js";
 
 describe("three-broker cluster", () => {
   const sandbox = new Sandbox();

@@ -2,6 +2,7 @@
 
 import js from "@eslint/js";
 import globals from "globals";
+import typescript from "typescript-eslint";
 
 export default [
   js.configs.recommended,
@@ -9,5 +10,7 @@ export default [
     languageOptions: { globals: globals.browser },
     rules: { curly: "error", eqeqeq: "error", "no-eval": "error", "no-var": "error", "prefer-const": "error" },
   },
-  { files: ["test/browser/**"], languageOptions: { globals: globals.node } },
+  ...typescript.configs.recommendedTypeChecked.map((config) => ({ ...config, files: ["client/js/src/*.ts"] })),
+  { files: ["client/js/src/*.ts"], languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: process.cwd() } } },
+  { files: ["test/browser/**", "examples/*/server.mjs"], languageOptions: { globals: globals.node } },
 ];

@@ -45,6 +45,13 @@ func TestDist(t *testing.T) {
 			}
 		}
 	})
+	t.Run("npm package", func(t *testing.T) {
+		packages, err := filepath.Glob(filepath.Join(dist, "felix-client-*.tgz"))
+		if err != nil || len(packages) != 1 {
+			t.Fatalf("npm packages: %v, %v", packages, err)
+		}
+		proc.Runner{Dir: t.TempDir()}.Run(t, "tar", "-xzf", packages[0], "package/package.json", "package/felix.js", "package/types/index.d.ts")
+	})
 	t.Run("archive", func(t *testing.T) {
 		checkInstalled(t, extract(t, fmt.Sprintf("felix_%s_%s_%s.tar.gz", version, runtime.GOOS, runtime.GOARCH), "felix"))
 	})

@@ -69,6 +69,7 @@ func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 			WriteError(w, err)
 		}
 	})
+	mux.HandleFunc("GET "+scriptPath, serveScript)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events, or %s/value or /events", streamPath, cachePath)
 		e.Retry = wire.RetryFatal

@@ -1,11 +1,23 @@
 // Broker processes and their HTTP APIs.
 
 import assert from "node:assert/strict";
+import { sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, freePort, root, timeout } from "./host.js";
 
 export const felix = join(root, "bin/felix");
+
+/** Seconds for which brokers accept a token after its expiry. */
+export const leeway = 60;
+
+/** Returns a token that brokers accept for the given seconds. Its expiry is earlier by their leeway. */
+export function shortToken(keyFile, seconds, perms) {
+  const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const claims = { iss: "felix-auth", aud: "felix-broker", tid: "dev", sub: "test", exp: Math.floor(Date.now() / 1000) + seconds - leeway, perms };
+  const signed = `${encode({ alg: "EdDSA", typ: "JWT" })}.${encode(claims)}`;
+  return `${signed}.${sign(null, Buffer.from(signed), readFileSync(keyFile)).toString("base64url")}`;
+}
 
 class Broker {
   constructor(fields) {

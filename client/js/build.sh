@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Type-checks the JavaScript client, and builds its module and declarations. Both are committed, so that building Felix
+# needs only Go. With --check, fails if they are out of date. Run it with `make js`, which puts tsc and esbuild on PATH.
+set -euo pipefail
+cd "$(dirname "$0")"
+module=../../broker/internal/httpapi/felix.js
+
+work=$(mktemp -d "${TMPDIR:-/tmp}/felix-js.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+tsc --outDir "$work/types"
+esbuild src/index.ts --bundle --format=esm --target=es2022 --log-level=warning --outfile="$work/felix.js" \
+	--banner:js='// Code generated from client/js by "make js". DO NOT EDIT.'
+
+if [ "${1:-}" != --check ]; then
+	rm -rf types
+	cp -R "$work/types" types
+	cp "$work/felix.js" "$module"
+elif ! diff -ru types "$work/types" || ! diff -u "$module" "$work/felix.js"; then
+	echo "the JavaScript client's build is out of date; run 'make js' and commit the result" >&2
+	exit 1
+fi

@@ -1,0 +1,65 @@
+import { Cache } from "./cache.js";
+import { Connection } from "./connection.js";
+import { percentEncode } from "./encoding.js";
+import { Requester } from "./requests.js";
+import { Stream } from "./stream.js";
+
+export interface ClientOptions {
+  /** The HTTP port of a broker, relay or proxy, such as `https://felix.example.com`. In a page, it may be relative. */
+  url: string | URL;
+  tenant: string;
+  /** A token, or a function that the client calls for each connection and before each token expires. */
+  token: string | (() => string | Promise<string>);
+  /** Time limit in milliseconds of a publish or cache request, including its retries. Defaults to 30,000. */
+  timeoutMs?: number | undefined;
+  onConnect?: (() => void) | undefined;
+  onDisconnect?: ((cause: Error) => void) | undefined;
+  /** Receives each failure to connect or to renew the token. */
+  onError?: ((error: Error) => void) | undefined;
+}
+
+/** A client with one WebSocket, which it opens on first use and reopens after failures. */
+export class Client {
+  readonly #tenant: string;
+  readonly #connection: Connection;
+  readonly #requester: Requester;
+
+  constructor(options: ClientOptions) {
+    const { url, tenant, token, timeoutMs = 30_000 } = options;
+    if (!url || !tenant || typeof tenant !== "string" || !["string", "function"].includes(typeof token)) {
+      throw new TypeError("a Felix client requires the options url, tenant and token");
+    }
+    if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
+      throw new RangeError("timeoutMs must be from 1 to 2,147,483,647");
+    }
+    if (typeof WebSocket === "undefined") {
+      throw new Error("the Felix client requires WebSocket, which Node.js has from version 22");
+    }
+    this.#tenant = tenant;
+    this.#connection = new Connection(options);
+    this.#requester = new Requester(this.#connection, timeoutMs);
+  }
+
+  /** Returns the stream NAME or NAMESPACE/NAME, without contacting the broker. */
+  stream(name: string): Stream {
+    return new Stream(this.#connection, this.#requester, this.#path("streams", name));
+  }
+
+  /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */
+  cache(name: string): Cache {
+    return new Cache(this.#connection, this.#requester, this.#path("caches", name));
+  }
+
+  /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */
+  close(): void {
+    this.#connection.close();
+  }
+
+  #path(kind: string, name: string): string {
+    const [, namespace = "default", last] = /^(?:([^/]+)\/)?([^/]+)$/.exec(name || "") ?? [];
+    if (!last) {
+      throw new TypeError(`name "${name}" must be NAME or NAMESPACE/NAME`);
+    }
+    return `/v1/${kind}/${[this.#tenant, namespace, last].map(percentEncode).join("/")}`;
+  }
+}

@@ -1,0 +1,50 @@
+/** Specifies whether a failed request was applied and can be repeated. */
+export type RetryClass = "retry" | "retry_after" | "redirect" | "outcome_unknown" | "fatal";
+
+/** @internal */
+export interface ErrorBody {
+  code: string;
+  message: string;
+  retry: RetryClass;
+  detail?: { reason?: string; retry_after_ms?: number; available?: bigint };
+}
+
+/** An error from a broker, or from the client with the code `disconnected`, `timeout` or `closed`. */
+export class FelixError extends Error {
+  override readonly name = "FelixError";
+  readonly code: string;
+  /** `outcome_unknown` means that a write may have been applied. With any other class, it was not. */
+  readonly retry: RetryClass;
+  readonly reason: string | undefined;
+  readonly retryAfterMs: number | undefined;
+  /** The nearest valid offset, if the requested one is out of range. */
+  readonly available: bigint | undefined;
+  /** The HTTP status, if the broker rejected a request. 412 is a failed cache condition. */
+  readonly status: number | undefined;
+
+  /** @internal */
+  constructor(body: ErrorBody, status?: number) {
+    super(body.message);
+    this.code = body.code;
+    this.retry = body.retry;
+    this.reason = body.detail?.reason;
+    this.retryAfterMs = body.detail?.retry_after_ms;
+    this.available = body.detail?.available;
+    this.status = status;
+  }
+}
+
+/** @internal */
+export function clientError(code: string, retry: RetryClass, message: string): FelixError {
+  return new FelixError({ code, retry, message });
+}
+
+/** @internal Reports whether another attempt can succeed, possibly with a new token. */
+export function isTransient(error: FelixError): boolean {
+  return error.code === "unauthenticated" || ["retry", "retry_after", "redirect", "outcome_unknown"].includes(error.retry);
+}
+
+/** @internal */
+export function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}

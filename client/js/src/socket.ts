@@ -1,0 +1,171 @@
+import { concat, parseExact, toBytes, toText } from "./encoding.js";
+import { clientError, type ErrorBody, FelixError } from "./errors.js";
+
+/** @internal */
+export interface Request {
+  op: "auth" | "GET" | "POST" | "PUT" | "DELETE";
+  path?: string;
+  headers?: Record<string, string | undefined>;
+  credit?: number;
+  tenant?: string;
+  token?: string;
+  body?: Uint8Array;
+}
+
+/** @internal The END message of a request. */
+export interface End {
+  status: number;
+  error?: ErrorBody;
+  version?: bigint;
+  expires_at?: string;
+}
+
+/** @internal A request that has been started. */
+export interface Call {
+  /** Rejects with a FelixError if the request or the connection fails. */
+  ended: Promise<End>;
+  addCredit(bytes: number): void;
+  cancel(): void;
+}
+
+interface Pending {
+  onData: ((chunk: Uint8Array) => void) | undefined;
+  resolve(end: End): void;
+  reject(error: FelixError): void;
+}
+
+const DATA = 1;
+const END = 2;
+const MAX_LINE = 96 * 1024;
+/** Stays below the broker's limit of 128 requests. */
+const MAX_IN_FLIGHT = 100;
+/** A quiet connection gets a ping after one whole interval, and is closed after another. */
+const PING_INTERVAL_MS = 15_000;
+
+/** @internal One WebSocket. It matches responses to requests, and neither retries nor reconnects. */
+export class Socket {
+  /** Aborts with a FelixError when the socket closes. */
+  readonly closed: AbortSignal;
+  readonly #closer = new AbortController();
+  readonly #ws: WebSocket;
+  readonly #pending = new Map<number, Pending>();
+  readonly #unsent = new Map<number, Uint8Array<ArrayBuffer>>();
+  /** Sent requests without any response yet. */
+  readonly #inFlight = new Set<number>();
+  readonly #pinger: number;
+  #lastId = 0;
+  #quietIntervals = 0;
+
+  constructor(url: string) {
+    this.closed = this.#closer.signal;
+    this.#ws = new WebSocket(url, "felix.v1");
+    this.#pinger = setInterval(() => this.#checkLiveness(), PING_INTERVAL_MS);
+    this.#ws.binaryType = "arraybuffer";
+    this.#ws.onopen = () => this.#flush();
+    this.#ws.onmessage = (event: MessageEvent<ArrayBuffer>) => {
+      try {
+        this.#receive(event.data);
+      } catch (error) {
+        this.close(`invalid message from ${url}: ${String(error)}`);
+      }
+    };
+    this.#ws.onerror = this.#ws.onclose = () =>
+      this.close(this.#ws.protocol ? `lost the connection to ${url}` : `cannot connect to ${url}; check the address, the certificate and http.allowed_origins`);
+  }
+
+  start({ body, ...fields }: Request, onData?: (chunk: Uint8Array) => void): Call {
+    const id = this.#newId();
+    const ended = new Promise<End>((resolve, reject) => {
+      this.closed.throwIfAborted();
+      const line = toBytes(`${JSON.stringify({ id, ...fields })}\n`);
+      if (line.length > MAX_LINE) {
+        // The broker would close the connection.
+        throw clientError("invalid_request", "fatal", `the request's keys, headers or token exceed ${MAX_LINE} bytes when encoded`);
+      }
+      this.#pending.set(id, { onData, resolve, reject });
+      this.#unsent.set(id, concat(body ? [line, body] : [line]));
+      this.#flush();
+    });
+    const control = (message: object) => {
+      if (this.#pending.has(id)) {
+        this.#ws.send(JSON.stringify({ id, ...message }));
+      }
+    };
+    return {
+      ended,
+      addCredit: (credit) => control({ op: "credit", credit }),
+      cancel: () => (this.#unsent.delete(id) ? this.#pending.delete(id) : control({ op: "cancel" })),
+    };
+  }
+
+  /** Reports whether a request still awaits its first response. */
+  get busy(): boolean {
+    return this.#inFlight.size > 0;
+  }
+
+  close(cause: string): void {
+    if (this.closed.aborted) {
+      return;
+    }
+    this.#closer.abort(clientError("disconnected", "retry", cause));
+    clearInterval(this.#pinger);
+    this.#ws.onopen = this.#ws.onmessage = this.#ws.onerror = this.#ws.onclose = null;
+    this.#ws.close();
+    for (const [id, pending] of this.#pending) {
+      pending.reject(clientError("disconnected", this.#unsent.has(id) ? "retry" : "outcome_unknown", cause));
+    }
+    this.#pending.clear();
+    this.#unsent.clear();
+    this.#inFlight.clear();
+  }
+
+  #newId(): number {
+    do {
+      this.#lastId = (this.#lastId % 0xffffffff) + 1;
+    } while (this.#pending.has(this.#lastId));
+    return this.#lastId;
+  }
+
+  #flush(): void {
+    for (const [id, message] of this.#unsent) {
+      if (this.#ws.readyState !== WebSocket.OPEN || this.#inFlight.size >= MAX_IN_FLIGHT) {
+        return;
+      }
+      this.#unsent.delete(id);
+      this.#inFlight.add(id);
+      this.#ws.send(message);
+    }
+  }
+
+  #receive(message: ArrayBuffer): void {
+    this.#quietIntervals = 0;
+    const view = new DataView(message);
+    const [type, id, rest] = [view.getUint8(0), view.getUint32(1), new Uint8Array(message, 5)];
+    const pending = this.#pending.get(id);
+    if (type === DATA) {
+      pending?.onData?.(rest);
+    } else if (type === END) {
+      const end = parseExact(toText(rest)) as End;
+      this.#pending.delete(id);
+      if (id === 0) {
+        this.close(`the broker closed the connection: ${end.error?.message}`);
+      } else if (end.error) {
+        pending?.reject(new FelixError(end.error, end.status));
+      } else {
+        pending?.resolve(end);
+      }
+    }
+    if (this.#inFlight.delete(id)) {
+      this.#flush();
+    }
+  }
+
+  #checkLiveness(): void {
+    if (++this.#quietIntervals > 2) {
+      this.close("the broker does not respond");
+    } else if (this.#quietIntervals === 2 && this.#ws.readyState === WebSocket.OPEN) {
+      // The ping bypasses the queue, so that slow requests do not look like a dead broker. Any response counts.
+      this.#ws.send(JSON.stringify({ id: this.#newId(), op: "ping" }));
+    }
+  }
+}

@@ -1,0 +1,204 @@
+import type { Connection } from "./connection.js";
+import { parseExact } from "./encoding.js";
+import { asError, clientError, type ErrorBody, FelixError, isTransient } from "./errors.js";
+import { EventParser } from "./events.js";
+import type { Socket } from "./socket.js";
+import { backoff, Condition, sleep, until } from "./wait.js";
+
+export interface FollowOptions {
+  /** A saved `position` of an equal subscription. It overrides the other start options. */
+  after?: string | undefined;
+  /** Bytes that the broker may send ahead of the application. Defaults to 262,144. */
+  bufferBytes?: number | undefined;
+  /** Closes the subscription when it aborts. */
+  signal?: AbortSignal | undefined;
+}
+
+/** @internal Converts an event's type and data, or returns undefined to skip the event. */
+export type Decoder<T> = (type: string, data: unknown) => T | undefined;
+
+/** An entry takes effect when the application has consumed the values up to and including its own. */
+interface Entry<T> {
+  value?: T | undefined;
+  position?: string | undefined;
+  returnCredit?: () => void;
+}
+
+/** Events of a stream or cache. It resumes after failures, and iteration throws only errors that a retry cannot fix. */
+export class Subscription<T> implements AsyncIterableIterator<T> {
+  /** Resolves once the broker has fixed the start position. Rejects if the subscription ends before that. */
+  readonly ready: Promise<void>;
+  readonly #connection: Connection;
+  readonly #path: string;
+  readonly #decode: Decoder<T>;
+  readonly #window: number;
+  readonly #controller = new AbortController();
+  readonly #changed = new Condition();
+  /** Credit limits its size. Its first entry always has a value. */
+  #queue: Entry<T>[] = [];
+  #position: string | undefined;
+  #onStart!: () => void;
+  #starts = 0;
+  #ended = false;
+  #error: Error | undefined;
+
+  /** @internal */
+  constructor(connection: Connection, path: string, decode: Decoder<T>, { after, bufferBytes = 262_144, signal }: FollowOptions) {
+    if (!Number.isInteger(bufferBytes) || bufferBytes < 1 || bufferBytes > 2 ** 30) {
+      throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");
+    }
+    if (after !== undefined && typeof after !== "string") {
+      throw new TypeError("after must be a subscription's position or undefined");
+    }
+    this.#connection = connection;
+    this.#path = path;
+    this.#decode = decode;
+    this.#window = bufferBytes;
+    this.#position = after;
+    const close = () => this.close();
+    signal?.addEventListener("abort", close);
+    if (signal?.aborted) {
+      close();
+    }
+    this.ready = new Promise((resolve, reject) => {
+      this.#onStart = resolve;
+      connection.run(this.#controller, () => this.#follow()).catch((thrown: unknown) => {
+        const error = asError(thrown);
+        signal?.removeEventListener("abort", close);
+        reject(error);
+        if (error instanceof FelixError && error.code === "closed") {
+          close();
+        } else if (!this.#ended) {
+          this.#error = error;
+          this.#ended = true;
+          this.#changed.notify();
+        }
+      });
+    });
+    this.ready.catch(() => undefined); // iteration reports the same error
+  }
+
+  /** The position after the last event that iteration returned. Pass it as `after` to continue there. */
+  get position(): string | undefined {
+    return this.#position;
+  }
+
+  /** Ends the subscription and its iteration, and discards buffered events. Leaving a `for await` loop does the same. */
+  close(): void {
+    this.#controller.abort(clientError("closed", "fatal", "the subscription is closed"));
+    this.#queue = [];
+    this.#error = undefined;
+    this.#ended = true;
+    this.#changed.notify();
+  }
+
+  async next(): Promise<IteratorResult<T, undefined>> {
+    while (this.#queue.length === 0 && !this.#ended) {
+      await this.#changed.wait();
+    }
+    const value = this.#queue[0]?.value;
+    if (value !== undefined) {
+      do {
+        this.#apply(this.#queue.shift());
+      } while (this.#queue[0] && this.#queue[0].value === undefined);
+      this.#changed.notify();
+      return { value, done: false };
+    }
+    if (this.#error) {
+      throw this.#error;
+    }
+    return { value: undefined, done: true };
+  }
+
+  return(): Promise<IteratorResult<T, undefined>> {
+    this.close();
+    return this.next();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  #apply(entry: Entry<T> | undefined): void {
+    this.#position = entry?.position ?? this.#position;
+    entry?.returnCredit?.();
+  }
+
+  #enqueue(entry: Entry<T>): void {
+    if (entry.value === undefined && this.#queue.length === 0) {
+      this.#apply(entry);
+    } else {
+      this.#queue.push(entry);
+    }
+  }
+
+  /** Subscribes and resumes until the subscription is closed or fails permanently. */
+  async #follow(): Promise<never> {
+    const { signal } = this.#controller;
+    for (let failures = 0; ; failures++) {
+      // With an empty queue, the position is that of the last complete event, and the whole window is free.
+      while (this.#queue.length > 0) {
+        await this.#changed.wait(signal);
+      }
+      const socket = await this.#connection.socket(signal);
+      const starts = this.#starts;
+      let retryAfterMs;
+      try {
+        await this.#receive(socket, signal);
+      } catch (error) {
+        // A missing stream is probably a mistake at first. Later, the stream may be in the middle of a recreation.
+        if (!(error instanceof FelixError) || !isTransient(error) || (error.code === "not_found" && this.#starts === 0)) {
+          throw error;
+        }
+        this.#connection.observe(socket, error);
+        retryAfterMs = error.retryAfterMs;
+      }
+      if (this.#starts > starts) {
+        failures = 0;
+      }
+      // A new connection has its own backoff.
+      if (!socket.closed.aborted) {
+        await sleep(backoff(failures, retryAfterMs), signal);
+      }
+    }
+  }
+
+  /** Queues the events of one request, until the request ends. */
+  async #receive(socket: Socket, signal: AbortSignal): Promise<void> {
+    const parser = new EventParser();
+    let failure: FelixError | undefined;
+    let consumed = 0;
+    const request = { op: "GET", path: this.#path, credit: this.#window, headers: { "Last-Event-ID": this.#position } } as const;
+    const call = socket.start(request, (chunk) => {
+      if (signal.aborted) {
+        return;
+      }
+      for (const { event = "message", data, id } of parser.push(chunk)) {
+        if (event === "start") {
+          this.#starts++;
+          this.#onStart();
+        } else if (event === "end") {
+          failure = new FelixError(parseExact(data ?? "") as ErrorBody);
+        }
+        this.#enqueue({ value: data ? this.#decode(event, parseExact(data)) : undefined, position: id });
+      }
+      const size = chunk.length;
+      const returnCredit = () => {
+        if ((consumed += size) >= this.#window / 2) {
+          call.addCredit(consumed);
+          consumed = 0;
+        }
+      };
+      this.#enqueue({ returnCredit });
+      this.#changed.notify();
+    });
+    try {
+      await until(call.ended, signal);
+    } finally {
+      call.cancel();
+    }
+    if (failure) {
+      throw failure;
+    }
+  }
+}

@@ -1,0 +1,26 @@
+import { Cache } from "./cache.js";
+import { Stream } from "./stream.js";
+export interface ClientOptions {
+    /** The HTTP port of a broker, relay or proxy, such as `https://felix.example.com`. In a page, it may be relative. */
+    url: string | URL;
+    tenant: string;
+    /** A token, or a function that the client calls for each connection and before each token expires. */
+    token: string | (() => string | Promise<string>);
+    /** Time limit in milliseconds of a publish or cache request, including its retries. Defaults to 30,000. */
+    timeoutMs?: number | undefined;
+    onConnect?: (() => void) | undefined;
+    onDisconnect?: ((cause: Error) => void) | undefined;
+    /** Receives each failure to connect or to renew the token. */
+    onError?: ((error: Error) => void) | undefined;
+}
+/** A client with one WebSocket, which it opens on first use and reopens after failures. */
+export declare class Client {
+    #private;
+    constructor(options: ClientOptions);
+    /** Returns the stream NAME or NAMESPACE/NAME, without contacting the broker. */
+    stream(name: string): Stream;
+    /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */
+    cache(name: string): Cache;
+    /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */
+    close(): void;
+}

@@ -1,0 +1,60 @@
+import { type Bytes, type Content } from "./encoding.js";
+import { type FollowOptions, Subscription } from "./subscription.js";
+export interface StreamRecord {
+    type: "record";
+    shard: number;
+    offset: bigint;
+    /** When the broker appended the record. */
+    time: Date | undefined;
+    /** The key decoded as UTF-8. `keyBytes` has the exact bytes. */
+    key: string | undefined;
+    keyBytes: Uint8Array | undefined;
+    headers: [name: string, value: Content][];
+    payload: Content;
+}
+/** The shard's records from offset `from` up to but excluding `to` are lost. With a key filter, none of them may have matched. */
+export interface Gap {
+    type: "gap";
+    shard: number;
+    from: bigint;
+    to: bigint;
+    /** `recreated` or `truncated` if the log itself changed. Then `to` can be below `from`. */
+    reason?: string;
+}
+export type StreamEvent = StreamRecord | Gap;
+/** Selects the records that match any key or prefix. Without either, all records match. */
+export interface KeyFilter {
+    key?: Bytes | readonly Bytes[] | undefined;
+    keyPrefix?: Bytes | readonly Bytes[] | undefined;
+}
+export interface SubscribeOptions extends KeyFilter, FollowOptions {
+    /** Defaults to all shards, including those added later. */
+    shard?: number | undefined;
+    /** Defaults to `latest`. An offset applies to `shard`, or else to shard 0. */
+    from?: "earliest" | "latest" | bigint | undefined;
+    /** Starts at the first record that was appended at or after this time. */
+    since?: Date | undefined;
+    /** Starts at each shard's last matching records. */
+    last?: number | undefined;
+}
+export interface PublishOptions {
+    /** Selects the shard, and is stored with the record. */
+    key?: Bytes | undefined;
+    headers?: Record<string, Bytes> | [name: string, value: Bytes][] | undefined;
+    /** The message ID. Defaults to a random one. With null, the record has none and is not retried after an unknown outcome. */
+    id?: string | null | undefined;
+}
+export interface Receipt {
+    shard: number;
+    offset: bigint;
+    /** Whether an earlier attempt or publish had stored this message ID. `offset` is then the original's. */
+    duplicate: boolean;
+}
+/** A stream. Get one from `Client.stream`. */
+export declare class Stream {
+    #private;
+    /** Publishes a record and resolves after its commit. Retries store no duplicate, and publishes with the same key keep their order. */
+    publish(payload: Bytes, { key, headers, id }?: PublishOptions): Promise<Receipt>;
+    /** Starts a subscription that delivers each matching record once, or reports a gap. */
+    subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
+}

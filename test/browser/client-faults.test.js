@@ -1,0 +1,123 @@
+// Tests of the JavaScript client against a scripted WebSocket, for cases that a broker does not produce on demand.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
+import { root } from "./support/host.js";
+
+const { Client } = await import(`data:text/javascript;base64,${readFileSync(join(root, "broker/internal/httpapi/felix.js"), "base64")}`);
+
+/** Returns a client with simulated time. `serve(request, socket)` receives every message except `auth`. */
+function setUp(t, serve, options) {
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"] });
+  const sockets = [];
+  globalThis.WebSocket = class {
+    static OPEN = 1;
+    readyState = 1;
+    constructor() {
+      sockets.push(Object.assign(this, { openedAt: Date.now() }));
+    }
+    send(message) {
+      const request = JSON.parse(Buffer.from(message).toString().split("\n")[0]);
+      queueMicrotask(() => (request.op === "auth" ? this.end(request.id) : serve(request, this)));
+    }
+    close() {}
+    data(id, body, type = 1) {
+      this.onmessage?.({ data: new Uint8Array([type, 0, 0, id >> 8, id, ...Buffer.from(body)]).buffer });
+    }
+    end(id) {
+      this.data(id, '{"status":200}', 2);
+    }
+  };
+  const client = new Client({ url: "http://127.0.0.1", tenant: "dev", token: "t", ...options });
+  t.after(() => client.close());
+  /** Advances time until the promise settles. */
+  async function run(promise) {
+    let settled = false;
+    Promise.allSettled([promise]).then(() => (settled = true));
+    for (await settle(); !settled; await settle()) {
+      assert.ok(Date.now() < 3_600_000, "no result within an hour");
+      t.mock.timers.tick(100);
+    }
+    return promise;
+  }
+  return { client, sockets, run };
+}
+
+test("fuzz: records with 64-bit offsets arrive once despite arbitrary chunks and disconnections", async (t) => {
+  let seed = 1;
+  const random = (n) => (seed = (seed * 48271) % 2147483647) % n;
+  const pieces = ["\n", "data: ", "id: 9", '"offset":1', "\\", "é", "🐈", "\u2028"];
+  const first = 2n ** 64n - 1000n;
+  const records = Array.from({ length: 500 }, (_, i) => [first + BigInt(i), Array.from({ length: random(8) }, () => pieces[random(8)]).join("")]);
+  const { client, sockets, run } = setUp(t, ({ op, id, headers }, socket) => {
+    if (op === "GET") {
+      const rest = records.filter(([offset]) => offset >= BigInt(headers["Last-Event-ID"] ?? 0));
+      const events = rest.map(([offset, text]) => `event: future\ndata: {}\n\ndata: {"shard":0,"offset":${offset},"payload":${JSON.stringify(text)}}\nid: ${offset + 1n}\n\n`);
+      const bytes = Buffer.from(`event: start\ndata: {}\n\n${events.join("")}`).subarray(0, random(3000));
+      for (let at = 0; at < bytes.length; ) {
+        socket.data(id, bytes.subarray(at, (at += 1 + random(40))));
+      }
+      socket.onclose?.();
+    }
+  });
+  const subscription = client.stream("s").subscribe();
+  for (const record of records) {
+    const { value } = await run(subscription.next());
+    assert.deepEqual([value.offset, value.payload.text()], record);
+  }
+  assert.ok(sockets.length > 10);
+});
+
+test("credit returns only as the application consumes events", async (t) => {
+  const event = 'data: {"shard":0,"offset":1,"payload":"x"}\n\n';
+  let returned = 0;
+  const serve = ({ op, id, credit }, socket) => (op === "GET" ? [1, 2].forEach(() => socket.data(id, event)) : (returned += credit ?? 0));
+  const subscription = setUp(t, serve).client.stream("s").subscribe({ bufferBytes: 2 * event.length });
+  for (const consumed of [0, 1]) {
+    await settle();
+    assert.equal(returned, consumed * event.length);
+    await subscription.next();
+  }
+});
+
+test("a publish repeats its ID after a lost response, and other writes report the unknown outcome", async (t) => {
+  const ids = [];
+  const { client, run } = setUp(t, ({ id, headers }, socket) => {
+    if (ids.push(headers["Idempotency-Key"]) !== 2) {
+      return socket.onclose();
+    }
+    socket.data(id, '{"shard":0,"offset":9007199254740993,"duplicate":true}');
+    socket.end(id);
+  });
+  assert.deepEqual(await run(client.stream("s").publish("x")), { shard: 0, offset: 9007199254740993n, duplicate: true });
+  await assert.rejects(run(client.stream("s").publish("x", { id: null })), { retry: "outcome_unknown" });
+  await assert.rejects(run(client.cache("c").put("k", "v")), { retry: "outcome_unknown" });
+  assert.ok(ids[0]);
+  assert.deepEqual(ids, [ids[0], ids[0], undefined, undefined]);
+});
+
+test("a publish without a response times out with an unknown outcome, and the one behind it as not applied", async (t) => {
+  const { client, run } = setUp(t, () => {}, { timeoutMs: 1000 });
+  const results = await run(Promise.allSettled(["a", "b"].map((payload) => client.stream("s").publish(payload))));
+  assert.deepEqual(results.map(({ reason }) => `${reason.code} ${reason.retry}`), ["timeout outcome_unknown", "timeout retry"]);
+});
+
+test("an unresponsive connection is replaced, and a quiet one is kept", async (t) => {
+  const { client, sockets, run } = setUp(t, ({ op, id }, socket) => op === "ping" && socket !== sockets[0] && socket.end(id));
+  client.stream("s").subscribe();
+  await run(new Promise((resolve) => setTimeout(resolve, 300_000)));
+  assert.equal(sockets.length, 2);
+  assert.ok(sockets[1].openedAt <= 46_000);
+});
+
+test("reconnections back off to between 2.5 and 10 s, with jitter", async (t) => {
+  const { client, sockets, run } = setUp(t, (_, socket) => socket.onclose?.());
+  client.stream("s").subscribe();
+  await run(new Promise((resolve) => setTimeout(resolve, 600_000)));
+  const delays = sockets.slice(1).map((socket, i) => socket.openedAt - sockets[i].openedAt).slice(8);
+  assert.ok(delays.every((delay) => delay >= 2500 && delay <= 10_500), String(delays));
+  assert.ok(new Set(delays).size > 5);
+});
