@@ -1,15 +1,20 @@
 package featuretable
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strings"
+
+	"github.com/gobwas/ws"
 
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/wstest"
 )
 
 // jsonRecord is a record in an HTTP response or in the JSON output of a command.
@@ -19,9 +24,13 @@ type jsonRecord struct {
 	Payload string `json:"payload"`
 }
 
+func (v *view) streamPath(path string) string {
+	return fmt.Sprintf("/v1/streams/%s/%s/%s/%s", simcluster.Tenant, namespace, v.stream.Name, path)
+}
+
 // get requests a path below the stream's URL. The caller closes the body.
 func (v *view) get(path, lastEventID string) (status int, body io.ReadCloser) {
-	url := fmt.Sprintf("%s/v1/streams/%s/%s/%s/%s", v.node().Broker().HTTPURL(), simcluster.Tenant, namespace, v.stream.Name, path)
+	url := v.node().Broker().HTTPURL() + v.streamPath(path)
 	r, err := http.NewRequestWithContext(v.ctx(), http.MethodGet, url, nil)
 	testkit.Must(v, err)
 	r.Header = http.Header{"Authorization": {"Bearer " + v.cluster.Token}, "Last-Event-Id": {lastEventID}}
@@ -77,9 +86,38 @@ func httpPages(v *view) []cell {
 }
 
 // httpEvents reconnects like a browser, with the id of the first record that it received before the change.
-func httpEvents(v *view) []cell {
+func httpEvents(v *view) []cell { return resumedEvents(v, v.getOK) }
+
+// webSocket is like httpEvents, with a new connection for each subscription.
+func webSocket(v *view) []cell { return resumedEvents(v, v.getOverWebSocket) }
+
+// socketBody is a response that closes its connection.
+type socketBody struct {
+	io.Reader
+	socket *wstest.Client
+}
+
+func (b socketBody) Close() error {
+	b.socket.Close()
+	return nil
+}
+
+func (v *view) getOverWebSocket(path, lastEventID string) io.ReadCloser {
+	ctx, dialer := v.ctx(), ws.Dialer{NetDial: v.cluster.Net.Host(simcluster.ClientHost).DialContext}
+	socket, err := wstest.Dial(ctx, dialer, "ws"+strings.TrimPrefix(v.node().Broker().HTTPURL(), "http"), nil)
+	testkit.Must(v, err)
+	context.AfterFunc(ctx, socket.Close)
+	if end := socket.Authenticate(simcluster.Tenant, v.cluster.Token); end.Status != http.StatusOK {
+		v.Fatalf("authentication: %+v", end)
+	}
+	return socketBody{socket.Start(wstest.Request{
+		Op: http.MethodGet, Path: v.streamPath(path), Headers: map[string]string{"Last-Event-ID": lastEventID},
+	}), socket}
+}
+
+func resumedEvents(v *view, get func(path, lastEventID string) io.ReadCloser) []cell {
 	const path = "events?from=earliest&format=json"
-	body := v.getOK(path, "")
+	body := get(path, "")
 	defer body.Close()
 	var first jsonRecord
 	var id string
@@ -100,7 +138,7 @@ func httpEvents(v *view) []cell {
 					gaps[shard] = true
 				}
 			})
-			body := v.getOK(path, id)
+			body := get(path, id)
 			defer body.Close()
 			for events := ssetest.NewReader(body); missing > 0 || len(gaps) > 0; {
 				var r jsonRecord

@@ -96,7 +96,11 @@ type follower struct {
 }
 
 func (v *view) follow(shard uint32) *follower {
-	sub, err := v.client.Subscribe(v.ctx(), v.stream, client.SubscribeConfig{Shard: shard, Start: client.Earliest()})
+	return v.followWith(client.SubscribeConfig{Shard: shard, Start: client.Earliest()})
+}
+
+func (v *view) followWith(cfg client.SubscribeConfig) *follower {
+	sub, err := v.client.Subscribe(v.ctx(), v.stream, cfg)
 	testkit.Must(v, err)
 	f := &follower{records: make(chan record, 100)}
 	go func() { // ends when the client is closed

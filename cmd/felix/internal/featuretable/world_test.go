@@ -77,6 +77,7 @@ type record struct {
 	Offset  uint64
 	Payload string
 	sent    time.Time
+	key     string // empty for the records of a batch; a keyed record has its payload as message ID
 }
 
 type value struct {
@@ -250,7 +251,7 @@ func (w *world) publishBatches(s *dataSet, padding int) {
 		}})
 		testkit.Must(w.t, <-done)
 		for i, payload := range payloads {
-			w.published(s, shard, record{first + uint64(i), string(payload), sent})
+			w.published(s, shard, record{first + uint64(i), string(payload), sent, ""})
 		}
 	}
 }
@@ -267,10 +268,10 @@ func (w *world) write() {
 		for i, e := range w.entries {
 			ctx, count := w.ctx(), uint32(len(s.shards))
 			for shard := range count {
-				sent, payload := pause(), w.unique(0)
-				receipt, err := e.client.Publish(ctx, s.stream, client.Message{Key: []byte(keyFor(shard, count)), Payload: []byte(payload)})
+				sent, payload, key := pause(), w.unique(0), keyFor(shard, count)
+				receipt, err := e.client.Publish(ctx, s.stream, client.Message{Key: []byte(key), Payload: []byte(payload), ID: payload})
 				testkit.Must(w.t, err)
-				w.published(s, shard, record{receipt.Offset, payload, sent})
+				w.published(s, shard, record{receipt.Offset, payload, sent, key})
 			}
 			for j := i; j < len(keys); j += len(w.entries) {
 				w.put(s, e.client, keys[j], w.unique(0))
