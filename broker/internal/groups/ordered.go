@@ -73,7 +73,14 @@ func (g *group) headOf(key uint64) *entry {
 
 // enqueue opens a record. If its key has a head, the record waits.
 func (g *group) enqueue(e entry) *entry {
-	if head := g.headOf(e.key); head != nil {
+	g.joinKey(&e, e.key)
+	return g.insert(e)
+}
+
+// joinKey gives a key to a record that is not in the key index. The record waits, or becomes the key's head.
+func (g *group) joinKey(e *entry, key uint64) {
+	head := g.headOf(key)
+	if e.key = key; head != nil {
 		g.keys.backlog -= backlogOf(head)
 		head.followers++
 		g.keys.backlog += backlogOf(head)
@@ -83,7 +90,21 @@ func (g *group) enqueue(e entry) *entry {
 	} else if e.key != 0 {
 		g.keys.heads[e.key] = e.offset
 	}
-	return g.insert(e)
+}
+
+// learnKey orders a redriven record whose key was unknown, because its dead letter predates format version 2 or the
+// group was not ordered at the redrive. It reports whether the record must now wait.
+func (g *group) learnKey(e *entry, r *stream.Record) bool {
+	if !g.ordered || e.key != 0 || !e.has(redriven) || !r.Keyed {
+		return false
+	}
+	g.promote() // the key's head may have been finished by the same poll
+	if g.joinKey(e, keyHash(r)); e.status != waiting {
+		return false
+	}
+	e.set(waiting, 0)
+	g.blocked++
+	return true
 }
 
 // vacate notes that a key's head is being finished.

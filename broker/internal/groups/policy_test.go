@@ -163,6 +163,27 @@ func TestFailingKeyBlocksOnlyItself(t *testing.T) {
 	expectOffsets(t, f.poll(9), 0)
 }
 
+// A dead letter of format version 1 has no key hash, so the group learns the key only when it reads the record.
+func TestRedrivenMigratedDeadLettersWaitForTheirKey(t *testing.T) {
+	f := newFixture(t, 3)
+	f.keyOf = func(offset uint64) string { return []string{"a", "a", "b", "a", "b"}[offset] }
+	for _, r := range f.poll(3) {
+		f.expect(&wire.GroupDeadLetter{Offset: r.Offset}, success)
+	}
+	f.finalized = true
+	f.expect(&wire.GroupConfigure{Mode: wire.GroupUpdate, Ordered: new(true)}, success)
+	f.publish(1)
+	expectOffsets(t, f.poll(9), 3)
+	f.expect(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, success)
+	f.publish(1)
+	expectOffsets(t, f.poll(1), 2)
+	expectOffsets(t, f.poll(9))
+	for _, step := range [][2]uint64{{3, 0}, {0, 1}, {2, 4}} {
+		f.expect(&wire.GroupAck{Offset: step[0]}, success)
+		expectOffsets(t, f.poll(9), step[1])
+	}
+}
+
 func TestOrderedGroupKeepsEachKeysOrder(t *testing.T) {
 	seed := testkit.Seed(t)
 	for run := range testkit.Cases[uint64](10, 500) {

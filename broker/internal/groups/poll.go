@@ -61,7 +61,7 @@ func (g *group) poll(p *poll) error {
 	if err == nil {
 		err = g.redeliver(p, func(s *summary) bool { return s.due <= g.at.now }, func(e *entry) bool { return e.status == available })
 	}
-	if err == nil {
+	if err == nil && !p.unfinished { // new records must not overtake the open ones that the next attempt finds
 		err = g.deliverNew(p)
 	}
 	if len(p.records) == 1 && !p.prefetch && !g.legacy {
@@ -167,6 +167,10 @@ func (g *group) redeliverRun(p *poll, due []*entry) (int, error) {
 }
 
 func (g *group) redeliverOne(p *poll, e *entry, r *stream.Record, sparse bool) error {
+	if g.learnKey(e, r) {
+		p.unfinished = true
+		return nil
+	}
 	alone := e.has(suspect) && !p.prefetch && p.maxAttempts == 0
 	if alone && len(p.records) > 0 {
 		return nil
