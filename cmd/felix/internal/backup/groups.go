@@ -40,6 +40,11 @@ func (r *Repository) rewindGroups(ctx context.Context, before, after *restoreSou
 		if existed && firstUnfinished(old) < b.First && !bytes.Equal(old, state) || !existed && undoesRemoval {
 			b.rewoundGroups[name], b.groupsFrom = true, a
 		}
+		if header := restartedHeader(state, a.First); !existed && undoesRemoval && header != nil {
+			b.restartedGroups = append(b.restartedGroups, shardstate.Change{
+				Table: shardstate.TableGroups, Key: name, Entry: shardstate.Entry{Value: header, Version: 1},
+			})
+		}
 	}
 	warning := fmt.Sprintf("the consumer groups that may have skipped restored records were restored as of backup %s, "+
 		"or start at the oldest record if they are newer; to skip records, use 'felix group seek'", before.backup)
@@ -83,6 +88,31 @@ func firstUnfinished(group []byte) uint64 {
 		return next
 	}
 	return read() // the first offset of the first range of unfinished records
+}
+
+// restartedHeader returns the header of a group that has the settings of a stored group, and has read nothing from the
+// given offset on. It returns nil if the stored group has no settings.
+func restartedHeader(group []byte, offset uint64) []byte {
+	// The positions of the header's values.
+	const cursor, next, firstSetting, draining, routedShards, reclaims = 0, 1, 7, 14, 15, 20
+	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
+	if !ok {
+		return nil
+	}
+	header := []byte{groupFormatV2}
+	for i := 0; i <= reclaims; i++ {
+		value, n := binary.Uvarint(rest)
+		switch {
+		case n <= 0:
+			return nil
+		case i == cursor, i == next:
+			value = offset
+		case i < firstSetting, i >= draining && i != routedShards:
+			value = 0
+		}
+		header, rest = binary.AppendUvarint(header, value), rest[n:]
+	}
+	return header
 }
 
 // isRewound reports whether an entry belongs to a consumer group that is restored from the earlier backup.

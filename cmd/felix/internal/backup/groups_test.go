@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -80,6 +81,43 @@ func TestUntilRewindsGroupsThatSkippedTheRestoredRecords(t *testing.T) {
 		if got := d.consume("copy", name, 3); !slices.Equal(got, want) {
 			t.Errorf("group %s received %v, want %v", name, got, want)
 		}
+	}
+}
+
+func TestUntilKeepsTheSettingsOfARestartedGroup(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	d.trim("orders", 1)
+	r.moment()
+	r.create(d)
+	want, err := d.ApplyGroup(t.Context(), named("orders"), "g", admin.GroupConfig{Ordered: new(true), GroupPolicy: admin.GroupPolicy{MaxAttempts: 7}})
+	testkit.Must(t, err)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	d.trim("orders", 8)
+	d.consume("orders", "g", 1)
+	r.create(d)
+	r.restore(d, o)
+	if got := d.consume("copy", "g", 1); !slices.Equal(got, []uint64{1}) {
+		t.Errorf("the group received %v, want offset 1", got)
+	}
+	want.Created = false
+	if got, err := d.GroupSettings(t.Context(), named("copy"), "g"); err != nil || got != want {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestRestoredDeadLetterKeepsItsRemovedRecord(t *testing.T) {
+	t.Parallel()
+	ctx, d, r := t.Context(), withOrders(t, 3, 0), openRepository(t, t.TempDir())
+	failed := d.poll("orders", "g", 1)[0]
+	testkit.Must(t, d.group("orders", "g").DeadLetter(ctx, failed))
+	d.trim("orders", 2)
+	r.create(d)
+	r.restore(d, ordersAs("copy"))
+	testkit.Must(t, d.group("copy", "g").Redrive(ctx, 0, failed.Offset))
+	if got := d.poll("copy", "g", 1); len(got) != 1 || got[0].Offset != failed.Offset || !slices.Equal(got[0].Payload, failed.Payload) {
+		t.Errorf("got %+v, want %+v", got, failed)
 	}
 }
 

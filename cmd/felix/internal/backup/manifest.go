@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/shardstate"
 )
 
 const (
@@ -80,6 +81,8 @@ type shardBackup struct {
 	// backup's copy of the shard.
 	rewoundGroups map[string]bool
 	groupsFrom    *shardBackup
+	// restartedGroups has the headers of the rewound groups that the earlier backup lacks.
+	restartedGroups []shardstate.Change
 }
 
 // chunksStart returns the first offset that the chunks contain.

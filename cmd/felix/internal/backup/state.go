@@ -119,6 +119,9 @@ func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, s
 			return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !shard.isRewound(c) }))
 		})
 	}
+	if err == nil {
+		err = state.add(ctx, shard.restartedGroups)
+	}
 	if err != nil {
 		return err
 	}
