@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker/internal/transfer"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/broker/wire"
 )
 
 // Package simcluster imports this package, so the tests that use it are external and need these internals.
@@ -58,4 +59,8 @@ func (b *Broker) StreamObject(ctx context.Context, tenant, namespace, name strin
 
 func (b *Broker) CacheObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
 	return b.cacheObject(ctx, tenant, namespace, name)
+}
+
+func (b *Broker) GroupRequest(ctx context.Context, m wire.ShardRequest) (wire.Message, error) {
+	return b.groupRequest(ctx, m)
 }

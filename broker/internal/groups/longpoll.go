@@ -92,7 +92,9 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 		response = &wire.GroupRecords{RequestID: r.RequestID, Records: p.records}
 		if r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy) && !g.legacy {
 			response.Policy, response.Ordered, response.Suspects = new(g.effectivePolicy()), g.ordered, p.suspects
-			response.Lost, g.unreported = g.unreported, 0
+			if ctx.Err() == nil { // otherwise the client may never receive the response
+				response.Lost, g.unreported = g.unreported, 0
+			}
 			if g.ordered && len(p.records) > 0 {
 				response.Deadline = g.at.now + p.visibilityMS
 			}

@@ -143,11 +143,15 @@ func startOrEarliest(start *wire.Start) wire.Start {
 	return *start
 }
 
-// pull copies the settings of shard 0, and creates the group at start if it is missing.
+// pull copies the settings of shard 0, and creates the group at start if it is missing. A shard that is newer than the
+// group starts at its oldest record.
 func (g *group) pull(parent *wire.GroupSettings, start *wire.Start) error {
 	switch {
 	case !parent.Exists:
 	case !g.exists:
+		if g.at.index >= parent.CreatedShards {
+			start = nil
+		}
 		return g.seek(startOrEarliest(start), parent)
 	case parent.Revision > g.revision:
 		g.revision, g.policy = parent.Revision, parent.Policy

@@ -87,16 +87,18 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	if r.site.Index != 0 {
 		return nil, invalidError("%s must be sent to shard 0", m.MessageType())
 	}
+	pull := wire.GroupSync{Pull: true}
 	err = r.run(ctx, writeOperation, func(g *group) (err error) {
+		// The start applies to a new group, and to one whose earlier request did not reach all shards. A group that polls
+		// created has no revision, and must not skip the records of the shards that it has not polled.
+		if pull.Start = nil; m.Start != nil && m.Start.Kind == wire.StartLatest && (!g.exists || g.revision != 0) {
+			pull.Start = m.Start
+		}
 		response, err = g.configure(m)
 		return err
 	})
 	if err != nil {
 		return nil, err
-	}
-	pull := wire.GroupSync{Pull: true}
-	if response.Created { // otherwise a shard that lacks the group was added later, and none of its records may be skipped
-		pull.Start = m.Start
 	}
 	return response, r.syncSiblings(ctx, r.site.Shards(), pull, func(*wire.GroupSettings) error { return nil })
 }
