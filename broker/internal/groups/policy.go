@@ -130,10 +130,27 @@ func (g *group) configure(m *wire.GroupConfigure) (*wire.GroupConfigured, error)
 	}
 	if created || m.Mode != wire.GroupCreate && (policy != g.policy || ordered != g.ordered) {
 		// The time makes the revision exceed those of a deleted group that still exists on another shard.
-		g.revision, g.policy = max(g.revision+1, g.at.now), policy
+		g.revision = max(g.revision+1, g.at.now)
+		g.setPolicy(policy)
 		g.setOrdered(ordered)
 	}
 	return &wire.GroupConfigured{RequestID: m.RequestID, Created: created, Policy: g.effectivePolicy(), Ordered: g.ordered}, nil
+}
+
+// setPolicy replaces the policy. Lowering the maximum backoff also shortens the delays that have begun, so that a
+// mistaken policy does not keep a record, or the key behind it, waiting.
+func (g *group) setPolicy(p wire.GroupPolicy) {
+	before := g.effectivePolicy().MaxBackoffMS
+	g.policy = p
+	limit := g.effectivePolicy().MaxBackoffMS
+	if limit >= before {
+		return
+	}
+	for e := range g.entries(nil) {
+		if e.status == delayed {
+			e.deadline = min(e.deadline, g.at.now+limit)
+		}
+	}
 }
 
 func startOrEarliest(start *wire.Start) wire.Start {
@@ -154,7 +171,8 @@ func (g *group) pull(parent *wire.GroupSettings, start *wire.Start) error {
 		}
 		return g.seek(startOrEarliest(start), parent)
 	case parent.Revision > g.revision:
-		g.revision, g.policy = parent.Revision, parent.Policy
+		g.revision = parent.Revision
+		g.setPolicy(parent.Policy)
 		g.setOrdered(parent.Ordered)
 	}
 	return nil

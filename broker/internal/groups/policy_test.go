@@ -57,6 +57,16 @@ func TestDefaultsOutlastFiveMinuteOutage(t *testing.T) {
 	}
 }
 
+func TestLowerMaxBackoffShortensRunningDelays(t *testing.T) {
+	f := newGroup(t, 1, wire.GroupPolicy{BackoffMS: 3_600_000}, true)
+	f.settle(wire.GroupActionRetry, "", f.poll(1)...)
+	f.expect(&wire.GroupConfigure{Mode: wire.GroupUpdate, Policy: wire.GroupPolicy{BackoffMS: 100, MaxBackoffMS: 200}}, success)
+	f.now += 199
+	expectOffsets(t, f.poll(1))
+	f.now++
+	expectOffsets(t, f.poll(1), 0)
+}
+
 func TestAnotherPollKeepsWorkersAttemptLimit(t *testing.T) {
 	f := newGroup(t, 1, wire.GroupPolicy{}, false)
 	for range 40 {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -106,13 +107,25 @@ func (g selectedGroup) requireExists(ctx context.Context) error {
 		others[i] = uint32(i)
 	}
 	for _, shard := range slices.Concat(g.shards, others) { // selected shards first, because others may be unavailable
-		if info, err := g.Describe(ctx, shard); err != nil {
+		switch info, err := g.Describe(ctx, shard); {
+		case errors.Is(err, client.ErrForbidden):
+			return g.requireExistsAsManager(ctx)
+		case err != nil:
 			return fmt.Errorf("shard %d: %w", shard, err)
-		} else if info.Exists {
+		case info.Exists:
 			return nil
 		}
 	}
 	return g.notFoundError(ctx)
+}
+
+// requireExistsAsManager is requireExists for a token that may manage the group but not describe it. It sends an update
+// that changes nothing. Other errors are left to the command's own request, because older brokers reject every update.
+func (g selectedGroup) requireExistsAsManager(ctx context.Context) error {
+	if _, err := g.Update(ctx, client.GroupUpdate{}); errors.Is(err, client.ErrNotFound) {
+		return g.notFoundError(ctx)
+	}
+	return nil
 }
 
 func (g selectedGroup) notFoundError(ctx context.Context) error {
@@ -171,6 +184,9 @@ func (a *app) groupList() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("list consumer groups: %w", err)
 			}
+			if len(list.Groups) == 0 && output.value != "json" && output.value != "yaml" {
+				fmt.Fprintln(a.env.Stderr, "no consumer groups on the streams that the token may manage")
+			}
 			if list.MissingShards > 0 {
 				fmt.Fprintf(a.env.Stderr, "warning: the list omits %s\n", term.Plural(list.MissingShards, "unavailable shard"))
 			}
@@ -190,7 +206,8 @@ func (a *app) groupSeek() *cobra.Command {
 	return a.withGroup(&cobra.Command{
 		Use: "seek STREAM GROUP POSITION", Short: "Replay or skip records",
 		Long: `Move an existing group to earliest, latest or an offset. Earlier records are skipped. Later
-records are delivered again, even if they were acknowledged. Dead letters are kept.`,
+records are delivered again, even if they were acknowledged. Dead letters, and redriven ones
+that are not finished yet, are kept.`,
 		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: checkArgs(cobra.ExactArgs(3)),
 	}, func(ctx context.Context, g selectedGroup) error {
 		start, err := g.parsePosition(g.args[0])

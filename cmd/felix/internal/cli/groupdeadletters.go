@@ -89,6 +89,10 @@ func (a *app) groupDeadLetters() *cobra.Command {
 		}); err != nil {
 			return err
 		}
+		if listed == 0 && output.value != "json" && output.value != "yaml" {
+			_, err := fmt.Fprintln(a.env.Stderr, "no dead letters")
+			return err
+		}
 		return printAs(a.env.Stdout, output.value, letters, func() *term.Table { return t })
 	})
 }

@@ -33,7 +33,7 @@ lines are stored. If that line is not stored, neither is any later line for the 
 
 With --id, repeating the command does not store its records twice. The first record has the given message ID, and the
 following ones ID#2, ID#3 and so on, so the same input resumes after an interruption. A shard remembers an ID for 15
-minutes, up to 500,000 IDs. Payloads are not compared: use a new ID for different input.
+minutes, up to 500,000 IDs, and its newest 10,000 for 24 hours. Payloads are not compared: use a new ID for different input.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
@@ -57,7 +57,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.BoolVar(&o.exact, "exact", false, "split at LF only and keep all other bytes and all empty lines")
 	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
 	f.StringVar(&key, "key", "", "routing key for all records")
-	f.StringVar(&o.id, "id", "", "message ID; records that were recently published with it are not stored again")
+	f.StringVar(&o.id, "id", "", "message ID of up to 235 bytes; records that were recently published with it are not stored again")
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
