@@ -5,6 +5,8 @@ import "time"
 const (
 	// prefetchTime is the amount of work that a consumer claims ahead of its handlers.
 	prefetchTime = 500 * time.Millisecond
+	// briefTime is the amount of queued work that a consumer finishes before it polls, instead of polling meanwhile.
+	briefTime = 5 * time.Millisecond
 	// failureStreak is the number of new records that must fail in a row before a consumer slows down.
 	failureStreak = 10
 	// The pause after each further failure starts at the minimum and doubles up to the maximum.
@@ -32,6 +34,11 @@ func (p *pace) prefetch(limit int) int {
 		n = int(min(float64(n), p.calls*float64(p.concurrency)*float64(prefetchTime)/float64(p.busy)))
 	}
 	return n
+}
+
+// isBrief reports whether the handlers are expected to finish n records within briefTime.
+func (p *pace) isBrief(n int) bool {
+	return float64(n)*float64(p.busy) < p.calls*float64(p.concurrency)*float64(briefTime)
 }
 
 // handled records a handler call of the given duration.

@@ -136,7 +136,8 @@ func (q *jobQueue) grantTurns() {
 		return
 	}
 	free, prefetch := q.capacity()
-	if free <= prefetch/4 { // wait for more capacity, because small polls are inefficient
+	// Wait for more capacity if it is small or about to grow, because each poll costs the broker a commit.
+	if free <= prefetch/4 || len(q.jobs) > 0 && q.pace.isBrief(len(q.jobs)) {
 		return
 	}
 	share := max(1, (q.concurrency+prefetch)/max(1, q.backlogs))
@@ -224,6 +225,9 @@ func (q *jobQueue) take(handlers context.Context, w *slot) *job {
 	q.jobs[0], q.jobs = nil, q.jobs[1:]
 	w.job, q.isolated = j, j.suspect
 	q.occupied++
+	if len(q.jobs) == 0 {
+		q.grantTurns()
+	}
 	j.Lost, j.shard.lost = j.shard.lost, 0
 	if w.ctx == nil || w.ctx.Err() != nil {
 		w.ctx, w.cancel = context.WithCancelCause(handlers)
