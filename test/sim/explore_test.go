@@ -26,7 +26,7 @@ const fixedSeeds = 12
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
 var failedSeeds = seedsWithoutSteering
 
-// seedsWithoutSteering are failed seeds whose schedules rebalances, pins or memory pressure would change.
+// seedsWithoutSteering are failed seeds whose schedules rebalances, pins, memory pressure or feeds would change.
 var seedsWithoutSteering = append([]uint64{
 	304935007, // a broker spins on a peer connection that timed out during a call
 	238138587, // a candidate that has recorded a leader rejects every pre-vote; depends on goroutine order
@@ -111,6 +111,7 @@ func explore(t *testing.T, seed uint64) {
 	if r.memoryLimit > 0 {
 		r.load.startMemoryPressure(seed)
 	}
+	feeds := startFeeds(r, seed, keepVolumes)
 	for range 10 + r.rand.IntN(15) {
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
 		for range pick(r, 0, 1, 1, 1, r.maxFaults) {
@@ -122,6 +123,7 @@ func explore(t *testing.T, seed uint64) {
 			pick(r, operations...).do(r)
 		}
 		steering.step()
+		feeds.step()
 		r.pause(pick(r, 5*time.Millisecond, 400*time.Millisecond, 2*time.Second, 2*time.Second, 8*time.Second))
 		switch {
 		case r.oneIn(8):
@@ -175,6 +177,14 @@ func pick[T any](r *run, choices ...T) T { return choices[r.rand.IntN(len(choice
 func (r *run) oneIn(n int) bool { return r.rand.IntN(n) == 0 }
 
 func (r *run) fork() *rand.Rand { return rand.New(rand.NewPCG(r.rand.Uint64(), 0)) }
+
+// drawFrom runs f with another random source in place of the run's.
+func (r *run) drawFrom(source *rand.Rand, f func()) {
+	shared := r.rand
+	r.rand = source
+	defer func() { r.rand = shared }()
+	f()
+}
 
 // logf adds a line to the schedule.
 func (r *run) logf(format string, args ...any) {

@@ -38,12 +38,7 @@ func newSteering(r *run, seed uint64) *steering {
 }
 
 // own runs f with the steering's random source in place of the run's.
-func (k *steering) own(f func()) {
-	shared := k.r.rand
-	k.r.rand = k.rand
-	defer func() { k.r.rand = shared }()
-	f()
-}
+func (k *steering) own(f func()) { k.r.drawFrom(k.rand, f) }
 
 // start adds Durable shards to move, and traffic that is worth balancing.
 func (k *steering) start(durable bool) {

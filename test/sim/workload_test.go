@@ -35,6 +35,7 @@ type workload struct {
 	began   time.Time
 	streams []*stream
 	client  *client.Client // of the test's goroutine
+	edge    *client.Client // of a relay if the run has one, and otherwise the same as client
 
 	writers, readers tasks
 	checks           []func() // run after the writers have stopped
@@ -73,15 +74,15 @@ func startWorkload(r *run, durable bool) *workload {
 	r.t.Cleanup(w.readers.stop)
 	r.t.Cleanup(w.writers.stop)
 	w.client = w.dial(r.brokers...)
-	edge := w.client
+	w.edge = w.client
 	if r.oneIn(3) {
-		edge = w.dial(r.c.AddRelay("relay", r.brokers).Start())
+		w.edge = w.dial(r.c.AddRelay("relay", r.brokers).Start())
 	}
 	for i := range r.groups {
-		w.addStream(fmt.Sprint("quorum-", i), "Quorum", edge)
+		w.addStream(fmt.Sprint("quorum-", i), "Quorum", w.edge)
 	}
 	if durable && r.oneIn(2) {
-		w.addStream("durable", "Durable", edge)
+		w.addStream("durable", "Durable", w.edge)
 	}
 	for _, start := range []func(){w.startGroup, w.startCache, w.startCommits, w.startRecreated} {
 		if r.oneIn(2) {
