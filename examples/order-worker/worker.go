@@ -63,7 +63,7 @@ func (w *worker) handle(ctx context.Context, d client.Delivery) error {
 		return err
 	}
 	receipt, err := w.client.Publish(ctx, invoices, client.Message{
-		ID:      fmt.Sprintf("%s/%s/%d/%d", group, d.Incarnation, d.Shard, d.Offset),
+		ID:      group + "/" + o.ID, // unlike the order's position, its ID is the same after a restore
 		Key:     []byte(o.Customer),
 		Payload: payload,
 	})

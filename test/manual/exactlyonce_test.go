@@ -3,7 +3,6 @@ package manual
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -42,11 +41,13 @@ func TestRepeatedStepPublishesOnce(t *testing.T) {
 	})
 }
 
+func orderID(order []byte) string { return string(order) }
+
 func invoice(ctx context.Context, c *client.Client, invoiceFor func([]byte) []byte) error {
 	err := c.Consume(ctx, orders, "invoicing", client.ConsumeConfig{},
 		func(ctx context.Context, d client.Delivery) error {
 			_, err := c.Publish(ctx, invoices, client.Message{
-				ID:      fmt.Sprintf("invoicing/%s/%d/%d", d.Incarnation, d.Shard, d.Offset),
+				ID:      "invoicing/" + orderID(d.Payload),
 				Payload: invoiceFor(d.Payload),
 			})
 			return err // after any error, the order is redelivered

@@ -57,7 +57,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.BoolVar(&o.exact, "exact", false, "split at LF only and keep all other bytes and all empty lines")
 	f.Float64Var(&o.rate, "rate", 0, "maximum records per second (default no limit)")
 	f.StringVar(&key, "key", "", "routing key for all records")
-	f.StringVar(&o.id, "id", "", "message ID of up to 235 bytes; records that were recently published with it are not stored again")
+	f.StringVar(&o.id, "id", "", "message ID of up to 235 bytes; records that were recently published with it are not stored again; implies --idempotent")
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
@@ -77,6 +77,9 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		}
 		if cmd.Flags().Changed("id") && (o.id == "" || len(o.id) > maxIDPrefix) {
 			return usagef("--id must have 1 to %d bytes", maxIDPrefix)
+		}
+		if o.id != "" && !o.publisher.Unacked { // the IDs make retries safe
+			o.publisher.Idempotent = true
 		}
 		o.stdin = a.env.Stdin
 		if err := o.validate(); err != nil {
