@@ -1,6 +1,7 @@
 """Scenarios that together use every operation of the client. A case can inject a fault where a scenario yields."""
 
 import itertools
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -115,6 +116,7 @@ class Scenarios:
     def groups(self) -> Iterator[None]:
         client, stream = self.client, self.create("stream")
         group = (*stream, 0, "workers")
+        self.broker.cli("group", "create", stream[2], "workers", "--max-attempts", str(DELIVERY_LIMIT), "--backoff", "1ms", "--max-backoff", "1ms")
         claimed, acked, discarded, redriven = offsets = [client.publish(*stream, payload) for payload in numbered(4)]
         records = client.group_poll(*group, consumer="worker")
         self.equal([(r.offset, r.payload) for r in records], list(zip(offsets, numbered(4))))
@@ -124,6 +126,7 @@ class Scenarios:
             self.equal([(r.offset, r.attempts) for r in failing], [(discarded, attempt), (redriven, attempt)])
             for record in failing:
                 client.group_nack(*group, record)
+            time.sleep(0.01)  # longer than the backoff
             failing = client.group_poll(*group, wait=0)
         self.equal(failing, [])
         yield

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -43,10 +44,13 @@ func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
 	return row
 }
 
-func groupShardNote(i client.GroupInfo) string {
+// groupShardNote explains a shard's row. first is the settings of the first shard that was described.
+func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 	switch {
 	case !i.Exists:
 		return "not polled yet"
+	case i.Settings.Policy != (client.GroupPolicy{}) && i.Settings != first:
+		return "has other settings (" + formatGroupSettings(i.Settings) + "); repeat 'felix group update'"
 	case i.Held:
 		return "held until earlier records are finished"
 	case i.Waiting > 0:
@@ -74,10 +78,10 @@ records that retention or a trim removed before the group finished them.`,
 			info, err := g.Describe(ctx, shard)
 			row, lost := newGroupShard(shard, info), any("-")
 			if row.Policy != nil {
-				settings, lost = info.Settings, info.Lost
+				settings, lost = cmp.Or(settings, info.Settings), info.Lost
 			}
 			rows = append(rows, row)
-			t.Row(shard, row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters, lost, groupShardNote(info))
+			t.Row(shard, row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters, lost, groupShardNote(info, settings))
 			return err
 		}); err != nil {
 			return err

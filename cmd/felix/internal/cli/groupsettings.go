@@ -158,6 +158,9 @@ func (a *app) groupUpdate() *cobra.Command {
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == wire.ReasonGroupNotFound {
 			return g.notFoundError(ctx)
 		}
+		if errors.Is(err, client.ErrRetryable) || errors.Is(err, client.ErrOutcomeUnknown) {
+			return fmt.Errorf("some shards may already have the new settings, so repeat the update until it succeeds: %w", err)
+		}
 		if err == nil {
 			_, err = fmt.Fprintf(a.env.Stdout, "updated group %q: %s\n", g.name, formatGroupSettings(settings))
 		}
