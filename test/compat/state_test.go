@@ -225,6 +225,7 @@ func (f *groupFixture) verify(s session) {
 	s.equal(f.stream.Name+": group workers", info, client.GroupInfo{
 		Exists: true, Committed: f.claimed.Offset, InFlight: 1, Owed: 1, DeadLetters: uint64(len(f.deadLetters)),
 		Tail: info.Tail, Lag: info.Lag, // both count control records
+		Settings: client.GroupSettings{Policy: info.Settings.Policy}, // only a finalized broker reports the default policy
 	})
 	var listed []record
 	testkit.Must(s, json.Unmarshal([]byte(s.felix("group", "dead-letters", f.stream.Name, "workers", "-o", "json")), &listed))

@@ -55,6 +55,8 @@ func TestBrokersShareConsumerGroups(t *testing.T) {
 	testkit.Must(t, group(1).Redrive(ctx, 0, 7))
 	exec(t, c, "DELETE FROM felix.state_entries WHERE value IS NULL") // the tombstone expires before broker 0 reads it
 	want := client.GroupInfo{Exists: true, Committed: 100, Tail: 100, Lag: 1, Owed: 1}
+	want.Settings.Policy = client.GroupPolicy{MaxAttempts: 15, Backoff: time.Second, MaxBackoff: time.Minute, Visibility: 30 * time.Second}
+	want.DeadLetterBytes = 13 // the copy of the redriven record stays until the record is finished
 	if info, err := group(0).Describe(ctx, 0); err != nil || info != want {
 		t.Errorf("describe: %+v, %v", info, err)
 	}
