@@ -50,7 +50,8 @@ type shardProgress struct {
 
 // SubscribeAll subscribes to every shard of a stream. Use it with SubscribeConfig.Keys to receive all records of a key,
 // which can be in several shards. With a key filter, the stored records of each shard precede those of higher shards,
-// which keeps a key's history in order after shards were added. New records are ordered only within a shard.
+// which keeps a key's history in order after shards were added to a stream with jump_hash routing. New records are
+// ordered only within a shard.
 func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
 	if cfg.Start.kind == startAt {
 		return nil, errors.New("felix: SubscribeAll cannot start at one offset, because each shard has its own; set Positions")

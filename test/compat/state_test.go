@@ -225,7 +225,8 @@ func (f *groupFixture) verify(s session) {
 	s.equal(f.stream.Name+": group workers", info, client.GroupInfo{
 		Exists: true, Committed: f.claimed.Offset, InFlight: 1, Owed: 1, DeadLetters: uint64(len(f.deadLetters)),
 		Tail: info.Tail, Lag: info.Lag, // both count control records
-		Settings: client.GroupSettings{Policy: info.Settings.Policy}, // only a finalized broker reports the default policy
+		// Only a finalized broker reports the default policy and stores copies of dead letters.
+		Settings: client.GroupSettings{Policy: info.Settings.Policy}, DeadLetterBytes: info.DeadLetterBytes,
 	})
 	var listed []record
 	testkit.Must(s, json.Unmarshal([]byte(s.felix("group", "dead-letters", f.stream.Name, "workers", "-o", "json")), &listed))

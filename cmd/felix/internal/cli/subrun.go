@@ -124,7 +124,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	r.mu.Unlock()
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, s := range subs {
-		if !r.opts.keys.IsZero() { // a key moves only to a higher shard, so lower shards have its older records
+		if !r.opts.keys.IsZero() { // jump_hash moves a key only to a higher shard, so lower shards have its older records
 			if err := r.readHistory(groupCtx, s); err != nil {
 				group.Go(func() error { return err })
 				break
