@@ -30,7 +30,7 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		{`{streams: {orders: {}}}`, "spec"},
 		{`{streams: {orders: {spec: {durability: Quorum}}}}`, "brokerRef"},
 		{`{access: [{serviceAccount: shop}]}`, "verbs"},
-		{`{access: [{serviceAccount: shop, verbs: [read]}]}`, "verbs"},
+		{`{access: [{serviceAccount: shop, verbs: [write]}]}`, "verbs"},
 		{`{test: {broker: Main}}`, "broker"},
 	} {
 		t.Run(c.values, func(t *testing.T) {
