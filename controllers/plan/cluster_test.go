@@ -282,6 +282,9 @@ func (c *simCluster) brokerStatus(b *simBroker) admin.ClusterBroker {
 		Node: b.node, Instance: b.instance, Peer: fmt.Sprintf("%s-%d.felix-brokers.shop.svc:5002", simName, b.ordinal),
 		Joined: b.joined, Up: b.up, Draining: b.draining, InSync: b.up && c.caughtUp(b.node), CanStop: true,
 	}
+	if b.up {
+		out.Facts = &admin.BrokerFacts{Ready: true}
+	}
 	for _, g := range c.groups {
 		m := c.member(g, b.node)
 		if m == nil {

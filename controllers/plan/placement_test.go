@@ -3,6 +3,7 @@ package plan
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
@@ -88,20 +89,27 @@ func TestBlockedDrainMessageHasNoLiveFigures(t *testing.T) {
 
 func TestScaleDownKeepsOldCopiesOfShards(t *testing.T) {
 	for name, c := range map[string]struct {
-		facts   admin.BrokerFacts
+		up      bool
+		facts   *admin.BrokerFacts
 		actions []string
 		wait    string
 	}{
-		"confirmed":   {admin.BrokerFacts{}, []string{"mark PVC…", "set replicas from 4 to 3…"}, "ScalingDown"},
-		"unconfirmed": {admin.BrokerFacts{UnconfirmedCopies: 1}, nil, "Draining"},
-		"rejected":    {admin.BrokerFacts{RetainedCopies: 1}, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
+		"confirmed":   {true, &admin.BrokerFacts{Ready: true}, []string{"mark PVC…", "set replicas from 4 to 3…"}, "ScalingDown"},
+		"unconfirmed": {true, &admin.BrokerFacts{Ready: true, UnconfirmedCopies: 1}, nil, "Draining"},
+		"rejected":    {true, &admin.BrokerFacts{Ready: true, RetainedCopies: 1}, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
+		"starting":    {true, &admin.BrokerFacts{}, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
+		"down":        {false, nil, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
+		"stale":       {false, &admin.BrokerFacts{Ready: true}, []string{"set replicas from 4 to 3…"}, "ScalingDown"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := settled(t, 4)
 			s.want.Replicas, s.want.DeleteScaled = 3, true
 			check(t, Next(observed(s, func(o *Observed) {
 				b := brokerOf(o, "felix-3")
-				b.Draining, b.Replicas, b.Leads, b.Shards, b.Voter, b.Facts = true, 0, 0, 0, false, &c.facts
+				b.Draining, b.Replicas, b.Leads, b.Shards, b.Voter, b.Up, b.Facts = true, 0, 0, 0, false, c.up, c.facts
+				if !c.up {
+					unready(o, 3, time.Hour, "CrashLoopBackOff")
+				}
 				o.Cluster.Groups = o.Cluster.Groups[:1]
 			}), s.want), c.actions, c.wait)
 		})

@@ -58,14 +58,27 @@ func (v *view) removeLastPod(last int32, progress Wait, cause string) decision {
 	// data, so a bound PVC is left for the user to inspect.
 	c := v.claim(last)
 	empty := c != nil && (v.brokers[last] != nil || c.Capacity.IsZero())
-	if b := v.brokers[last]; v.want.DeleteScaled && b != nil && b.Facts != nil && b.Facts.UnconfirmedCopies+b.Facts.RetainedCopies > 0 {
-		empty, cause = false, cause+"; its PVC is retained, because an old copy of a shard on it may be the only intact one"
+	if b := v.brokers[last]; v.want.DeleteScaled && b != nil {
+		if reason := reasonToRetainClaim(b); reason != "" {
+			empty, cause = false, cause+"; its PVC is retained, because "+reason
+		}
 	}
 	if empty && v.want.DeleteScaled && !c.Drained && !c.Terminating {
 		r.addActions(MarkClaim{Claim: c.Name, UID: c.UID, Drained: true})
 	}
 	r.addActions(SetReplicas{From: last + 1, To: last, Why: cause})
 	return r
+}
+
+// reasonToRetainClaim returns why the PVC of the drained broker b may still be needed, or "" if it can be deleted.
+func reasonToRetainClaim(b *admin.ClusterBroker) string {
+	switch {
+	case !b.Up || b.Facts == nil || !b.Facts.Ready: // a starting broker has not counted its old copies yet
+		return "the broker is not ready and cannot report whether it has old copies of shards"
+	case b.Facts.UnconfirmedCopies+b.Facts.RetainedCopies > 0:
+		return "an old copy of a shard on it may be the only intact one"
+	}
+	return ""
 }
 
 // revertScaleUp removes a surplus last pod that cannot run and is not a cluster member. It runs before roll, which
