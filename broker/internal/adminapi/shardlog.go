@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/groups"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/seglog"
@@ -47,6 +48,8 @@ type logRequest struct {
 	Offset      uint64     `json:"offset,omitempty"`
 	Cursor      string     `json:"cursor,omitempty"`
 	Records     []byte     `json:"records,omitempty"`
+	// GroupPolicies reports that the sender has finalized the format of consumer groups with policies.
+	GroupPolicies bool `json:"group_policies,omitempty"`
 }
 
 type logResponse struct {
@@ -77,6 +80,7 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 			return resp, adminError(err)
 		}
 	}
+	req.GroupPolicies = req.Op == opFinish && a.Capabilities.Enabled(capability.GroupPolicies)
 	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
 		resp = req.run(ctx, a.Registry)
 	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
@@ -121,7 +125,10 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		resp, err = importState(ctx, e, st.Shard, req.Records)
 	default:
 		var in stream.Import
-		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil {
+		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {
+			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), req.GroupPolicies)
+		}
+		if err == nil {
 			resp.Next, err = st.Shard.Archive.Import(ctx, in)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/groups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -52,6 +53,7 @@ func (a Backups) requireStateFormats(entries []byte) error {
 		uses       func(shardstate.Change) bool
 	}{
 		{capability.MessageIDs, shardstate.Change.IsMessageID},
+		{capability.GroupPolicies, groups.UsesPolicies},
 		{capability.CounterRemoval, cache.ExpiresCounter},
 	} {
 		if disabled := a.Capabilities.Require(format.capability); disabled != nil {

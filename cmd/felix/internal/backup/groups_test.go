@@ -166,3 +166,31 @@ func (d *deployment) consume(stream, group string, n int) (offsets []uint64) {
 	}
 	return offsets
 }
+
+func TestUntilDropsGroupStateOfLaterRecords(t *testing.T) {
+	t.Parallel()
+	ctx, d, r := t.Context(), withOrders(t, 4, 0), openRepository(t, t.TempDir())
+	testkit.Must(t, d.group("orders", "g").DeadLetter(ctx, d.poll("orders", "g", 1)[0]))
+	d.consume("orders", "g", 3)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	d.publish("orders", 4, 0)
+	testkit.Must(t, d.group("orders", "g").DeadLetter(ctx, d.poll("orders", "g", 1)[0]))
+	d.consume("orders", "g", 1)
+	testkit.Must(t, d.group("orders", "g").Nack(ctx, d.poll("orders", "g", 2)[0], 0))
+	r.create(d)
+	r.restore(d, o)
+	g := d.group("copy", "g")
+	if info, err := g.Describe(ctx, 0); err != nil || info.Committed != 4 || info.Lag != 0 || info.DeadLetters != 1 {
+		t.Errorf("after the restore: %+v, %v", info, err)
+	}
+	_, err := g.RedriveAll(ctx, 0)
+	testkit.Must(t, err)
+	want := []uint64{0, d.publish("copy", 1, 0)}
+	if got := d.consume("copy", "g", 9); !slices.Equal(got, want) {
+		t.Errorf("got offsets %v, want %v", got, want)
+	}
+	if info, err := g.Describe(ctx, 0); err != nil || info.Lost != 0 || info.Lag != 0 || info.DeadLetterBytes != 0 {
+		t.Errorf("in the end: %+v, %v", info, err)
+	}
+}
