@@ -90,6 +90,7 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
 	r.route = c.requestRoutes.get(&r.target)
 	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
+	var unavailable error // the last response that the shard is unavailable
 	for delay := minRequestRetryDelay; ; delay = min(2*delay, maxRequestRetryDelay) {
 		response, err := r.attempt(ctx)
 		if err == nil {
@@ -107,7 +108,13 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
+		if codeOf(err) == wire.CodeShardUnavailable {
+			unavailable = err
+		}
 		if pause >= left {
+			if unavailable != nil && errors.Is(err, errNoResponse) { // the deadline cut the last attempt short
+				err = unavailable
+			}
 			return nil, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"strings"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -48,11 +49,27 @@ func (c *Call) lookupStream() (*stream.Stream, error) {
 		return nil, Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
 	}
 	if c.handler.needsLog && st.Durability == stream.Memory {
-		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", c.request.MessageType(), st.Name)
+		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", operationName(c.request), st.Name)
 		e.Reason = wire.ReasonNotDurable
 		return nil, e
 	}
 	return st, nil
+}
+
+// operationName returns the term that users know for a request that requires a log.
+func operationName(m wire.Message) string {
+	switch m.(type) {
+	case *wire.TrimBefore:
+		return "trimming"
+	case *wire.StateGet:
+		return "reading a committed value"
+	case *wire.PublishIf:
+		return "a conditional publish"
+	}
+	if strings.HasPrefix(m.MessageType(), "group_") {
+		return "a consumer group"
+	}
+	return "a commit"
 }
 
 func (c *Call) resolveShard() error {

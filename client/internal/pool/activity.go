@@ -158,10 +158,25 @@ func (r *eventReader) Read(p []byte) (int, error) {
 	return n, r.conn.explain(err)
 }
 
-// explain returns the error of the transports' own idle timeout if err results from the monitor's timeout.
+// explain returns the error of the transports' own idle timeout if err results from the monitor's timeout. If the
+// monitor found the connection broken in another way, the error's text has that cause instead of the local close.
 func (cn *Conn) explain(err error) error {
 	if err != nil && cn.timedOut.Load() && errors.As(err, new(*quic.ApplicationError)) {
 		return &quic.IdleTimeoutError{}
 	}
+	if closed, ok := errors.AsType[*quic.ApplicationError](err); ok && !closed.Remote {
+		switch closed.ErrorMessage {
+		case reasonUnresponsive, reasonPortClosed, reasonPathLost:
+			return &brokenError{cause: closed.ErrorMessage, err: err}
+		}
+	}
 	return err
 }
+
+type brokenError struct {
+	cause string
+	err   error
+}
+
+func (e *brokenError) Error() string { return "connection lost: " + e.cause }
+func (e *brokenError) Unwrap() error { return e.err }

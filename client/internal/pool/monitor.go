@@ -188,11 +188,16 @@ func (m *monitor[C]) checkPath(now time.Time, stats quic.ConnectionStats) {
 	}
 	m.lastPathCheck = now
 	if m.path.Dead(now, stats) {
-		m.conn.Close("network path to the broker lost")
+		m.conn.Close(reasonPathLost)
 	}
 }
 
-const reasonUnresponsive, reasonPortClosed = "broker is unresponsive", "broker's port is closed"
+// The reasons with which the monitor closes a connection that it has found broken.
+const (
+	reasonUnresponsive = "broker is unresponsive"
+	reasonPortClosed   = "broker's port is closed"
+	reasonPathLost     = "network path to the broker lost"
+)
 
 // awaitResponse acts on a broker that has not responded yet.
 func (m *monitor[C]) awaitResponse(now time.Time, u *usage, stats quic.ConnectionStats, silent, othersKnown bool) {

@@ -25,8 +25,12 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 		return usagef("--group requires a name")
 	}
 	for _, flag := range []string{"from", "since", "last", "key", "key-prefix", "key-base64", "key-prefix-base64", "shard", "to-end", "no-resume", "skip-lost"} {
-		if f.Changed(flag) {
-			return usagef("--%s cannot be used with --group, which reads all shards from the group's position; see 'felix group seek'", flag)
+		switch {
+		case !f.Changed(flag):
+		case flag == "from", flag == "since", flag == "last":
+			return usagef("--%s cannot be used with --group, which reads from the group's position; see 'felix group seek'", flag)
+		default:
+			return usagef("--%s cannot be used with --group, which shares all records of all shards between its consumers", flag)
 		}
 	}
 	return nil
