@@ -36,7 +36,7 @@ func (q *jobQueue) maintain(now time.Time) time.Duration {
 		case j.done:
 		case age >= j.terms.visibility: // the broker was unreachable, or the process was suspended
 			q.claimLost(j)
-		case age >= j.terms.visibility/3 && !j.renewing:
+		case age >= min(j.terms.visibility/3, maxExtensionInterval) && !j.renewing:
 			j.renewing, j.shard.renewals = true, append(j.shard.renewals, j)
 			signal(j.shard.wakeSettle)
 		}

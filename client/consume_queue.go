@@ -16,6 +16,8 @@ const (
 	maxQueueTime = 2 * time.Second
 	// maxReservation is how long a poll may reserve capacity, so that an unreachable shard does not block the others.
 	maxReservation = 500 * time.Millisecond
+	// maxExtensionInterval limits the time until a handler learns that a seek or a deletion has ended its claim.
+	maxExtensionInterval = 2 * time.Second
 	// maintenanceInterval is the longest time between two checks of these limits and of the claims' deadlines.
 	maintenanceInterval = 500 * time.Millisecond
 )
@@ -78,9 +80,13 @@ type pollTurn struct {
 type outcomeBatch struct {
 	ranges      []wire.GroupRange
 	deadLetters []*job // given up at a broker without policies, which needs a request for each
+	// releases become ranges in takeOutcomes, because an extension in flight still changes a claim's deadline.
+	releases []*job
 	// waiters receive the number of stale claims for each offset once the broker has applied the batch.
 	waiters []chan map[uint64]int
 }
+
+func (b *outcomeBatch) len() int { return len(b.ranges) + len(b.deadLetters) + len(b.releases) }
 
 func newJobQueue(cfg ConsumeConfig) *jobQueue {
 	q := &jobQueue{
@@ -143,7 +149,7 @@ func (q *jobQueue) grantTurns() {
 	share := max(1, (q.concurrency+prefetch)/max(1, q.backlogs))
 	q.turns = slices.DeleteFunc(q.turns, func(s *shardQueue) bool {
 		turn := pollTurn{records: min(free, share, q.concurrency+q.maxPrefetch-s.unfinished), wait: consumeWait}
-		if turn.records <= 0 || s.unfinishedBytes >= maxPrefetchBytes || len(s.outcomes.ranges)+len(s.outcomes.deadLetters) >= wire.MaxGroupBatch {
+		if turn.records <= 0 || s.unfinishedBytes >= maxPrefetchBytes || s.outcomes.len() >= wire.MaxGroupBatch {
 			return false
 		}
 		if s.backlog {
@@ -267,12 +273,12 @@ func (q *jobQueue) settle(j *job, outcome wire.GroupRange) {
 	j.done = true
 	s.unfinished--
 	s.unfinishedBytes -= j.size
-	if outcome.Action == wire.GroupActionRelease && !j.renewing { // an extension in flight changes the deadline
-		outcome.Deadline = j.deadline
-	}
-	if outcome.Action == wire.GroupActionGiveUp && !j.terms.hasPolicy {
+	switch {
+	case outcome.Action == wire.GroupActionRelease:
+		s.outcomes.releases = append(s.outcomes.releases, j)
+	case outcome.Action == wire.GroupActionGiveUp && !j.terms.hasPolicy:
 		s.outcomes.deadLetters = append(s.outcomes.deadLetters, j)
-	} else {
+	default:
 		s.outcomes.ranges = appendRange(s.outcomes.ranges, outcome)
 	}
 	signal(s.wakeSettle)
@@ -288,11 +294,17 @@ func (q *jobQueue) confirm(s *shardQueue, ranges ...wire.GroupRange) <-chan map[
 	return confirmed
 }
 
+// takeOutcomes returns a shard's unsent outcomes. No extension of the shard's claims may be in flight.
 func (q *jobQueue) takeOutcomes(s *shardQueue) outcomeBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	batch := s.outcomes
 	s.outcomes = outcomeBatch{}
+	for _, j := range batch.releases {
+		release := j.outcome(wire.GroupActionRelease)
+		release.Deadline = j.deadline
+		batch.ranges = appendRange(batch.ranges, release)
+	}
 	q.grantTurns()
 	return batch
 }

@@ -36,3 +36,16 @@ func TestFastHandlersFinishTheQueueBeforeTheNextPoll(t *testing.T) {
 		}
 	}
 }
+
+func TestReleaseDuringAnExtensionNamesTheNewDeadline(t *testing.T) {
+	q := newJobQueue(ConsumeConfig{Concurrency: 1})
+	s := q.addShard()
+	q.admit(s, []job{{shard: s, terms: &claimTerms{visibility: time.Minute}, deadline: 1}}, 1, 0)
+	s.renewals, q.jobs[0].renewing = q.jobs, true
+	extending := q.takeRenewals(s)
+	q.stop()
+	q.renewed(extending, nil, 2)
+	if got := q.takeOutcomes(s).ranges; len(got) != 1 || got[0].Deadline != 2 {
+		t.Errorf("got %+v, want a release with deadline 2", got)
+	}
+}

@@ -1,13 +1,18 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"felix.dev/felix/broker/wire"
 )
+
+// legacyMaxAttempts is the default limit on deliveries at a broker that does not apply group policies.
+const legacyMaxAttempts = 5
 
 // Group gives direct access to a consumer group, which has separate state on each shard. Most applications use
 // Client.Consume instead. A method returns after its effect is durable. All methods are safe for concurrent use.
@@ -46,8 +51,11 @@ type Delivery struct {
 	Shard   uint32
 	Offset  uint64
 	Payload []byte
-	// Attempts counts the deliveries of the record, including this one, so it starts at 1.
+	// Attempts counts the deliveries of the record, including this one, so it starts at 1. It can exceed the group's
+	// MaxAttempts, because a delivery is no failed attempt if another record crashed the consumer.
 	Attempts uint32
+	// LastAttempt reports that the record becomes a dead letter if this attempt fails.
+	LastAttempt bool
 	// Skipped counts the offsets before this one that were not delivered: control records, gaps left by a restore, and
 	// records that retention removed. Use Lost to detect a loss.
 	Skipped uint64
@@ -163,6 +171,11 @@ func (g *Group) poll(ctx context.Context, request *wire.GroupPoll) ([]Delivery, 
 			Shard: request.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore,
 			Incarnation: response.Incarnation,
 		}
+		if response.Policy == nil {
+			d.LastAttempt = r.Attempts >= cmp.Or(request.MaxAttempts, legacyMaxAttempts)
+		} else {
+			_, d.LastAttempt = slices.BinarySearch(response.LastAttempts, r.Offset)
+		}
 		if request.Metadata {
 			d.Metadata = groupRecordMetadata(&r)
 		}
@@ -206,7 +219,8 @@ func (g *Group) Create(ctx context.Context, shard uint32, start Start) (offset u
 	return g.seek(ctx, shard, start, true)
 }
 
-// Seek moves the group's cursor to the given position and returns its offset. It drops claims but keeps dead letters.
+// Seek moves the group's cursor to the given position and returns its offset. It ends claims but keeps dead letters.
+// An ordered group delivers no record of a claimed key until that claim is settled or expires.
 func (g *Group) Seek(ctx context.Context, shard uint32, start Start) (uint64, error) {
 	offset, _, err := g.seek(ctx, shard, start, false)
 	return offset, err

@@ -47,6 +47,8 @@ type DeadLetter struct {
 	// Payload and Metadata are nil if the record was not requested or is unavailable.
 	Payload  []byte
 	Metadata *Metadata
+	// OversizeBytes is the payload size of a requested record that is in the stream, but too large to store or return.
+	OversizeBytes uint64
 }
 
 // DeadLetterOptions configures Group.ReadDeadLetters.
@@ -88,7 +90,7 @@ func (g *Group) ReadDeadLetters(ctx context.Context, shard uint32, o DeadLetterO
 const deadLetterPage = 500
 
 func deadLetterOf(shard uint32, e wire.GroupDeadLetterEntry) DeadLetter {
-	l := DeadLetter{Shard: shard, Offset: e.Offset, Reason: e.Reason, Attempts: e.Attempts, Stored: e.Stored}
+	l := DeadLetter{Shard: shard, Offset: e.Offset, Reason: e.Reason, Attempts: e.Attempts, Stored: e.Stored, OversizeBytes: e.OversizeBytes}
 	if e.TimeMicros != 0 {
 		l.Time = time.UnixMicro(e.TimeMicros)
 	}

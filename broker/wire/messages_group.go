@@ -285,6 +285,8 @@ type GroupRecords struct {
 	Ordered bool         `json:"ordered,omitempty"`
 	// Suspects lists the offsets of the records that may have crashed a consumer, in ascending order.
 	Suspects []uint64 `json:"suspects,omitempty"`
+	// LastAttempts lists the offsets of the records that become dead letters if this attempt fails, in ascending order.
+	LastAttempts []uint64 `json:"last_attempts,omitempty"`
 	// Lost counts the records that were removed before the group finished them, and that no earlier poll reported.
 	Lost uint64 `json:"lost,omitempty"`
 	// Deadline is the end of the records' claims in an ordered group, in Unix milliseconds. See GroupRange.Deadline.

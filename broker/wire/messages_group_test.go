@@ -26,6 +26,8 @@ var _ = examples(
 	&GroupConfigured{Created: true, Policy: GroupPolicy{MaxAttempts: 1, BackoffMS: 2, MaxBackoffMS: 3, VisibilityMS: 4}},
 	&GroupDeadLetterRead{GroupRef: exampleGroup, From: 1, MaxRecords: 2},
 	&GroupDeadLetterPage{DeadLetters: []GroupDeadLetterEntry{{Offset: 1, Reason: "r", Record: &GroupRecord{Payload: []byte{1}}}}, Next: new(uint64(2))},
+	&GroupRetryRead{GroupRef: exampleGroup, From: 1},
+	&GroupRetryPage{Retries: []GroupRetry{{Offset: 1, Key: []byte{1}, Failures: 2, MaxAttempts: 3, Reason: "r"}}, Next: new(uint64(2))},
 	&GroupResolve{GroupRef: exampleGroup, Action: GroupResolveRedrive, All: true},
 	&GroupResolved{Count: 1},
 	&GroupSync{GroupRef: exampleGroup},

@@ -18,6 +18,8 @@ var _ = register(
 	func() Message { return new(GroupConfigured) },
 	func() Message { return new(GroupDeadLetterRead) },
 	func() Message { return new(GroupDeadLetterPage) },
+	func() Message { return new(GroupRetryRead) },
+	func() Message { return new(GroupRetryPage) },
 	func() Message { return new(GroupResolve) },
 	func() Message { return new(GroupResolved) },
 	func() Message { return new(GroupSync) },
@@ -103,6 +105,8 @@ type GroupDeadLetterEntry struct {
 	Stored bool `json:"stored,omitempty"`
 	// Record has the payload and all metadata. It is nil if the record is not stored and is too large or was removed.
 	Record *GroupRecord `json:"record,omitempty"`
+	// OversizeBytes is the payload size of a record that is in the log, but too large to be stored or returned.
+	OversizeBytes uint64 `json:"oversize_bytes,omitempty"`
 }
 
 // GroupDeadLetterPage lists dead letters in offset order. Next is the From of the next page, or nil on the last page.
@@ -114,6 +118,46 @@ type GroupDeadLetterPage struct {
 
 // MessageType returns "group_dead_letter_page".
 func (*GroupDeadLetterPage) MessageType() string { return "group_dead_letter_page" }
+
+// GroupRetryRead requests the unfinished records at or above the offset From that have failed or whose claims have
+// expired. The response is GroupRetryPage.
+type GroupRetryRead struct {
+	GroupRef
+	From      uint64 `json:"from,omitempty"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "group_retry_read".
+func (*GroupRetryRead) MessageType() string { return "group_retry_read" }
+
+// Target implements ShardRequest.
+func (m *GroupRetryRead) Target() Target { return m.groupTarget(true) }
+
+// GroupRetry describes a record that a group is retrying.
+type GroupRetry struct {
+	Offset uint64 `json:"offset"`
+	Key    []byte `json:"key,omitempty"`
+	// Failures counts the failed attempts. At MaxAttempts, the record becomes a dead letter.
+	Failures    uint32 `json:"failures"`
+	MaxAttempts uint32 `json:"max_attempts"`
+	// Reason is the start of the last error that a consumer reported.
+	Reason  string `json:"reason,omitempty"`
+	Claimed bool   `json:"claimed,omitempty"`
+	// RetryMicros is the Unix time at which the record's delay ends. It is 0 if the record is claimed or due.
+	RetryMicros int64 `json:"retry_micros,omitempty"`
+	// Waiting counts the records that an ordered group has read and that wait behind this record.
+	Waiting uint32 `json:"waiting,omitempty"`
+}
+
+// GroupRetryPage lists retries in offset order. Next is the From of the next page, or nil on the last page.
+type GroupRetryPage struct {
+	Retries   []GroupRetry `json:"retries,omitempty"`
+	Next      *uint64      `json:"next,omitempty"`
+	RequestID uint64       `json:"request_id"`
+}
+
+// MessageType returns "group_retry_page".
+func (*GroupRetryPage) MessageType() string { return "group_retry_page" }
 
 // GroupResolveAction is the operation that GroupResolve applies to dead letters.
 type GroupResolveAction string

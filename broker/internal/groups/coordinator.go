@@ -22,6 +22,10 @@ var groupPool sync.Pool
 type Coordinator struct {
 	mu     sync.Mutex
 	queues map[queueKey]*queue
+	// refreshes has the groups whose settings are not compared again until refreshesEnd. A channel is closed when its
+	// comparison has ended.
+	refreshes    map[refreshKey]chan struct{}
+	refreshesEnd time.Time
 }
 
 type queueKey struct {

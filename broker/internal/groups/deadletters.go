@@ -128,6 +128,8 @@ func (g *group) deadLetter(offset uint64, reason string) error {
 		return err
 	case e == nil:
 		return invalidError("offset %d is already finished", offset)
+	case g.legacy && reason != "":
+		return sharedFormatError()
 	}
 	return g.moveToDeadLetters(e, cmp.Or(reason, reasonGaveUp))
 }
@@ -149,7 +151,13 @@ func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, 
 		g.dead.put(offset, nil)
 		g.deadLetters--
 		// After a backward seek, the record may be open already, or at or above g.next and so due for delivery anyway.
-		if action == wire.GroupResolveRedrive && offset < g.next && g.find(offset) == nil {
+		switch open := g.find(offset); {
+		case action != wire.GroupResolveRedrive || offset >= g.next:
+		case open != nil && open.has(revoked):
+			if open.flags = open.flags&^revoked | redriven; g.dead.copySize(offset) > 0 {
+				open.flags |= copied
+			}
+		case open == nil:
 			e := entry{offset: offset, delivery: delivery{flags: redriven}}
 			if g.dead.copySize(offset) > 0 {
 				e.flags |= copied
@@ -200,6 +208,8 @@ func (g *group) readDeadLetters(m *wire.GroupDeadLetterRead, reserve func(int64)
 			if r != nil && r.Size() <= maxCopySize {
 				out.Record = new(withMetadata(r))
 				size += jsonSize(out.Record)
+			} else if r != nil {
+				out.OversizeBytes = uint64(len(r.Payload))
 			}
 		}
 		if i > 0 && bytes+size > maxPollBytes {

@@ -10,13 +10,14 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// deadLetterStore is a group's stored dead letters and record copies, with the changes of the current commit.
+// deadLetterStore is a group's stored dead letters, record copies and last errors, with the changes of the current commit.
 type deadLetterStore struct {
 	state  *shardstate.State // nil unless the group is stored in format version 2
 	name   string
 	legacy []uint64 // the offsets that format version 1 stored, ascending
 
 	letters, copies map[uint64][]byte // changed values by offset; nil for a deletion
+	lastErrors      map[uint64][]byte // likewise
 	added           int               // number of dead letters that the commit stores
 	growth          int64             // the memory that they and their copies need
 
@@ -54,6 +55,21 @@ func (s *deadLetterStore) put(offset uint64, letter *deadLetter) {
 
 // putCopy stores an encoded record, or deletes it if value is nil.
 func (s *deadLetterStore) putCopy(offset uint64, value []byte) { s.change(&s.copies, offset, value) }
+
+func (s *deadLetterStore) lastError(offset uint64) string {
+	return string(s.value(s.lastErrors, tagLastError, offset))
+}
+
+// putLastError stores the last error of an open record, or deletes it if text is empty.
+func (s *deadLetterStore) putLastError(offset uint64, text string) {
+	switch text {
+	case s.lastError(offset):
+	case "":
+		s.change(&s.lastErrors, offset, nil)
+	default:
+		s.change(&s.lastErrors, offset, []byte(text))
+	}
+}
 
 func (s *deadLetterStore) change(changes *map[uint64][]byte, offset uint64, value []byte) {
 	if *changes == nil {
@@ -106,16 +122,20 @@ func (s *deadLetterStore) appendChanges(b []byte) []byte {
 	for _, offset := range slices.Sorted(maps.Keys(s.letters)) {
 		add(tagDeadLetter, offset, s.letters[offset])
 	}
+	for _, offset := range slices.Sorted(maps.Keys(s.lastErrors)) {
+		add(tagLastError, offset, s.lastErrors[offset])
+	}
 	for _, offset := range slices.Sorted(maps.Keys(s.copies)) {
 		add(tagCopy, offset, s.copies[offset])
 	}
 	return b
 }
 
-// The key of a page, dead letter or copy is the group's name and a subkey: a zero byte, a tag and an offset.
+// The key of a page, dead letter, last error or copy is the group's name and a subkey: a zero byte, a tag and an offset.
 const (
 	tagPage       = 'p'
 	tagDeadLetter = 'd'
+	tagLastError  = 'e'
 	tagCopy       = 'r'
 	subkeyLen     = 10
 )

@@ -24,7 +24,8 @@ const (
 	suspect                        // the record may have crashed a consumer
 	exhausted                      // an expiry used the last attempt, so the next poll creates a dead letter
 	rescan                         // a waiting record of this head's key has a lower offset
-	allFlags     = rescan<<1 - 1
+	revoked                        // a seek ended the claim, which holds its key until it is settled or expires
+	allFlags     = revoked<<1 - 1
 )
 
 // owner identifies a named consumer (member is a hash of its subject and name) on one connection. It is zero for an

@@ -52,6 +52,9 @@ type shardView struct {
 	routing       wire.Routing
 	first         uint64 // the offset at which the shard began
 
+	// shared is set if other deployments may use the shard's groups. They may run a release that reads only format
+	// version 1, so an existing group is converted only when its settings change.
+	shared bool
 	// noMemory, if set, is the error for storing another dead letter.
 	noMemory *stream.Error
 }
@@ -98,6 +101,7 @@ func (g *group) advance() {
 		entries := g.entriesOf(&g.pages[i])
 		for j := range entries {
 			switch e := &entries[j]; {
+			case e.has(revoked):
 			case e.offset < g.at.oldest && e.status != claimed && !e.has(copied):
 				g.finish(e)
 				if g.countLoss(1); !e.has(redriven) {
@@ -138,12 +142,12 @@ func (g *group) skipTo(offset uint64) {
 // cursor returns the offset below which all records are finished, except redriven ones.
 func (g *group) cursor() uint64 {
 	if len(g.pages) > 0 && !g.pages[0].decoded {
-		if offset, f := peekPage(g.pages[0].first, g.pages[0].stored); f&redriven == 0 {
+		if offset, f := peekPage(g.pages[0].first, g.pages[0].stored); f&(redriven|revoked) == 0 {
 			return offset
 		}
 	}
 	for e := range g.entries(func(s *summary) bool { return s.uncopied > 0 }) {
-		if !e.has(redriven) {
+		if !e.has(redriven | revoked) {
 			return e.offset
 		}
 	}
@@ -181,13 +185,21 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	// Keep redriven records below the new offset. They are no longer dead letters and would otherwise be lost.
 	var kept []entry
 	for e := range g.entries(nil) {
-		if e.has(redriven) && e.offset < offset {
+		keep := e.has(redriven) && e.offset < offset
+		if e.key != 0 && e.status == claimed { // the handler may still run, so the key stays busy
+			if e.followers, e.flags = 0, e.flags&^rescan; !keep {
+				e.flags = e.flags&^redriven | revoked
+			}
+			continue
+		}
+		if keep {
 			kept = append(kept, entry{offset: e.offset, key: e.key, delivery: delivery{flags: e.flags & (redriven | copied)}})
 			e.flags &^= copied
 		}
 		g.finish(e)
 	}
 	g.tidy()
+	g.keys = keyIndex{}
 	for _, e := range kept {
 		g.enqueue(e)
 	}
@@ -198,12 +210,17 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 func (g *group) describe() *wire.GroupInfo {
 	info := &wire.GroupInfo{Tail: g.at.tail, DeadLetters: g.deadLetters}
 	info.Lag = uint64(g.open) + g.at.between(max(g.next, g.at.oldest), g.at.tail)
+	info.InFlight = uint64(g.open - g.blocked)
 	for e := range g.entries(func(s *summary) bool { return s.due <= g.at.now }) {
-		if e.status == available {
+		if e.status != available {
+			continue
+		}
+		if info.InFlight--; e.has(revoked) {
+			info.Lag--
+		} else {
 			info.Owed++
 		}
 	}
-	info.InFlight = uint64(g.open-g.blocked) - info.Owed
 	if g.exists {
 		info.Committed = new(g.cursor())
 	}

@@ -56,6 +56,15 @@ func notFoundError(name string) *stream.Error {
 	}
 }
 
+// sharedFormatError rejects a feature that requires format version 2 for a group that shardView.shared keeps in version 1.
+func sharedFormatError() *stream.Error {
+	return &stream.Error{
+		Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal,
+		Message: "the group has the format of an earlier release, because other deployments may share it; " +
+			"when all of them are upgraded, convert it by setting a policy with 'felix group update'",
+	}
+}
+
 func notReadyError(format string, args ...any) *stream.Error {
 	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: fmt.Sprintf(format, args...)}
 }

@@ -39,6 +39,7 @@ func (c *Coordinator) Poll(ctx context.Context, site *Site, m *wire.GroupPoll, f
 	r := pollRequest{request: c.newRequest(site, m.GroupRef, from), GroupPoll: m}
 	defer c.releaseQueue(r.queue)
 	timeout := time.After(m.Target().Wait)
+	c.refreshSettings(ctx, r.request)
 	for waited := false; ; {
 		changed := r.nextChange()
 		response, recheck, err := r.attempt(ctx)
@@ -92,6 +93,7 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 		response = &wire.GroupRecords{RequestID: r.RequestID, Records: p.records}
 		if r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy) && !g.legacy {
 			response.Policy, response.Ordered, response.Suspects = new(g.effectivePolicy()), g.ordered, p.suspects
+			response.LastAttempts = p.lastAttempts
 			if ctx.Err() == nil { // otherwise the client may never receive the response
 				response.Lost, g.unreported = g.unreported, 0
 			}
@@ -112,6 +114,7 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 	}
 	slices.SortFunc(response.Records, func(a, b wire.GroupRecord) int { return cmp.Compare(a.Offset, b.Offset) })
 	slices.Sort(response.Suspects)
+	slices.Sort(response.LastAttempts)
 	if !r.Offer.Features.Has(wire.FeatureGroupSkipped) {
 		for i := range response.Records {
 			response.Records[i].SkippedBefore = 0

@@ -168,6 +168,9 @@ func (g *group) setOrdered(ordered bool) {
 		if e.isBlocked() {
 			g.unblock(e)
 		}
-		e.key, e.followers, e.flags = 0, 0, e.flags&^rescan
+		if e.key, e.followers, e.flags = 0, 0, e.flags&^rescan; e.has(revoked) {
+			g.finish(e)
+		}
 	}
+	g.tidy()
 }

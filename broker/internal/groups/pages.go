@@ -171,6 +171,9 @@ func (g *group) finish(e *entry) {
 	if e.has(copied) {
 		g.releaseCopy(e.offset)
 	}
+	if e.failures > 0 {
+		g.dead.putLastError(e.offset, "")
+	}
 	i, _ := g.searchPage(e.offset)
 	g.pages[i].hasFinished = true
 }

@@ -24,7 +24,7 @@ const (
 	suspectExpiries = 2
 )
 
-// settings are the same on all shards of a group. Shard 0 has the authoritative copy.
+// settings are the same on all shards of a group. Shard 0 stores a change first, and the highest revision wins.
 type settings struct {
 	revision      uint64
 	policy        wire.GroupPolicy // zero fields select the defaults
@@ -130,7 +130,7 @@ func (g *group) configure(m *wire.GroupConfigure) (*wire.GroupConfigured, error)
 	}
 	if created || m.Mode != wire.GroupCreate && (policy != g.policy || ordered != g.ordered) {
 		// The time makes the revision exceed those of a deleted group that still exists on another shard.
-		g.revision = max(g.revision+1, g.at.now)
+		g.revision, g.legacy = max(g.revision+1, g.at.now), false
 		g.setPolicy(policy)
 		g.setOrdered(ordered)
 	}
@@ -160,7 +160,7 @@ func startOrEarliest(start *wire.Start) wire.Start {
 	return *start
 }
 
-// pull copies the settings of shard 0, and creates the group at start if it is missing. A shard that is newer than the
+// pull copies the settings of another shard if they are newer, and creates the group at start if it is missing. A shard that is newer than the
 // group starts at its oldest record.
 func (g *group) pull(parent *wire.GroupSettings, start *wire.Start) error {
 	switch {

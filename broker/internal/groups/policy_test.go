@@ -3,11 +3,13 @@ package groups
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"strconv"
 	"testing"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -255,5 +257,88 @@ func BenchmarkOpenClaims(b *testing.B) {
 			}
 			b.ReportMetric(float64(f.written), "written-B/op")
 		})
+	}
+}
+
+func TestSeekKeepsAClaimedKeyBusy(t *testing.T) {
+	for name, end := range map[string]func(*fixture, wire.GroupRecord){
+		"ack":    func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionAck, "", r) },
+		"nack":   func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionNack, "", r) },
+		"expiry": func(f *fixture, _ wire.GroupRecord) { f.now += testVisibility },
+		"unordered": func(f *fixture, _ wire.GroupRecord) {
+			f.expect(&wire.GroupConfigure{Mode: wire.GroupUpdate, Ordered: new(false)}, success)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newGroup(t, 3, wire.GroupPolicy{}, true)
+			f.keyOf = func(uint64) string { return "a" }
+			f.settle(wire.GroupActionAck, "", f.poll(9)...)
+			running := f.poll(9)[0]
+			f.expect(&wire.GroupSeek{Start: wire.StartAt(0)}, success)
+			f.expect(&wire.GroupExtend{Offset: running.Offset, Attempts: 1, ExtendMS: 1}, staleFatal)
+			if expectOffsets(t, f.poll(9)); *f.info().Committed != 0 {
+				t.Errorf("after the seek: %+v", f.info())
+			}
+			end(f, running)
+			for offset := range uint64(3) {
+				records := f.poll(1)
+				expectOffsets(t, records, offset)
+				f.settle(wire.GroupActionAck, "", records...)
+			}
+		})
+	}
+}
+
+func TestForwardSeekSkipsAClaimedRecordWithoutLoss(t *testing.T) {
+	f := newGroup(t, 2, wire.GroupPolicy{}, true)
+	f.keyOf = func(offset uint64) string { return []string{"a", "a", "b", "a"}[offset] }
+	f.poll(9)
+	f.expect(&wire.GroupSeek{Start: wire.StartAt(2)}, success)
+	f.publish(2)
+	f.oldest = 2
+	f.settle(wire.GroupActionAck, "", f.poll(9)...)
+	f.now += testVisibility
+	if info := f.info(); *info.Committed != 3 || info.Lag != 1 || info.Lost != 0 || info.Owed+info.InFlight != 0 {
+		t.Errorf("got %+v", info)
+	}
+	expectOffsets(t, f.poll(9), 3)
+}
+
+func TestSharedGroupIsConvertedOnlyByNewSettings(t *testing.T) {
+	f := newFixture(t, 3)
+	f.shared = true
+	f.poll(1)
+	f.finalized = true
+	converted := func() bool {
+		stored, _ := f.state.Get(shardstate.TableGroups, "g")
+		return stored.Value[0] == formatV2
+	}
+	f.expect(&wire.GroupDeadLetter{Reason: "r"}, "feature_not_enabled/fatal")
+	f.expect(&wire.GroupDeadLetter{}, success)
+	f.expect(&wire.GroupConfigure{Mode: wire.GroupApply}, success)
+	if expectOffsets(t, f.poll(1), 1); converted() {
+		t.Fatal("an earlier release can no longer read the group")
+	}
+	f.expect(&wire.GroupConfigure{Mode: wire.GroupUpdate, Policy: wire.GroupPolicy{MaxAttempts: defaultAttempts}}, success)
+	if info := f.info(); !converted() || info.InFlight != 1 || len(f.deadLetters(0, 0).DeadLetters) != 1 {
+		t.Errorf("after the update: %+v", info)
+	}
+}
+
+func TestRetriesNameTheBlockedKey(t *testing.T) {
+	f := newGroup(t, 4, wire.GroupPolicy{}, true)
+	f.keyOf = func(offset uint64) string { return []string{"a", "a", "a", "b"}[offset] }
+	f.settle(wire.GroupActionRetry, "no database", f.poll(9)[0])
+	f.change(func(g *group) {
+		want := wire.GroupRetry{
+			Key: []byte("a"), Failures: 1, MaxAttempts: defaultAttempts, Reason: "no database", Waiting: 2, RetryMicros: int64(g.find(0).deadline) * 1000,
+		}
+		page, err := g.readRetries(&wire.GroupRetryRead{}, func(int64) error { return nil })
+		if err != nil || !reflect.DeepEqual(page.Retries, []wire.GroupRetry{want}) {
+			t.Errorf("got %+v, %v; want %+v", page, err, want)
+		}
+	})
+	if f.expect(&wire.GroupAck{}, success); f.state.Len(shardstate.TableDeadLetters) != 0 {
+		t.Error("the last error outlived its record")
 	}
 }

@@ -40,6 +40,7 @@ type poll struct {
 
 	records         []wire.GroupRecord
 	suspects        []uint64
+	lastAttempts    []uint64
 	bytes, reserved int
 	full            bool
 	// unfinished is set if the poll stopped at a limit of one commit, so that another attempt can find more records.
@@ -96,6 +97,11 @@ func (g *group) redeliver(p *poll, mayBeDue func(*summary) bool, isDue func(*ent
 	var due []*entry
 	for e := range g.entries(mayBeDue) {
 		if !isDue(e) {
+			continue
+		}
+		if e.has(revoked) {
+			g.finish(e)
+			p.unfinished = p.unfinished || e.followers > 0
 			continue
 		}
 		if e.has(exhausted) || g.legacy && e.attempts >= cmp.Or(p.maxAttempts, legacyAttempts) {
@@ -220,17 +226,21 @@ func (g *group) deliverNew(p *poll) error {
 }
 
 // openNew opens the next record of the log, and claims it unless its key is busy. It reports false if the record does
-// not fit in the response.
+// not fit in the response, or if a revoked claim holds its key. That claim may be on the record itself.
 func (g *group) openNew(p *poll, r *stream.Record) (bool, error) {
 	g.skipTo(r.Offset)
 	e := entry{offset: r.Offset, delivery: delivery{skipped: g.skipped}}
 	if g.ordered {
 		e.key = keyHash(r)
 	}
+	head := g.headOf(e.key)
+	if head != nil && head.has(revoked) {
+		return false, nil
+	}
 	if g.movedHere(r) {
 		e.status = parked
 	}
-	if e.status == parked || g.headOf(e.key) != nil {
+	if e.status == parked || head != nil {
 		g.enqueue(e)
 	} else {
 		out := p.convert(r)
@@ -287,6 +297,9 @@ func (g *group) deliver(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
 	}
 	if e.has(suspect) && p.prefetch {
 		p.suspects = append(p.suspects, e.offset)
+	}
+	if e.failures+1 >= g.attemptLimit(e) {
+		p.lastAttempts = append(p.lastAttempts, e.offset)
 	}
 	if sparse {
 		r.Payload, r.Key, r.Headers = bytes.Clone(r.Payload), bytes.Clone(r.Key), bytes.Clone(r.Headers)

@@ -14,7 +14,7 @@ type request struct {
 	*Client
 	site   *Site
 	ref    wire.GroupRef
-	parent *wire.GroupSettings // the group on shard 0; nil until an operation returns errNeedParent
+	parent *wire.GroupSettings // see fetchParent; nil until an operation returns errNeedParent
 }
 
 // newRequest returns a request whose queue the caller must release.
@@ -60,7 +60,7 @@ func (c *Coordinator) Serve(ctx context.Context, site *Site, m wire.ShardRequest
 		return r.settle(ctx, m)
 	case *wire.GroupDescribe:
 		return r.describe(ctx, m)
-	case *wire.GroupDeadLetters, *wire.GroupDeadLetterRead:
+	case *wire.GroupDeadLetters, *wire.GroupDeadLetterRead, *wire.GroupRetryRead:
 		kind = readOperation
 	}
 	var response wire.Message
@@ -76,7 +76,7 @@ func (c *Coordinator) Serve(ctx context.Context, site *Site, m wire.ShardRequest
 
 func needsPolicies(m wire.Message) bool {
 	switch m := m.(type) {
-	case *wire.GroupConfigure, *wire.GroupResolve, *wire.GroupDeadLetterRead:
+	case *wire.GroupConfigure, *wire.GroupResolve, *wire.GroupDeadLetterRead, *wire.GroupRetryRead:
 		return true
 	case *wire.GroupDeadLetter:
 		return m.Reason != ""
@@ -97,6 +97,9 @@ func (r *request) settle(ctx context.Context, m *wire.GroupSettle) (*wire.GroupS
 		var out wire.GroupSettled
 		var rest []wire.GroupRange
 		err = r.run(ctx, writeOperation, func(g *group) error {
+			if needsPolicies && g.exists && g.legacy {
+				return sharedFormatError()
+			}
 			out = done
 			out.Stale, out.Deferred = slices.Clip(out.Stale), slices.Clip(out.Deferred)
 			rest = g.settle(ranges, &out)
@@ -163,6 +166,11 @@ func (r *request) apply(g *group, request wire.Message) (wire.Message, error) {
 		return &wire.GroupDeadLetterList{RequestID: m.RequestID, Offsets: g.dead.offsets(0, maxDeadLetters)}, nil
 	case *wire.GroupDeadLetterRead:
 		return g.readDeadLetters(m, r.Reserve)
+	case *wire.GroupRetryRead:
+		if g.exists && g.legacy {
+			return nil, sharedFormatError()
+		}
+		return g.readRetries(m, r.Reserve)
 	case *wire.GroupSeek:
 		return r.seek(g, m)
 	case *wire.GroupSync:

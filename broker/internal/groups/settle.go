@@ -15,7 +15,7 @@ import (
 func (g *group) findDelivered(offset uint64) (*entry, error) {
 	switch {
 	case offset < g.next:
-		if e := g.find(offset); e == nil || !e.isBlocked() && (e.key == 0 || e.attempts > 0) {
+		if e := g.find(offset); e == nil || !e.isBlocked() && !e.has(revoked) && (e.key == 0 || e.attempts > 0) {
 			return e, nil
 		}
 	case offset >= g.at.tail:
@@ -26,14 +26,30 @@ func (g *group) findDelivered(offset uint64) (*entry, error) {
 
 // findClaim returns the record at offset if it is still claimed by the given delivery attempt.
 func (g *group) findClaim(offset uint64, attempts uint32) (*entry, error) {
-	if e := g.find(offset); e != nil && e.attempts == attempts && e.isClaimed() {
+	if e := g.find(offset); e != nil && e.attempts == attempts && e.isClaimed() && !e.has(revoked) {
 		return e, nil
 	}
 	return nil, staleClaimError(offset, wire.RetryFatal)
 }
 
+// endRevoked frees the key of a claim that a seek revoked, and reports whether offset had such a claim.
+func (g *group) endRevoked(offset uint64, attempts uint32) bool {
+	if !g.ordered {
+		return false
+	}
+	e := g.find(offset)
+	if e == nil || !e.has(revoked) || attempts != 0 && attempts != e.attempts {
+		return false
+	}
+	g.finish(e)
+	return true
+}
+
 // ack finishes a record. If attempts is set, it does not start the next record of a key that another delivery holds.
 func (g *group) ack(offset uint64, attempts uint32) error {
+	if g.endRevoked(offset, attempts) {
+		return nil
+	}
 	e, err := g.findDelivered(offset)
 	if e == nil {
 		return err
@@ -46,6 +62,9 @@ func (g *group) ack(offset uint64, attempts uint32) error {
 }
 
 func (g *group) nack(offset uint64, attempts uint32, delayMS uint64, reason string) error {
+	if g.endRevoked(offset, attempts) {
+		return nil
+	}
 	e, err := g.findDelivered(offset)
 	if attempts != 0 {
 		e, err = g.findClaim(offset, attempts)
@@ -73,6 +92,7 @@ func (g *group) fail(e *entry, delayMS uint64, atOnce bool, reason string) error
 		// The record cannot become a dead letter now, so it keeps being retried.
 	}
 	e.failures, e.expiries, e.flags = e.failures+1, 0, e.flags&^suspect
+	g.storeLastError(e.offset, reason)
 	if delayMS == 0 && !atOnce {
 		delayMS = g.backoff(e)
 	}
@@ -131,6 +151,9 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 		}
 		return err
 	default:
+	}
+	if g.endRevoked(offset, r.Attempts) {
+		return staleClaimError(offset, wire.RetryFatal)
 	}
 	e, err := g.findClaim(offset, r.Attempts)
 	if err != nil {

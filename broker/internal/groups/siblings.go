@@ -21,11 +21,13 @@ const (
 	busyCheckTimeout = 250 * time.Millisecond
 )
 
-// errNeedParent makes request.run fetch the group's settings from shard 0 and repeat the operation.
-var errNeedParent = errors.New("groups: the operation requires the settings of shard 0")
+// errNeedParent makes request.run fetch the group's settings from another shard and repeat the operation.
+var errNeedParent = errors.New("groups: the operation requires the settings of another shard")
 
 // needsParent reports whether creating g requires settings that the request has not fetched.
-func (r *request) needsParent(g *group) bool { return r.parent == nil && g.at.index > 0 && !g.legacy }
+func (r *request) needsParent(g *group) bool {
+	return r.parent == nil && (g.at.index > 0 || g.at.shards > 1) && !g.legacy
+}
 
 func (r *request) refTo(shard uint32) wire.GroupRef {
 	ref := r.ref
@@ -46,7 +48,11 @@ func send[M wire.Message](ctx context.Context, site *Site, m wire.ShardRequest) 
 	return typed, err
 }
 
+// fetchParent returns the group on shard 0. Shard 0 itself gets the newest settings of the other shards.
 func (r *request) fetchParent(ctx context.Context) (*wire.GroupSettings, error) {
+	if r.site.Index == 0 {
+		return r.newestSettings(ctx), nil
+	}
 	if r.site.Gate.Enabled(capability.GroupPolicies) {
 		return send[*wire.GroupSettings](ctx, r.site, &wire.GroupSync{GroupRef: r.refTo(0)})
 	}
@@ -89,6 +95,16 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	}
 	pull := wire.GroupSync{Pull: true}
 	err = r.run(ctx, writeOperation, func(g *group) (err error) {
+		if g.revision == 0 { // the group may have been deleted on this shard only
+			if r.needsParent(g) {
+				return errNeedParent
+			}
+			if r.parent != nil && (g.exists || m.Mode == wire.GroupUpdate) {
+				if err := g.pull(r.parent, nil); err != nil {
+					return err
+				}
+			}
+		}
 		// The start applies to a new group, and to one whose earlier request did not reach all shards. A group that polls
 		// created has no revision, and must not skip the records of the shards that it has not polled.
 		if pull.Start = nil; m.Start != nil && m.Start.Kind == wire.StartLatest && (!g.exists || g.revision != 0) {
@@ -100,7 +116,7 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	if err != nil {
 		return nil, err
 	}
-	return response, r.syncSiblings(ctx, r.site.Shards(), pull, func(*wire.GroupSettings) error { return nil })
+	return response, r.pushSettings(ctx, pull)
 }
 
 // completeHandover releases the shard's parked keys if all other shards are drained too, and reports whether it did. A

@@ -14,7 +14,7 @@ import (
 // newShardView returns the part of a shardView that listing groups needs.
 func newShardView(shard *stream.Shard, view shardstate.View, now time.Time) shardView {
 	return shardView{
-		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next,
+		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, shared: sharedStore(shard) != nil,
 		between: func(from, to uint64) uint64 {
 			// Exclude the control records that end with the newest trim. The state does not list earlier ones.
 			if run, ok := view.Get(shardstate.TableShard, shardstate.KeyControlRun); ok && from < run.Version && from < to {
@@ -36,7 +36,7 @@ func (g *group) reset() {
 }
 
 // load replaces g with the named group, and applies the passage of time. It decodes only the summaries of the pages. If
-// upgrade is set, a missing group or one in format version 1 continues in version 2.
+// upgrade is set, a missing group or one in format version 1 continues in version 2. See also shardView.shared.
 func (g *group) load(state *shardstate.State, name string, at shardView, upgrade bool) (err error) {
 	stored, exists := state.Get(shardstate.TableGroups, name)
 	*g = group{pages: g.pages[:0], exists: exists, at: at, legacy: !upgrade, storedDue: never, dead: deadLetterStore{name: name}}
@@ -46,6 +46,7 @@ func (g *group) load(state *shardstate.State, name string, at shardView, upgrade
 		err = errCorrupt
 	case stored.Value[0] == formatV1:
 		dead, _ := state.Get(shardstate.TableDeadLetters, name)
+		g.legacy = g.legacy || at.shared
 		g.replaced, g.createdShards, g.handover.routed = true, at.shards, at.shards
 		err = g.decodeV1(encodedV1{stored.Value, dead.Value})
 		g.storedDue = g.nextDue()

@@ -27,6 +27,7 @@ var (
 	_ = handleGroup[*wire.GroupSeek](wire.FeatureGroupAdmin, 0, auth.GroupManage)
 	_ = handleGroup[*wire.GroupDelete](wire.FeatureGroupAdmin, 0, auth.GroupManage)
 	_ = handleGroup[*wire.GroupDeadLetterRead](0, wire.FeatureHiGroupPolicy, auth.GroupConsume)
+	_ = handleGroup[*wire.GroupRetryRead](0, wire.FeatureHiGroupPolicy, auth.GroupConsume)
 	_ = handleGroup[*wire.GroupResolve](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
 	_ = handleGroup[*wire.GroupConfigure](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
 	_ = handleGroup[*wire.GroupSync](0, wire.FeatureHiGroupPolicy, auth.GroupManage)
