@@ -92,7 +92,7 @@ func TestJSONPage(t *testing.T) {
 	for _, of := range []reflect.Type{
 		reflect.TypeFor[jsonRecord](), reflect.TypeFor[admin.Stream](), reflect.TypeFor[admin.SubscriptionList](), reflect.TypeFor[admin.ClusterStatus](),
 		reflect.TypeFor[inspectedLog](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
-		reflect.TypeFor[deadLetter](), reflect.TypeFor[groupShard](),
+		reflect.TypeFor[deadLetter](), reflect.TypeFor[groupShard](), reflect.TypeFor[pendingRetry](),
 	} {
 		names := map[string]bool{}
 		fields(of, false, "", names)

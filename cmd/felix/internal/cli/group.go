@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ The first consumer creates the group at the oldest record.`,
 		`  felix sub orders --group billing
   felix group list
   felix group describe orders billing`)
-	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupCreate(), a.groupUpdate(), a.groupSeek(), a.groupDelete(), a.groupDeadLetters(),
+	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupCreate(), a.groupUpdate(), a.groupSeek(), a.groupDelete(), a.groupRetries(), a.groupDeadLetters(),
 		a.deadLetterAction("redrive", "Deliver dead letters again", "redrove", (*client.Group).Redrive, (*client.Group).RedriveAll),
 		a.deadLetterAction("discard", "Remove dead letters without delivering them", "discarded", (*client.Group).Discard, (*client.Group).DiscardAll))
 	return cmd
@@ -69,11 +70,44 @@ func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGr
 	return cmd
 }
 
+// unavailableShardsError reports that a command succeeded on all shards except the listed ones.
+type unavailableShardsError struct {
+	shards []string
+	err    error // of the first shard
+}
+
+func (e *unavailableShardsError) Error() string {
+	if len(e.shards) == 1 {
+		return fmt.Sprintf("shard %s is unavailable: %v", e.shards[0], e.err)
+	}
+	return fmt.Sprintf("shards %s are unavailable: %v", strings.Join(e.shards, ", "), e.err)
+}
+
+func (e *unavailableShardsError) Unwrap() error { return e.err }
+
+// isShardUnavailable reports whether a request for another shard may succeed after err.
+func isShardUnavailable(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return errors.Is(err, client.ErrRetryable) || errors.Is(err, client.ErrOutcomeUnknown) || ok && e.Code == wire.CodeStorage
+}
+
+// hasResults reports whether forEachShard, which returned err, has visited all available shards.
+func hasResults(err error) bool { return err == nil || errors.As(err, new(*unavailableShardsError)) }
+
+// forEachShard calls f for the selected shards. It continues after an unavailable shard, and stops at any other error.
 func (g selectedGroup) forEachShard(f func(shard uint32) error) error {
+	var unavailable unavailableShardsError
 	for _, shard := range g.shards {
-		if err := f(shard); err != nil {
+		switch err := f(shard); {
+		case err == nil:
+		case len(g.shards) > 1 && isShardUnavailable(err):
+			unavailable.shards, unavailable.err = append(unavailable.shards, fmt.Sprint(shard)), cmp.Or(unavailable.err, err)
+		default:
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
+	}
+	if unavailable.err != nil {
+		return &unavailable
 	}
 	return nil
 }
@@ -102,19 +136,27 @@ func (g selectedGroup) requireExists(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	others := make([]uint32, shards.Count)
-	for i := range others {
-		others[i] = uint32(i)
+	var others []uint32
+	for shard := range shards.Count {
+		if !slices.Contains(g.shards, shard) {
+			others = append(others, shard)
+		}
 	}
+	var unavailable error
 	for _, shard := range slices.Concat(g.shards, others) { // selected shards first, because others may be unavailable
 		switch info, err := g.Describe(ctx, shard); {
 		case errors.Is(err, client.ErrForbidden):
 			return g.requireExistsAsManager(ctx)
+		case isShardUnavailable(err):
+			unavailable = cmp.Or(unavailable, fmt.Errorf("shard %d: %w", shard, err))
 		case err != nil:
 			return fmt.Errorf("shard %d: %w", shard, err)
 		case info.Exists:
 			return nil
 		}
+	}
+	if unavailable != nil {
+		return unavailable
 	}
 	return g.notFoundError(ctx)
 }
@@ -207,7 +249,7 @@ func (a *app) groupSeek() *cobra.Command {
 		Use: "seek STREAM GROUP POSITION", Short: "Replay or skip records",
 		Long: `Move an existing group to earliest, latest or an offset. Earlier records are skipped. Later
 records are delivered again, even if they were acknowledged. Dead letters, and redriven ones
-that are not finished yet, are kept.`,
+that are not finished yet, are kept. An ordered group first waits for a key's running handler.`,
 		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: checkArgs(cobra.ExactArgs(3)),
 	}, func(ctx context.Context, g selectedGroup) error {
 		start, err := g.parsePosition(g.args[0])
@@ -228,23 +270,31 @@ that are not finished yet, are kept.`,
 }
 
 func (a *app) groupDelete() *cobra.Command {
-	return a.withGroup(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "delete STREAM GROUP", Aliases: []string{"rm"}, Short: "Delete a group and its dead letters",
 		Long:    "Delete a group and its dead letters. Stop its consumers first, or they recreate it at the oldest record.",
 		Example: "  felix group delete orders billing", Args: checkArgs(cobra.ExactArgs(2)),
-	}, func(ctx context.Context, g selectedGroup) error {
-		found := false
-		if err := g.forEachShard(func(shard uint32) error {
+	}
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+		deleted := 0
+		err := g.forEachShard(func(shard uint32) error {
 			existed, err := g.Delete(ctx, shard)
-			found = found || existed
+			if existed {
+				deleted++
+			}
 			return err
-		}); err != nil {
-			return err
-		}
-		if !found {
+		})
+		switch {
+		case err != nil && deleted > 0:
+			return fmt.Errorf("deleted the group on %s, so repeat the command for the rest: %w", term.Plural(deleted, "shard"), err)
+		case err != nil:
+		case deleted == 0:
 			return g.notFoundError(ctx)
+		case cmd.Flags().Changed("shard") && len(g.shards) == 1:
+			_, err = fmt.Fprintf(a.env.Stdout, "deleted group %q on shard %d\n", g.name, g.shards[0])
+		default:
+			_, err = fmt.Fprintf(a.env.Stdout, "deleted group %q\n", g.name)
 		}
-		_, err := fmt.Fprintf(a.env.Stdout, "deleted group %q\n", g.name)
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -21,13 +22,15 @@ type deadLetter struct {
 	Attempts uint32    `json:"attempts,omitempty"`
 	FailedAt time.Time `json:"failed_at,omitzero"`
 	Stored   bool      `json:"stored,omitempty"`
+	// OversizeBytes is the size of a payload that is too large for Record.
+	OversizeBytes uint64 `json:"oversize_bytes,omitempty"`
 	// Record is nil if the record is unavailable or was not requested.
 	Record *jsonRecord `json:"record,omitempty"`
 }
 
 func newDeadLetter(l client.DeadLetter) deadLetter {
 	out := deadLetter{Shard: l.Shard, Offset: l.Offset, Reason: l.Reason, Attempts: l.Attempts, FailedAt: l.Time.UTC(), Stored: l.Stored}
-	if l.Metadata != nil {
+	if out.OversizeBytes = l.OversizeBytes; l.Metadata != nil {
 		out.Record = new(newJSONRecord(l.Shard, client.Event{Offset: l.Offset, HasOffset: true, Payload: l.Payload, Metadata: l.Metadata}))
 	}
 	return out
@@ -39,9 +42,12 @@ func addDeadLetterRow(t *term.Table, l client.DeadLetter, omitRecords bool) {
 	if !l.Time.IsZero() {
 		attempts, failed = fmt.Sprint(l.Attempts), l.Time.UTC().Format(time.RFC3339)
 	}
-	if l.Metadata != nil {
+	switch {
+	case l.Metadata != nil:
 		key, record = preview(l.Metadata.Key, 24), preview(l.Payload, 48)
-	} else if !omitRecords {
+	case l.OversizeBytes > 0:
+		record = "(" + term.Bytes(l.OversizeBytes) + ", too large to copy; still in the stream)"
+	case !omitRecords:
 		record = "(unavailable)"
 	}
 	t.Row(l.Shard, l.Offset, attempts, failed, key, preview([]byte(l.Reason), 80), record)
@@ -74,7 +80,7 @@ func (a *app) groupDeadLetters() *cobra.Command {
 		}
 		letters, listed := []deadLetter{}, uint(0)
 		t := term.NewTable(">SHARD", ">OFFSET", "?ATTEMPTS", "?FAILED", "?KEY", "?REASON", "?RECORD")
-		if err := g.forEachShard(func(shard uint32) error {
+		failure := g.forEachShard(func(shard uint32) error {
 			for l, err := range g.ReadDeadLetters(ctx, shard, client.DeadLetterOptions{OmitRecords: *omitRecords}) {
 				if err != nil || *limit > 0 && listed == *limit {
 					return err
@@ -86,15 +92,21 @@ func (a *app) groupDeadLetters() *cobra.Command {
 				}
 			}
 			return nil
-		}); err != nil {
-			return err
-		}
-		if listed == 0 && output.value != "json" && output.value != "yaml" {
-			_, err := fmt.Fprintln(a.env.Stderr, "no dead letters")
-			return err
-		}
-		return printAs(a.env.Stdout, output.value, letters, func() *term.Table { return t })
+		})
+		return a.printShardItems(output.value, letters, t, listed, "no dead letters", failure)
 	})
+}
+
+// printShardItems prints the items that forEachShard collected before it returned failure, and returns that failure.
+func (a *app) printShardItems(format string, items any, t *term.Table, count uint, none string, failure error) (err error) {
+	switch {
+	case !hasResults(failure):
+	case count > 0 || format == "json" || format == "yaml":
+		err = printAs(a.env.Stdout, format, items, func() *term.Table { return t })
+	case failure == nil:
+		_, err = fmt.Fprintln(a.env.Stderr, none)
+	}
+	return cmp.Or(failure, err)
 }
 
 // offsets parses the arguments after STREAM GROUP.
@@ -146,7 +158,9 @@ func (a *app) deadLetterAction(verb, short, past string,
 				count++
 			}
 			return nil
-		}); err != nil {
+		}); err != nil && hasResults(err) {
+			return fmt.Errorf("%s %s, but %w", past, term.Plural(count, "dead letter"), err)
+		} else if err != nil {
 			return fmt.Errorf("%s %s, then failed: %w", past, term.Plural(count, "dead letter"), err)
 		}
 		_, err = fmt.Fprintln(a.env.Stdout, past, term.Plural(count, "dead letter"))

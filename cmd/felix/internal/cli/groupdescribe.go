@@ -50,11 +50,11 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 	case !i.Exists:
 		return "not polled yet"
 	case i.Settings.Policy != (client.GroupPolicy{}) && i.Settings != first:
-		return "has other settings (" + formatGroupSettings(i.Settings) + "); repeat 'felix group update'"
+		return "has other settings (" + formatGroupSettings(i.Settings) + ") until it is polled, or you repeat 'felix group update'"
 	case i.Held:
 		return "held until earlier records are finished"
 	case i.Waiting > 0:
-		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key"
+		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key; see 'felix group retries'"
 	}
 	return ""
 }
@@ -71,28 +71,33 @@ records that retention or a trim removed before the group finished them.`,
 		if err := g.requireExists(ctx); err != nil {
 			return err
 		}
-		var rows []groupShard
+		rows := []groupShard{}
 		var settings client.GroupSettings
 		t := term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS", ">LOST", "?NOTE")
-		if err := g.forEachShard(func(shard uint32) error {
+		failure := g.forEachShard(func(shard uint32) error {
 			info, err := g.Describe(ctx, shard)
+			if err != nil {
+				t.Row(shard, "-", "-", "-", "-", "-", "-", "unavailable")
+				return err
+			}
 			row, lost := newGroupShard(shard, info), any("-")
 			if row.Policy != nil {
 				settings, lost = cmp.Or(settings, info.Settings), info.Lost
 			}
 			rows = append(rows, row)
 			t.Row(shard, row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters, lost, groupShardNote(info, settings))
-			return err
-		}); err != nil {
-			return err
+			return nil
+		})
+		if !hasResults(failure) {
+			return failure
 		}
 		if err := printAs(a.env.Stdout, output.value, rows, func() *term.Table { return t }); err != nil {
 			return err
 		}
 		if output.value == "json" || output.value == "yaml" || settings == (client.GroupSettings{}) {
-			return nil
+			return failure
 		}
 		_, err := fmt.Fprintf(a.env.Stdout, "\nPolicy: %s\n", formatGroupSettings(settings))
-		return err
+		return cmp.Or(failure, err)
 	})
 }

@@ -159,7 +159,7 @@ func (a *app) groupUpdate() *cobra.Command {
 			return g.notFoundError(ctx)
 		}
 		if errors.Is(err, client.ErrRetryable) || errors.Is(err, client.ErrOutcomeUnknown) {
-			return fmt.Errorf("some shards may already have the new settings, so repeat the update until it succeeds: %w", err)
+			return fmt.Errorf("the update is incomplete; a shard that missed it copies the settings when it is polled, or when you repeat it: %w", err)
 		}
 		if err == nil {
 			_, err = fmt.Fprintf(a.env.Stdout, "updated group %q: %s\n", g.name, formatGroupSettings(settings))
