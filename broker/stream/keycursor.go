@@ -117,8 +117,8 @@ func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit u
 	if len(matches) > 0 {
 		at = matches[0].before
 	}
-	quietFrom, quietTo := f.quietFrom, min(f.quietTo, limit)
-	k.inFeed, f.quietUnseen = next >= f.coveredFrom, false
+	quietTo := min(f.quietUntil(next), limit)
+	k.inFeed = next >= f.coveredFrom
 	for _, m := range matches {
 		if !k.inFeed || m.base >= limit || len(dst) == cap(dst) || len(dst) > 0 && m.after.bytes-at.bytes > uint64(maxBytes) {
 			break
@@ -127,7 +127,7 @@ func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit u
 	}
 	d.unlock()
 	if k.caughtUp = k.inFeed && len(dst) == 0; !k.inFeed {
-		if quietFrom <= next && next < quietTo {
+		if next < quietTo {
 			s.skipTo(quietTo)
 			s.setCursor(cursor{})
 			s.releasePage()

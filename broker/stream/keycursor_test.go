@@ -263,6 +263,49 @@ func TestStalledSubscribersQueueLimitedMemory(t *testing.T) {
 	}
 }
 
+// The feed drops its matches, and other keys then push the offsets before the last match out of the ring or the log.
+func TestDroppedMatchesAreFoundAfterOtherKeysAreRemoved(t *testing.T) {
+	for name, log := range map[string]*fakeLog{"memory": nil, "durable": {auto: true}} {
+		t.Run(name, func(t *testing.T) {
+			s := openShard(t, Config{TailBytes: 64 << 10}, log)
+			stalled, prompt := subscribeKeys(t, s, 1, wire.Start{}, "a"), subscribeKeys(t, s, 2, wire.Start{}, "a")
+			publishRecords(t, s, keyedBatch("", "a"))
+			prompt.drain(t)
+			writing, _ := stalled.Next(1200, 1200)
+			s.keys.Shrink(0, true)
+			for range 200 {
+				publishRecords(t, s, keyedBatch(strings.Repeat("x", 1000), "busy"))
+			}
+			publishRecords(t, s, keyedBatch("", "a"))
+			s.keys.Shrink(0, true)
+			if log != nil {
+				s.expireBefore(200)
+			}
+			if status := prompt.drain(t); status != Idle || !slices.Equal(prompt.offsets, []uint64{0, 201}) {
+				t.Errorf("the prompt subscriber: %+v after offsets %v", prompt.End(), prompt.offsets)
+			}
+			stalled.Advance(writing)
+			stalled.position = writing.Next
+			if status := stalled.drain(t); status != Idle || !slices.Equal(stalled.offsets, []uint64{201}) {
+				t.Errorf("the stalled subscriber: %+v after offsets %v", stalled.End(), stalled.offsets)
+			}
+		})
+	}
+}
+
+func TestFeedRemembersItsLongestQuietRanges(t *testing.T) {
+	f := new(keyFeed)
+	for i := range uint64(3 * maxQuietRanges) {
+		f.coveredFrom = 1000 * i
+		f.noteQuiet(f.coveredFrom + 1 + i%3*100)
+	}
+	for i := range uint64(3 * maxQuietRanges) {
+		if got, want := f.quietUntil(1000*i), 1000*i+i%3/2*201; got != want {
+			t.Errorf("from %d: quiet until %d, want %d", 1000*i, got, want)
+		}
+	}
+}
+
 func TestFilteredSubscriberReadsWhatAMirrorJumpedOver(t *testing.T) {
 	source, s, _ := openMirrorOfKeys(t)
 	c := subscribeKeys(t, s, 1, wire.Start{}, "a")

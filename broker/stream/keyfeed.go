@@ -81,11 +81,16 @@ type keyFeed struct {
 	lastCommit    uint64    // the last value of dispatcher.commits at which the feed was woken
 	awaitsCommit  bool      // whether the feed is in dispatcher.awaiting
 
-	// No record in [quietFrom, quietTo) matches. The range precedes the first match that the feed dropped unread. A
-	// parked subscription skips it, because those offsets may have left the ring and the log although the match has not.
-	quietFrom, quietTo uint64
-	quietUnseen        bool // whether no subscription has read the feed since the range was set
+	// quiet lists the ranges that precede the matches that the feed dropped unread. A subscription skips them, because
+	// those offsets may have left the ring and the log although the next match has not.
+	quiet []quietRange
 }
+
+// quietRange is the offsets [from, to), none of which matches a feed's filter.
+type quietRange struct{ from, to uint64 }
+
+// maxQuietRanges limits keyFeed.quiet. A feed keeps the longest, in which the oldest stored offset is most likely to be.
+const maxQuietRanges = 32
 
 func (f *keyFeed) position() position { return position{f.entries.Load(), f.bytes.Load()} }
 
@@ -157,6 +162,7 @@ func (f *keyFeed) pass(from, to uint64) uint64 {
 	}
 	for len(f.matches) > 0 && f.matches[0].unread == 0 {
 		f.dropOldest()
+		f.quiet = nil // the subscriptions have passed every range too
 	}
 	return from
 }
@@ -177,11 +183,33 @@ func (f *keyFeed) trim(limit int64, needed uint64) {
 	}
 }
 
-// noteQuiet records that no record in [coveredFrom, to) matches, unless the subscriptions have yet to see an earlier range.
+// noteQuiet records that no record in [coveredFrom, to) matches.
 func (f *keyFeed) noteQuiet(to uint64) {
-	if !f.quietUnseen {
-		f.quietFrom, f.quietTo, f.quietUnseen = f.coveredFrom, to, true
+	if to <= f.coveredFrom {
+		return
 	}
+	added := quietRange{f.coveredFrom, to}
+	if len(f.quiet) < maxQuietRanges {
+		f.quiet = append(f.quiet, added)
+		return
+	}
+	shortest := &added
+	for i, r := range f.quiet {
+		if r.to-r.from <= shortest.to-shortest.from {
+			shortest = &f.quiet[i]
+		}
+	}
+	*shortest = added
+}
+
+// quietUntil returns the end of the quiet range that contains offset, or offset if there is none.
+func (f *keyFeed) quietUntil(offset uint64) uint64 {
+	for _, r := range f.quiet {
+		if r.from <= offset && offset < r.to {
+			return r.to
+		}
+	}
+	return offset
 }
 
 // restart empties the feed, which then covers the offsets from mark on. The feed has received every record below
