@@ -165,6 +165,7 @@ func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Pie
 				return Piece{}, Idle
 			}
 			if p, ok := s.pieceFromFeed(matches, maxBytes); ok {
+				k.pending.round = round // the records report the position
 				return p, Ready
 			}
 			continue

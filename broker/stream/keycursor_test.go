@@ -211,6 +211,23 @@ func TestQuietKeyIsUnaffectedByBusyKeys(t *testing.T) {
 	}
 }
 
+func TestRecordReplacesOnePositionNotice(t *testing.T) {
+	s := openShard(t, Config{PollInterval: time.Hour}, nil)
+	c, wakes := subscribeKeys(t, s, 1, wire.Start{}, "a"), new(wakeCounter)
+	c.WakeSource().Watch(wakes)
+	for i := range uint64(3) {
+		publishRecords(t, s, keyedBatch("", "a", "b"))
+		c.drain(t)
+		if s.keys.startRound(); wakes.Load() != int64(i+1) || c.position != 2*i+1 {
+			t.Fatalf("after record %d: %d wake-ups, position %d", i, wakes.Load(), c.position)
+		}
+	}
+	s.keys.startRound()
+	if c.drain(t); wakes.Load() != 4 || c.position != s.Mark() {
+		t.Errorf("after a round without records: %d wake-ups, position %d of %d", wakes.Load(), c.position, s.Mark())
+	}
+}
+
 func TestLagLimitCountsOnlyMatches(t *testing.T) {
 	s := openShard(t, Config{Queue: Queue{Entries: 4}}, &fakeLog{auto: true})
 	c := subscribeKeys(t, s, 1, wire.Start{}, "a")
@@ -383,13 +400,19 @@ func BenchmarkNonMatchingSubscribers(b *testing.B) {
 				batches[i] = keyedBatch(strings.Repeat("x", 128), "user-"+strconv.Itoa(i))
 			}
 			done, i := make(chan struct{}, 1), 0
-			for b.Loop() {
+			deliver := func() {
 				s.Publish(&Publish{Records: batches[i%len(batches)], Done: func(Result) { done <- struct{}{} }})
 				<-done
 				for p, status := sub.Next(1200, 1200); status == Ready; p, status = sub.Next(1200, 1200) {
 					sub.Advance(p)
 				}
 				i++
+			}
+			for range 500_000 { // grow the heap to its steady size, because the first use of each page costs a fault
+				deliver()
+			}
+			for b.Loop() {
+				deliver()
 			}
 			if got := sub.Info().Delivered; got != uint64(i) {
 				b.Fatalf("delivered %d of %d records", got, i)

@@ -13,7 +13,7 @@ import (
 
 const (
 	// inlineFeeds is the number of wakers that a commit lets write on the committing goroutine.
-	inlineFeeds = 4
+	inlineFeeds = 8
 	// minMatchLimit is the lowest limit on a shard's queued matches. Otherwise the limit is that of the tail ring.
 	minMatchLimit = 1 << 20
 	// matchChargeStep is the granularity at which queued matches are charged to the memory budget.
@@ -37,8 +37,8 @@ type dispatcher struct {
 	mu            sync.Mutex // guards the fields below and the feeds; no memory is charged while it is held
 	dispatched    uint64     // the feeds have received every record below this offset
 	feeds         map[feedID]*keyFeed
-	byKey         map[string][]*keyFeed
-	byPrefix      map[string][]*keyFeed
+	byKey         keyIndex
+	byPrefix      keyIndex
 	prefixLengths []prefixLength // the lengths of the prefixes in byPrefix, ascending
 	awaiting      []*keyFeed     // feeds that the next commit wakes even without a match
 	commits       uint64
@@ -47,6 +47,8 @@ type dispatcher struct {
 	checkedBytes  int64       // queuedBytes after the last limitMatches
 	timer         *time.Timer // starts the next round; nil without feeds
 	reported      uint64      // dispatched at the last round
+	roundCommits  uint64      // commits at the last round
+	postponed     bool        // whether the last round left a feed to the next
 }
 
 type prefixLength struct{ length, feeds int }
@@ -171,12 +173,12 @@ func (d *dispatcher) dispatchFrames(r visibleRange) {
 			return
 		}
 		for run := range records.KeyRuns() {
-			copied := d.deliver(d.byKey[string(run.Key)], nil, run, r.chunk, info.Base)
+			copied := d.deliver(d.byKey.lookup(run.Key), nil, run, r.chunk, info.Base)
 			for _, p := range d.prefixLengths {
 				if p.length > len(run.Key) {
 					break
 				}
-				copied = d.deliver(d.byPrefix[string(run.Key[:p.length])], copied, run, r.chunk, info.Base)
+				copied = d.deliver(d.byPrefix.lookup(run.Key[:p.length]), copied, run, r.chunk, info.Base)
 			}
 			if d.queuedBytes > d.checkedBytes+minMatchLimit/2 { // one batch adds a match for each run and each feed
 				d.limitMatches()
@@ -248,16 +250,16 @@ func (d *dispatcher) Shrink(limit int64, _ bool) {
 func (d *dispatcher) join(id feedID) (f *keyFeed, from uint64, at position) {
 	d.mu.Lock()
 	if d.feeds == nil {
-		d.feeds, d.byKey, d.byPrefix = map[feedID]*keyFeed{}, map[string][]*keyFeed{}, map[string][]*keyFeed{}
+		d.feeds = map[feedID]*keyFeed{}
 		d.timer, d.reported = time.AfterFunc(d.shard.pollDelay(), d.startRound), d.dispatched
 		d.shard.tail.budget.Track(d.shard.tail.tier, d)
 	}
 	if f = d.feeds[id]; f == nil {
 		f = &keyFeed{feedID: id, dispatcher: d, coveredFrom: d.dispatched}
+		f.wakers = f.firstWaker[:0]
 		d.feeds[id] = f
 		for t := range id.keys.Terms() {
-			index := d.indexFor(t, +1)
-			index[t.Text] = append(index[t.Text], f)
+			d.indexFor(t, +1).add(t.Text, f)
 		}
 	}
 	f.subscriptions++
@@ -278,26 +280,22 @@ func (d *dispatcher) leave(f *keyFeed, passed uint64) {
 	}
 	delete(d.feeds, f.feedID)
 	for t := range f.keys.Terms() {
-		index := d.indexFor(t, -1)
-		rest := slices.DeleteFunc(index[t.Text], func(other *keyFeed) bool { return other == f })
-		if delete(index, t.Text); len(rest) > 0 {
-			index[t.Text] = rest
-		}
+		d.indexFor(t, -1).remove(t.Text, f)
 	}
 	if f.awaitsCommit {
 		d.awaiting = slices.DeleteFunc(d.awaiting, func(other *keyFeed) bool { return other == f })
 	}
 	if len(d.feeds) == 0 {
 		d.timer.Stop()
-		d.feeds, d.byKey, d.byPrefix, d.timer = nil, nil, nil, nil
+		d.feeds, d.byKey, d.byPrefix, d.timer = nil, keyIndex{}, keyIndex{}, nil
 		d.shard.tail.budget.Untrack(d.shard.tail.tier, d)
 	}
 }
 
 // indexFor returns the index of t's kind. For a prefix, it adds change to the number of feeds that use its length.
-func (d *dispatcher) indexFor(t wire.KeyTerm, change int) map[string][]*keyFeed {
+func (d *dispatcher) indexFor(t wire.KeyTerm, change int) *keyIndex {
 	if !t.Prefix {
-		return d.byKey
+		return &d.byKey
 	}
 	i, found := slices.BinarySearchFunc(d.prefixLengths, len(t.Text), func(p prefixLength, n int) int { return p.length - n })
 	if !found {
@@ -306,23 +304,29 @@ func (d *dispatcher) indexFor(t wire.KeyTerm, change int) map[string][]*keyFeed 
 	if d.prefixLengths[i].feeds += change; d.prefixLengths[i].feeds == 0 {
 		d.prefixLengths = slices.Delete(d.prefixLengths, i, i+1)
 	}
-	return d.byPrefix
+	return &d.byPrefix
 }
 
 // startRound makes the subscriptions report their positions, if the shard has had a commit since the last round. It also
-// repeats any wake-up that was lost.
+// repeats any wake-up that was lost. A feed that has had a match since then waits for the next round, because its records
+// have reported a position.
 func (d *dispatcher) startRound() {
 	var due []Waker
 	d.mu.Lock()
 	if d.timer != nil {
 		d.timer.Reset(d.shard.pollDelay() * time.Duration(min(1+d.subscriptions/subscriptionsPerInterval, maxNoticeIntervals)))
 	}
-	if d.reported != d.dispatched {
-		d.reported = d.dispatched
+	if d.reported != d.dispatched || d.postponed {
+		d.reported, d.postponed = d.dispatched, false
 		d.round.Add(1)
 		for _, f := range d.feeds {
-			due = append(due, f.wakers...)
+			if f.lastCommit > d.roundCommits {
+				d.postponed = true
+			} else {
+				due = append(due, f.wakers...)
+			}
 		}
+		d.roundCommits = d.commits
 	}
 	d.mu.Unlock()
 	wakeFeeds(due)

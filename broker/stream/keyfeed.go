@@ -72,7 +72,8 @@ type keyFeed struct {
 
 	// dispatcher.mu guards the remaining fields.
 	subscriptions int
-	wakers        []Waker // copy-on-write
+	wakers        []Waker
+	firstWaker    [1]Waker // backs wakers until there are two, which saves a commit one cache miss
 	matches       []*match
 	inline        [1]*match // backs matches while there is at most one
 	coveredFrom   uint64    // every match from this offset on is in matches
@@ -98,7 +99,9 @@ func (f *keyFeed) position() position { return position{f.entries.Load(), f.byte
 func (f *keyFeed) Watch(w Waker) {
 	f.dispatcher.mu.Lock()
 	defer f.dispatcher.mu.Unlock()
-	f.wakers = append(slices.Clip(f.wakers), w)
+	if f.wakers = append(f.wakers, w); cap(f.wakers) > 1 {
+		f.firstWaker[0] = nil // append has moved the wakers
+	}
 }
 
 // Unwatch implements WakeSource.
@@ -106,7 +109,7 @@ func (f *keyFeed) Unwatch(w Waker) {
 	f.dispatcher.mu.Lock()
 	defer f.dispatcher.mu.Unlock()
 	if i := slices.Index(f.wakers, w); i >= 0 {
-		f.wakers = slices.Delete(slices.Clone(f.wakers), i, i+1)
+		f.wakers = slices.Delete(f.wakers, i, i+1)
 	}
 }
 
