@@ -64,7 +64,8 @@ type group struct {
 
 	mu      sync.Mutex // guards the fields below and each feeder's state
 	parked  []*feeder
-	flushAt time.Time // the earliest pending flush; zero if there is none
+	first   [1]*feeder // backs parked until there are two, which saves a commit one cache miss
+	flushAt time.Time  // the earliest pending flush; zero if there is none
 }
 
 func newLane() *lane {
@@ -105,7 +106,7 @@ func (l *lane) join(s stream.WakeSource) *group {
 	g := l.groups[s]
 	if g == nil {
 		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // backdated, so the first commit counts as following a pause
-		l.groups[s] = g
+		g.parked, l.groups[s] = g.first[:0], g
 		s.Watch(g)
 	}
 	g.refs++

@@ -76,9 +76,11 @@ func (g *group) tryPark(f *feeder) bool {
 func (g *group) serveParked() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.lastServed.Swap(now) > int64(directGap)
+	var few [inlineWakes]*feeder
 	g.mu.Lock()
-	due := g.parked
-	g.parked = make([]*feeder, 0, len(due))
+	due := append(few[:0], g.parked...)
+	clear(g.parked)
+	g.parked, g.first[0] = g.parked[:0], nil
 	g.parkedCount.Store(0)
 	for _, f := range due {
 		f.state = borrowed

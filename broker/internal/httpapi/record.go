@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"time"
@@ -55,9 +54,14 @@ func textOrBinary(b []byte) (text *string, binary []byte) {
 // isText reports whether b is UTF-8 without control characters other than tabs and line breaks. Escape sequences would
 // otherwise reach the terminal of a user of curl.
 func isText(b []byte) bool {
-	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool {
-		return r < ' ' && r != '\t' && r != '\n' && r != '\r' || 0x7f <= r && r <= 0x9f
-	})
+	for b = b[plainPrefix(b):]; len(b) > 0; b = b[plainPrefix(b):] {
+		r, size := utf8.DecodeRune(b)
+		if r == utf8.RuneError && size == 1 || r < ' ' && r != '\t' && r != '\n' && r != '\r' || 0x7f <= r && r <= 0x9f {
+			return false
+		}
+		b = b[size:]
+	}
+	return true
 }
 
 func newEncoder(w io.Writer) *json.Encoder {

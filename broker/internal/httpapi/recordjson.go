@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"strconv"
 	"time"
 
@@ -61,11 +62,19 @@ func appendField(dst []byte, name string, value []byte) []byte {
 }
 
 // plainPrefix returns the number of leading bytes that are printable ASCII and need no escape in JSON.
-func plainPrefix(b []byte) int {
-	for i, c := range b {
-		if c < ' ' || c > '~' || c == '"' || c == '\\' {
-			return i
+func plainPrefix(b []byte) (n int) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; len(b)-n >= 8; n += 8 {
+		// Each term has a high bit set if one of the eight bytes meets the corresponding condition of the next loop.
+		w := binary.LittleEndian.Uint64(b[n:])
+		if ((w-' '*ones)|(w+ones|w)|((w^'"'*ones)-ones)|((w^'\\'*ones)-ones))&highBits != 0 {
+			break
 		}
 	}
-	return len(b)
+	for ; n < len(b); n++ {
+		if c := b[n]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			break
+		}
+	}
+	return n
 }

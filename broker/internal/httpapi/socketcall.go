@@ -42,6 +42,7 @@ type socketCallKey struct{}
 // socketCall is one request on a WebSocket. It is the request's http.ResponseWriter, and the sink of a subscription.
 type socketCall struct {
 	socket *socket
+	out    *wsapi.Writer // socket.out, which a delivery reaches with one cache miss less
 	id     uint32
 	ctx    context.Context // ends with the request
 	cancel context.CancelFunc
@@ -68,7 +69,7 @@ func socketCallOf(r *http.Request) *socketCall {
 
 // startCall serves a request on a new goroutine, which takes over the memory reservation of its message.
 func (s *socket) startCall(m *wsapi.Request, size int64) *stream.Error {
-	c := &socketCall{socket: s, id: m.ID, size: size, header: http.Header{}, status: http.StatusOK, credited: make(chan struct{}, 1)}
+	c := &socketCall{socket: s, out: s.out, id: m.ID, size: size, header: http.Header{}, status: http.StatusOK, credited: make(chan struct{}, 1)}
 	c.credit.Store(int64(cmp.Or(m.Credit, wsapi.DefaultCredit)))
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	r, e := c.newRequest(m)
@@ -174,7 +175,7 @@ func (c *socketCall) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	for sent := 0; sent < len(b); sent += wsapi.MaxData {
-		if err := c.socket.out.Send(c.socket.ctx, wsapi.Data, c.id, b[sent:min(sent+wsapi.MaxData, len(b))]); err != nil {
+		if err := c.out.Send(c.socket.ctx, wsapi.Data, c.id, b[sent:min(sent+wsapi.MaxData, len(b))]); err != nil {
 			return sent, err
 		}
 	}
@@ -216,7 +217,7 @@ func (c *socketCall) addCredit(n int64) {
 }
 
 func (c *socketCall) writable() bool {
-	c.promised = c.credit.Load() > 0 && c.socket.out.Writable()
+	c.promised = c.credit.Load() > 0 && c.out.Writable()
 	return c.promised
 }
 
@@ -224,7 +225,7 @@ func (c *socketCall) write(ctx context.Context, b []byte) (err error) {
 	if string(b) == keepAliveComment { // the connection has pings instead
 		return nil
 	}
-	for out := c.socket.out; len(b) > 0 && err == nil; c.promised = false {
+	for out := c.out; len(b) > 0 && err == nil; c.promised = false {
 		if err = c.awaitCredit(ctx); err != nil {
 			return err
 		}
