@@ -4,12 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // These cases measure connections that each follow one key of a stream, one NATS subject or one centrifuge channel.
 // A tenth of the keys has a subscriber.
 var _ = addCases(func(s settings, p *plan) {
 	const peakRSS = "broker_peak_rss_bytes"
+	// A saturated run must span several garbage collections. A paced run must also span the servers' pings and position
+	// reports, which recur after 25 s, and start after Felix has told 500 connections a second their probe interval.
+	saturated, paced := s, s
+	saturated.warmup, saturated.duration = 4*s.duration, 10*s.duration
+	paced.warmup, paced.duration = 5*time.Second+time.Duration(s.idleSubscribers)*time.Second/500, 25*s.duration
 	for _, c := range []struct {
 		transport, ours, peer, theirs string
 		factor                        float64
@@ -18,9 +24,9 @@ var _ = addCases(func(s settings, p *plan) {
 		{"WebSocket", "felix-websocket", centrifuge, "centrifuge", 1.5},
 	} {
 		for _, rate := range []int{s.idleSubscribers, 0} {
-			pace := "saturated"
+			s, pace := saturated, "saturated"
 			if rate > 0 {
-				pace = fmt.Sprintf("at %d/s", rate)
+				s, pace = paced, fmt.Sprintf("at %d/s", rate)
 			}
 			label := fmt.Sprintf("keyed %s, %d of %d keys %s", c.transport, s.idleSubscribers, 10*s.idleSubscribers, pace)
 			name := comparePrefix + label
@@ -30,6 +36,7 @@ var _ = addCases(func(s settings, p *plan) {
 			p.addRatioCell(name, label+": "+efficiency.name, efficiency.unit, perCPU(felixName), perCPU(c.peer), atLeast, c.factor)
 			p.addRatioCell(name, label+": peak server RSS", residentSet.unit,
 				metricRef{command: felixName, key: peakRSS}, metricRef{command: c.peer, key: peakRSS}, atMost, 1)
+			p.addReportCell(name, label+": p99 latency", "us", metricRef{command: felixName, key: "p99_us"}, &metricRef{command: c.peer, key: "p99_us"})
 		}
 	}
 })

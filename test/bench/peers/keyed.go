@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -51,7 +52,7 @@ var _ = register("keyed", func(f *flag.FlagSet) scenario {
 		defer server.stop()
 		l := &keyedLoad{
 			options: o, server: server, keys: *keys, rate: *rate, random: rand.New(rand.NewPCG(1, 1)),
-			expected: make([]int64, *fanout), received: make([]atomic.Int64, *fanout),
+			expected: make([]int64, *fanout), received: make([]atomic.Int64, *fanout), sentAt: make([][]time.Time, *fanout),
 		}
 		return l.measure(ctx)
 	}
@@ -68,6 +69,10 @@ type keyedLoad struct {
 	matched   int64 // sum of expected
 	delivered atomic.Int64
 	failure   atomic.Pointer[error]
+
+	mu        sync.Mutex
+	sentAt    [][]time.Time   // for each subscriber, when its undelivered records were published
+	latencies []time.Duration // from the start of a batch's publish to each delivery
 }
 
 func keyName(i int) string { return "user" + strconv.Itoa(i) }
@@ -88,15 +93,25 @@ func (l *keyedLoad) measure(ctx context.Context) (metrics, error) {
 		return nil, err
 	}
 	first := l.matched
+	l.takeLatencies()
 	before, beforeErr := l.server.usage()
 	err := l.publishFor(ctx, l.duration)
 	after, afterErr := l.server.usage()
 	peak, peakErr := peakRSS(l.server.pid())
 	deliveries := float64(l.matched - first)
-	return metrics{
+	m := metrics{
 		"msgs_per_s": deliveries / after.At.Sub(before.At).Seconds(), "broker_rss_bytes": float64(after.RSS), "broker_peak_rss_bytes": float64(peak),
 		"broker_cpu_s_per_mdeliveries": (after.CPU - before.CPU).Seconds() * 1e6 / deliveries,
-	}, errors.Join(err, beforeErr, afterErr, peakErr)
+	}
+	m.addPercentiles("_us", l.takeLatencies())
+	return m, errors.Join(err, beforeErr, afterErr, peakErr)
+}
+
+func (l *keyedLoad) takeLatencies() (taken []time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	taken, l.latencies = l.latencies, nil
+	return taken
 }
 
 func (l *keyedLoad) count(subscriber int, err error) {
@@ -104,6 +119,11 @@ func (l *keyedLoad) count(subscriber int, err error) {
 		l.failure.CompareAndSwap(nil, new(fmt.Errorf("subscriber %d: %w", subscriber, err)))
 		return
 	}
+	l.mu.Lock()
+	if sent := l.sentAt[subscriber]; len(sent) > 0 { // publishFor reports a surplus record
+		l.latencies, l.sentAt[subscriber] = append(l.latencies, time.Since(sent[0])), sent[1:]
+	}
+	l.mu.Unlock()
 	l.received[subscriber].Add(1)
 	l.delivered.Add(1)
 }
@@ -113,14 +133,17 @@ func (l *keyedLoad) publishFor(ctx context.Context, d time.Duration) error {
 	keys := make([]string, cmp.Or((l.rate+keyedTicks-1)/keyedTicks, keyedBatch))
 	payload := fmt.Appendf(nil, `"%s"`, bytes.Repeat([]byte("x"), max(l.size-2, 0))) // centrifuge requires JSON
 	for batches, start := 1, time.Now(); batches == 1 || time.Since(start) < d; batches++ {
-		earlier := l.matched
+		earlier, now := l.matched, time.Now()
+		l.mu.Lock()
 		for i := range keys {
 			key := l.random.IntN(l.keys)
 			if keys[i] = keyName(key); key < len(l.expected) {
 				l.expected[key]++
 				l.matched++
+				l.sentAt[key] = append(l.sentAt[key], now)
 			}
 		}
+		l.mu.Unlock()
 		if err := l.server.publish(ctx, keys, payload); err != nil {
 			return err
 		}
