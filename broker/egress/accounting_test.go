@@ -21,7 +21,7 @@ func (discardStream) TryWriteAll([]byte) error    { return nil }
 // BenchmarkAccounting alternates rounds of publishing and delivery with and without a memory budget, and reports the
 // median of the time added. It has no network or disk, so a broker's relative cost is lower.
 func BenchmarkAccounting(b *testing.B) {
-	for _, c := range []struct{ size, subscribers int }{{256, 0}, {4096, 0}, {256, 20}, {4096, 20}} {
+	for _, c := range []struct{ size, subscribers int }{{256, 0}, {4096, 0}, {256, 20}, {4096, 20}, {1 << 20, 10}} {
 		b.Run(fmt.Sprintf("size=%d/subscribers=%d", c.size, c.subscribers), func(b *testing.B) {
 			var ratios []float64
 			for b.Loop() {
@@ -56,7 +56,7 @@ func timeRound(b *testing.B, budget *memory.Budget, size, subscribers int) time.
 	}
 	p := &stream.Publish{Records: wire.RecordsOf(make([]byte, size)), Done: func(stream.Result) {}}
 	start := time.Now()
-	for range 4000 {
+	for range min(4000, 64<<20/size) {
 		s.Publish(p) // a memory shard completes the publish before it returns
 	}
 	if err := s.Close(context.Background(), stream.EndShutdown); err != nil {
