@@ -76,7 +76,7 @@ func (b *Broker) openRegistry(cfg registry.Config) {
 	cfg.Routes, cfg.DiskFull, cfg.Log = b.env.Routes, b.reserve.Full, b.log
 	cfg.Memory = b.memory
 	b.streams = registry.New(cfg)
-	b.api.Registry, b.api.Capabilities = b.streams, b.capabilities
+	b.api.Registry, b.api.Capabilities, b.api.Now = b.streams, b.capabilities, b.clock.Now
 	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.sampleNodeInfo)
 }
 

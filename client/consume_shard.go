@@ -15,7 +15,7 @@ import (
 
 const (
 	// catalogDelay is how long Consume retries errors about an unknown stream or shard, which a broker may not have
-	// learned of yet. After that, Consume fails.
+	// learned of yet. After that, Consume fails, unless the broker confirms that it knows the stream's incarnation.
 	catalogDelay = 3 * time.Second
 	// maxSettleReasonBytes limits the total size of the reasons in one request.
 	maxSettleReasonBytes = 256 << 10
@@ -160,7 +160,7 @@ func (s *shardConsumer) deadLetter(ctx context.Context, j *job) error {
 			s.reportError(err)
 			err = s.group.Nack(ctx, j.Delivery, fallbackPolicy.MaxBackoff)
 		}
-		if code := codeOf(err); code == wire.CodeInvalidRequest || code == wire.CodeStaleClaim {
+		if code := codeOf(err); code == wire.CodeInvalidRequest && !isUnknownShard(err) || code == wire.CodeStaleClaim {
 			return nil // the record is finished, or the group has been moved
 		}
 		if errors.Is(err, ErrOutcomeUnknown) {
@@ -224,6 +224,7 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 	var unknownSince time.Time
 	reported := false
 	for r := backoff.New(); ; {
+		identified := s.incarnation.Load() != nil
 		err := request()
 		if err == nil {
 			if reported && s.cfg.OnResumed != nil {
@@ -235,6 +236,10 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 			return fmt.Errorf("no confirmation from the broker: %w", ErrOutcomeUnknown)
 		}
 		switch code := codeOf(err); {
+		case isUnknownShard(err) && identified:
+			// The request named the incarnation, and a stream never loses shards, so the broker's catalog lags.
+			unknownSince, reported = time.Time{}, true
+			s.reportError(err)
 		case code == wire.CodeNotFound, code == wire.CodeInvalidRequest && s.index > 0:
 			if unknownSince.IsZero() {
 				unknownSince = time.Now()
@@ -251,4 +256,9 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 			return err
 		}
 	}
+}
+
+func isUnknownShard(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Reason == wire.ReasonUnknownShard
 }

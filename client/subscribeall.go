@@ -65,6 +65,12 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 	var subs []*Subscription
 	for shard := range max(shards.Count, uint32(len(cfg.Positions)), 1) {
 		sub, err := all.subscribe(ctx, c, s, &cfg, shard)
+		if isUnknownShard(err) && shard < shards.Count { // the broker has not learned of the added shard yet
+			err = c.retryFor(ctx, c.resumeTimeout(cfg.ResumeTimeout), shard, func() (err error) {
+				sub, err = all.subscribe(ctx, c, s, &cfg, shard)
+				return err
+			})
+		}
 		if err != nil {
 			for _, sub := range subs {
 				_ = sub.Close() // Subscription.Close always returns nil

@@ -54,6 +54,8 @@ type RestoreRequest struct {
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
 	// Highest offset that the original stream is known to have reached.
 	HighestOffset uint64 `json:"highest_offset,omitempty"`
+	// Shard history of the original stream. It is ignored until format version 7 is finalized.
+	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
 }
 
 // FinishRestoreRequest is a request to complete the restore of a stream.

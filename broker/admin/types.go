@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/parse"
 )
 
@@ -159,6 +160,8 @@ type Stream struct {
 	Shards []Shard `json:"shards"`
 	// Offset at which this incarnation begins in the database. Postgres streams only.
 	FirstOffset uint64 `json:"first_offset,omitempty"`
+	// Additions of shards since format version 7 was finalized, oldest first.
+	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
 	// Restore that created the stream, if any.
 	Restore Restore `json:"restore,omitzero"`
 	// Warnings about records that the update discards. Set only in the response to an update.

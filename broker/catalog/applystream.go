@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"felix.dev/felix/broker/wire"
 )
 
 func (CreateStream) kind() Kind { return "create_stream" }
@@ -157,6 +159,9 @@ func (c UpdateStream) apply(t *transition) error {
 			e.Places = slices.Concat(existing.Places, places)
 		}
 		t.reserveBlocks(&e, int(existing.Spec.Shards))
+		if at := c.Change.ShardsAddedAt; at != 0 {
+			e.ShardHistory = append(slices.Clip(e.ShardHistory), wire.ShardAddition{From: existing.Spec.Shards, To: want.Shards, TimeMicros: at})
+		}
 	}
 	e.Spec, e.Owner, e.Restore.Pending = want, owner, pending
 	t.setEntry(&e)

@@ -3,6 +3,8 @@ package catalog
 import (
 	"slices"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // Entry is a stream's metadata. It is immutable, and its slices must not be modified.
@@ -29,6 +31,8 @@ type Entry struct {
 	Ends     []ShardEnd
 	// Restore is set if the stream was created from a backup.
 	Restore Restore
+	// ShardHistory lists the additions of shards since format version 7 was finalized.
+	ShardHistory wire.ShardHistory
 
 	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)
 	// starts at floor. Unless the stream was restored, a shard starts above the offsets that it had in earlier

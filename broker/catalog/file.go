@@ -69,7 +69,7 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
-	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins and rebalancing require a Finalize
+	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins, rebalancing and shard histories require a Finalize
 		return 8
 	case s.anyEntry((*Entry).isCacheOrCompressed):
 		return 7

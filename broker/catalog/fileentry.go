@@ -60,6 +60,8 @@ type fileStream struct {
 	Ends     []ShardEnd   `json:"ends,omitempty"`
 
 	Restore Restore `json:"restore,omitzero"` // added in file version 6
+
+	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"` // added in file version 8
 }
 
 type fileTombstone struct {
@@ -97,7 +99,7 @@ func entryToFile(e *Entry) fileStream {
 		fileName: spec.fileName, fileSettings: spec.fileSettings,
 		Incarnation: e.Incarnation, Created: e.CreatedAt, RequestID: e.RequestID, Owner: e.Owner,
 		Floors: e.floors, Floor: e.floor, Reserved: e.Reserved,
-		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore,
+		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore, ShardHistory: e.ShardHistory,
 	}
 }
 
@@ -110,6 +112,8 @@ func entryFromFile(f fileStream) (*Entry, error) {
 		return nil, fmt.Errorf("stream %s: invalid incarnation %q", spec.Name, f.Incarnation)
 	case spec.Durability == Memory && len(f.Reserved) != int(f.Shards), spec.Durability != Memory && f.Reserved != nil:
 		return nil, fmt.Errorf("stream %s: unexpected number of offset reservations: %d", spec.Name, len(f.Reserved))
+	case !f.ShardHistory.Valid(f.Shards):
+		return nil, fmt.Errorf("stream %s: %w", spec.Name, errShardHistory)
 	}
 	if err := errors.Join(spec.Validate(), f.Owner.Validate()); err != nil {
 		return nil, err
@@ -121,7 +125,7 @@ func entryFromFile(f fileStream) (*Entry, error) {
 	}
 	e := &Entry{
 		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner, Restore: f.Restore,
-		Reserved: f.Reserved, Places: f.Places, Deleting: f.Deleting, Ends: f.Ends, floors: f.Floors, floor: f.Floor,
+		Reserved: f.Reserved, Places: f.Places, Deleting: f.Deleting, Ends: f.Ends, floors: f.Floors, floor: f.Floor, ShardHistory: f.ShardHistory,
 	}
 	return e.withShards(f.Shards), nil
 }

@@ -17,12 +17,10 @@ func TestCommandsGoldenOfVersion4(t *testing.T) {
 		UpdateStream{Name: name("s"), Change: Change{Retention: &Retention{MaxBytes: 5, OnFull: RejectNew}}},
 	})
 	fourth := 0
-	for kind, latest := range latestVersions {
-		if latest >= 4 && latest < VersionRebalancing { // the commands of that version have no retention
-			fourth++
-			if !seen[kind] {
-				t.Errorf("%s is not in the golden file", kind)
-			}
+	for _, cmd := range []Command{ImportStreams{}, CreateStream{}, UpdateStream{}} { // the commands that have a retention
+		fourth++
+		if !seen[cmd.kind()] {
+			t.Errorf("%s is not in the golden file", cmd.kind())
 		}
 	}
 	if len(seen) != fourth {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"felix.dev/felix/broker/wire"
 )
 
 const (
@@ -32,6 +34,8 @@ type Origin struct {
 	// FirstOffsets is the first offset of each shard of a Durable or Quorum stream. The offsets may be below a
 	// tombstone's offsets, because the restore puts the original records back at their original offsets.
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
+	// ShardHistory is the history of the original stream. It requires command version 7.
+	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
 }
 
 var errRestorePending = errors.New("the shard count cannot change until the restore is complete")
@@ -54,8 +58,10 @@ func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
 		return nil, fmt.Errorf("got %d first offsets for a %s stream with %d shards", len(o.FirstOffsets), e.Spec.Durability, e.Spec.Shards)
 	case o.ResumeOffset > math.MaxInt64, hasLog && slices.Max(o.FirstOffsets) >= o.ResumeOffset:
 		return nil, errors.New("the offsets of the restore are out of range")
+	case !o.ShardHistory.Valid(e.Spec.Shards):
+		return nil, errShardHistory
 	}
-	e.Restore = Restore{Source: o.Source, Pending: hasLog}
+	e.Restore, e.ShardHistory = Restore{Source: o.Source, Pending: hasLog}, o.ShardHistory
 	if e.Spec.Durability == Postgres { // the database assigns offsets
 		return &e, nil
 	}

@@ -16,6 +16,9 @@ type Change struct {
 	// Compression and Cache require command version 6.
 	Compression *Compression `json:"compression,omitempty"`
 	Cache       *CacheLimits `json:"cache,omitempty"`
+	// ShardsAddedAt, if set, records an increase of Shards in Entry.ShardHistory with this time, in Unix microseconds.
+	// It requires command version 7.
+	ShardsAddedAt int64 `json:"shards_added_at,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,

@@ -13,8 +13,8 @@ import (
 // those features, per-shard state and record metadata.
 const VersionShardState = 6
 
-// VersionRebalancing is the version of commands that pin, rebalance or add groups, and the format version that added
-// those features.
+// VersionRebalancing is the version of commands that pin, rebalance, add groups or record a shard history, and the
+// format version that added those features.
 const VersionRebalancing = 7
 
 // MaxGroups is the limit of data groups before VersionRebalancing is finalized. MaxDataGroups is the limit afterwards.
@@ -22,8 +22,8 @@ const MaxGroups = 64
 
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
-	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 6,
-	CreateStream{}.kind(): 6, UpdateStream{}.kind(): 6, SealStream{}.kind(): 2,
+	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 7,
+	CreateStream{}.kind(): 7, UpdateStream{}.kind(): 7, SealStream{}.kind(): 2,
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
 	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7,
@@ -33,7 +33,7 @@ var latestVersions = map[Kind]int{
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
-	case usesRebalancing(cmd):
+	case usesRebalancing(cmd), usesShardHistory(cmd):
 		return VersionRebalancing
 	case usesCacheOrCompression(cmd):
 		return VersionShardState

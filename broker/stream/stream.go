@@ -42,7 +42,9 @@ type Stream struct {
 	GroupIncarnation string
 	// FirstOffsets contains the offset at which each shard began. It is nil on a relay.
 	FirstOffsets []uint64
-	places       []Place
+	// History lists the recorded additions of shards.
+	History wire.ShardHistory
+	places  []Place
 }
 
 // NewStream returns a stream with the given shard handles, which are indexed by shard number.

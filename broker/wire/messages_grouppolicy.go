@@ -217,9 +217,7 @@ type GroupSettings struct {
 	Ordered  bool        `json:"ordered,omitempty"`
 	// CreatedShards is the stream's shard count when the group was created.
 	CreatedShards uint32 `json:"created_shards,omitempty"`
-	// RoutedShards is the shard count whose key routing an ordered group follows on this shard. The shard has finished
-	// the records that were published before the stream had DrainedShards shards.
-	RoutedShards  uint32 `json:"routed_shards,omitempty"`
+	// An ordered group has finished this shard's records from before the stream had DrainedShards shards.
 	DrainedShards uint32 `json:"drained_shards,omitempty"`
 	RequestID     uint64 `json:"request_id"`
 }

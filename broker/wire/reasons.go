@@ -14,5 +14,9 @@ const (
 	ReasonTenantPublishRate   = "tenant_publish_rate"
 )
 
+// ReasonUnknownShard is the error reason for a shard that the stream does not have. The broker may not have learned of
+// added shards yet.
+const ReasonUnknownShard = "unknown_shard"
+
 // ReasonNotDurable is the error reason for a request that the stream's durability, such as Memory, does not support.
 const ReasonNotDurable = "not_durable"

@@ -43,7 +43,12 @@ func ShardOf(key []byte, keyed bool, shards uint32, routing Routing) uint32 {
 	if !keyed || shards <= 1 {
 		return 0
 	}
-	h := mixHash(fnv1a64(key))
+	return shardOfHash(keyHash(key), shards, routing)
+}
+
+func keyHash(key []byte) uint64 { return mixHash(fnv1a64(key)) }
+
+func shardOfHash(h uint64, shards uint32, routing Routing) uint32 {
 	if routing == RoutingJump {
 		return jumpHash(h, shards)
 	}

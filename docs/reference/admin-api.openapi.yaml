@@ -1340,6 +1340,10 @@ components:
           description: Offset at which this incarnation begins in the database. Postgres streams only.
           type: integer
           format: uint64
+        shard_history:
+          description: Additions of shards since format version 7 was finalized, oldest first.
+          type: array
+          items: {$ref: '#/components/schemas/ShardAddition'}
         warnings:
           description: Records that the change discards. Only in the response to an update.
           type: array
@@ -1379,6 +1383,26 @@ components:
           description: Highest offset that the original stream is known to have reached.
           type: integer
           format: uint64
+        shard_history:
+          description: Shard history of the original stream. It is ignored until format version 7 is finalized.
+          type: array
+          items: {$ref: '#/components/schemas/ShardAddition'}
+    ShardAddition:
+      description: One increase of a stream's shard count.
+      type: object
+      properties:
+        from:
+          description: Shard count before the increase.
+          type: integer
+          format: uint32
+        to:
+          description: Shard count after the increase.
+          type: integer
+          format: uint32
+        time_micros:
+          description: Time of the increase in Unix microseconds.
+          type: integer
+          format: int64
     FinishRestoreRequest:
       description: A request to complete the restore of a stream.
       type: object

@@ -43,20 +43,28 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 		return nil, err
 	}
 	if !a.mayHaveCommits(e) || *change.Shards <= e.Spec.Shards {
-		return a.Registry.Update(ctx, name, change)
+		return a.updateWithHistory(ctx, name, change)
 	}
 	if change.If.Incarnation == "" {
 		change.If.Incarnation = e.Incarnation
 	}
 	var s *registry.Stream
 	if err = a.fenceAll(ctx, e, *change.Shards); err == nil {
-		s, err = a.Registry.Update(ctx, name, change)
+		s, err = a.updateWithHistory(ctx, name, change)
 		if err == nil || outcomeUnknown(ctx, err) {
 			return s, err
 		}
 	}
 	a.unfenceAll(ctx, e, *change.Shards)
 	return nil, err
+}
+
+// updateWithHistory changes a stream, and records an addition of shards if the format version allows it.
+func (a Streams) updateWithHistory(ctx context.Context, name catalog.Name, change catalog.Change) (*registry.Stream, error) {
+	if a.Now != nil && a.Capabilities.Enabled(capability.ShardHistory) {
+		change.ShardsAddedAt = a.Now().UnixMicro()
+	}
+	return a.Registry.Update(ctx, name, change)
 }
 
 func outcomeUnknown(ctx context.Context, err error) bool {

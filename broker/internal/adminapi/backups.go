@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/seglog"
 )
@@ -59,6 +60,9 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	cmd := catalog.CreateStream{Spec: spec, Owner: req.Spec.Owner.CatalogOwner(), Origin: &catalog.Origin{
 		Source: req.Source, FirstOffsets: req.FirstOffsets, ResumeOffset: seglog.ResumeOffset(time.Now(), req.HighestOffset),
 	}}
+	if a.Capabilities.Enabled(capability.ShardHistory) { // otherwise the response shows that the history was dropped
+		cmd.Origin.ShardHistory = req.ShardHistory
+	}
 	s, _, err := a.Registry.CreateFrom(ctx, cmd)
 	if err != nil {
 		return admin.Stream{}, adminError(err)

@@ -27,6 +27,8 @@ type Streams struct {
 	Registry *registry.Registry
 	// Capabilities decides which formats a restore may write. It is nil on a relay.
 	Capabilities *capability.Gate
+	// Now returns the time by which this broker timestamps records. It is nil on a relay.
+	Now func() time.Time
 	// Peers is nil outside a cluster.
 	Peers *Peers
 	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
@@ -152,6 +154,7 @@ func streamView(s *registry.Stream) admin.Stream {
 	e := s.Entry
 	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
 	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
+	out.ShardHistory = e.ShardHistory
 	if e.Spec.Durability == catalog.Postgres {
 		out.FirstOffset = e.FirstOffsets[0]
 	}

@@ -39,6 +39,7 @@ const (
 	CounterRemoval
 	MessageIDs
 	EventTags
+	ShardHistory
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -62,6 +63,7 @@ var table = [...]struct {
 	CounterRemoval:   {"deleting and expiring counters", 7},
 	MessageIDs:       {"message IDs", 7},
 	EventTags:        {"incarnation tags in HTTP event ids", 7},
+	ShardHistory:     {"key order across added shards", 7},
 	GroupPolicies:    {"retry policies, ordering and stored dead letters of consumer groups", 7},
 	Test:             {"the test capability", testVersion},
 }

@@ -100,7 +100,7 @@ func (h *header) encode(cursor uint64) []byte {
 	p, o := &h.policy, &h.handover
 	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
-		bit(h.draining), uint64(o.routed), uint64(o.target), o.fenceAt, o.fence, o.checkAt)
+		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince)
 	return appendReclaims(b, h.reclaims)
 }
 
@@ -117,7 +117,10 @@ func decodeHeader(b []byte) (header, error) {
 			ordered: d.bool(), createdShards: d.uint32(),
 		},
 		draining: d.bool(),
-		handover: handover{routed: d.uint32(), target: d.uint32(), fenceAt: d.uint64(), fence: d.uint64(), checkAt: d.uint64()},
+		handover: handover{
+			known: d.uint32(), noticedAt: d.uint64(), drained: d.uint32(), fence: d.uint64(), released: d.uint32(), checkAt: d.uint64(),
+			staleSince: d.uint64(),
+		},
 		reclaims: d.reclaims(),
 	}
 	return h, d.end()
@@ -139,6 +142,9 @@ func appendPage(b []byte, p *page) []byte {
 		state := uint64(e.status) | bit(e.key != 0)<<statusBits | uint64(e.flags)<<(statusBits+1)
 		b = appendUvarints(b, e.offset-end, uint64(n), state, uint64(e.attempts), uint64(e.failures), uint64(e.expiries), uint64(e.limit),
 			e.deadline, e.skipped, e.owner.member, e.owner.connection)
+		if e.isBlocked() {
+			b = appendUvarints(b, uint64(e.movedAt))
+		}
 		for i := 0; i < n && e.key != 0; i++ {
 			b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, rest[i].key), uint64(rest[i].followers))
 		}
@@ -175,6 +181,8 @@ func decodePage(entries []entry, first uint64, b []byte) ([]entry, error) {
 		}}
 		if e.status >= finished {
 			d.fail()
+		} else if e.isBlocked() {
+			e.movedAt = d.uint32()
 		}
 		for i := range n {
 			if e.offset = first + start + i; state>>statusBits&1 != 0 {

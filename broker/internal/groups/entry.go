@@ -39,6 +39,7 @@ type delivery struct {
 	expiries uint8  // claims that expired without counting as failures
 	attempts uint32 // deliveries; identifies the current claim
 	failures uint32
+	movedAt  uint32 // the addition of shards that a blocked record must wait for, or 0; see handover
 	limit    uint32 // the limit on failures that a poll set; 0 selects the group's policy
 	deadline uint64 // end of the claim or delay in Unix milliseconds; otherwise 0
 	skipped  uint64 // number of offsets just before this record that were passed over without delivery

@@ -47,9 +47,12 @@ type shardView struct {
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between func(from, to uint64) uint64
 	read    readFunc
+	// offsetAt returns the offset of the first record at or after a time in Unix microseconds, or the tail.
+	offsetAt func(micros int64) (uint64, error)
 
 	index, shards uint32 // the shard's index and the stream's shard count
 	routing       wire.Routing
+	history       wire.ShardHistory
 	first         uint64 // the offset at which the shard began
 
 	// shared is set if other deployments may use the shard's groups. They may run a release that reads only format
@@ -71,16 +74,15 @@ type readResult struct {
 // create starts a missing group at the oldest record. The parent is the group on shard 0, and may be nil.
 func (g *group) create(parent *wire.GroupSettings) {
 	g.exists, g.next = true, g.at.oldest
-	g.createdShards, g.handover.routed = g.at.shards, g.at.shards
+	g.createdShards = g.at.shards
 	if parent == nil || !parent.Exists || g.legacy {
 		return
 	}
 	g.settings = settings{revision: parent.Revision, policy: parent.Policy, ordered: parent.Ordered, createdShards: parent.CreatedShards}
-	g.handover.routed = max(parent.RoutedShards, 1)
 	if g.at.index >= parent.CreatedShards { // the group is older than the shard, so it was due all of the shard's records
 		g.countLoss(g.at.between(g.at.first, g.at.oldest))
 	}
-	g.noticeShards()
+	g.advanceHandover()
 }
 
 // remove deletes the group with its open records and dead letters.
@@ -115,7 +117,7 @@ func (g *group) advance() {
 	g.tidy()
 	g.skipped += skipped
 	g.skipRemoved(g.at.oldest)
-	g.noticeShards()
+	g.advanceHandover()
 }
 
 func (g *group) countLoss(records uint64) {
@@ -203,6 +205,9 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	for _, e := range kept {
 		g.enqueue(e)
 	}
+	if offset < g.next {
+		g.rewindHandover()
+	}
 	g.next, g.skipped = offset, 0
 	return nil
 }
@@ -233,7 +238,7 @@ func (g *group) describe() *wire.GroupInfo {
 
 // room returns the number of new records that the group may read.
 func (g *group) room() int {
-	if g.draining {
+	if g.draining || g.handover.staleSince != 0 {
 		return 0
 	}
 	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)

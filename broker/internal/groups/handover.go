@@ -1,47 +1,129 @@
 package groups
 
 import (
+	"time"
+
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 const (
-	// handoverGraceMS is the time that publishers have to adopt a new shard count. Until it ends, a key's previous shard
-	// can still receive the key's records.
-	handoverGraceMS = 10_000
-	// handoverCheckMS is the interval at which a drained shard asks whether the other shards are drained.
+	handoverGraceMS  = uint64(wire.AdoptionGrace / time.Millisecond)
+	handoverMarginMS = uint64(wire.AdditionMargin / time.Millisecond)
+	// handoverCheckMS is the interval at which a shard with parked keys asks whether the other shards are drained.
 	handoverCheckMS = 1000
+	// seekDelayMS is how long a shard that seeks backwards gives the other shards to do the same.
+	seekDelayMS = 2000
 )
 
-// handover keeps the order of the keys that move when shards are added to the stream of an ordered group. A shard parks
-// the records whose keys belonged to another shard. It releases them when every shard is drained, which means that it
-// has finished its other records up to a fence.
+// handover keeps the order of the keys that moved when shards were added to the stream of an ordered group. The
+// additions in the stream's history are identified by the shard count that they led to.
+//
+// A shard parks a record whose key an addition moved here, until the shards that existed before are drained for that
+// addition. A shard is drained once it has finished its records up to a fence, except those that this addition or a
+// later one moved. The oldest unfinished addition therefore never waits for a parked record, which rules out a deadlock.
+//
+// The zero value is correct at any position, because it assumes nothing to be drained.
 type handover struct {
-	routed uint32 // the shard count under which the group has been consuming
-	target uint32 // the higher count that the stream has now; 0 if no handover is in progress
-	// fenceAt is the time at which the shard's tail becomes the fence. It is 0 once fence is set.
-	fenceAt, fence uint64
-	checkAt        uint64 // the earliest time of the next check of the other shards
+	known     uint32 // the latest addition that the shard has noticed
+	noticedAt uint64
+	drained   uint32 // the latest addition for which this shard is drained
+	fence     uint64 // 1 plus the fence of the addition after drained; 0 until it is set
+	released  uint32 // the latest addition for which the other shards are drained
+	checkAt   uint64 // the earliest time of the next check of the other shards
+	// staleSince is when the stream's history was first found to end before known, or 0.
+	staleSince uint64
 }
 
-func (g *group) noticeShards() {
-	switch h := &g.handover; {
-	case !g.ordered:
-		h.routed = max(h.routed, g.at.shards)
-	case g.at.shards > max(h.routed, h.target):
-		h.target, h.fenceAt = g.at.shards, g.at.now+handoverGraceMS
-	case h.fenceAt != 0 && h.fenceAt <= g.at.now:
-		h.fenceAt, h.fence = 0, g.at.tail
+// advanceHandover notices added shards, and the additions for which this shard has become drained.
+func (g *group) advanceHandover() {
+	h, latest := &g.handover, g.at.history.Latest()
+	if !g.ordered || latest < h.known && !g.forgetLostAdditions() {
+		return
+	}
+	if h.staleSince = 0; latest > h.known {
+		h.known, h.noticedAt = latest, g.at.now
+	}
+	for h.drained < latest {
+		a, _ := g.at.history.After(h.drained)
+		if g.at.index < a.From && !(g.setFence(a) && g.finishedFence(a)) {
+			return
+		}
+		h.drained, h.fence = a.To, 0
 	}
 }
 
-// movedHere reports whether another shard may have unfinished records of a record's key.
-func (g *group) movedHere(r *stream.Record) bool {
-	return g.handover.target != 0 && r.Keyed && wire.ShardOf(r.Key, true, g.handover.routed, g.at.routing) != g.at.index
+// forgetLostAdditions handles a history that lacks an addition which the group has noticed. Usually this broker's
+// catalog lags, and the group reads no new records until it catches up. A restore or a forced recovery can lose the
+// addition permanently, so after a while the handover starts again. forgetLostAdditions reports whether it did.
+func (g *group) forgetLostAdditions() bool {
+	h := &g.handover
+	if h.staleSince == 0 {
+		h.staleSince = g.at.now
+	}
+	if g.at.now < h.staleSince+handoverMarginMS {
+		return false
+	}
+	for e := range g.entries(nil) {
+		e.movedAt = min(e.movedAt, g.at.history.Latest())
+	}
+	*h = handover{}
+	g.releaseParked()
+	return true
+}
+
+// setFence sets the offset above all records that were routed with the count before a, and reports whether it is set.
+func (g *group) setFence(a wire.ShardAddition) bool {
+	h, end := &g.handover, a.TimeMicros+wire.AdditionMargin.Microseconds()
+	switch {
+	case h.fence != 0:
+	case int64(g.at.now) >= end/1000:
+		if offset, err := g.at.offsetAt(end); err == nil { // after an error, the next request tries again
+			h.fence = 1 + offset
+		}
+	case g.at.now >= h.noticedAt+handoverGraceMS:
+		h.fence = 1 + g.at.tail
+	}
+	return h.fence != 0
+}
+
+// finishedFence reports whether the records below the fence are finished, except those that wait for a or later additions.
+func (g *group) finishedFence(a wire.ShardAddition) bool {
+	h := &g.handover
+	fence, fullOfParked := h.fence-1, g.open >= maxOrderedOpen && g.open == g.blocked
+	if g.next < fence && !fullOfParked { // a full group cannot reach the fence
+		return false
+	}
+	for e := range g.entries(func(s *summary) bool { return s.due != never || s.parked > 0 && h.released < h.drained }) {
+		if e.offset >= fence {
+			break
+		}
+		if e.status != waiting && e.movedAt < a.To {
+			return false
+		}
+	}
+	return true
+}
+
+// rewindHandover starts the handover again after a seek backwards.
+func (g *group) rewindHandover() {
+	if h := &g.handover; h.known != 0 {
+		*h = handover{known: h.known, noticedAt: h.noticedAt, staleSince: h.staleSince, checkAt: g.at.now + seekDelayMS}
+	}
+}
+
+// awaitedAddition returns the addition that moved a record's key here, or 0 if the record need not wait for one.
+func (g *group) awaitedAddition(r *stream.Record) uint32 {
+	if h := &g.handover; h.released < h.known && r.Keyed {
+		if shards := g.at.history.MovedAt(r.Key, g.at.routing, g.at.index, r.TimeMicros); shards > h.released {
+			return shards
+		}
+	}
+	return 0
 }
 
 func (g *group) hasParked() bool {
-	for i := 0; g.handover.target != 0 && i < len(g.pages); i++ {
+	for i := 0; g.handover.released < g.handover.known && i < len(g.pages); i++ {
 		if g.pages[i].summary().parked > 0 {
 			return true
 		}
@@ -49,50 +131,32 @@ func (g *group) hasParked() bool {
 	return false
 }
 
-// drainedShards returns the highest shard count for which this shard has finished the records from before the change.
-func (g *group) drainedShards() uint32 {
-	h := &g.handover
-	switch {
-	case h.target == 0:
-		return max(h.routed, g.at.shards)
-	case g.at.index >= h.routed: // the shard had no records before the change
-		return h.target
-	case h.fenceAt != 0:
-		return h.routed
-	case g.open >= maxOrderedOpen && g.open == g.blocked: // parked keys fill the group, so it cannot reach the fence
-		return h.target
-	case g.next < h.fence:
-		return h.routed
-	}
-	for e := range g.entries(func(s *summary) bool { return s.due != never }) {
-		if e.offset >= h.fence {
-			break
-		}
-		if !e.isBlocked() {
-			return h.routed
-		}
-	}
-	return h.target
-}
+// awaitsHandover reports whether records can become available without a change to this shard.
+func (g *group) awaitsHandover() bool { return g.handover.staleSince != 0 || g.hasParked() }
 
-// startCheck returns the shard count for which a poll must now check the other shards, or 0.
-func (g *group) startCheck() uint32 {
+// startCheck returns the addition for which a poll must now check the other shards, and whether there is one.
+func (g *group) startCheck() (wire.ShardAddition, bool) {
 	h := &g.handover
-	if h.target == 0 || h.checkAt > g.at.now || g.drainedShards() < h.target {
-		return 0
+	if h.checkAt > g.at.now || !g.hasParked() {
+		return wire.ShardAddition{}, false
 	}
 	h.checkAt = g.at.now + handoverCheckMS
-	return h.target
+	return g.at.history.After(h.released)
 }
 
-// completeHandover releases the parked keys, after all shards have reported that they are drained for the given count.
-func (g *group) completeHandover(shards uint32) {
-	if g.handover.target != shards {
-		return
+// completeHandover releases the keys that an addition moved, after the other shards have reported that they are drained.
+func (g *group) completeHandover(a wire.ShardAddition) {
+	h := &g.handover
+	if next, _ := g.at.history.After(h.released); next == a && a.To <= h.known {
+		h.released, h.checkAt = a.To, 0
+		g.releaseParked()
 	}
-	g.handover, g.keys.heads = handover{routed: shards}, nil
+}
+
+func (g *group) releaseParked() {
+	g.keys.heads = nil
 	for e := range g.entries(func(s *summary) bool { return s.parked > 0 }) {
-		if e.status == parked {
+		if e.status == parked && e.movedAt <= g.handover.released {
 			g.unblock(e)
 		}
 	}

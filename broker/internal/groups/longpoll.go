@@ -75,7 +75,8 @@ type pollRequest struct {
 
 // attempt polls once. recheck is how long to wait before polling again if the queue is not woken.
 func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords, recheck time.Duration, err error) {
-	var drainedFor uint32
+	var awaited wire.ShardAddition
+	var checkDue bool
 	err = r.run(ctx, pollOperation, func(g *group) error {
 		if !g.exists {
 			if r.needsParent(g) {
@@ -101,7 +102,8 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 				response.Deadline = g.at.now + p.visibilityMS
 			}
 		}
-		if drainedFor, recheck = g.startCheck(), 0; len(p.records) == 0 && !p.unfinished {
+		awaited, checkDue = g.startCheck()
+		if recheck = 0; len(p.records) == 0 && !p.unfinished {
 			recheck = r.recheckAfter(g)
 		}
 		return nil
@@ -109,7 +111,7 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 	if err != nil {
 		return nil, 0, err
 	}
-	if drainedFor != 0 && r.completeHandover(ctx, drainedFor, len(response.Records) > 0) {
+	if checkDue && r.completeHandover(ctx, awaited, len(response.Records) > 0) {
 		recheck = 0
 	}
 	slices.SortFunc(response.Records, func(a, b wire.GroupRecord) int { return cmp.Compare(a.Offset, b.Offset) })
@@ -130,7 +132,7 @@ func (r *pollRequest) recheckAfter(g *group) time.Duration {
 		// Align the deadline to the interval, so that concurrent polls wake together and share a transaction.
 		recheck = max(time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)), time.Millisecond)
 	}
-	if g.handover.target != 0 {
+	if g.awaitsHandover() {
 		recheck = min(recheck, handoverCheckMS*time.Millisecond)
 	}
 	if due := g.nextDue(); due > g.at.now {

@@ -28,7 +28,6 @@ type vacancy struct {
 	key       uint64
 	from      uint64 // no waiting record of the key has a lower offset
 	followers uint32
-	parked    bool
 }
 
 // keyHash returns a nonzero hash of a record's key, or 0 if it has no key. Keys with equal hashes are ordered as one.
@@ -113,7 +112,7 @@ func (g *group) vacate(head *entry) {
 	if head.followers == 0 {
 		return
 	}
-	v := vacancy{key: head.key, from: head.offset, followers: head.followers, parked: head.status == parked}
+	v := vacancy{key: head.key, from: head.offset, followers: head.followers}
 	if head.has(rescan) {
 		v.from = 0
 	}
@@ -145,7 +144,7 @@ func (g *group) promote() {
 			}
 			if v := sought[e.key]; v != nil {
 				delete(sought, e.key)
-				if e.followers, e.status = v.followers-1, parked; !v.parked {
+				if e.followers, e.status = v.followers-1, parked; e.movedAt <= g.handover.released {
 					g.unblock(e)
 				}
 			}
@@ -154,7 +153,7 @@ func (g *group) promote() {
 }
 
 func (g *group) unblock(e *entry) {
-	e.status = available
+	e.status, e.movedAt = available, 0
 	g.blocked--
 }
 
@@ -163,7 +162,7 @@ func (g *group) setOrdered(ordered bool) {
 		return
 	}
 	g.ordered, g.draining = ordered, ordered && g.open > 0
-	g.handover, g.keys = handover{routed: g.at.shards}, keyIndex{}
+	g.handover, g.keys = handover{}, keyIndex{}
 	for e := range g.entries(nil) {
 		if e.isBlocked() {
 			g.unblock(e)
@@ -173,4 +172,5 @@ func (g *group) setOrdered(ordered bool) {
 		}
 	}
 	g.tidy()
+	g.advanceHandover()
 }

@@ -237,7 +237,7 @@ func (g *group) openNew(p *poll, r *stream.Record) (bool, error) {
 	if head != nil && head.has(revoked) {
 		return false, nil
 	}
-	if g.movedHere(r) {
+	if e.movedAt = g.awaitedAddition(r); e.movedAt != 0 {
 		e.status = parked
 	}
 	if e.status == parked || head != nil {

@@ -119,23 +119,23 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	return response, r.pushSettings(ctx, pull)
 }
 
-// completeHandover releases the shard's parked keys if all other shards are drained too, and reports whether it did. A
-// failure needs no report, because a later poll checks again.
-func (r *request) completeHandover(ctx context.Context, shards uint32, busy bool) bool {
+// completeHandover releases the keys that an addition moved if the shards before it are drained, and reports whether
+// it did. A failure needs no report, because a later poll checks again.
+func (r *request) completeHandover(ctx context.Context, a wire.ShardAddition, busy bool) bool {
 	timeout := checkTimeout
 	if busy {
 		timeout = busyCheckTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := r.syncSiblings(ctx, shards, wire.GroupSync{}, func(s *wire.GroupSettings) error {
-		if s.DrainedShards < shards {
+	err := r.syncSiblings(ctx, a.From, wire.GroupSync{}, func(s *wire.GroupSettings) error {
+		if s.DrainedShards < a.To {
 			return errors.New("groups: a shard is not drained")
 		}
 		return nil
 	})
 	return err == nil && r.run(ctx, writeOperation, func(g *group) error {
-		g.completeHandover(shards)
+		g.completeHandover(a)
 		return nil
 	}) == nil
 }

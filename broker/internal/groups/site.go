@@ -17,17 +17,21 @@ type Site struct {
 	Shard  *stream.Shard
 	Stream *stream.Stream
 	Index  uint32
-	// Shards returns the stream's current shard count, which can grow while a poll waits.
-	Shards func() uint32
+	// Current returns the stream as it is now. It can gain shards while a poll waits.
+	Current func() *stream.Stream
 	// Send sends a request to the leader of another shard of the stream.
 	Send func(context.Context, wire.ShardRequest) (wire.Message, error)
 	Gate *capability.Gate
 	Log  *slog.Logger
 }
 
+// Shards returns the stream's current shard count.
+func (s *Site) Shards() uint32 { return uint32(len(s.Current().Places())) }
+
 func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) shardView {
 	at := newShardView(s.Shard, view, now)
-	at.index, at.shards, at.routing, at.first = s.Index, s.Shards(), s.Stream.Routing, at.oldest
+	current := s.Current()
+	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
 	if int(s.Index) < len(s.Stream.FirstOffsets) {
 		at.first = s.Stream.FirstOffsets[s.Index]
 	}
@@ -38,6 +42,13 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 			return readResult{next: min(max(from, outside.Available), end), removed: outside.Available > from}, nil
 		}
 		return readResult{records: records, next: next}, err
+	}
+	at.offsetAt = func(micros int64) (uint64, error) {
+		offset, found, err := s.Shard.OffsetForTime(ctx, micros)
+		if !found {
+			offset = view.Next
+		}
+		return offset, err
 	}
 	return at
 }

@@ -47,7 +47,7 @@ func (g *group) load(state *shardstate.State, name string, at shardView, upgrade
 	case stored.Value[0] == formatV1:
 		dead, _ := state.Get(shardstate.TableDeadLetters, name)
 		g.legacy = g.legacy || at.shared
-		g.replaced, g.createdShards, g.handover.routed = true, at.shards, at.shards
+		g.replaced, g.createdShards = true, at.shards
 		err = g.decodeV1(encodedV1{stored.Value, dead.Value})
 		g.storedDue = g.nextDue()
 	case stored.Value[0] == formatV2:

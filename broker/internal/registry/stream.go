@@ -56,7 +56,7 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
-		s.serving.FirstOffsets = s.Entry.FirstOffsets
+		s.serving.FirstOffsets, s.serving.History = s.Entry.FirstOffsets, s.Entry.ShardHistory
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
 		} else if s.Entry.Restore.Source != "" {

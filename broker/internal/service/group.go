@@ -61,14 +61,15 @@ func (c *Call) groupClient() *groups.Client {
 }
 
 func (s *Service) groupSite(at Location) *groups.Site {
+	current := func() *stream.Stream {
+		if st, err := s.Directory.Stream(at.Stream.Name); err == nil && st.Incarnation == at.Stream.Incarnation {
+			return st
+		}
+		return at.Stream
+	}
 	return &groups.Site{
 		Shard: at.Shard, Stream: at.Stream, Index: at.Index, Send: s.GroupRequest, Gate: s.Capabilities, Log: s.Log,
-		Shards: func() uint32 {
-			if current, err := s.Directory.Stream(at.Stream.Name); err == nil && current.Incarnation == at.Stream.Incarnation {
-				return uint32(len(current.Places()))
-			}
-			return uint32(len(at.Stream.Places()))
-		},
+		Current: current,
 	}
 }
 

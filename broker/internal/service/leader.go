@@ -110,5 +110,7 @@ func notServedError(leader *stream.Elsewhere) *stream.Error {
 func reasonOf(leader *stream.Elsewhere) string { return cmp.Or(leader.Reason, stream.ReasonNotReady) }
 
 func noSuchShard(i uint32, st *stream.Stream) *stream.Error {
-	return Errorf(wire.CodeInvalidRequest, "there is no shard %d: the stream has %d", i, len(st.Places()))
+	e := Errorf(wire.CodeInvalidRequest, "there is no shard %d: the stream has %d", i, len(st.Places()))
+	e.Reason = wire.ReasonUnknownShard
+	return e
 }

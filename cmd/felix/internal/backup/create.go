@@ -58,7 +58,7 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 	m.notes = &notes{Streams: make(map[string]streamNotes, len(m.Streams))}
 	for i := range streams {
 		if st := &streams[i]; !slices.Contains(o.Exclude, st.Spec.Name) {
-			m.notes.Streams[st.Incarnation] = streamNotes{Created: st.CreatedAt, FirstOffset: st.FirstOffset}
+			m.notes.Streams[st.Incarnation] = streamNotes{Created: st.CreatedAt, FirstOffset: st.FirstOffset, ShardHistory: st.ShardHistory}
 		}
 	}
 	c := &backupRun{Repository: r, broker: b}

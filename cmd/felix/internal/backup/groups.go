@@ -94,7 +94,7 @@ func firstUnfinished(group []byte) uint64 {
 // given offset on. It returns nil if the stored group has no settings.
 func restartedHeader(group []byte, offset uint64) []byte {
 	// The positions of the header's values.
-	const cursor, next, firstSetting, draining, routedShards, reclaims = 0, 1, 7, 14, 15, 20
+	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 22
 	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
 	if !ok {
 		return nil
@@ -107,7 +107,7 @@ func restartedHeader(group []byte, offset uint64) []byte {
 			return nil
 		case i == cursor, i == next:
 			value = offset
-		case i < firstSetting, i >= draining && i != routedShards:
+		case i < firstSetting, i >= draining:
 			value = 0
 		}
 		header, rest = binary.AppendUvarint(header, value), rest[n:]

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -56,6 +57,8 @@ type notes struct {
 type streamNotes struct {
 	Created     time.Time `json:"created,omitzero"`
 	FirstOffset uint64    `json:"first_offset,omitempty"` // offset at which a Postgres stream began; unset for other streams
+
+	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
 }
 
 type streamBackup struct {

@@ -90,7 +90,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	refused := make([]error, len(plan))
 	for i := range plan {
 		if p := &plan[i]; !p.skip {
-			streams[i], err = retry(ctx, func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, p.request) })
+			streams[i], err = p.begin(ctx, b)
 			if refused[i] = firstOffsetRejection(p, err); refused[i] == nil && err != nil {
 				return Restored{}, fmt.Errorf("create stream %s: %w", p.request.Spec.Name, err)
 			}
@@ -233,4 +233,19 @@ func (w *streamRestorer) importRecords(ctx context.Context, ref admin.ShardRef, 
 		}
 	}
 	return result.NextOffset, nil
+}
+
+// begin creates the stream. It warns if the broker cannot store the stream's shard history.
+func (p *streamRestore) begin(ctx context.Context, b Broker) (admin.Stream, error) {
+	request := p.request
+	send := func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, request) }
+	st, err := retry(ctx, send)
+	if e, ok := errors.AsType[*admin.Error](err); ok && e.Code == admin.CodeInvalidRequest && strings.Contains(e.Message, `"shard_history"`) {
+		request.ShardHistory = nil // earlier releases reject unknown fields
+		st, err = retry(ctx, send)
+	}
+	if err == nil && len(st.ShardHistory) < len(p.request.ShardHistory) {
+		p.warnf("the shard history requires format version 7 and was not restored, so keys that moved to added shards are ordered only within each shard")
+	}
+	return st, err
 }

@@ -1,0 +1,81 @@
+package wire
+
+import "time"
+
+const (
+	// AdoptionGrace is the time that publishers have to adopt a new shard count. Until it ends, a key's previous shard
+	// can still receive the key's records.
+	AdoptionGrace = 10 * time.Second
+	// AdditionMargin is how long after an addition's time a shard can still have stored records that were routed with
+	// the previous count. It adds a tolerance for clocks and lagging brokers to AdoptionGrace.
+	AdditionMargin = time.Minute
+)
+
+// ShardAddition is one increase of a stream's shard count.
+type ShardAddition struct {
+	From uint32 `json:"from"`
+	To   uint32 `json:"to"`
+	// TimeMicros is the time of the increase in Unix microseconds, by the clock that timestamps records.
+	TimeMicros int64 `json:"time_micros"`
+}
+
+// ShardHistory lists the recorded increases of a stream's shard count, oldest first.
+type ShardHistory []ShardAddition
+
+// Valid reports whether the counts only increase, and do not exceed the given one.
+func (h ShardHistory) Valid(shards uint32) bool {
+	previous := uint32(1)
+	for _, a := range h {
+		if a.From < previous || a.To <= a.From {
+			return false
+		}
+		previous = a.To
+	}
+	return len(h) == 0 || previous <= shards
+}
+
+// Latest returns the shard count after the last addition, or 0 if there is none.
+func (h ShardHistory) Latest() uint32 {
+	if len(h) == 0 {
+		return 0
+	}
+	return h[len(h)-1].To
+}
+
+// After returns the first addition that raised the count above the given one, and whether there is one.
+func (h ShardHistory) After(shards uint32) (ShardAddition, bool) {
+	for _, a := range h {
+		if a.To > shards {
+			return a, true
+		}
+	}
+	return ShardAddition{}, false
+}
+
+// MovedAt returns the shard count that moved a record's key to the record's shard, or 0 if no addition did. The key's
+// records with a lower result are older. Within a shard, the result for one key never decreases over time.
+//
+// The record's time matters only for a key that left the shard and returned, which modulo routing allows.
+func (h ShardHistory) MovedAt(key []byte, routing Routing, shard uint32, timeMicros int64) (shards uint32) {
+	if len(h) == 0 {
+		return 0
+	}
+	hash := keyHash(key)
+	wasHere := shardOfHash(hash, h[0].From, routing) == shard
+	var left *ShardAddition
+	for i, a := range h {
+		isHere := shardOfHash(hash, a.To, routing) == shard
+		switch {
+		case wasHere && !isHere:
+			left = &h[i]
+		case !wasHere && isHere:
+			// Divide the key's absence in the middle, which tolerates the largest clock error in both directions.
+			if left != nil && timeMicros < min(a.TimeMicros, (left.TimeMicros+AdoptionGrace.Microseconds()+a.TimeMicros)/2) {
+				return shards
+			}
+			shards = a.To
+		}
+		wasHere = isHere
+	}
+	return shards
+}
