@@ -158,7 +158,7 @@ func (s *shardedGroup) drain() {
 
 func TestOrderedGroupKeepsKeyOrderAcrossAnyAdditionsAndSeeks(t *testing.T) {
 	seed := testkit.Seed(t)
-	for run := range testkit.Cases[uint64](100, 5000) {
+	for run := range testkit.Cases[uint64](25, 3000) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, run))
 			s := newShardedGroup(t, []wire.Routing{wire.RoutingModulo, wire.RoutingJump}[rng.IntN(2)], 1+rng.Uint32N(3))

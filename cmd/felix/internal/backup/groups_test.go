@@ -194,3 +194,16 @@ func TestUntilDropsGroupStateOfLaterRecords(t *testing.T) {
 		t.Errorf("in the end: %+v, %v", info, err)
 	}
 }
+
+func TestRestoreKeepsTheShardHistory(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 1, 0), openRepository(t, t.TempDir())
+	want, err := d.UpdateStream(t.Context(), named("orders"), admin.StreamChange{Shards: new(uint32(3))})
+	testkit.Must(t, err)
+	r.create(d)
+	r.restore(d, ordersAs("copy"))
+	got, err := d.Stream(t.Context(), named("copy"))
+	if err != nil || len(want.ShardHistory) != 1 || !slices.Equal(got.ShardHistory, want.ShardHistory) {
+		t.Errorf("got %v, %v; want %v", got.ShardHistory, err, want.ShardHistory)
+	}
+}
