@@ -235,6 +235,9 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			Compress:     spec.Compression == catalog.CompressionZstd,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(),
 		}
+		if len(st.History) > 0 {
+			out.Details.ShardHistory = &st.History
+		}
 		out.Details.ObjectNamespace, out.Details.Object, err = b.streamObject(context.Background(), name.Tenant, name.Namespace, name.Stream)
 	}
 	return out, err

@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // StreamConfig configures a StreamSubscription.
@@ -43,20 +45,19 @@ type StreamSubscription struct {
 // shardProgress is the state of one shard of a StreamSubscription. StreamSubscription.mu guards it.
 type shardProgress struct {
 	position, live uint64
-	// historyRead is closed when this shard and all lower ones have reached their live offsets.
+	// historyRead is closed when this shard and those that are read before it have reached their live offsets.
 	historyRead chan struct{}
-	hasTurn     bool // whether the lower shards have reached their live offsets, and this one has not
+	hasTurn     bool // whether the earlier shards have reached their live offsets, and this one has not
 }
 
 // SubscribeAll subscribes to every shard of a stream. Use it with SubscribeConfig.Keys to receive all records of a key,
-// which can be in several shards. With a key filter, the stored records of each shard precede those of higher shards,
-// which keeps a key's history in order after shards were added to a stream with jump_hash routing. New records are
-// ordered only within a shard.
+// which can be in several shards. With a key filter, the stored records are delivered shard by shard, starting with the
+// shards that the keys have left; see ReadOrder. New records are ordered only within a shard.
 func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
 	if cfg.Start.kind == startAt {
 		return nil, errors.New("felix: SubscribeAll cannot start at one offset, because each shard has its own; set Positions")
 	}
-	shards, err := c.Shards(ctx, s)
+	shards, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: !cfg.Keys.IsZero()})
 	if err != nil {
 		return nil, err
 	}
@@ -81,9 +82,11 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 		subs = append(subs, sub)
 	}
 	var previous <-chan struct{}
-	all.open = len(subs)
 	for _, sub := range subs {
-		turn := all.start(sub, previous)
+		all.add(sub)
+	}
+	for _, shard := range shards.Details.History().ReadOrder(cfg.Keys, shards.Routing, uint32(len(subs))) {
+		turn := all.start(subs[shard], previous)
 		if !cfg.Keys.IsZero() {
 			previous = turn
 		}
@@ -95,9 +98,7 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 				all.end(err)
 				return
 			}
-			all.mu.Lock()
-			all.open++
-			all.mu.Unlock()
+			all.add(sub)
 			all.start(sub, previous)
 		}
 	})
@@ -134,11 +135,19 @@ func (a *StreamSubscription) subscribe(ctx context.Context, c *Client, s Stream,
 	return c.Subscribe(ctx, s, one)
 }
 
-// start reads the next shard once previous, which may be nil, is closed. It returns the shard's historyRead.
-func (a *StreamSubscription) start(sub *Subscription, previous <-chan struct{}) <-chan struct{} {
+// add registers the shard with the next index.
+func (a *StreamSubscription) add(sub *Subscription) {
 	p := &shardProgress{position: sub.Position(), live: sub.LiveOffset(), historyRead: make(chan struct{})}
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.shards = append(a.shards, p)
+	a.open++
+}
+
+// start reads an added shard once previous, which may be nil, is closed. It returns the shard's historyRead.
+func (a *StreamSubscription) start(sub *Subscription, previous <-chan struct{}) <-chan struct{} {
+	a.mu.Lock()
+	p := a.shards[sub.Shard()]
 	a.mu.Unlock()
 	a.tasks.Go(func() {
 		defer func() { _ = sub.Close() }() // Subscription.Close always returns nil

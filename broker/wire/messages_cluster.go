@@ -34,8 +34,7 @@ type StreamShards struct {
 	Namespace string `json:"namespace"`
 	Stream    string `json:"stream"`
 	RequestID uint64 `json:"request_id"`
-	// Details also requests StreamDetails. Via lists the relays that the request has passed through. Only relays set
-	// these fields.
+	// Details also requests StreamDetails. Via lists the relays that the request has passed through.
 	Details bool     `json:"details,omitempty"`
 	Via     []string `json:"via,omitempty"`
 	// Watch requests one StreamChanged when the shard count differs from the response. It requires FeatureHiFollow.
@@ -70,6 +69,16 @@ type StreamDetails struct {
 	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
 	// Compress reports whether the stream's deliveries are compressed.
 	Compress bool `json:"compress,omitempty"`
+	// ShardHistory is nil if no addition of shards was recorded.
+	ShardHistory *ShardHistory `json:"shard_history,omitempty"`
+}
+
+// History returns the stream's shard history. d may be nil.
+func (d *StreamDetails) History() ShardHistory {
+	if d == nil || d.ShardHistory == nil {
+		return nil
+	}
+	return *d.ShardHistory
 }
 
 // MessageType returns "stream_shards_view".

@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// AdoptionGrace is the time that publishers have to adopt a new shard count. Until it ends, a key's previous shard
@@ -78,4 +81,41 @@ func (h ShardHistory) MovedAt(key []byte, routing Routing, shard uint32, timeMic
 		wasHere = isHere
 	}
 	return shards
+}
+
+// ReadOrder returns the indexes of a stream's shards in the order in which to read the stored records that match a
+// filter. The shards that an exact key has left precede the shards that it moved to. Otherwise lower shards come
+// first, which is always right for RoutingJump. No order suits a key that returned to a shard, or keys that moved in
+// opposite directions.
+func (h ShardHistory) ReadOrder(keys KeyFilter, routing Routing, shards uint32) []uint32 {
+	before := make([][]uint32, shards) // the shards that must precede each shard
+	usable := len(h) > 0 && h.Valid(shards)
+	for t := range keys.Terms() {
+		if t.Prefix || !usable {
+			continue
+		}
+		hash := keyHash([]byte(t.Text))
+		path := []uint32{shardOfHash(hash, h[0].From, routing)}
+		for _, a := range h {
+			if to := shardOfHash(hash, a.To, routing); !slices.Contains(path, to) {
+				before[to], path = append(before[to], path[len(path)-1]), append(path, to)
+			}
+		}
+	}
+	order, visited := make([]uint32, 0, shards), make([]bool, shards)
+	var visit func(shard uint32)
+	visit = func(shard uint32) {
+		if visited[shard] {
+			return
+		}
+		visited[shard] = true
+		for _, earlier := range before[shard] {
+			visit(earlier)
+		}
+		order = append(order, shard)
+	}
+	for shard := range shards {
+		visit(shard)
+	}
+	return order
 }

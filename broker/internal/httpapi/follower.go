@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,8 @@ type follower struct {
 	recreated     bool           // whether the requested position is in an earlier stream with the same name
 	holdsLog      bool           // whether this broker's log is the only one, so that no event id can be ahead of it
 	initialShards int            // shard count when the response began
+	order         []uint32       // the order of the shards' histories; nil if turns is nil
+	turns         []*historyTurn // by shard; nil unless the response is filtered and began with several shards
 	unwatch       func()         // stops watching for added shards; nil if there is no watch
 	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
 	tasks         sync.WaitGroup // feeders and attempts to subscribe
@@ -45,7 +48,6 @@ type follower struct {
 type subscription struct {
 	*service.Subscription
 	watch *service.Watch // nil for a stream
-	turn  *historyTurn   // nil unless the subscription is filtered and began with the response
 }
 
 // Cancel releases a subscription that has not started.
@@ -90,6 +92,9 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 		if f.from[i], err = f.request.startAtTime(f.out.ctx, f.shardAt(i), *f.since); err != nil {
 			return nil, err
 		}
+	}
+	if shards > 1 && !f.request.keys.IsZero() {
+		f.order, f.turns = f.request.readOrder(st), make([]*historyTurn, shards)
 	}
 	subs, errs := make([]*subscription, shards), make([]error, shards)
 	for i, from := range f.from[:shards] {
@@ -191,12 +196,14 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		head = appendNotice(head, "start", started, at)
 	}
 	f.out.open(to, head, at, keepAlive)
-	var turn *historyTurn
-	for i, sub := range subs {
-		if sub != nil && len(subs) > 1 && !f.request.keys.IsZero() {
-			turn = &historyTurn{previous: turn, start: sub.StartOffset(), live: sub.LiveOffset(), done: make(chan struct{})}
-			sub.turn = turn
+	var previous *historyTurn
+	for _, i := range f.order {
+		if subs[i] != nil {
+			previous = &historyTurn{previous: previous, live: subs[i].LiveOffset(), done: make(chan struct{})}
+			f.turns[i] = previous
 		}
+	}
+	for i, sub := range subs {
 		if sub == nil {
 			f.resumeShard(i, f.from[i])
 		} else {
@@ -261,9 +268,15 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	}
 	f.reportGap(i, from, sub.StartOffset())
 	f.tasks.Add(1)
-	sub.Start(&shardWriter{out: &f.out, index: i, turn: sub.turn}, nil, func(end stream.End) {
+	w := &shardWriter{out: &f.out, index: i, start: sub.StartOffset()}
+	if i < len(f.turns) {
+		w.turn = f.turns[i]
+	}
+	sub.Start(w, nil, func(end stream.End) {
 		defer f.tasks.Done()
-		sub.turn.reached(sub.LiveOffset())
+		if end.Reason == stream.EndDeleted { // any other end resumes the shard with the same turn, or ends the response
+			w.turn.reached(math.MaxUint64)
+		}
 		f.handleEnd(i, end, wire.StartAt(end.Next))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -70,18 +71,29 @@ func (r *request) defaultShard() (int, error) {
 	return 0, nil
 }
 
-// historyTurn orders the histories of a filtered response's shards. Adding shards moves a key only to a shard with a
-// higher number, so a key's records are in order if each shard's history follows that of the shards before it.
+// readOrder returns the order in which to send the histories of a stream's shards.
+func (r *request) readOrder(st *stream.Stream) []uint32 {
+	history := st.History
+	if st.FirstOffsets == nil { // a relay has the history only in the stream's description
+		if d, e := r.Describe(r.name, nil); e == nil {
+			history = d.Details.History()
+		}
+	}
+	return history.ReadOrder(r.keys, st.Routing, uint32(len(st.Places())))
+}
+
+// historyTurn makes the history of a filtered response's shard follow those of the shards before it in the read order.
+// A turn outlasts its subscription if the shard's leader moves.
 type historyTurn struct {
 	previous *historyTurn // nil for the first shard
-	start    uint64
-	live     uint64 // offset at which the shard's history ends
+	live     uint64       // offset at which the shard's history ends
 	done     chan struct{}
 	once     sync.Once
 }
 
-// await blocks until the earlier shards have sent their histories, or cancel is closed. t may be nil.
-func (t *historyTurn) await(cancel <-chan struct{}) {
+// await blocks until the earlier shards have sent their histories, or cancel is closed. The shard continues at start.
+// t may be nil.
+func (t *historyTurn) await(start uint64, cancel <-chan struct{}) {
 	if t == nil {
 		return
 	}
@@ -91,7 +103,7 @@ func (t *historyTurn) await(cancel <-chan struct{}) {
 		case <-cancel:
 		}
 	}
-	t.reached(t.start)
+	t.reached(start)
 }
 
 // reached ends the turn if the shard has sent its history. t may be nil.

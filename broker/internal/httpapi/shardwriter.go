@@ -27,6 +27,7 @@ const (
 type shardWriter struct {
 	out   *eventWriter
 	index int
+	start uint64 // the subscription's first offset
 	turn  *historyTurn
 
 	inEvent bool   // whether the last write ended inside an event; if so, this writer holds the write lock
@@ -155,7 +156,7 @@ func (s *shardWriter) Context() context.Context { return s.out.ctx }
 
 // Preamble implements egress.Framer. It sends nothing, but waits for the shard's turn.
 func (s *shardWriter) Preamble() ([]byte, error) {
-	s.turn.await(s.out.ctx.Done())
+	s.turn.await(s.start, s.out.ctx.Done())
 	return nil, nil
 }
 

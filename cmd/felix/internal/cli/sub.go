@@ -41,7 +41,7 @@ func (a *app) subCommand() *cobra.Command {
 shards, including any that are added while it runs. Records are ordered only within a shard.
 
 With --key or --key-prefix, the broker sends only the records that match. Stored records are then printed shard by shard,
-which keeps a key's records in order after shards were added to a stream with jump_hash routing.
+starting with the shards that the keys left when shards were added.
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -63,4 +64,17 @@ func (r *subRun) notePosition(shard uint32, position uint64) {
 	if r.onPosition != nil {
 		r.onPosition(shard, position)
 	}
+}
+
+// readOrder returns the order in which to read the stored records of the subscriptions, as indexes.
+func (r *subRun) readOrder(ctx context.Context, c *client.Client, subscriptions int) (order []uint32, err error) {
+	if subscriptions > 1 && !r.opts.keys.IsZero() {
+		order, err = c.ReadOrder(ctx, r.stream, r.opts.keys)
+	}
+	// The response can have more or fewer shards than the command subscribed to.
+	order = slices.DeleteFunc(order, func(shard uint32) bool { return int(shard) >= subscriptions })
+	for len(order) < subscriptions {
+		order = append(order, uint32(len(order)))
+	}
+	return order, err
 }

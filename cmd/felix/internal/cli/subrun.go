@@ -122,9 +122,14 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 		r.reading[s.Shard()] = s
 	}
 	r.mu.Unlock()
+	order, err := r.readOrder(ctx, c, len(subs))
+	if err != nil {
+		return r.classifyEnd(ctx, err)
+	}
 	group, groupCtx := errgroup.WithContext(ctx)
-	for i, s := range subs {
-		if !r.opts.keys.IsZero() { // jump_hash moves a key only to a higher shard, so lower shards have its older records
+	for _, i := range order {
+		s := subs[i]
+		if !r.opts.keys.IsZero() {
 			if err := r.readHistory(groupCtx, s); err != nil {
 				group.Go(func() error { return err })
 				break
