@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -149,6 +151,22 @@ func TestLossIsReportedOnceToAPollThatWasNotCancelled(t *testing.T) {
 			if got := groupResponse[*wire.GroupRecords](t, n, poll); got.Lost != want || len(got.Records) != 1 {
 				t.Errorf("got %+v, want one record and a loss of %d", got, want)
 			}
+		}
+	})
+}
+
+func TestRestoringGroupPoliciesRequiresFinalization(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newCluster(t).AddStandalone("core")
+		markBaseline(t, n)
+		createStream(t, n.Start(), admin.StreamSpec{Name: named("s"), Durability: "Durable"})
+		st, err := n.Admin().Stream(t.Context(), named("s"))
+		testkit.Must(t, err)
+		page := shardstate.AppendChanges(nil, shardstate.Change{Table: shardstate.TableGroups, Key: "g", Entry: shardstate.Entry{Value: []byte{2}}})
+		_, err = n.Admin().ImportState(t.Context(), admin.ShardRef{Name: named("s"), Incarnation: st.Incarnation}, page)
+		if err == nil || !strings.Contains(err.Error(), "finalize") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -120,22 +120,17 @@ func TestGroupCommandsExplainFailedRecords(t *testing.T) {
 
 func TestBrokerCrashIsNotBlamedOnTheClient(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c, s := simcluster.New(t, 1), client.Stream{Namespace: "default", Name: "s"}
-		n := c.AddStandalone("n1").Start()
-		runSimCommand(t, c, "stream create s", 0)
-		records := n.Client()
-		_, err := records.Publish(t.Context(), s, client.Message{})
-		testkit.Must(t, err)
+		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
+		runSimCommand(t, c, "stream create s --durability Durable", 0)
+		owner := groupLeaders(t, c, c.Nodes()[0].Client().Group(s, "g"), client.GroupConfig{})[0]
 		sub := startSimCommand(t, c, simcluster.ClientHost, "sub s --no-resume")
+		pub := startSimCommand(t, c, simcluster.ClientHost, "pub s --rate 40"+strings.Repeat(" x", 100))
 		time.Sleep(time.Second)
-		n.Kill()
-		if _, err = records.Publish(t.Context(), s, client.Message{}); err == nil || strings.Contains(err.Error(), "(local)") {
-			t.Errorf("Publish: %v", err)
+		owner.Kill()
+		for _, cmd := range []*simCommand{sub, pub} {
+			if status, text := <-cmd.status, cmd.err.String(); status != 1 || !strings.Contains(text, "connection lost: broker") {
+				t.Errorf("felix %.20s: status %d: %s", cmd.args, status, text)
+			}
 		}
-		t.Log(err)
-		if sub.expect(t, time.Minute, 1, ""); strings.Contains(sub.err.String(), "the client closed") {
-			t.Errorf("felix sub: %s", sub.err.String())
-		}
-		t.Log(sub.err.String())
 	})
 }

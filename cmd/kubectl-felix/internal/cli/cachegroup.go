@@ -48,6 +48,7 @@ func (a *app) groupCommand() *cobra.Command {
 		{"update", "STREAM GROUP", "Change a group's retry policy or ordering", 1, 1},
 		{"seek", "STREAM GROUP POSITION", "Replay or skip records", 2, 2},
 		{"delete", "STREAM GROUP", "Delete a group and its dead letters", 1, 1},
+		{"retries", "STREAM GROUP", "List the failing records and the keys that they block", 1, 1},
 		{"dead-letters", "STREAM GROUP", "List the records that a group failed to process", 1, 1},
 		{"redrive", "STREAM GROUP [OFFSET...]", "Deliver dead letters again", 1, -1},
 		{"discard", "STREAM GROUP [OFFSET...]", "Remove dead letters without delivering them", 1, -1},

@@ -62,6 +62,7 @@ func TestGroupCommands(t *testing.T) {
 	if out := w.ok(groupOnDemo("describe", "g")...); !strings.Contains(out, "LAG") {
 		t.Errorf("describe: %s", out)
 	}
+	w.ok(groupOnDemo("retries", "g")...)
 	w.ok(groupOnDemo("dead-letters", "g")...)
 	w.ok(groupOnDemo("redrive", "g", "--", "--all")...)
 	w.ok(groupOnDemo("delete", "g")...)
