@@ -71,3 +71,15 @@ func TestSubByKey(t *testing.T) {
 	h.run(t, 2, "", "sub", "inbox", "--key", "a", "--group", "g").wantStderr(t, "cannot be used with --group")
 	h.run(t, 2, "", "sub", "inbox", "--last", "1", "--from", "earliest").wantStderr(t, "cannot be combined")
 }
+
+func TestSubPrintsTheHistoryOfAKeyThatMovedToALowerShardInOrder(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.run(t, 0, "", "stream", "create", "inbox", "--shards", "2")
+	h.run(t, 0, "", "pub", "inbox", "--key", "k9", "on-shard-1")
+	h.run(t, 0, "", "stream", "update", "inbox", "--shards", "3")
+	h.run(t, 0, "", "pub", "inbox", "--key", "k9", "on-shard-0")
+	sub := h.run(t, 0, "", "sub", "inbox", "--key", "k9", "--from", "earliest", "--to-end")
+	if got := sub.out.String(); got != "on-shard-1\non-shard-0\n" {
+		t.Errorf("got %q", got)
+	}
+}
