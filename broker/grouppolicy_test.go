@@ -35,12 +35,15 @@ func TestGroupPolicyAndDeadLettersSurviveFailover(t *testing.T) {
 			}
 			var list admin.DeadLetterList
 			testkit.Retry(t, "the new leader lists dead letters", 100*time.Millisecond, func(ctx context.Context) (err error) {
-				list, err = m.Admin().DeadLetters(ctx, named("s"), "g", admin.DeadLetterQuery{})
+				list, err = m.Admin().DeadLetters(ctx, named("s"), "g", admin.DeadLetterQuery{Records: true})
 				return err
 			})
 			settings, err := m.Admin().GroupSettings(ctx, named("s"), "g")
 			if err != nil || settings.MaxAttempts != 1 || len(list.DeadLetters) != 1 || !list.DeadLetters[0].Stored || list.DeadLetters[0].Reason == "" {
-				t.Errorf("%s: %+v, %+v, %v", m.Name, list, settings, err)
+				t.Fatalf("%s: %+v, %+v, %v", m.Name, list, settings, err)
+			}
+			if r := list.DeadLetters[0].Record; r == nil || string(r.Payload) != "0" {
+				t.Errorf("%s: the dead letter's record is %+v", m.Name, r)
 			}
 		}
 	})

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"felix.dev/felix/broker/auth"
 )
 
 // GroupManager configures single consumer groups and lists their dead letters.
@@ -51,6 +53,8 @@ type DeadLetterQuery struct {
 	From uint64
 	// Limit is the size of the page. It defaults to 100 and is capped at 1,000.
 	Limit uint32
+	// Records includes the records, which limits a page to about 4 MiB. It requires the permission stream.subscribe.
+	Records bool
 }
 
 // DeadLetterList is a page of dead letters in offset order.
@@ -68,12 +72,29 @@ type DeadLetter struct {
 	Time     time.Time `json:"time,omitzero"`
 	// Stored reports whether the group has a copy of the record, which outlasts retention.
 	Stored bool `json:"stored"`
+	// Record is nil unless DeadLetterQuery.Records is set and the record is still available.
+	Record *DeadLetterRecord `json:"record,omitempty"`
+}
+
+// DeadLetterRecord is the content of a dead letter.
+type DeadLetterRecord struct {
+	// Time is when the record was appended.
+	Time    time.Time      `json:"time,omitzero"`
+	Key     []byte         `json:"key_base64,omitzero"`
+	Headers []RecordHeader `json:"headers,omitempty"`
+	Payload []byte         `json:"payload_base64,omitempty"`
+}
+
+// RecordHeader is a header of a record.
+type RecordHeader struct {
+	Name  string `json:"name"`
+	Value []byte `json:"value_base64,omitempty"`
 }
 
 func (s *Server) groupRoutes(mux router) {
 	const path = "/v1/streams/{tenant}/{namespace}/{stream}/groups/{group}"
 	configure := func(apply func(GroupManager, context.Context, Name, string, GroupConfig) (GroupSettings, error)) handler {
-		return s.groupHandler(func(r *http.Request, name Name, group string) (any, error) {
+		return s.groupHandler(func(r *http.Request, _ Principal, name Name, group string) (any, error) {
 			var cfg GroupConfig
 			if err := readJSON(r, &cfg); err != nil {
 				return nil, err
@@ -82,7 +103,7 @@ func (s *Server) groupRoutes(mux router) {
 		})
 	}
 	mux.Handle(path, s.byMethod(map[string]handler{
-		http.MethodGet: s.groupHandler(func(r *http.Request, name Name, group string) (any, error) {
+		http.MethodGet: s.groupHandler(func(r *http.Request, _ Principal, name Name, group string) (any, error) {
 			return s.cfg.GroupManager.GroupSettings(r.Context(), name, group)
 		}),
 		http.MethodPut:   configure(GroupManager.ApplyGroup),
@@ -91,7 +112,7 @@ func (s *Server) groupRoutes(mux router) {
 	mux.Handle(path+"/dead-letters", s.byMethod(map[string]handler{http.MethodGet: s.groupHandler(s.listDeadLetters)}))
 }
 
-func (s *Server) groupHandler(serve func(r *http.Request, name Name, group string) (any, error)) handler {
+func (s *Server) groupHandler(serve func(r *http.Request, p Principal, name Name, group string) (any, error)) handler {
 	return s.authenticated(func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		name, err := pathName(r)
 		if err != nil {
@@ -103,7 +124,7 @@ func (s *Server) groupHandler(serve func(r *http.Request, name Name, group strin
 		if s.cfg.GroupManager == nil {
 			return invalidRequest("a relay does not manage consumer groups; send the request to a broker")
 		}
-		response, err := serve(r, name, r.PathValue("group"))
+		response, err := serve(r, p, name, r.PathValue("group"))
 		if err == nil {
 			writeJSON(w, http.StatusOK, response)
 		}
@@ -111,7 +132,7 @@ func (s *Server) groupHandler(serve func(r *http.Request, name Name, group strin
 	})
 }
 
-func (s *Server) listDeadLetters(r *http.Request, name Name, group string) (_ any, err error) {
+func (s *Server) listDeadLetters(r *http.Request, p Principal, name Name, group string) (_ any, err error) {
 	number := func(parameter string, bits int) uint64 {
 		text := r.URL.Query().Get(parameter)
 		n, parseErr := strconv.ParseUint(text, 10, bits)
@@ -123,6 +144,17 @@ func (s *Server) listDeadLetters(r *http.Request, name Name, group string) (_ an
 	query := DeadLetterQuery{Shard: uint32(number("shard", 32)), From: number("from", 64), Limit: uint32(number("limit", 32))}
 	if err != nil {
 		return nil, err
+	}
+	if text := r.URL.Query().Get("records"); text != "" {
+		if query.Records, err = strconv.ParseBool(text); err != nil {
+			return nil, invalidRequest("records must be true or false, got %.32q", text)
+		}
+	}
+	if query.Records {
+		// The copies outlast retention, so stream.read is not sufficient. A backup of them needs the same permission.
+		if err := requireAll(r.Context(), p, name, auth.StreamSubscribe); err != nil {
+			return nil, err
+		}
 	}
 	return s.cfg.GroupManager.DeadLetters(r.Context(), name, group, query)
 }
@@ -150,9 +182,9 @@ func (c *Client) UpdateGroup(ctx context.Context, name Name, group string, cfg G
 	return settings, err
 }
 
-// DeadLetters returns a page of one shard's dead letters, without their records.
+// DeadLetters returns a page of one shard's dead letters.
 func (c *Client) DeadLetters(ctx context.Context, name Name, group string, query DeadLetterQuery) (list DeadLetterList, err error) {
-	q := url.Values{}
+	q := url.Values{"records": {strconv.FormatBool(query.Records)}}
 	for parameter, n := range map[string]uint64{"shard": uint64(query.Shard), "from": query.From, "limit": uint64(query.Limit)} {
 		q.Set(parameter, strconv.FormatUint(n, 10))
 	}

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"net/http"
 	"testing"
 )
 
@@ -23,6 +24,28 @@ func (fakeGroups) UpdateGroup(_ context.Context, _ Name, _ string, cfg GroupConf
 
 func (fakeGroups) DeadLetters(_ context.Context, _ Name, group string, q DeadLetterQuery) (DeadLetterList, error) {
 	return DeadLetterList{DeadLetters: []DeadLetter{{Offset: q.From, Reason: group}}}, nil
+}
+
+func TestRecordsOfDeadLettersRequireManageAndSubscribe(t *testing.T) {
+	h, _ := newClusterTestServer(t)
+	name := named("s")
+	const path = "/groups/g/dead-letters?records="
+	for _, c := range []struct {
+		permissions []string
+		records     string
+		want        int
+	}{
+		{[]string{"stream.manage:*"}, "false", http.StatusOK},
+		{[]string{"stream.manage:*"}, "true", http.StatusForbidden},
+		{[]string{"stream.manage:*", "stream.read:*"}, "true", http.StatusForbidden},
+		{[]string{"stream.subscribe:*"}, "true", http.StatusForbidden},
+		{[]string{"stream.manage:*", "stream.subscribe:*"}, "true", http.StatusOK},
+		{[]string{"stream.manage:*", "stream.subscribe:*"}, "all", http.StatusBadRequest},
+	} {
+		if status, _, body := h.request(http.MethodGet, streamPath(name)+path+c.records, h.token(name.Tenant, c.permissions...), ""); status != c.want {
+			t.Errorf("%+v: status %d: %s", c, status, body)
+		}
+	}
 }
 
 func TestGroupRoutesEscapeNamesAndRequireManage(t *testing.T) {

@@ -162,6 +162,8 @@ func schemaOf(typ reflect.Type, components map[string]apiSchema) apiSchema {
 		return apiSchema{Type: "string", Format: "date-time"}
 	case typ == reflect.TypeFor[Duration]():
 		return apiSchema{Type: "string", Format: "go-duration"}
+	case typ == reflect.TypeFor[[]byte]():
+		return apiSchema{Type: "string", Format: "byte"}
 	case kind == reflect.Pointer:
 		return schemaOf(typ.Elem(), components)
 	case kind == reflect.Slice:

@@ -612,6 +612,10 @@ paths:
           in: query
           description: Size of the page. Defaults to 100, and is capped at 1000.
           schema: {type: integer, format: uint32}
+        - name: records
+          in: query
+          description: Include the records, which limits a page to about 4 MiB. Also requires `stream.subscribe`.
+          schema: {type: boolean, default: false}
       responses:
         '200':
           description: A page in offset order.
@@ -1672,6 +1676,40 @@ components:
         stored:
           description: Whether the group has a copy of the record, which outlasts retention.
           type: boolean
+        record:
+          description: The record, with `records=true`. Omitted if it has no copy and is too large or was removed.
+          $ref: '#/components/schemas/DeadLetterRecord'
+    DeadLetterRecord:
+      description: The content of a dead letter.
+      type: object
+      properties:
+        time:
+          description: When the record was appended.
+          type: string
+          format: date-time
+        key_base64:
+          description: The key. Omitted if the record has none.
+          type: string
+          format: byte
+        headers:
+          description: Headers in their published order.
+          type: array
+          items: {$ref: '#/components/schemas/RecordHeader'}
+        payload_base64:
+          description: The payload. Omitted if it is empty.
+          type: string
+          format: byte
+    RecordHeader:
+      description: A header of a record.
+      type: object
+      properties:
+        name:
+          description: Name of the header.
+          type: string
+        value_base64:
+          description: The value. Omitted if it is empty.
+          type: string
+          format: byte
     SubscriptionList:
       description: A list of subscriptions on one broker or in a cluster.
       type: object

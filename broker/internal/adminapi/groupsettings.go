@@ -102,17 +102,36 @@ func (a Groups) configure(ctx context.Context, m *wire.GroupConfigure, cfg admin
 // DeadLetters implements admin.GroupManager.
 func (a Groups) DeadLetters(ctx context.Context, name admin.Name, group string, q admin.DeadLetterQuery) (admin.DeadLetterList, error) {
 	page, err := sendGroupRequest[*wire.GroupDeadLetterPage](ctx, a, &wire.GroupDeadLetterRead{
-		GroupRef: groupRef(name, group, q.Shard), From: q.From, MaxRecords: q.Limit, OmitRecords: true,
+		GroupRef: groupRef(name, group, q.Shard), From: q.From, MaxRecords: q.Limit, OmitRecords: !q.Records,
 	})
 	if err != nil {
 		return admin.DeadLetterList{}, err
 	}
 	list := admin.DeadLetterList{DeadLetters: make([]admin.DeadLetter, len(page.DeadLetters)), Next: page.Next}
 	for i, l := range page.DeadLetters {
-		list.DeadLetters[i] = admin.DeadLetter{Offset: l.Offset, Reason: l.Reason, Attempts: l.Attempts, Stored: l.Stored}
-		if l.TimeMicros != 0 {
-			list.DeadLetters[i].Time = time.UnixMicro(l.TimeMicros).UTC()
+		list.DeadLetters[i] = admin.DeadLetter{Offset: l.Offset, Reason: l.Reason, Attempts: l.Attempts, Time: timeOfMicros(l.TimeMicros), Stored: l.Stored}
+		if l.Record != nil {
+			list.DeadLetters[i].Record = deadLetterRecord(l.Record)
 		}
 	}
 	return list, nil
+}
+
+func deadLetterRecord(r *wire.GroupRecord) *admin.DeadLetterRecord {
+	out := &admin.DeadLetterRecord{Time: timeOfMicros(r.TimestampMicros), Payload: r.Payload}
+	if r.Keyed {
+		out.Key = append([]byte{}, r.Key...) // an empty key is not nil
+	}
+	for name, value := range r.Headers.All() {
+		out.Headers = append(out.Headers, admin.RecordHeader{Name: string(name), Value: value})
+	}
+	return out
+}
+
+// timeOfMicros converts a Unix time in which 0 means unknown.
+func timeOfMicros(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
 }
