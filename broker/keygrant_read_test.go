@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -87,14 +88,25 @@ func TestKeyGrantReadsOnlyItsKeyThroughEveryBroker(t *testing.T) {
 			get := func(path string) *wstest.Call {
 				return socket.Start(wstest.Request{Op: "GET", Path: "/v1/streams/dev/default/demo/" + path})
 			}
-			for _, path := range []string{"records", "events", "records?key=bob", "events?key_prefix=ann"} {
+			const since = "since=2000-01-01T00:00:00Z"
+			for _, path := range []string{"records", "events", "records?key=bob", "events?key_prefix=ann", "records?last=1", "events?" + since} {
 				if _, end := get(path).Wait(); end.Status != http.StatusForbidden {
 					t.Errorf("WebSocket %s: %+v", path, end)
 				}
 			}
-			events := ssetest.NewReader(get("events?key=ann&from=earliest"))
-			wantSocketEvent(t, events, "start", "")
-			wantSocketEvent(t, events, "", "mine")
+			for _, path := range []string{"value?key=ann", "events?key=ann", "events?snapshot=true"} {
+				if _, end := socket.Start(wstest.Request{Op: "GET", Path: "/v1/caches/dev/default/demo/" + path}).Wait(); end.Status != http.StatusForbidden {
+					t.Errorf("WebSocket cache %s: %+v", path, end)
+				}
+			}
+			for _, start := range []string{"from=earliest", "last=3", since} {
+				events := ssetest.NewReader(get("events?key=ann&" + start))
+				wantSocketEvent(t, events, "start", "")
+				wantSocketEvent(t, events, "", "mine")
+				if page, _ := get("records?key=ann&" + start).Wait(); !strings.Contains(page, "mine") || strings.Contains(page, "secret") {
+					t.Errorf("WebSocket page with %s: %s", start, page)
+				}
+			}
 		}
 	})
 }
@@ -155,7 +167,34 @@ func TestKeyGrantReadsOnlyItsKeyOnEveryHTTPRoute(t *testing.T) {
 	console.Token = signed
 	cases["readPage"](console.BaseURL, signed)
 	cases["subscribe"](console.BaseURL, signed)
-	if streams, err := console.Streams(bounded(t), "", ""); err != nil || len(streams) != 0 {
-		t.Errorf("the admin API lists %v, %v", streams, err)
+	cases["watch"](console.BaseURL, signed)
+	_, err = n.http().ApplyGroup(bounded(t), named("demo"), "g", admin.GroupConfig{})
+	testkit.Must(t, err)
+	wantAdminAPIHidesDemo(t, console.BaseURL, signed)
+}
+
+// wantAdminAPIHidesDemo tries every GET route of the admin API. Each must be forbidden, or be a list without the stream demo.
+func wantAdminAPIHidesDemo(t *testing.T, base, token string) {
+	t.Helper()
+	page, err := os.ReadFile("../docs/reference/admin-api.md") // TestDocumentedRoutesMatchServer ties it to the routes
+	testkit.Must(t, err)
+	routes := regexp.MustCompile("(?m)^\\| `GET (/v1/[^`]*)`").FindAllStringSubmatch(string(page), -1)
+	if len(routes) == 0 {
+		t.Fatal("found no routes")
+	}
+	names := strings.NewReplacer("{tenant}", "dev", "{namespace}", "default", "{stream}", "demo", "{cache}", "demo", "{shard}", "0", "{group}", "g")
+	for _, route := range routes {
+		path := names.Replace(route[1])
+		r, err := http.NewRequestWithContext(bounded(t), http.MethodGet, base+path, nil)
+		testkit.Must(t, err)
+		r.Header.Set("Authorization", "Bearer "+token)
+		r.Close = true
+		response, err := http.DefaultClient.Do(r)
+		testkit.Must(t, err)
+		body, err := io.ReadAll(response.Body)
+		testkit.Must(t, errors.Join(err, response.Body.Close()))
+		if response.StatusCode != http.StatusForbidden && (path != route[1] || strings.Contains(string(body), "demo")) {
+			t.Errorf("%s: status %d: %s", path, response.StatusCode, body)
+		}
 	}
 }
