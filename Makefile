@@ -141,6 +141,7 @@ test-postgres: ## Test PostgreSQL streams against a real server
 .PHONY: test-browser
 test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
 	for need in browser postgres python; do hack/need.sh $$need; done
+	go build -buildvcs=false -o bin/order-worker ./examples/order-worker
 	if bin=$$(hack/prebuilt.sh nodejs); then PATH=$$bin:$$PATH; fi; hack/npm.sh test
 
 .PHONY: test-s3

@@ -1,20 +1,22 @@
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { column, launch, open, screenshot, shows, showsColumn } from "./support/browser.js";
+import { column, launch, open, phone, screenshot, shows, showsColumn } from "./support/browser.js";
 import { felix, startBroker } from "./support/felix.js";
-import { eventually, freePort, Sandbox } from "./support/host.js";
+import { eventually, freePort, root, Sandbox } from "./support/host.js";
 
 const html = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
 const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
 
 describe("console on a standalone broker", () => {
   const sandbox = new Sandbox();
-  let browser, broker, port;
+  let browser, broker, port, address;
 
   before(async () => {
     port = await freePort();
+    address = `127.0.0.1:${await freePort()}`;
     browser = await launch();
-    broker = await startBroker(sandbox, port);
+    broker = await startBroker(sandbox, port, "--listen", address);
   });
   after(() => Promise.all([browser?.close(), sandbox.close()]));
 
@@ -82,7 +84,7 @@ describe("console on a standalone broker", () => {
     await go(page, "streams/dev/default/markup");
     await shows(page, /No records/);
     const payload = `${html}\n\ndata: é 🐈`;
-    await page.getByLabel("Key").fill("a&b #1");
+    await page.getByLabel("Key", { exact: true }).fill("a&b #1");
     await page.getByLabel("Payload").fill(payload);
     await page.keyboard.press("Control+Enter");
     await shows(page, /Published to shard 0 at offset 0/);
@@ -148,6 +150,47 @@ describe("console on a standalone broker", () => {
     await screenshot(page, "pretty");
   });
 
+  test("key and prefix filters apply to live records and history", async (t) => {
+    await broker.create("inbox", { shards: 3 });
+    const key = `user/${html} &+`;
+    const publish = (payload, key) => broker.publish("inbox", payload, encodeURIComponent(key));
+    const { shard } = await publish("first", key);
+    await publish("longer key", `${key}2`);
+    await publish("other", "team/1");
+    const page = await openStream(t, "inbox");
+    const showsRecords = (values) => showsColumn(page, "Records", "Payload", values);
+    const showsInAnyOrder = (values) => eventually(async () => assert.deepEqual((await column(page, "Records", "Payload")).sort(), values));
+    await showsInAnyOrder(["first", "longer key", "other"]);
+    await page.keyboard.press("/");
+    await page.keyboard.insertText(key);
+    await page.keyboard.press("Enter");
+    await showsRecords(["first"]);
+    await publish("other again", "team/1");
+    await publish("second", key);
+    await showsRecords(["second", "first"]);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+
+    // The subscription began at the last matches, and resumes at its position.
+    const { subscriptions } = await broker.request("GET", "subscriptions?stream=dev/default/inbox");
+    const { id } = subscriptions.findLast((s) => s.shard === shard);
+    await Promise.all([page.waitForRequest(/events.*from=/), broker.request("DELETE", `subscriptions/${id}`)]);
+    await publish("third", key);
+    await showsRecords(["third", "second", "first"]);
+    await screenshot(page, "filter");
+
+    assert.notEqual(shard, 0);
+    await click(page, "Seek"); // reads the key's shard
+    await showsRecords(["first", "second", "third"]);
+    await page.getByLabel("Filter by key").fill("user/");
+    await click(page, "Filter");
+    await shows(page, /No matching records\s+The search reached the end/);
+    await click(page, "Go live");
+    await page.getByLabel("Match").selectOption("Prefix");
+    await showsInAnyOrder(["first", "longer key", "second", "third"]);
+    await page.getByLabel("Filter by key").clear();
+    await showsInAnyOrder(["first", "longer key", "other", "other again", "second", "third"]);
+  });
+
   test("the broker pages, sorts and filters the stream list", async (t) => {
     const names = range(100, 160).map((i) => `many-${i}`);
     for (const name of names) {
@@ -209,6 +252,44 @@ describe("console on a standalone broker", () => {
     await screenshot(page, "group");
     await go(page, `groups/dev/default/parcels/${encodeURIComponent(html)}`);
     await shows(page, /Group <img[^]*No such group/);
+  });
+
+  test("a group's dead letters have their reasons and records, as text", async (t) => {
+    await broker.create("orders", { shards: 2 });
+    sandbox.run(felix, ["group", "create", "orders", "invoicing", "--max-attempts", "7"]);
+    const keyed = (payload) => broker.publish("orders", payload, "ada");
+    assert.equal((await keyed(html)).shard, 1);
+    await keyed(new Uint8Array([0, 255]));
+    await keyed('{ "id": "é" }');
+    await broker.publishLines("orders", range(0, 52));
+    const worker = sandbox.start(join(root, "bin/order-worker"), ["-addr", address]); // gives up on invalid orders
+    await eventually(async () => assert.equal((await broker.request("GET", "consumer-groups?stream=orders")).groups[0].dead_letters, 55, worker.output));
+    await worker.stop();
+    sandbox.run(felix, ["stream", "trim", "orders", "--shard", "1", "--before", "3"]);
+
+    const page = await open(t, browser, broker.link);
+    const showsLetters = (title, values) => showsColumn(page, "Dead letters", title, values.map(String));
+    await go(page, "groups/dev/default/orders/invoicing");
+    await showsLetters("Record", range(0, 50));
+    await shows(page, /max_attempts\s+7/);
+    await click(page, "Next");
+    await showsLetters("Offset", [50, 51]);
+    await page.getByLabel("Shard", { exact: true }).selectOption("Shard 1 (3)");
+    await page.getByLabel("Layout").selectOption("compact");
+    await showsLetters("Record", [html, "00 ff", '{"id":"é"}']);
+    await showsLetters("Attempts", [1, 1, 1]);
+    await shows(page, /invalid order: invalid character '<'[^]*key: ada/);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await screenshot(page, "deadletters");
+    await page.setViewportSize(phone);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), phone.width);
+    sandbox.run(felix, ["group", "discard", "orders", "invoicing", "1", "--shard", "1"]);
+    await showsLetters("Offset", [0, 2]);
+
+    await page.goto(`${broker.admin}/ui/#token=${mint("--manage", "orders")}`);
+    await go(page, "groups/dev/default/orders/invoicing");
+    await showsLetters("Record", Array(50).fill("Hidden"));
+    await shows(page, /requires the permission stream.subscribe/);
   });
 
   test("errors and the token's permissions", async (t) => {

@@ -5,6 +5,8 @@ import { join } from "node:path";
 import { chromium } from "playwright-core";
 import { eventually, timeout, which } from "./host.js";
 
+export const phone = { width: 375, height: 720 };
+
 export function launch() {
   const args = [
     "--disable-gpu",
@@ -48,10 +50,14 @@ export function column(page, table, title) {
 /** Waits until a table's column has the given values. */
 export const showsColumn = (page, table, title, values) => eventually(async () => assert.deepEqual(await column(page, table, title), values));
 
-/** Saves the page in both themes if SCREENSHOTS names a directory. */
+/** Saves the page in both themes, at its own width and at a phone's, if SCREENSHOTS names a directory. */
 export async function screenshot(page, name) {
-  for (const colorScheme of process.env.SCREENSHOTS ? ["dark", "light"] : []) {
-    await page.emulateMedia({ colorScheme });
-    await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${colorScheme}.png`), fullPage: true, caret: "initial" });
+  const sizes = process.env.SCREENSHOTS ? { "-phone": phone, "": page.viewportSize() } : {};
+  for (const [suffix, size] of Object.entries(sizes)) {
+    await page.setViewportSize(size);
+    for (const colorScheme of ["dark", "light"]) {
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${colorScheme}${suffix}.png`), fullPage: true, caret: "initial" });
+    }
   }
 }

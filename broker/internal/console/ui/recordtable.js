@@ -29,6 +29,19 @@ export function hex(base64) {
 }
 
 /**
+ * Returns the text that base64 encodes, or undefined for bytes that the HTTP data API would not send as text.
+ * @param {string} base64
+ */
+export function decodeText(base64) {
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)));
+    return /[^\P{Cc}\t\n\r]/u.test(text) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
  * Reduces a record to text of limited size.
  * @param {StreamRecord} record
  */
@@ -36,9 +49,18 @@ export function preview(record) {
   const key = record.key ?? hex(record.key_base64 ?? "");
   const payload = record.payload ?? hex(record.payload_base64 ?? "");
   const headers = (record.headers ?? []).map((header) => `${header.name}: ${header.value ?? hex(header.value_base64 ?? "")}`);
-  const notes = [record.payload_base64 && "binary", !payload && "empty", key && `key: ${key}`, ...headers];
+  const notes = [record.payload === undefined && payload && "binary", !payload && "empty", key && `key: ${key}`, ...headers];
   return { shard: record.shard, offset: record.offset, time: record.time, payload: truncate(payload), notes: truncate(notes.filter(Boolean).join(" · ")) };
 }
+
+/** Returns a control that selects a Layout. */
+export function layoutPicker() {
+  const layouts = { raw: "As published", compact: "Compact", pretty: "Pretty JSON" };
+  return h("select", { "aria-label": "Layout" }, ...Object.entries(layouts).map(([value, label]) => h("option", { value }, label)));
+}
+
+/** @type {(record: Preview, layout: Layout) => HTMLElement} */
+export const payloadCell = (r, layout) => h("div", { class: `row ${layout}` }, h("pre", { class: "grow" }, layOut(r.payload, layout)), r.notes && h("small", { class: "muted" }, r.notes));
 
 /**
  * @param {Preview[]} records
@@ -49,6 +71,6 @@ export function recordTable(records, layout) {
     { title: "Shard", numeric: true, cell: (r) => String(r.shard) },
     { title: "Offset", numeric: true, cell: (r) => String(r.offset) },
     { title: "Time", cell: (r) => (r.time ? h("time", { datetime: r.time, title: r.time }, new Date(r.time).toTimeString().slice(0, 8)) : "–") },
-    { title: "Payload", cell: (r) => h("div", { class: `row ${layout}` }, h("pre", { class: "grow" }, layOut(r.payload, layout)), r.notes && h("small", { class: "muted" }, r.notes)) },
+    { title: "Payload", cell: (r) => payloadCell(r, layout) },
   ]);
 }

@@ -22,7 +22,7 @@ const maxRecordsPerSecond = 2000;
 /**
  * Delivers a stream's records until `signal` aborts or the broker reports a permanent error.
  * @param {string} path
- * @param {URLSearchParams} query Its "from" parameter is advanced as events arrive.
+ * @param {URLSearchParams} query Its start position is advanced as events arrive.
  * @param {AbortSignal} signal
  * @param {Listener} listener
  */
@@ -30,15 +30,18 @@ export async function tail(path, query, signal, listener) {
   while (!signal.aborted) {
     try {
       await readUntilOverrun(path, query, signal, listener);
-      query.set("from", "latest");
+      resumeAt(query, "latest");
       listener.skipped("Records arrived too quickly to display, so some were skipped. Use Seek to read them all.");
     } catch (error) {
       if (signal.aborted) {
         return;
       }
       if (error instanceof BrokerError && (error.reason === "too_old" || error.reason === "in_future")) {
-        query.set("from", "latest");
+        resumeAt(query, "latest");
         listener.skipped("The last position is no longer available. Showing new records.");
+      } else if (error instanceof BrokerError && error.code === "limit_exceeded" && error.reason === "key_filter" && query.has("last")) {
+        resumeAt(query, "latest");
+        listener.skipped("The search for earlier matches took too long. Showing new records. Use Seek to read the others.");
       } else if (error instanceof BrokerError && error.retry === "fatal" && error.code !== "unauthenticated") {
         // An expired token is retried, because a proxy may renew it. Otherwise the retry ends the session.
         listener.state("failed", describe(error));
@@ -52,6 +55,15 @@ export async function tail(path, query, signal, listener) {
 }
 
 /**
+ * @param {URLSearchParams} query
+ * @param {string} position
+ */
+function resumeAt(query, position) {
+  query.delete("last"); // the broker rejects it together with "from"
+  query.set("from", position);
+}
+
+/**
  * Reads one connection. Returns if records arrive too quickly, and throws when the connection ends.
  * @type {typeof tail}
  */
@@ -61,7 +73,7 @@ async function readUntilOverrun(path, query, signal, listener) {
   for await (const { event = "message", data, id } of connect(`${path}/events?format=json&${query}`, signal)) {
     signal.throwIfAborted();
     if (id) {
-      query.set("from", id);
+      resumeAt(query, id);
     }
     const body = data && parse(data);
     if (event === "start") {

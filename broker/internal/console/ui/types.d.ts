@@ -72,7 +72,16 @@ export interface ConsumerGroup extends Name {
   lag: number;
   in_flight: number;
   dead_letters: number;
+  lost?: number;
   shards: { shard: number; broker?: string; committed: bigint; tail: bigint; lag: number; in_flight: number; dead_letters: number }[];
+}
+
+export interface DeadLetter {
+  offset: bigint;
+  reason?: string;
+  attempts?: number;
+  time?: string;
+  record?: Omit<StreamRecord, "shard" | "offset">;
 }
 
 export interface GroupList {

@@ -20,7 +20,7 @@ import { encodeName, fullName } from "./format.js";
  */
 export function table(label, rows, columns) {
   const titles = columns.map((c) => h("th", { scope: "col", class: c.numeric ? "number" : "" }, c.title));
-  const body = rows.map((row) => h("tr", {}, ...columns.map((c) => h("td", { class: c.numeric ? "number" : "" }, c.cell(row)))));
+  const body = rows.map((row) => h("tr", {}, ...columns.map((c) => h("td", { class: c.numeric ? "number" : "", "data-title": c.title }, c.cell(row)))));
   return h("div", { class: "table" }, h("table", { "aria-label": label }, h("thead", {}, h("tr", {}, ...titles)), h("tbody", {}, ...body)));
 }
 

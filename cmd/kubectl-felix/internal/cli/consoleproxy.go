@@ -19,6 +19,8 @@ var consoleRequests = []string{
 	"GET /v1/streams/{tenant}/{namespace}/{stream}",
 	"GET /v1/streams/{tenant}/{namespace}/{stream}/events",
 	"GET /v1/streams/{tenant}/{namespace}/{stream}/records",
+	"GET /v1/streams/{tenant}/{namespace}/{stream}/groups/{group}",
+	"GET /v1/streams/{tenant}/{namespace}/{stream}/groups/{group}/dead-letters",
 	"GET /v1/caches", "GET /v1/caches/{tenant}/{namespace}/{cache}", "GET /v1/caches/{tenant}/{namespace}/{cache}/events",
 	"POST /v1/streams/{tenant}/{namespace}/{stream}/records",
 }
