@@ -14,6 +14,9 @@ func (c *Config) sharesClientPort() bool {
 	if !c.Admin.Disabled {
 		others = append(others, c.Admin.Listen)
 	}
+	if c.Kafka != nil {
+		others = append(others, c.Kafka.Listen)
+	}
 	if c.Cluster != nil {
 		others = append(others, c.Cluster.Listen)
 	}

@@ -57,6 +57,8 @@ type Config struct {
 	Egress  Egress         `json:"egress,omitzero"`
 	// HTTP enables the HTTP data API.
 	HTTP *HTTP `json:"http,omitempty"`
+	// Kafka enables the listener for Kafka clients.
+	Kafka *Kafka `json:"kafka,omitempty"`
 	// TenantLimits limits each tenant's connections, subscriptions and publish rate. Defaults to no limits.
 	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
 	// Postgres configures streams stored in PostgreSQL.
@@ -228,7 +230,7 @@ func (c *Config) setDefaults() {
 	if c.Dev {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
-		c.HTTP = devHTTP(c.HTTP)
+		c.HTTP, c.Kafka = devHTTP(c.HTTP), devKafka(c.Kafka)
 		// Tokens of the system tenant can manage every tenant, so "dev" gets that role only if it is the only tenant.
 		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) {
 			c.Auth.SystemTenant = devTenant

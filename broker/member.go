@@ -43,6 +43,7 @@ var errQuarantine = errors.New("at its next start this broker quarantines its ol
 type member struct {
 	b         *Broker
 	self      quorum.Server
+	clusterID func() string
 	certFiles *pki.Files
 	peers     *peer.Transport
 	node      *quorum.Node
@@ -76,6 +77,7 @@ func (m *member) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.clusterID = book.Cluster
 	if err := m.listen(ctx, book); err != nil {
 		return err
 	}
@@ -126,6 +128,7 @@ func (m *member) open(ctx context.Context) error {
 	})
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
+	m.serveKafkaAddress()
 	adminapi.ClusterSubscriptions{Streams: b.api}.Register()
 	return nil
 }

@@ -187,7 +187,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		return err
 	}
 	cfg.Describe, cfg.Watch, cfg.Ready = b.describe, b.streams.Watch, b.readyForHTTP
-	cfg.Inspector, cfg.Capabilities = b.api, b.capabilities
+	cfg.Inspector, cfg.Capabilities, cfg.KafkaBackend = b.api, b.capabilities, b.kafkaBackend()
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {
 		return err

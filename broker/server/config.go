@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/kafka"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
@@ -52,6 +53,9 @@ type Config struct {
 	DisableTCP bool
 	// HTTP enables the listener of the HTTP data API.
 	HTTP *HTTP
+	// Kafka enables the listener for Kafka clients. It requires KafkaBackend, which only package broker can supply.
+	Kafka        *Kafka
+	KafkaBackend kafka.Backend
 
 	// Auth, Directory and Egress are required. The server does not close Egress.
 	Auth      Authenticator
@@ -177,6 +181,7 @@ func (c *Config) Validate() error {
 		"certificate": c.Certificate == nil, "authenticator": c.Auth == nil,
 		"directory": c.Directory == nil, "egress engine": c.Egress == nil,
 		"client CA certificates": c.ClientAuth != ClientAuthNone && c.ClientCAs == nil,
+		"Kafka backend":          c.Kafka != nil && c.KafkaBackend.Topics == nil,
 	} {
 		if missing {
 			errs = append(errs, fmt.Errorf("server: no %s", name))
@@ -226,7 +231,7 @@ func (c *Config) ValidateLimits() error {
 	if c.MaxBatchBytes > wire.MaxRecordsBytes {
 		fail("batch bytes: %d exceeds the event frame limit of %d", c.MaxBatchBytes, wire.MaxRecordsBytes)
 	}
-	errs = append(errs, c.TenantLimits.validate(), c.HTTP.validate())
+	errs = append(errs, c.TenantLimits.validate(), c.HTTP.validate(), c.Kafka.validate())
 	d := *c
 	d.setDefaults()
 	if d.StreamWindow > d.ConnectionWindow {

@@ -58,7 +58,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 	}
 	cfg := &httpapi.ListenerConfig{
 		Addr: h.Listen, Network: s.cfg.Network, Handler: httpapi.WithHealthChecks(s.ready, s.httpHandler),
-		AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
+		AllowedOrigins: h.AllowedOrigins, Admit: s.admitTCP, Crowded: s.connLimiter.crowded,
 		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.cfg.Log,
 	}
 	if !h.Plaintext {
@@ -78,7 +78,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 
 func (s *Server) ready() bool { return !s.svc.Draining() && (s.cfg.Ready == nil || s.cfg.Ready()) }
 
-func (s *Server) admitHTTP(ctx context.Context, remote net.Addr) error {
+func (s *Server) admitTCP(ctx context.Context, remote net.Addr) error {
 	ctx, err := s.connLimiter.admit(ctx, remote)
 	if err == nil {
 		s.connLimiter.markEstablished(ctx)

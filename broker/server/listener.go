@@ -13,6 +13,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/internal/kafka"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
@@ -64,6 +65,7 @@ type socket struct {
 	transport *quic.Transport
 	tcp       *tcpmux.Listener  // nil if only QUIC is served
 	http      *httpapi.Listener // nil without Config.HTTP
+	kafka     *kafka.Server     // nil without Config.Kafka
 	listeners []transport.Listener
 	network   Network
 
@@ -138,6 +140,9 @@ func (s *socket) stopAccepting() {
 	if s.http != nil {
 		s.http.StopAccepting()
 	}
+	if s.kafka != nil {
+		s.kafka.StopAccepting()
+	}
 	for _, l := range s.listeners {
 		_ = l.Close() // fails only if the listener is already closed
 	}
@@ -146,6 +151,9 @@ func (s *socket) stopAccepting() {
 // close releases the sockets. The caller has closed the accepted connections.
 func (s *socket) close() {
 	s.handshakes.close()
+	if s.kafka != nil {
+		s.kafka.StopAccepting()
+	}
 	if s.tcp != nil {
 		_ = s.tcp.Close() // fails only if the listener is already closed
 		s.tcp.Wait()

@@ -59,7 +59,10 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	}
 	s.svc = service.New(cfg.serviceConfig())
 	s.native = &native.Protocol{Service: s.svc, AlwaysProxy: cfg.AlwaysProxy, AnswerTimeout: cfg.AnswerTimeout, EventStreamWait: cfg.EventStreamWait}
-	if err := s.startHTTP(ctx); err != nil {
+	if err = s.listenKafka(ctx); err == nil {
+		err = s.startHTTP(ctx)
+	}
+	if err != nil {
 		s.svc.Close()
 		s.socket.close()
 		return nil, err
@@ -67,6 +70,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	for _, l := range s.socket.listeners {
 		s.tasks.Go(func() { s.acceptLoop(l) })
 	}
+	s.serveKafka()
 	s.tasks.Go(s.watchPaths)
 	return s, nil
 }

@@ -80,6 +80,7 @@ var layers = map[string]int{
 	"broker/admin":            5,
 	"broker/internal/service": 5,
 	"broker/internal/httpapi": 6,
+	"broker/internal/kafka":   6,
 	"broker/internal/wsapi":   5,
 	"internal/steering":       6,
 	"broker/internal/native":  6,
@@ -128,7 +129,7 @@ var layers = map[string]int{
 }
 
 // protocols are the client protocols. Each calls broker/internal/service, and none may import another.
-var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
+var protocols = []string{"broker/internal/httpapi", "broker/internal/kafka", "broker/internal/native"}
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}

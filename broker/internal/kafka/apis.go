@@ -1,0 +1,66 @@
+package kafka
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxRequestBytes is the default size limit of a request.
+const maxRequestBytes = 512 << 10
+
+// api is a request type that the listener serves.
+type api struct {
+	minVersion, maxVersion int16
+	maxBytes               uint32
+	beforeAuth             bool // whether the request is allowed before authentication
+	serve                  func(*conn, kmsg.Request) kmsg.Response
+}
+
+// apis maps API keys to their handlers. It is constant after package initialization.
+var apis = map[int16]*api{}
+
+// handle registers the handler of a request. Call it from a package-level variable declaration. The handler runs on the
+// connection's goroutine and may block. It returns nil to close the connection, and need not set the response's version.
+func handle[R kmsg.Request](minVersion, maxVersion int16, serve func(*conn, R) kmsg.Response) *api {
+	var zero R
+	a := &api{minVersion: minVersion, maxVersion: maxVersion, maxBytes: maxRequestBytes}
+	a.serve = func(c *conn, req kmsg.Request) kmsg.Response {
+		typed, ok := req.(R)
+		if !ok {
+			panic("kafka: invariant: an API key has one request type")
+		}
+		return serve(c, typed)
+	}
+	apis[zero.Key()] = a
+	return a
+}
+
+// allowBeforeAuth lets unauthenticated clients send the request, up to maxBytes.
+func (a *api) allowBeforeAuth(maxBytes uint32) *api {
+	a.beforeAuth, a.maxBytes = true, maxBytes
+	return a
+}
+
+var _ = handle(0, 3, (*conn).apiVersions).allowBeforeAuth(4 << 10)
+
+func (c *conn) apiVersions(*kmsg.ApiVersionsRequest) kmsg.Response { return supportedVersions() }
+
+func supportedVersions() *kmsg.ApiVersionsResponse {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	for _, key := range slices.Sorted(maps.Keys(apis)) {
+		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MinVersion: apis[key].minVersion, MaxVersion: apis[key].maxVersion})
+	}
+	return resp
+}
+
+// unsupportedVersionResponse tells a newer client, in the layout of version 0, which version of ApiVersions to use.
+func unsupportedVersionResponse() kmsg.Response {
+	key := kmsg.ApiVersions.Int16()
+	resp := kmsg.NewPtrApiVersionsResponse()
+	resp.ErrorCode = kerr.UnsupportedVersion.Code
+	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: key, MaxVersion: apis[key].maxVersion}}
+	return resp
+}

@@ -1,0 +1,85 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"hash/fnv"
+	"net"
+	"slices"
+	"strconv"
+)
+
+// Cluster describes the other brokers of a cluster.
+type Cluster interface {
+	// ID returns the cluster's unique ID.
+	ID() string
+	// Addresses maps the node ID of each reachable broker to its advertised Kafka address. It omits brokers without one.
+	// The caller must not modify the map.
+	Addresses(ctx context.Context) map[string]string
+}
+
+// broker is a broker as clients know it.
+type broker struct {
+	id   int32
+	host string
+	port int32
+}
+
+// brokerAt returns the broker at a valid address. The ID is derived from the address, so that all brokers agree on it,
+// and brokers that share a load balancer appear as one.
+func brokerAt(addr string) broker {
+	host, portText, _ := net.SplitHostPort(addr)
+	port, _ := strconv.ParseUint(portText, 10, 16)
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(addr)) // a hash never fails
+	// Java clients number their coordinator connections down from the largest int32, so IDs stay in the lower half.
+	return broker{id: int32(h.Sum32() % 1e9), host: host, port: int32(port)}
+}
+
+// brokerView is the set of brokers that one client can use.
+type brokerView struct {
+	self   broker
+	others map[string]string // addresses by node ID
+}
+
+// brokers returns the current view. It may wait briefly for other brokers.
+func (c *conn) brokers() brokerView {
+	cfg := &c.srv.cfg
+	if cfg.Advertise == "" {
+		return brokerView{self: brokerAt(c.dialedAddr())}
+	}
+	v := brokerView{self: brokerAt(cfg.Advertise)}
+	if cfg.Cluster != nil {
+		v.others = cfg.Cluster.Addresses(c.ctx)
+	}
+	return v
+}
+
+// dialedAddr returns the address that the client connected to, as far as the broker can tell.
+func (c *conn) dialedAddr() string {
+	host, port, _ := net.SplitHostPort(c.raw.LocalAddr().String())
+	if secure, ok := c.socket.(*tls.Conn); ok {
+		host = cmp.Or(secure.ConnectionState().ServerName, host)
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// serving returns the broker that a client should use for the work of a node. If the client cannot reach that node
+// directly, serving returns this broker, which must then forward the work.
+func (v brokerView) serving(node string) broker {
+	if addr, ok := v.others[node]; ok {
+		return brokerAt(addr)
+	}
+	return v.self
+}
+
+// all returns the distinct brokers in order of their IDs.
+func (v brokerView) all() []broker {
+	all := []broker{v.self}
+	for _, addr := range v.others {
+		all = append(all, brokerAt(addr))
+	}
+	slices.SortFunc(all, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
+	return slices.Compact(all)
+}

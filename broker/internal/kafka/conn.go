@@ -1,0 +1,302 @@
+package kafka
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/metrics"
+)
+
+const (
+	// idleTimeout closes a connection without requests. Clients close theirs after 9 minutes.
+	idleTimeout = 10 * time.Minute
+	// maxAuthRequestBytes limits a request before authentication. It fits the longest allowed token.
+	maxAuthRequestBytes = 96 << 10
+	// minRequestBytes is the size of a request's API key, version and correlation ID.
+	minRequestBytes = 8
+	// disconnectCheckDelay is how long a handler runs before the connection is watched for a disconnect.
+	disconnectCheckDelay = time.Second
+)
+
+// errProtocol marks the errors that close a connection because of an invalid request.
+var errProtocol = errors.New("invalid Kafka request")
+
+func protocolErrorf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errProtocol, fmt.Sprintf(format, args...))
+}
+
+// conn is a client connection. Unless noted, its fields belong to the goroutine that runs serve.
+type conn struct {
+	srv    *Server
+	svc    *service.Service
+	ctx    context.Context // ends with the connection
+	cancel context.CancelFunc
+	raw    net.Conn
+	socket net.Conn // raw, or the TLS connection on it
+	in     *bufio.Reader
+
+	client    *service.Conn
+	session   service.Session
+	namespace string // contains the connection's topics
+	sasl      saslState
+	header    requestHeader // of the current request
+
+	disconnectCheck *time.Timer
+	checkEnded      chan struct{}
+}
+
+type requestHeader struct {
+	key, version  int16
+	correlationID int32
+	clientID      string
+}
+
+func newConn(s *Server, raw net.Conn) *conn {
+	c := &conn{srv: s, svc: s.svc, raw: raw, socket: raw, checkEnded: make(chan struct{}, 1)}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	if s.cfg.TLS != nil {
+		c.socket = tls.Server(raw, s.cfg.TLS)
+	}
+	c.in = bufio.NewReader(c.socket)
+	return c
+}
+
+// abort closes the connection. It may be called from any goroutine.
+func (c *conn) abort() {
+	c.cancel()
+	_ = c.raw.Close() // fails only if the socket is already closed
+}
+
+// Shutdown implements service.Transport. Responses are not buffered, so there is nothing to flush.
+func (c *conn) Shutdown(context.Context) { c.abort() }
+
+// IsCancellation implements service.Transport.
+func (c *conn) IsCancellation(error) bool { return false }
+
+func (c *conn) serve() {
+	defer c.client.Close()
+	defer c.abort()
+	c.session = c.client.NewSession()
+	c.session.ProtocolChecksCredentials, c.session.Interrupt = true, c.abort
+	defer c.session.Close()
+
+	authTimeout := c.svc.AuthTimeout
+	if c.srv.cfg.Crowded() {
+		authTimeout /= 10
+	}
+	if c.srv.cfg.Anonymous != nil {
+		authTimeout = idleTimeout
+	}
+	err := c.socket.SetDeadline(time.Now().Add(authTimeout))
+	for err == nil {
+		err = c.serveRequest()
+	}
+	switch rejected := c.svc.Metrics.Sessions.Rejected; {
+	case errors.Is(err, errProtocol):
+		rejected.With(metrics.RejectProtocol).Inc()
+		c.svc.Log.Info("closing a Kafka connection", slog.String("remote", c.client.Remote), slog.Any("error", err))
+	case !c.authenticated() && errors.Is(err, os.ErrDeadlineExceeded):
+		rejected.With(metrics.RejectAuthTimeout).Inc()
+	default:
+		c.svc.Log.Debug("Kafka connection ended", slog.String("remote", c.client.Remote), slog.Any("error", err))
+	}
+}
+
+// serveRequest reads and handles one request. An error closes the connection.
+func (c *conn) serveRequest() error {
+	if c.authenticated() {
+		if err := c.socket.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
+			return err
+		}
+	}
+	var prefix [4]byte
+	if _, err := io.ReadFull(c.in, prefix[:]); err != nil {
+		if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
+			return protocolErrorf("the client does not use TLS; set security.protocol to SASL_SSL")
+		}
+		return err
+	}
+	size := binary.BigEndian.Uint32(prefix[:])
+	c.session.Wait.Reset()
+	switch {
+	case c.sasl.unframed:
+		return c.serveUnframedToken(size)
+	case prefix[0] == 0x16 && prefix[1] == 3:
+		return protocolErrorf("the client uses TLS, but the listener is plaintext")
+	case size < minRequestBytes:
+		return protocolErrorf("the request has only %d bytes", size)
+	}
+	key, err := c.in.Peek(2)
+	if err != nil {
+		return err
+	}
+	a, err := c.lookupAPI(int16(binary.BigEndian.Uint16(key)), size)
+	if err != nil {
+		return err
+	}
+	var frame []byte
+	if err := c.session.Receive(size, func() error {
+		frame = make([]byte, size)
+		_, err := io.ReadFull(c.in, frame)
+		return err
+	}); err != nil {
+		return err
+	}
+	return c.dispatch(a, frame)
+}
+
+// lookupAPI returns the table entry for a request, if the connection may send it.
+func (c *conn) lookupAPI(key int16, size uint32) (*api, error) {
+	a := apis[key]
+	if a == nil {
+		return nil, protocolErrorf("request %s (%d) is not supported", kmsg.NameForKey(key), key)
+	}
+	if !a.beforeAuth {
+		if err := c.requireAuthentication(); err != nil {
+			return nil, err
+		}
+	}
+	if size > a.maxBytes {
+		return nil, protocolErrorf("the %s request has %d bytes, and the limit is %d", kmsg.NameForKey(key), size, a.maxBytes)
+	}
+	return a, nil
+}
+
+func (c *conn) dispatch(a *api, frame []byte) error {
+	r := kbin.Reader{Src: frame}
+	h := &c.header
+	h.key, h.version, h.correlationID = r.Int16(), r.Int16(), r.Int32()
+	if h.version < a.minVersion || h.version > a.maxVersion {
+		if h.key == kmsg.ApiVersions.Int16() {
+			return c.respond(h.correlationID, unsupportedVersionResponse())
+		}
+		return protocolErrorf("version %d of %s is not supported", h.version, kmsg.NameForKey(h.key))
+	}
+	if id := r.Span(max(int(r.Int16()), 0)); string(id) != h.clientID {
+		h.clientID = string(id)
+	}
+	req := kmsg.RequestForKey(h.key)
+	if req.SetVersion(h.version); req.IsFlexible() {
+		kmsg.SkipTags(&r)
+	}
+	if !r.Ok() {
+		return protocolErrorf("the request header is truncated")
+	}
+	if !a.beforeAuth {
+		if e := c.session.CheckCredentials(); e != nil {
+			return e
+		}
+	}
+	release, err := c.decode(req, r.Src)
+	if err != nil {
+		return err
+	}
+	defer release()
+	c.watchForDisconnect()
+	response := a.serve(c, req)
+	c.stopWatching()
+	if response == nil {
+		return net.ErrClosed
+	}
+	response.SetVersion(h.version)
+	if err := c.respond(h.correlationID, response); err != nil {
+		return err
+	}
+	return c.sasl.failure
+}
+
+// Package kmsg allocates an array as soon as it has read its length, so decoding can briefly need many times the size
+// of a request. These factors estimate that peak, and the memory of a decoded request with its response.
+const decodingFactor, decodedFactor = 128, 8
+
+// decode decodes a request under the request budgets. The caller must call release unless there is an error.
+func (c *conn) decode(req kmsg.Request, body []byte) (release func(), err error) {
+	release = func() {}
+	if size := int64(len(body)); size > service.UncountedFrame && c.authenticated() {
+		if e := c.session.ReserveRequest(size * decodingFactor); e != nil {
+			return nil, e
+		}
+		c.session.ReleaseRequest(size * (decodingFactor - decodedFactor))
+		release = func() { c.session.ReleaseRequest(size * decodedFactor) }
+	}
+	if err := req.ReadFrom(body); err != nil {
+		release()
+		return nil, protocolErrorf("the %s request is malformed", kmsg.NameForKey(req.Key()))
+	}
+	return release, nil
+}
+
+// watchForDisconnect ends c.ctx if the client disconnects while a handler blocks. stopWatching must follow.
+func (c *conn) watchForDisconnect() {
+	if c.disconnectCheck != nil {
+		c.disconnectCheck.Reset(disconnectCheckDelay)
+		return
+	}
+	c.disconnectCheck = time.AfterFunc(disconnectCheckDelay, func() {
+		if _, err := c.in.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.cancel()
+		}
+		c.checkEnded <- struct{}{}
+	})
+}
+
+func (c *conn) stopWatching() {
+	if c.disconnectCheck.Stop() {
+		return
+	}
+	// These calls fail only on a closed socket, which also ends the check.
+	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
+	<-c.checkEnded
+	_ = c.socket.SetReadDeadline(time.Now().Add(c.svc.AuthTimeout))
+}
+
+// waitContext returns a context for a handler that waits. It ends with the connection, or when the shutdown begins.
+func (c *conn) waitContext() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(c.ctx)
+	stop := context.AfterFunc(c.svc.Polls(), cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// appendResponseHeader appends a placeholder for the size, and the header.
+func appendResponseHeader(dst []byte, correlationID int32, response kmsg.Response) []byte {
+	dst = kbin.AppendInt32(append(dst, 0, 0, 0, 0), correlationID)
+	if response.IsFlexible() && response.Key() != kmsg.ApiVersions.Int16() {
+		dst = append(dst, 0)
+	}
+	return dst
+}
+
+func (c *conn) respond(correlationID int32, response kmsg.Response) error {
+	frame := response.AppendTo(appendResponseHeader(make([]byte, 0, 128), correlationID, response))
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
+	if size := int64(len(frame)); size > service.RequestOverhead && c.authenticated() {
+		if e := c.session.ReserveResponse(size); e != nil {
+			return e
+		}
+		defer c.session.ReleaseResponse(size)
+	}
+	return c.write(frame)
+}
+
+func (c *conn) write(frame []byte) error {
+	if c.authenticated() { // otherwise the deadline for authentication applies
+		if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
+			return err
+		}
+	}
+	_, err := c.socket.Write(frame)
+	return err
+}

@@ -1,0 +1,50 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// codedError is an error with the Kafka code that reports it.
+type codedError struct {
+	code    *kerr.Error
+	message string
+}
+
+func (e *codedError) Error() string { return e.message }
+
+func errorf(code *kerr.Error, format string, args ...any) *codedError {
+	return &codedError{code, service.Truncate(fmt.Sprintf(format, args...), service.MaxErrorText)}
+}
+
+// topicError converts the error of an operation on a topic or partition. Transient errors get the code in the retry
+// parameter, because clients retry different codes for each request.
+func topicError(err error, retry *kerr.Error) *codedError {
+	if e, ok := errors.AsType[*codedError](err); ok {
+		return e
+	}
+	if _, ok := errors.AsType[*stream.CursorError](err); ok {
+		return errorf(kerr.OffsetOutOfRange, "%v", err)
+	}
+	e, code := service.AsError(err), retry
+	switch {
+	case e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated:
+		code = kerr.TopicAuthorizationFailed
+	case e.Code == wire.CodeNotFound:
+		code = kerr.UnknownTopicOrPartition
+	case e.Retry != wire.RetryFatal:
+	case e.Code == wire.CodeInvalidRequest:
+		code = kerr.InvalidRequest
+	case e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled:
+		code = kerr.PolicyViolation
+	default:
+		code = kerr.UnknownServerError
+	}
+	return errorf(code, "%s", e.Message)
+}

@@ -1,0 +1,94 @@
+package kafka
+
+import (
+	"crypto/sha256"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/stream"
+)
+
+var _ = handle(0, 12, (*conn).metadata)
+
+func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
+	if c.svc.Draining() { // the client then asks another broker
+		return nil
+	}
+	view := c.brokers()
+	resp := kmsg.NewPtrMetadataResponse()
+	for _, b := range view.all() {
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.host, Port: b.port})
+	}
+	resp.ControllerID, resp.ClusterID = resp.Brokers[0].NodeID, new("felix") // every broker serves admin requests
+	if cluster := c.srv.cfg.Cluster; cluster != nil {
+		resp.ClusterID = new(cluster.ID())
+	}
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+		for _, topic := range c.srv.cfg.Topics.List(c.session.Principal().Tenant, c.namespace) {
+			if t := c.topicMetadata(topic, view); t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
+				resp.Topics = append(resp.Topics, t)
+			}
+		}
+		return resp
+	}
+	seen := make(map[string]bool) // repeating a topic must not multiply the response
+	for _, wanted := range req.Topics {
+		switch {
+		case wanted.Topic == nil:
+			t := kmsg.NewMetadataResponseTopic()
+			t.TopicID, t.ErrorCode = wanted.TopicID, kerr.UnknownTopicID.Code
+			resp.Topics = append(resp.Topics, t)
+		case !seen[*wanted.Topic]:
+			seen[*wanted.Topic] = true
+			resp.Topics = append(resp.Topics, c.topicMetadata(*wanted.Topic, view))
+		}
+	}
+	return resp
+}
+
+// findTopic returns the stream of a topic that the session may describe.
+func (c *conn) findTopic(topic string) (*stream.Stream, error) {
+	name, err := c.streamName(topic)
+	if err != nil {
+		return nil, err
+	}
+	switch st, e := c.session.Find(name); {
+	case e != nil:
+		return nil, e
+	case st == nil:
+		return nil, errorf(kerr.UnknownTopicOrPartition, "stream %s does not exist", name)
+	default:
+		return st, nil
+	}
+}
+
+func (c *conn) topicMetadata(topic string, view brokerView) kmsg.MetadataResponseTopic {
+	t := kmsg.NewMetadataResponseTopic()
+	t.Topic = &topic
+	st, err := c.findTopic(topic)
+	if err != nil {
+		t.ErrorCode = topicError(err, kerr.LeaderNotAvailable).code.Code
+		return t
+	}
+	if !c.isRelay() { // a relay's incarnations are its own, and a changed ID tells clients that the topic was recreated
+		t.TopicID = topicID(st.GroupIncarnation)
+	}
+	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(st.Places()))
+	for i, place := range st.Places() {
+		leader := view.self
+		if _, remote := place.Here(); remote != nil {
+			leader = view.serving(remote.NodeID)
+		}
+		ids := []int32{leader.id}
+		t.Partitions[i] = kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader.id, LeaderEpoch: -1, Replicas: ids, ISR: ids}
+	}
+	return t
+}
+
+func (c *conn) isRelay() bool { return c.svc.RelayID != "" }
+
+func topicID(incarnation string) [16]byte {
+	sum := sha256.Sum256([]byte(incarnation))
+	return [16]byte(sum[:16])
+}

@@ -1,0 +1,95 @@
+package kafka
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
+)
+
+// acceptRetry is the delay after a temporary accept error, such as a lack of file descriptors.
+const acceptRetry = 50 * time.Millisecond
+
+// Backend is the broker's part of the listener's dependencies.
+type Backend struct {
+	// Anonymous is the principal of connections that skip SASL. If it is nil, SASL is required.
+	Anonymous *auth.Principal
+	// Topics lists and changes streams. Required.
+	Topics Topics
+	// Cluster is nil on a standalone broker and on a relay.
+	Cluster Cluster
+}
+
+// Config configures a Server.
+type Config struct {
+	Backend
+
+	// Advertise is the host:port that clients receive for this broker. If it is empty, each client receives the address
+	// that it connected to.
+	Advertise string
+	// AutoCreateTopics lets Metadata requests create missing topics.
+	AutoCreateTopics bool
+	// TLS is nil for plaintext.
+	TLS *tls.Config
+	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.
+	Admit func(context.Context, net.Addr) error
+	// Crowded reports whether connection slots are scarce. New connections then have less time to authenticate.
+	Crowded func() bool
+	// WriteTimeout is how long a client may take to read a response.
+	WriteTimeout time.Duration
+}
+
+// Server serves Kafka clients on one port. The service shuts its connections down.
+type Server struct {
+	cfg    Config
+	svc    *service.Service
+	socket net.Listener
+}
+
+// NewServer returns a server that owns socket.
+func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
+	return &Server{cfg: *cfg, svc: svc, socket: socket}
+}
+
+// Addr returns the bound address.
+func (s *Server) Addr() net.Addr { return s.socket.Addr() }
+
+// Serve accepts connections. It returns nil after StopAccepting.
+func (s *Server) Serve() error {
+	for {
+		raw, err := s.socket.Accept()
+		var temporary interface{ Temporary() bool }
+		switch {
+		case err == nil:
+			s.accept(raw)
+		case errors.Is(err, net.ErrClosed):
+			return nil
+		case errors.As(err, &temporary) && temporary.Temporary():
+			time.Sleep(acceptRetry)
+		default:
+			return err
+		}
+	}
+}
+
+// StopAccepting closes the port. Open connections continue.
+func (s *Server) StopAccepting() {
+	_ = s.socket.Close() // fails only if the socket is already closed
+}
+
+func (s *Server) accept(raw net.Conn) {
+	c := newConn(s, raw)
+	err := s.cfg.Admit(c.ctx, raw.RemoteAddr())
+	if err == nil {
+		c.client, err = s.svc.Connect(c.ctx, raw.RemoteAddr().String(), c)
+	}
+	if err != nil { // the protocol has no way to report a refused connection
+		c.abort()
+		return
+	}
+	s.svc.Go(c.serve)
+}

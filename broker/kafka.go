@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"cmp"
+	"net"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/broker/server"
+)
+
+// Kafka configures the listener for Kafka clients.
+type Kafka = server.Kafka
+
+// devKafka returns a copy of k for development mode. The host defaults to loopback, and a loopback host disables TLS.
+func devKafka(k *Kafka) *Kafka {
+	if k == nil {
+		return nil
+	}
+	dev, listener := *k, devHTTP(&HTTP{Listen: k.Listen, Plaintext: k.Plaintext})
+	dev.Listen, dev.Plaintext = listener.Listen, listener.Plaintext
+	dev.AutoCreateTopics = cmp.Or(k.AutoCreateTopics, new(true))
+	return &dev
+}
+
+// KafkaAddr returns the address of the Kafka listener, or nil if it is disabled.
+func (b *Broker) KafkaAddr() net.Addr { return b.server.KafkaAddr() }
+
+func (b *Broker) kafkaBackend() kafka.Backend {
+	if b.cfg.Kafka == nil {
+		return kafka.Backend{}
+	}
+	backend := kafka.Backend{Topics: adminapi.Topics{API: b.api, Relay: b.relay != nil}}
+	if b.member != nil {
+		backend.Cluster = &kafkaCluster{member: b.member}
+	}
+	if host, _, _ := net.SplitHostPort(b.cfg.Kafka.Listen); b.cfg.Dev && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
+		const streams = ":stream:" + devTenant + "/*"
+		backend.Anonymous = auth.NewPrincipal("developer", devTenant, []string{"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams})
+	}
+	return backend
+}

@@ -1,0 +1,75 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+)
+
+const (
+	methodKafkaAddress = "kafka.address"
+	// kafkaAddressTTL is how long the addresses of other brokers are reused, and kafkaAddressTimeout limits each call.
+	kafkaAddressTTL, kafkaAddressTimeout = time.Second, 500 * time.Millisecond
+)
+
+// kafkaCluster implements kafka.Cluster. It asks the brokers for their addresses instead of storing them in the catalog,
+// so a broker that is down, shutting down or without a Kafka listener is never offered to clients.
+type kafkaCluster struct {
+	member  *member
+	refresh singleflight.Group
+	latest  atomic.Pointer[kafkaAddresses]
+}
+
+type kafkaAddresses struct {
+	byNode map[string]string
+	at     time.Time
+}
+
+// serveKafkaAddress lets other brokers ask for this broker's Kafka address.
+func (m *member) serveKafkaAddress() {
+	m.peers.HandleCall(methodKafkaAddress, func(context.Context, string, json.RawMessage) (any, error) {
+		if s := m.b.groupServer.Load(); s != nil {
+			return s.KafkaAdvertised(), nil
+		}
+		return "", nil
+	})
+}
+
+func (k *kafkaCluster) ID() string { return k.member.clusterID() }
+
+func (k *kafkaCluster) Addresses(ctx context.Context) map[string]string {
+	if a := k.latest.Load(); a == nil || time.Since(a.at) >= kafkaAddressTTL {
+		_, _, _ = k.refresh.Do("", func() (any, error) { // the result is in k.latest
+			k.latest.Store(k.query(context.WithoutCancel(ctx)))
+			return struct{}{}, nil
+		})
+	}
+	return k.latest.Load().byNode
+}
+
+func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
+	ctx, cancel := context.WithTimeout(ctx, kafkaAddressTimeout)
+	defer cancel()
+	m := k.member
+	brokers := m.cluster.State().Brokers()
+	addrs := make([]string, len(brokers))
+	var calls sync.WaitGroup
+	for i, b := range brokers {
+		if b.NodeID != m.self.Node {
+			// After an error the address stays empty, and this broker forwards the requests.
+			calls.Go(func() { _ = m.peers.Call(ctx, b.NodeID, methodKafkaAddress, struct{}{}, &addrs[i]) })
+		}
+	}
+	calls.Wait()
+	result := &kafkaAddresses{byNode: make(map[string]string), at: time.Now()}
+	for i, b := range brokers {
+		if addrs[i] != "" {
+			result.byNode[b.NodeID] = addrs[i]
+		}
+	}
+	return result
+}

@@ -1,0 +1,110 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+
+	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/internal/transport/network"
+)
+
+// Kafka configures the listener for Kafka clients.
+type Kafka struct {
+	// Listen is the TCP address. Required.
+	Listen string `json:"listen,omitempty"`
+	// Advertise is the host:port that Kafka clients receive for this broker. Brokers behind one load balancer all
+	// advertise its address.
+	Advertise string `json:"advertise,omitempty"`
+	// Plaintext disables TLS, for use behind a proxy that terminates it.
+	Plaintext bool `json:"plaintext,omitempty"`
+	// AutoCreateTopics creates a missing topic when a client with the permission stream.manage asks for it. Defaults to
+	// true in development mode.
+	AutoCreateTopics *bool `json:"auto_create_topics,omitempty"`
+}
+
+func (k *Kafka) validate() error {
+	if k == nil {
+		return nil
+	}
+	var errs []error
+	if _, _, err := net.SplitHostPort(k.Listen); err != nil {
+		errs = append(errs, fmt.Errorf("server: kafka.listen %q: must be HOST:PORT or :PORT", k.Listen))
+	}
+	if k.Advertise != "" {
+		host, port, _ := net.SplitHostPort(k.Advertise)
+		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() {
+			errs = append(errs, fmt.Errorf("server: kafka.advertise %q: must be a HOST:PORT that clients can connect to", k.Advertise))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// KafkaAddr returns the address of the Kafka listener, or nil if there is none.
+func (s *Server) KafkaAddr() net.Addr {
+	if s.socket.kafka == nil {
+		return nil
+	}
+	return s.socket.kafka.Addr()
+}
+
+// KafkaAdvertised returns the address that other brokers may give to Kafka clients, or "" if there is none.
+func (s *Server) KafkaAdvertised() string {
+	if s.socket.kafka == nil || s.stoppedAccepting.Load() {
+		return ""
+	}
+	return s.kafkaAdvertise(s.KafkaAddr())
+}
+
+// kafkaAdvertise returns the configured address. In a cluster, the default is the bound port with the host that native
+// clients receive, or else with the bound host unless that is a wildcard.
+func (s *Server) kafkaAdvertise(bound net.Addr) string {
+	if s.cfg.Kafka.Advertise != "" || !s.cfg.Cluster {
+		return s.cfg.Kafka.Advertise
+	}
+	host, port, _ := net.SplitHostPort(bound.String())
+	if advertised, _, err := net.SplitHostPort(s.cfg.Advertise); err == nil {
+		host = advertised
+	} else if net.ParseIP(host).IsUnspecified() {
+		return ""
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// listenKafka opens the port. serveKafka starts accepting connections.
+func (s *Server) listenKafka(ctx context.Context) error {
+	k := s.cfg.Kafka
+	if k == nil {
+		return nil
+	}
+	socket, err := network.Listen(ctx, s.cfg.Network, &net.ListenConfig{}, k.Listen)
+	if err != nil {
+		return fmt.Errorf("server: Kafka listener: %w", err)
+	}
+	cfg := &kafka.Config{
+		Backend: s.cfg.KafkaBackend, Advertise: s.kafkaAdvertise(socket.Addr()), AutoCreateTopics: k.AutoCreateTopics != nil && *k.AutoCreateTopics,
+		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout,
+	}
+	if !k.Plaintext {
+		cfg.TLS = httpTLS(&s.cfg)
+		cfg.TLS.NextProtos = nil
+	}
+	s.socket.kafka = kafka.NewServer(s.svc, socket, cfg)
+	return nil
+}
+
+func (s *Server) serveKafka() {
+	if s.socket.kafka == nil {
+		return
+	}
+	s.cfg.Log.Info("Kafka listener is open", slog.String("addr", s.KafkaAddr().String()), slog.Bool("tls", !s.cfg.Kafka.Plaintext),
+		slog.Bool("sasl", s.cfg.KafkaBackend.Anonymous == nil))
+	s.tasks.Go(func() {
+		if err := s.socket.kafka.Serve(); err != nil {
+			s.acceptFailed(err)
+		}
+	})
+}
