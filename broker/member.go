@@ -33,6 +33,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 )
@@ -279,7 +280,16 @@ func (m *member) brokers() []wire.Broker {
 
 func (m *member) configureServer(cfg *server.Config) {
 	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
-	cfg.Forward = m.mirrors.Forward
+	cfg.Forward, cfg.KafkaCoordinator = m.mirrors.Forward, m.kafkaCoordinator
+}
+
+// kafkaCoordinator implements server.Config.KafkaCoordinator. The metadata leader coordinates all Kafka groups.
+func (m *member) kafkaCoordinator() (*stream.Elsewhere, uint64) {
+	node, term, _ := m.cluster.Leader(catalog.MetadataGroup)
+	if node == m.self.Node {
+		return nil, term
+	}
+	return &stream.Elsewhere{NodeID: node, Addr: m.ClientAddr(node), Generation: term}, term
 }
 
 func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }

@@ -99,6 +99,9 @@ type Config struct {
 	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is
 	// nil, clients are always redirected.
 	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
+	// KafkaCoordinator returns the broker that coordinates Kafka groups, or nil if this broker does, and the term of its
+	// leadership. If KafkaCoordinator is nil, this broker is always the coordinator.
+	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 
 	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits those
 	// of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections. Further connections are rejected.
@@ -300,7 +303,7 @@ func (c *Config) serviceConfig() *service.Config {
 		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,
 		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
-		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry,
+		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry, KafkaCoordinator: c.KafkaCoordinator,
 		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.forTenant(tenant)) },
 	}
 	if c.Describe != nil {

@@ -77,6 +77,8 @@ var layers = map[string]int{
 	"broker/internal/cache":  4,
 	"broker/internal/groups": 4,
 
+	"broker/internal/kafkagroups": 4,
+
 	"broker/admin":            5,
 	"broker/internal/service": 5,
 	"broker/internal/httpapi": 6,

@@ -31,6 +31,9 @@ func (c Change) IsMessageID() bool {
 	return c.Table == TableMessageIDs || c.Table == TableMessageIDAges
 }
 
+// IsKafkaOffset reports whether c is the committed offset of a Kafka group.
+func (c Change) IsKafkaOffset() bool { return c.Table == TableKafkaOffsets }
+
 // Input is the context that a store supplies to a command.
 type Input struct {
 	Next       uint64 // the shard's next offset

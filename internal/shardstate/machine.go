@@ -22,6 +22,8 @@ const (
 
 	MachinePublishWithIDs MachineID = 16
 	MachineExpireIDs      MachineID = 17
+
+	MachineKafkaOffsets MachineID = 32
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

@@ -27,8 +27,10 @@ const (
 	TableMessageIDs    Table = 8
 	TableMessageIDAges Table = 9
 	TableCounterExpiry Table = 10
+	// TableKafkaOffsets maps a Kafka group to its committed offset, which is the entry's version.
+	TableKafkaOffsets Table = 11
 	// Tables is the number of tables.
-	Tables Table = 11
+	Tables Table = 12
 )
 
 // The keys of the entries in TableShard.
@@ -49,7 +51,7 @@ func (t Table) String() string {
 	}
 	return [Tables]string{
 		"shard", "commits", "groups", "group_acks", "dead_letters", "cache", "cache_expiry", "counters", "message_ids", "message_id_ages",
-		"counter_expiry",
+		"counter_expiry", "kafka_offsets",
 	}[t]
 }
 

@@ -55,6 +55,7 @@ func (a Backups) requireStateFormats(entries []byte) error {
 		{capability.MessageIDs, shardstate.Change.IsMessageID},
 		{capability.GroupPolicies, groups.UsesPolicies},
 		{capability.CounterRemoval, cache.ExpiresCounter},
+		{capability.KafkaOffsets, shardstate.Change.IsKafkaOffset},
 	} {
 		if disabled := a.Capabilities.Require(format.capability); disabled != nil {
 			changes, _ := shardstate.ParseChanges(entries) // the shard rejects malformed entries

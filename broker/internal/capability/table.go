@@ -34,6 +34,7 @@ const (
 	ShardState
 	RecordMetadata
 	Rebalancing
+	KafkaOffsets
 	GroupPolicies
 	CommitConditions
 	CounterRemoval
@@ -59,6 +60,7 @@ var table = [...]struct {
 	ShardState:       {"consumer groups, commits and trims", 6},
 	RecordMetadata:   {"record keys, headers and publishers", 6},
 	Rebalancing:      {"rebalancing, pins and added groups", 7},
+	KafkaOffsets:     {"offsets of Kafka groups", 7},
 	CommitConditions: {"commits with conditions on keys", 7},
 	CounterRemoval:   {"deleting and expiring counters", 7},
 	MessageIDs:       {"message IDs", 7},

@@ -62,6 +62,8 @@ func (c *Call) authorize() (e *stream.Error) {
 		_, e = c.session.authorizeRead(&c.Target, m.KeyFilter)
 	case *wire.OffsetForTime: // the response is only a position to start at
 		e = c.session.authorizeAnyKey(&c.Target)
+	case *wire.KafkaGroup:
+		e = c.session.authorizeKafkaGroup(m)
 	default:
 		_, e = c.session.Authorize(c.handler.Action, c.Target)
 	}

@@ -47,17 +47,19 @@ type Call struct {
 
 	svc     *Service
 	session *Session // after Admit, only the session's constant fields may be used
-	handler *Handler
-	request wire.ShardRequest
-	size    uint32
-	cost    int64
+	// principal is the session's principal when the call was created.
+	principal *auth.Principal
+	handler   *Handler
+	request   wire.ShardRequest
+	size      uint32
+	cost      int64
 }
 
 // NewCall returns the call for a request of size bytes. h is the request's entry in Handlers.
 func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 	return &Call{
 		Target: m.Target(), Offer: s.Offer, subject: s.principal.Subject, connOrder: s.conn.order, LeaderWait: leaderWait,
-		svc: s.svc, session: s, handler: h, request: m, size: size, cost: int64(size) + RequestOverhead + h.responseBytes,
+		svc: s.svc, session: s, principal: s.principal, handler: h, request: m, size: size, cost: int64(size) + RequestOverhead + h.responseBytes,
 	}
 }
 
@@ -105,7 +107,13 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 	if c.Target.Wait > 0 {
 		defer context.AfterFunc(c.svc.polls, cancel)()
 	}
-	return c.route(ctx)
+	response, err := c.route(ctx)
+	if err == nil && c.handler.filter != nil {
+		if err := c.handler.filter(ctx, c, response); err != nil {
+			return nil, err
+		}
+	}
+	return response, err
 }
 
 // Release releases the call's budgets. Call it before sending the response, so that a client that does not read cannot

@@ -122,10 +122,14 @@ func (c *Call) AwaitsLeader(err error) bool {
 }
 
 func (c *Call) routeOnce(ctx context.Context) (wire.Message, error) {
-	switch err := c.resolveShard(); {
+	locate := (*Call).resolveShard
+	if c.handler.locate != nil {
+		locate = c.handler.locate
+	}
+	switch err := locate(c); {
 	case err != nil:
 		return nil, err
-	case c.Shard != nil:
+	case c.Leader == nil:
 		return c.handler.Serve(ctx, c, c.request)
 	case c.Leader.Lost || c.Leader.Addr == "":
 		return nil, NoLeaderError(c.Leader)

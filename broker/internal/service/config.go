@@ -45,6 +45,8 @@ type Config struct {
 	Metrics         *metrics.Metrics
 	Log             *slog.Logger
 
+	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
+
 	NodeID, Advertise, RelayID                                                 string
 	Cluster, RecordPublishers, KeepExpiredSessions                             bool
 	MaxSubscriptions, MaxUnanswered, MaxRecordBytes, MaxBatchBytes             int

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/internal/kafkagroups"
 )
 
 const (
@@ -44,6 +45,7 @@ type Service struct {
 	grants                   grantSet
 	caches                   cache.Manager
 	groups                   groups.Coordinator
+	kafkaGroups              *kafkagroups.Coordinator
 	connIDs, subscriptionIDs atomic.Uint64
 	credentialRound          atomic.Uint64 // number of calls of CheckCredentials so far
 
@@ -68,6 +70,7 @@ func New(cfg *Config) *Service {
 	s.polls, s.endPolls = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
+	s.startKafkaGroups(ctx)
 	s.runPeriodically(ctx, grantRefreshInterval, func(now time.Time) { s.RefreshGrants(ctx, now) })
 	if !s.KeepExpiredSessions {
 		s.runPeriodically(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
@@ -164,4 +167,5 @@ func (s *Service) Disconnect(ctx context.Context) {
 func (s *Service) Close() {
 	s.stop()
 	s.tasks.Wait()
+	s.kafkaGroups.Close()
 }

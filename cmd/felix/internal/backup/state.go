@@ -109,6 +109,7 @@ func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, s
 	}
 	state := &stateImport{broker: w.broker, ref: ref, table: make(shardTable)}
 	err := w.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
+		resetKafkaOffsets(entries, next)
 		return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool {
 			// The ID of a record that is not restored would suppress that record when it is published again.
 			return shard.isRewound(c) || c.IsMessageID() && c.Version >= next

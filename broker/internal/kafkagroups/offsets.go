@@ -1,0 +1,136 @@
+package kafkagroups
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const (
+	// MaxMetadataBytes limits the metadata of a committed offset. It is Apache Kafka's default.
+	MaxMetadataBytes = 4096
+	// Retention is how long the offsets of a group without members are stored after their last use.
+	Retention = 7 * 24 * time.Hour
+	// SweepInterval is how often the coordinator expires offsets.
+	SweepInterval = time.Hour
+	// touchInterval is the age at which an offset that is in use but unchanged is written again.
+	touchInterval = 6 * time.Hour
+)
+
+// Commit stores a group's offset. It writes nothing if the same generation has already committed the same values.
+func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit) error {
+	if unchanged(recentState(shard), m, shard.Now()) {
+		view, err := shard.ReadState(ctx) // the local state can be stale
+		if err != nil || unchanged(view, m, shard.Now()) {
+			return err
+		}
+	}
+	c := command{op: opCommit, operand: m.Offset, fence: m.Fence, metadata: m.Metadata, groups: []string{m.Group}}
+	_, err := shard.Execute(ctx, c.encode())
+	return err
+}
+
+func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) bool {
+	entry, exists := view.Get(table, m.Group)
+	old := decodeStored(entry.Value)
+	return exists && int64(entry.Version) == m.Offset && old.fence == m.Fence && bytes.Equal(old.metadata, m.Metadata) &&
+		now.UnixMicro()-old.used < touchInterval.Microseconds()
+}
+
+// recentState returns a shard's state without I/O. It is empty if this broker does not serve the shard.
+func recentState(shard *stream.Shard) shardstate.View {
+	if shared, ok := shard.StateStore().(shardstate.SharedStore); ok {
+		return shared.RecentState()
+	}
+	view, _ := shard.LocalState()
+	return view
+}
+
+// readState returns a shard's current state. It is empty if the shard is in a database whose schema stores no state.
+func readState(ctx context.Context, shard *stream.Shard) (shardstate.View, error) {
+	view, err := shard.ReadState(ctx)
+	if e, ok := errors.AsType[*stream.Error](err); ok && e.Code == wire.CodeFeatureNotEnabled {
+		return shardstate.View{}, nil
+	}
+	return view, err
+}
+
+// Fetch returns a group's offset, or an empty list if the group has committed none.
+func Fetch(ctx context.Context, shard *stream.Shard, group string) (offsets []wire.KafkaOffset, err error) {
+	view, err := readState(ctx, shard)
+	if entry, ok := view.Get(table, group); ok {
+		offsets = append(offsets, wire.KafkaOffset{Group: group, Offset: int64(entry.Version), Metadata: decodeStored(entry.Value).metadata})
+	}
+	return offsets, err
+}
+
+// Delete deletes a group's offset, if there is one.
+func Delete(ctx context.Context, shard *stream.Shard, group string) error {
+	offsets, err := Fetch(ctx, shard, group)
+	if len(offsets) > 0 { // a shard without offsets may not support the command yet
+		_, err = shard.Execute(ctx, (&command{op: opDelete, groups: []string{group}}).encode())
+	}
+	return err
+}
+
+// Sweep expires offsets if m asks for that, and returns the offsets of all groups without their metadata.
+func Sweep(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetSweep) (offsets []wire.KafkaOffset, err error) {
+	view, err := readState(ctx, shard)
+	if err == nil && m.Expire {
+		for _, c := range planSweep(view.State, m.Active, shard.Now()) {
+			if _, err := shard.Execute(ctx, c.encode()); err != nil {
+				return nil, err
+			}
+		}
+		view, err = readState(ctx, shard)
+	}
+	for name, entry := range view.From(table, "") {
+		offsets = append(offsets, wire.KafkaOffset{Group: name, Offset: int64(entry.Version)})
+	}
+	return offsets, err
+}
+
+// planSweep returns the commands that mark the offsets of active and restored groups as used, and delete unused offsets.
+func planSweep(state *shardstate.State, active []string, now time.Time) []command {
+	active = slices.Sorted(slices.Values(active))
+	touch := command{op: opTouch}
+	// An offset can be up to touchInterval and one sweep older than the group's last use.
+	expire := command{op: opExpire, operand: now.Add(-Retention - touchInterval - SweepInterval).UnixMicro()}
+	for name, entry := range state.From(table, "") {
+		_, isActive := slices.BinarySearch(active, name)
+		switch used := decodeStored(entry.Value).used; {
+		case used == 0, isActive && now.UnixMicro()-used >= touchInterval.Microseconds():
+			touch.groups = append(touch.groups, name)
+		case used < expire.operand:
+			expire.groups = append(expire.groups, name)
+		}
+	}
+	return slices.DeleteFunc([]command{touch, expire}, func(c command) bool { return len(c.groups) == 0 })
+}
+
+// Progress is a group's position on one shard.
+type Progress struct{ Committed, Tail, Lag uint64 }
+
+// ListProgress returns the progress of a shard's groups by name, without I/O. It omits negative offsets, which mean
+// that there is no position. It returns nothing on a follower.
+func ListProgress(shard *stream.Shard) map[string]Progress {
+	view := recentState(shard)
+	if view.Len(table) == 0 {
+		return nil
+	}
+	// Kafka clients commit the offset after the last event, so the control records at the end are no lag.
+	tail, oldest := view.RewindControl(max(view.Next, shard.Mark())), shard.Oldest()
+	all := make(map[string]Progress, view.Len(table))
+	for name, entry := range view.From(table, "") {
+		if int64(entry.Version) >= 0 {
+			all[name] = Progress{Committed: entry.Version, Tail: tail, Lag: shard.Between(min(max(entry.Version, oldest), tail), tail)}
+		}
+	}
+	return all
+}

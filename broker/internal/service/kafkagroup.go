@@ -1,0 +1,164 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+var _ = handle(TypedHandler[*wire.KafkaGroup]{Serve: serveKafkaGroup, locate: locateKafkaCoordinator, filter: filterKafkaGroups})
+
+// coordinatorRoute takes the place of a stream in a redirect to the coordinator, which clients cache as a single shard.
+var coordinatorRoute = stream.NewStream(stream.Name{}, "", 0, wire.RoutingJump, make([]stream.Place, 1))
+
+func (s *Service) startKafkaGroups(ctx context.Context) {
+	s.kafkaGroups = kafkagroups.NewCoordinator(s.Memory, func() (uint64, bool) {
+		other, term := s.LocateKafkaCoordinator()
+		return term, other == nil
+	})
+	if !s.isRelay() {
+		s.runPeriodically(ctx, kafkagroups.SweepInterval, s.kafkaSweeper(ctx))
+	}
+}
+
+// LocateKafkaCoordinator returns the broker that coordinates Kafka groups, and its term. It returns nil for this broker,
+// and on a relay, which forwards every request.
+func (s *Service) LocateKafkaCoordinator() (other *stream.Elsewhere, term uint64) {
+	if s.KafkaCoordinator == nil {
+		return nil, 0
+	}
+	return s.KafkaCoordinator()
+}
+
+func locateKafkaCoordinator(c *Call) error {
+	other, _ := c.svc.LocateKafkaCoordinator()
+	c.Location = Location{Stream: coordinatorRoute, Leader: other}
+	return nil
+}
+
+// authorizeKafkaGroup checks the group's permission on each stream that a request names. The coordinator checks that
+// those streams include the group's own, unless the request presents the secret ID of a member.
+func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
+	if m.TenantID != s.principal.Tenant {
+		return forbiddenTenant()
+	}
+	action, streams := auth.GroupConsume, slices.Concat(m.Member.Streams, m.Granted)
+	switch m.Op {
+	case wire.KafkaJoin, wire.KafkaSync, wire.KafkaHeartbeat, wire.KafkaCommit, wire.KafkaDescribe, wire.KafkaList:
+	case wire.KafkaLeave:
+		if m.Member.ID == "" {
+			action = auth.GroupManage
+		}
+	case wire.KafkaDelete:
+		action = auth.GroupManage
+	default:
+		return Errorf(wire.CodeForbidden, "no permission allows the operation %q on a Kafka group", Truncate(string(m.Op), 64))
+	}
+	for _, name := range streams {
+		_, e := s.Authorize(action, wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Name: name, Group: m.Group})
+		if e != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// filterKafkaGroups removes from a list the streams on which the session may neither consume nor manage the group, and
+// then the groups without streams.
+func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err error) {
+	r, ok := response.(*wire.KafkaGroupResult)
+	if !ok {
+		return nil
+	}
+	allowed := func(action auth.Action, t *wire.Target) bool {
+		d, failure := decideTarget(ctx, c.principal, action, t)
+		if e, ok := errors.AsType[*stream.Error](failure); failure != nil && (!ok || e.Code != wire.CodeNotFound) {
+			err = undecidedError()
+		}
+		return d.Allowed
+	}
+	for i := range r.Groups {
+		g := &r.Groups[i]
+		g.Streams = slices.DeleteFunc(g.Streams, func(name string) bool {
+			t := &wire.Target{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Name: name, Group: g.Group}
+			return err != nil || !allowed(auth.GroupConsume, t) && !allowed(auth.GroupManage, t)
+		})
+	}
+	r.Groups = slices.DeleteFunc(r.Groups, func(g wire.KafkaGroupInfo) bool { return len(g.Streams) == 0 })
+	return err
+}
+
+func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Message, error) {
+	if code := kafkagroups.Validate(m); code != 0 {
+		return &wire.KafkaGroupResult{Code: code}, nil
+	}
+	switch m.Op {
+	case wire.KafkaList:
+		return c.svc.listKafkaGroups(ctx, m)
+	case wire.KafkaDelete:
+		return c.svc.deleteKafkaGroup(ctx, m)
+	default:
+		return c.svc.kafkaGroups.Serve(ctx, m), nil
+	}
+}
+
+// listKafkaGroups returns the groups that have members or offsets.
+func (s *Service) listKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
+	stored, err := s.storedKafkaGroups(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	all := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
+	for name, shards := range stored {
+		info, active := all[name]
+		if !active {
+			info = wire.KafkaGroupInfo{Group: name, State: kafkagroups.StateEmpty, ProtocolType: "consumer"}
+		}
+		info.Streams = withStreamsOf(info.Streams, shards)
+		all[name] = info
+	}
+	r := &wire.KafkaGroupResult{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if m.Group == "" || m.Group == name {
+			r.Groups = append(r.Groups, all[name])
+		}
+	}
+	return r, nil
+}
+
+// withStreamsOf returns the sorted union of streams and the streams of the shards.
+func withStreamsOf(streams []string, shards []shardRef) []string {
+	for _, k := range shards {
+		streams = append(streams, k.Stream)
+	}
+	slices.Sort(streams)
+	return slices.Compact(streams)
+}
+
+// deleteKafkaGroup deletes all offsets of a group without members.
+func (s *Service) deleteKafkaGroup(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
+	stored, err := s.storedKafkaGroups(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	info, active := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})[m.Group]
+	shards := stored[m.Group]
+	switch need := kafkagroups.Need(m, withStreamsOf(info.Streams, shards)); {
+	case need != nil:
+		return &wire.KafkaGroupResult{Need: need}, nil
+	case active:
+		return &wire.KafkaGroupResult{Code: kafkagroups.CodeNonEmptyGroup}, nil
+	case len(shards) == 0:
+		return &wire.KafkaGroupResult{Code: kafkagroups.CodeGroupNotFound}, nil
+	}
+	return &wire.KafkaGroupResult{}, eachShard(shards, func(k shardRef) error {
+		_, err := s.GroupRequest(ctx, &wire.KafkaOffsetDelete{GroupRef: k.group(m.Group)})
+		return err
+	})
+}

@@ -1,0 +1,176 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// shardFanOut limits the concurrent requests of an operation on many shards.
+const shardFanOut = 32
+
+var (
+	_ = handle(TypedHandler[*wire.KafkaOffsetCommit]{Action: auth.GroupConsume, needsLog: true, validate: validateKafkaCommit, Serve: commitKafkaOffset})
+	_ = handle(TypedHandler[*wire.KafkaOffsetFetch]{
+		Action: auth.GroupConsume,
+		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetFetch) (wire.Message, error) {
+			offsets, err := kafkagroups.Fetch(ctx, c.Shard, m.Group)
+			return &wire.KafkaOffsets{Offsets: offsets}, err
+		},
+	})
+	_ = handle(TypedHandler[*wire.KafkaOffsetDelete]{
+		Action: auth.GroupManage,
+		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetDelete) (wire.Message, error) {
+			return &wire.KafkaOffsets{}, kafkagroups.Delete(ctx, c.Shard, m.Group)
+		},
+	})
+	_ = handle(TypedHandler[*wire.KafkaOffsetSweep]{
+		Action: auth.StreamManage,
+		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetSweep) (wire.Message, error) {
+			offsets, err := kafkagroups.Sweep(ctx, c.Shard, m)
+			return &wire.KafkaOffsets{Offsets: offsets}, err
+		},
+	})
+)
+
+func validateKafkaCommit(m *wire.KafkaOffsetCommit) error {
+	if !kafkagroups.ValidName(m.Group) || len(m.Metadata) > kafkagroups.MaxMetadataBytes {
+		return Errorf(wire.CodeInvalidRequest, "a Kafka offset requires a group name of 1 to %d bytes, and metadata of at most %d bytes",
+			kafkagroups.MaxNameBytes, kafkagroups.MaxMetadataBytes)
+	}
+	return nil
+}
+
+func commitKafkaOffset(ctx context.Context, c *Call, m *wire.KafkaOffsetCommit) (wire.Message, error) {
+	if err := c.svc.Capabilities.Require(capability.KafkaOffsets); err != nil {
+		return nil, &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: capability.Reason, Message: err.Error()}
+	}
+	return &wire.KafkaOffsets{}, kafkagroups.Commit(ctx, c.Shard, m)
+}
+
+// shardRef names a shard.
+type shardRef struct {
+	wire.StreamRef
+
+	index uint32
+}
+
+func (k shardRef) group(name string) wire.GroupRef {
+	return wire.GroupRef{StreamRef: k.StreamRef, Shard: k.index, Group: name}
+}
+
+// kafkaOffsetShards returns the shards that can store offsets of Kafka groups, in the streams that match.
+func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shardRef) {
+	directory, ok := s.Directory.(interface {
+		Serving(func(*stream.Stream) bool)
+	})
+	if !ok || !s.Capabilities.Enabled(capability.KafkaOffsets) {
+		return nil
+	}
+	for st := range directory.Serving {
+		if st.Durability == stream.Memory || !match(st.Name) {
+			continue
+		}
+		for i, place := range st.Places() {
+			if _, leader := place.Here(); leader == nil || !leader.Lost {
+				shards = append(shards, shardRef{wire.StreamRef{TenantID: st.Name.Tenant, Namespace: st.Name.Namespace, Stream: st.Name.Stream}, uint32(i)})
+			}
+		}
+	}
+	return shards
+}
+
+// eachShard calls f concurrently for all shards, and returns the first error other than that of a deleted stream.
+func eachShard(shards []shardRef, f func(shardRef) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(shardFanOut)
+	for _, k := range shards {
+		calls.Go(func() error {
+			if e := ignoreNotFound(f(k)); e != nil {
+				return e
+			}
+			return nil
+		})
+	}
+	return calls.Wait()
+}
+
+// requestKafkaOffsets sends one of the broker's own requests for offsets to the shard's leader.
+func (s *Service) requestKafkaOffsets(ctx context.Context, m wire.ShardRequest) ([]wire.KafkaOffset, error) {
+	response, err := s.GroupRequest(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	r, ok := response.(*wire.KafkaOffsets)
+	if !ok {
+		return nil, errors.New("unexpected response " + response.MessageType())
+	}
+	return r.Offsets, nil
+}
+
+// storedKafkaGroups returns the shards that store an offset of each group in m's namespace, or only of m.Group if it is
+// set. It asks every shard of the namespace.
+func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (map[string][]shardRef, error) {
+	var mu sync.Mutex
+	stored := make(map[string][]shardRef)
+	shards := s.kafkaOffsetShards(func(n stream.Name) bool { return n.Tenant == m.TenantID && n.Namespace == m.Namespace })
+	return stored, eachShard(shards, func(k shardRef) error {
+		var request wire.ShardRequest = &wire.KafkaOffsetSweep{StreamRef: k.StreamRef, Shard: k.index}
+		if m.Group != "" {
+			request = &wire.KafkaOffsetFetch{GroupRef: k.group(m.Group)}
+		}
+		offsets, err := s.requestKafkaOffsets(ctx, request)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, o := range offsets {
+			stored[o.Group] = append(stored[o.Group], k)
+		}
+		return err
+	})
+}
+
+// kafkaSweeper returns the periodic task that expires offsets. It acts only on a broker that has been the coordinator
+// since the previous run, so that the members of all active groups have had time to rejoin.
+func (s *Service) kafkaSweeper(ctx context.Context) func(time.Time) {
+	var previousTerm uint64
+	return func(time.Time) {
+		other, term := s.LocateKafkaCoordinator()
+		settled := other == nil && term == previousTerm
+		if previousTerm = term; !settled {
+			return
+		}
+		shards := s.kafkaOffsetShards(func(stream.Name) bool { return true })
+		if err := eachShard(shards, func(k shardRef) error { return s.expireKafkaOffsets(ctx, k, term) }); err != nil && ctx.Err() == nil {
+			s.Log.Warn("failed to expire the offsets of unused Kafka groups; retrying in an hour", slog.Any("error", err))
+		}
+	}
+}
+
+func (s *Service) expireKafkaOffsets(ctx context.Context, k shardRef, term uint64) error {
+	m := &wire.KafkaOffsetSweep{StreamRef: k.StreamRef, Shard: k.index}
+	offsets, err := s.requestKafkaOffsets(ctx, m)
+	if len(offsets) == 0 {
+		return err
+	}
+	active := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: k.TenantID, Namespace: k.Namespace})
+	if other, current := s.LocateKafkaCoordinator(); other != nil || current != term {
+		return nil // this broker no longer knows which groups are active
+	}
+	m.Expire = true
+	for _, o := range slices.DeleteFunc(offsets, func(o wire.KafkaOffset) bool { return active[o.Group].Group == "" }) {
+		m.Active = append(m.Active, o.Group)
+	}
+	_, err = s.requestKafkaOffsets(ctx, m)
+	return err
+}
