@@ -267,7 +267,7 @@ const (
 		wire.FeatureCacheConditional | wire.FeatureGroupSkipped
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
 		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch |
-		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiFollow
+		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiRecordFields | wire.FeatureHiFollow
 )
 
 // Transport selects the network protocol of a client's connections. Delivery guarantees do not depend on it.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync"
@@ -17,7 +18,7 @@ type Forward struct {
 	// Shards is the shard count and routing that the broker uses to map Key, even if shards were added since. If Count
 	// is 0, or the broker does not support pin_shards, the broker uses the stream's current count.
 	Shards Shards
-	// Shard, if set, selects the shard instead of Key. Records must then have no headers or message IDs.
+	// Shard, if set, selects the shard instead of Key.
 	Shard *uint32
 	// Records contains the encoded records. Do not modify or reuse Key or Records until Done is called.
 	Records wire.Records
@@ -95,10 +96,6 @@ func (f *Forwarder) OnShardsChanged(changed func(Shards)) {
 
 // Send queues a batch without blocking. The Forwarder owns b until it calls b.Done.
 func (f *Forwarder) Send(b *Forward) {
-	if b.Shard != nil && (b.Records.Meta.HasHeaders() || b.Records.Meta.HasIDs()) {
-		b.Done(0, &UnsupportedError{What: "headers or message IDs in a publish to an explicit shard"})
-		return
-	}
 	f.mu.Lock()
 	if !f.closed && !f.running {
 		f.running = true
@@ -129,7 +126,7 @@ func (f *Forwarder) checkSize(b *Forward) error {
 		return nil
 	}
 	var size int
-	if b.Shard != nil {
+	if b.Shard != nil && !b.needsBinaryShard() {
 		size = len(wire.AppendMessage(nil, f.explicitPublish(b))) - wire.HeaderLen
 	} else if e, ok := errors.AsType[*wire.TooLargeError](f.binaryPublish(b, b.Records).Check()); ok {
 		size = int(e.Length)
@@ -171,7 +168,7 @@ func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 			break
 		}
 		records := b.Records
-		if st.unsupported(records.Meta) != nil {
+		if st.unsupported(records.Meta) != nil || !st.hasFields && b.needsFields() {
 			break // writeLoop fails this batch on its next iteration
 		}
 		if !st.hasMetadata {
@@ -180,7 +177,7 @@ func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 		if b.Keyed || b.Shards.Count != 0 {
 			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
 		}
-		if b.Shard != nil {
+		if b.Shard != nil && !b.needsBinaryShard() {
 			out = wire.AppendMessage(out, f.explicitPublish(b))
 		} else {
 			out = wire.AppendPublish(out, f.binaryPublish(b, records))
@@ -320,14 +317,29 @@ var errNoExplicitShard = &Error{
 
 // binaryPublish returns the binary form of a batch with the given records.
 func (f *Forwarder) binaryPublish(b *Forward, records wire.Records) *wire.Publish {
-	return &wire.Publish{
+	p := &wire.Publish{
 		Acked: true, RequestID: b.id, AckMode: wire.AckPerBatch,
 		Idempotent: b.Idempotent, ProducerID: b.Producer, Sequence: b.Sequence,
 		Keyed: b.Keyed, Key: b.Key, Tenant: f.tenant, Namespace: f.namespace, Stream: f.name, Records: records,
 	}
+	if b.Shard != nil {
+		p.HasShard, p.Shard = true, *b.Shard
+	}
+	return p
 }
 
-// explicitPublish returns the JSON form of a batch, because the binary form cannot name a shard.
+// errNoFields is the error for a batch that needs FeatureHiRecordFields if the broker does not have it.
+var errNoFields = &UnsupportedError{What: "null values, producer times, record sequences and metadata for an explicit shard"}
+
+// needsBinaryShard reports whether the batch names a shard and has metadata that the JSON form would lose.
+func (b *Forward) needsBinaryShard() bool {
+	meta := b.Records.Meta
+	return b.Shard != nil && len(meta) > 0 && (!b.Keyed || !bytes.Equal(meta, wire.Metadata(nil).Append(b.Records.Count, wire.Attributes{Keyed: true, Key: b.Key})))
+}
+
+func (b *Forward) needsFields() bool { return b.needsBinaryShard() || b.Records.Meta.HasFields() }
+
+// explicitPublish returns the JSON form of a batch, in which brokers of earlier releases accept a shard.
 func (f *Forwarder) explicitPublish(b *Forward) wire.Message {
 	var key []byte
 	if b.Keyed {

@@ -109,6 +109,9 @@ func (f *Forwarder) writeLoop(st *publishStream) error {
 		if !st.hasMetadata {
 			f.failMatching(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
 		}
+		if !st.hasFields {
+			f.failMatching((*Forward).needsFields, errNoFields)
+		}
 		if !st.canNameShard {
 			f.failMatching(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
 		}

@@ -191,7 +191,9 @@ func (g *Group) poll(ctx context.Context, request *wire.GroupPoll) ([]Delivery, 
 }
 
 func groupRecordMetadata(r *wire.GroupRecord) *Metadata {
-	return NewMetadata(wire.Attributes{TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers})
+	a := wire.Attributes{TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
+	a.SetFields(r.RecordFields)
+	return NewMetadata(a)
 }
 
 // Ack acknowledges a record, even if its claim has expired. It is idempotent.

@@ -30,6 +30,8 @@ type publishStream struct {
 	hasMetadata bool
 	// hasMessageIDs reports whether the broker accepts message IDs.
 	hasMessageIDs bool
+	// hasFields reports whether the broker accepts nulls, producer times, record sequences and a shard in a binary publish.
+	hasFields bool
 	// allowsDirect reports whether the publisher may switch from this broker to the shards' leaders.
 	allowsDirect bool
 }
@@ -40,6 +42,7 @@ func newPublishStream(cn *conn, st *controlStream) *publishStream {
 		canNameShard:  cn.featuresHi.Has(wire.FeatureHiExplicitShard),
 		hasMetadata:   cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
 		hasMessageIDs: cn.featuresHi.Has(wire.FeatureHiRecordMetadata | wire.FeatureHiMessageIDs),
+		hasFields:     cn.featuresHi.Has(wire.FeatureHiRecordMetadata | wire.FeatureHiRecordFields),
 		allowsDirect:  cn.allowsDirectPublish(),
 	}
 }

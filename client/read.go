@@ -47,6 +47,7 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 	}
 	for i, r := range page.Records {
 		a := wire.Attributes{TimeMicros: int64(r.TimestampMicros), Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
+		a.SetFields(r.RecordFields)
 		events[i] = Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Skipped: r.Offset - next, Metadata: NewMetadata(a)}
 		next = r.Offset + 1
 	}

@@ -61,7 +61,8 @@ type Event struct {
 
 // Header is a named value that is stored with a record. Headers keep their order, and names may repeat.
 type Header struct {
-	Name  string
+	Name string
+	// Value is nil in a delivered header only if a Kafka producer sent a null value. A nil Value is published as empty.
 	Value []byte
 }
 
@@ -75,15 +76,25 @@ type Metadata struct {
 	Key     []byte
 	Keyed   bool
 	Headers []Header
+	// ProducerTime is the time that a Kafka producer gave the record. It is zero for other records.
+	ProducerTime time.Time
+	// Null reports that a Kafka producer sent a null value, which is delivered as an empty payload.
+	Null bool
 }
 
 // NewMetadata decodes the attributes of a record, such as those of a Frame. The result shares no memory with the input.
 func NewMetadata(a wire.Attributes) *Metadata {
-	m := &Metadata{Publisher: string(a.Publisher), Key: bytes.Clone(a.Key), Keyed: a.Keyed}
+	m := &Metadata{Publisher: string(a.Publisher), Key: bytes.Clone(a.Key), Keyed: a.Keyed, Null: a.Null}
+	if a.HasProducerTime {
+		m.ProducerTime = time.UnixMilli(a.ProducerTime)
+	}
 	if a.TimeMicros != 0 {
 		m.Time = time.UnixMicro(a.TimeMicros)
 	}
 	for name, value := range slices.Clone(a.Headers).All() {
+		if a.NullHeaders>>len(m.Headers)&1 != 0 {
+			value = nil
+		}
 		m.Headers = append(m.Headers, Header{string(name), value})
 	}
 	return m

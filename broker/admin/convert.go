@@ -50,7 +50,7 @@ func (c StreamCondition) CatalogCondition() catalog.Condition {
 func SpecOf(s catalog.StreamSpec) StreamSpec {
 	return StreamSpec{
 		Name: nameOf(s.Name), Shards: s.Shards, Durability: string(s.Durability), Routing: s.Routing.String(),
-		Retention: Retention{MaxBytes: s.Retention.MaxBytes, MaxAge: Duration(s.Retention.MaxAge), OnFull: string(s.Retention.OnFull)},
+		Retention: Retention{MaxBytes: s.Retention.MaxBytes, MaxAge: Duration(s.Retention.MaxAge), OnFull: string(s.Retention.OnFull), Compact: s.Retention.Compact},
 		Queue:     Queue{Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: string(s.Queue.OnFull)},
 		TailBytes: s.TailBytes,
 		Fsync:     Fsync{Mode: string(s.Fsync.Mode), Every: Duration(s.Fsync.Every)},
@@ -99,7 +99,7 @@ func catalogCompression(c string) catalog.Compression {
 const DropOldest = "DropOldest"
 
 func (r Retention) toCatalog() catalog.Retention {
-	out := catalog.Retention{MaxBytes: r.MaxBytes, MaxAge: time.Duration(r.MaxAge), OnFull: catalog.WhenFull(r.OnFull)}
+	out := catalog.Retention{MaxBytes: r.MaxBytes, MaxAge: time.Duration(r.MaxAge), OnFull: catalog.WhenFull(r.OnFull), Compact: r.Compact}
 	if r.OnFull == DropOldest {
 		out.OnFull = catalog.DropOldest
 	}

@@ -46,6 +46,8 @@ type Retention struct {
 	// Action at the size limit. Defaults to DropOldest.
 	// One of DropOldest, RejectNew.
 	OnFull string `json:"on_full,omitempty"`
+	// Whether the stream has Kafka's cleanup.policy=compact. It keeps all records and cannot have a size or age limit.
+	Compact bool `json:"compact,omitempty"`
 }
 
 // Queue limits how far each subscription may lag behind its shard. Unset fields use the broker's defaults.

@@ -24,6 +24,7 @@ type fileSettings struct {
 	MaxBytes   int64        `json:"retention_max_bytes,omitempty"`
 	MaxAgeNS   int64        `json:"retention_max_age_ns,omitempty"`
 	WhenFull   WhenFull     `json:"retention_on_full,omitempty"` // added in file version 5
+	Compact    bool         `json:"retention_compact,omitempty"` // added in file version 8
 	Entries    int          `json:"queue_entries,omitempty"`
 	Bytes      int64        `json:"queue_bytes,omitempty"`
 	OnFull     OnFull       `json:"on_full,omitempty"`
@@ -76,7 +77,7 @@ func (f fileName) name() Name { return Name(f) }
 func specToFile(s StreamSpec) fileSpec {
 	return fileSpec{fileName(s.Name), fileSettings{
 		Shards: s.Shards, Durability: s.Durability, Routing: s.Routing,
-		MaxBytes: s.Retention.MaxBytes, MaxAgeNS: int64(s.Retention.MaxAge), WhenFull: s.Retention.OnFull,
+		MaxBytes: s.Retention.MaxBytes, MaxAgeNS: int64(s.Retention.MaxAge), WhenFull: s.Retention.OnFull, Compact: s.Retention.Compact,
 		Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: s.Queue.OnFull,
 		TailBytes: s.TailBytes, Fsync: s.Fsync.Mode, FsyncNS: int64(s.Fsync.Every), Database: s.Database,
 		Compression: s.Compression, Cache: s.Cache,
@@ -86,7 +87,7 @@ func specToFile(s StreamSpec) fileSpec {
 func specFromFile(n fileName, f *fileSettings) StreamSpec {
 	return StreamSpec{
 		Name: n.name(), Shards: f.Shards, Durability: f.Durability, Routing: f.Routing,
-		Retention: Retention{MaxBytes: f.MaxBytes, MaxAge: time.Duration(f.MaxAgeNS), OnFull: f.WhenFull},
+		Retention: Retention{MaxBytes: f.MaxBytes, MaxAge: time.Duration(f.MaxAgeNS), OnFull: f.WhenFull, Compact: f.Compact},
 		Queue:     Queue{Entries: f.Entries, Bytes: f.Bytes, OnFull: f.OnFull},
 		TailBytes: f.TailBytes, Fsync: Fsync{Mode: f.Fsync, Every: time.Duration(f.FsyncNS)}, Database: f.Database,
 		Compression: f.Compression, Cache: f.Cache,

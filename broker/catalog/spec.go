@@ -77,6 +77,8 @@ type Retention struct {
 	MaxBytes int64         `json:"max_bytes,omitempty"`
 	MaxAge   time.Duration `json:"max_age_ns,omitempty"`
 	OnFull   WhenFull      `json:"on_full,omitempty"`
+	// Compact records Kafka's cleanup.policy=compact. Such a stream keeps all its records, so it can have no limit.
+	Compact bool `json:"compact,omitempty"`
 }
 
 // Queue limits how far a subscription may lag. A zero field selects the broker's default.
@@ -161,6 +163,8 @@ func (s StreamSpec) Validate() error {
 	add(r.MaxAge != 0 && r.MaxAge < time.Second, "retention of %v: must be at least 1s", r.MaxAge)
 	add(r.OnFull != DropOldest && r.OnFull != RejectNew, "retention onFull %q: must be DropOldest or %s", r.OnFull, RejectNew)
 	add(r.OnFull == RejectNew && r.MaxBytes == 0, "retention onFull %s requires a retention size in bytes", RejectNew)
+	add(r.Compact && (r.MaxBytes != 0 || r.MaxAge != 0), "the compact policy keeps all records, so it cannot be combined with a retention size or time")
+	add(r.Compact && (s.Durability == Memory || s.Name.IsCache()), "the compact policy keeps all records, so it is not supported on a memory stream or a cache")
 
 	q := s.Queue
 	add(q.Entries < 0 || q.Entries > MaxQueueEntries, "queue of %d entries: must be between 0 and %d", q.Entries, MaxQueueEntries)

@@ -52,13 +52,16 @@ func TestSpecValidate(t *testing.T) {
 		{"short age", func(s *StreamSpec) { s.Retention.MaxAge = time.Millisecond }, "retention"},
 		{"negative age", func(s *StreamSpec) { s.Retention.MaxAge = -time.Hour }, "retention"},
 		{"negative bytes", func(s *StreamSpec) { s.Retention.MaxBytes = -1 }, "retention"},
-		{"reject", func(s *StreamSpec) { s.Retention = Retention{1, 0, RejectNew} }, ""},
-		{"reject in memory", func(s *StreamSpec) { s.Durability, s.Retention = Memory, Retention{1, 0, RejectNew} }, ""},
-		{"reject without a bound", func(s *StreamSpec) { s.Retention = Retention{0, time.Hour, RejectNew} }, "requires a retention size"},
+		{"reject", func(s *StreamSpec) { s.Retention = Retention{MaxBytes: 1, OnFull: RejectNew} }, ""},
+		{"reject in memory", func(s *StreamSpec) { s.Durability, s.Retention = Memory, Retention{MaxBytes: 1, OnFull: RejectNew} }, ""},
+		{"reject without a bound", func(s *StreamSpec) { s.Retention = Retention{MaxAge: time.Hour, OnFull: RejectNew} }, "requires a retention size"},
 		{"reject in a database", func(s *StreamSpec) {
-			s.Durability, s.Database.DSNFile, s.Retention = Postgres, "/dsn", Retention{1, 0, RejectNew}
+			s.Durability, s.Database.DSNFile, s.Retention = Postgres, "/dsn", Retention{MaxBytes: 1, OnFull: RejectNew}
 		}, "bypass the broker"},
-		{"unknown retention policy", func(s *StreamSpec) { s.Retention = Retention{1, 0, "Explode"} }, "retention onFull"},
+		{"compact", func(s *StreamSpec) { s.Retention.Compact = true }, ""},
+		{"compact with a limit", func(s *StreamSpec) { s.Retention = Retention{MaxAge: time.Hour, Compact: true} }, "keeps all records"},
+		{"compact in memory", func(s *StreamSpec) { s.Durability, s.Retention.Compact = Memory, true }, "keeps all records"},
+		{"unknown retention policy", func(s *StreamSpec) { s.Retention = Retention{MaxBytes: 1, OnFull: "Explode"} }, "retention onFull"},
 		{"queue", func(s *StreamSpec) { s.Queue = Queue{1 << 20, 1, Block} }, ""},
 		{"queue too long", func(s *StreamSpec) { s.Queue.Entries = 1<<20 + 1 }, "queue"},
 		{"negative queue", func(s *StreamSpec) { s.Queue.Entries = -1 }, "queue"},

@@ -35,6 +35,8 @@ func CommandVersion(cmd Command) int {
 	switch {
 	case usesRebalancing(cmd), usesShardHistory(cmd):
 		return VersionRebalancing
+	case usesCompact(cmd):
+		return int(capability.CompactPolicy.Version())
 	case usesCacheOrCompression(cmd):
 		return VersionShardState
 	case usesRestore(cmd):
@@ -91,6 +93,18 @@ func usesRejectNew(cmd Command) bool {
 		return c.Spec.Retention.OnFull == RejectNew
 	case UpdateStream:
 		return c.Change.Retention != nil && c.Change.Retention.OnFull == RejectNew
+	}
+	return false
+}
+
+func usesCompact(cmd Command) bool {
+	switch c := cmd.(type) {
+	case ImportStreams:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Spec.Retention.Compact })
+	case CreateStream:
+		return c.Spec.Retention.Compact
+	case UpdateStream:
+		return c.Change.Retention != nil && c.Change.Retention.Compact
 	}
 	return false
 }

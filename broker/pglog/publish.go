@@ -37,6 +37,9 @@ func (p *publisher) Propose(_ *stream.Shard, pub *stream.Publish) {
 }
 
 func (p *publisher) enqueue(pub *stream.Publish) error {
+	if pub.Records.Meta.HasFields() {
+		return stream.MetadataError(wire.CodeFeatureNotEnabled, "a Postgres stream cannot store null values, producer times or record sequences")
+	}
 	if err := p.l.writeError(); err != nil { // fail fast while the database is unavailable
 		return publishError(err)
 	}

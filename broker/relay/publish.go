@@ -62,8 +62,8 @@ func publishError(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}
 	}
-	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported && !errors.Is(err, client.ErrOutcomeUnknown) {
-		return stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require the relay's upstream to be upgraded")
+	if unsupported, ok := errors.AsType[*client.UnsupportedError](err); ok && !errors.Is(err, client.ErrOutcomeUnknown) {
+		return stream.MetadataError(wire.CodeFeatureNotEnabled, unsupported.What+" require the relay's upstream to be upgraded")
 	}
 	e := toStreamError(err)
 	if errors.Is(err, client.ErrOutcomeUnknown) {

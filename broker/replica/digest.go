@@ -86,7 +86,7 @@ func (h *digester) add(r *seglog.Record) {
 			if len(a.Publisher) == 0 {
 				a.Publisher = nil
 			}
-			if a.Keyed || a.Publisher != nil || len(a.Headers) > 0 {
+			if a.Keyed || a.Publisher != nil || len(a.Headers) > 0 || a.HasFields() {
 				run = run[:0].Append(1, a)
 				_, _ = h.hash.Write(run)
 				h.budget -= len(run)

@@ -97,7 +97,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 			continue
 		}
 		if p.HasProducer {
-			p.digest = digestOf(p.Records)
+			p.identify()
 			first, err := r.producers.check(p)
 			if err != nil {
 				results[i] = Result{Err: err}

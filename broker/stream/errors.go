@@ -109,8 +109,11 @@ const (
 	SequenceExpired Refusal = "sequence_expired"
 	// SequenceReused means that the sequence number was already used for different records.
 	SequenceReused Refusal = "sequence_reused"
-	// UnknownProducer means that the shard does not know the producer and the sequence number is not 0.
+	// UnknownProducer means that the shard does not know the producer and the sequence number is not 0. For a
+	// record sequence, it means that an earlier batch in the pipeline was not stored.
 	UnknownProducer Refusal = "unknown_producer"
+	// StaleEpoch means that the shard has stored a record sequence of a later epoch of the producer.
+	StaleEpoch Refusal = "stale_epoch"
 )
 
 // RefusedError rejects an idempotent publish. Nothing was appended.

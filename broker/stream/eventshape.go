@@ -14,6 +14,8 @@ type EventShape struct {
 	Times, Publishers bool
 	// Metadata selects the record metadata extension, which overrides Times and Publishers. It implies Offsets.
 	Metadata bool
+	// Fields adds nulls and producer times to the metadata.
+	Fields bool
 }
 
 // Append implements Shape. It omits a record's timestamp if the record would otherwise exceed the frame size limit.
@@ -21,7 +23,7 @@ func (s EventShape) Append(dst []byte, f *Frame) ([]byte, error) {
 	e := wire.Events{HasOffsets: s.Offsets || s.Metadata, Base: f.Base, HasSkipped: f.Skipped > 0, Skipped: f.Skipped, Records: f.Records}
 	switch {
 	case s.Metadata:
-		return appendWithMetadata(dst, e, f.TimeMicros), nil
+		return s.appendWithMetadata(dst, e, f.TimeMicros), nil
 	case s.Times, s.Publishers && len(f.Records.Meta) > 0:
 		return s.appendByPublisher(dst, e, f), nil
 	}
@@ -29,24 +31,32 @@ func (s EventShape) Append(dst []byte, f *Frame) ([]byte, error) {
 	return wire.AppendEvents(dst, &e), nil
 }
 
-func appendWithMetadata(dst []byte, e wire.Events, micros int64) []byte {
+func (s EventShape) appendWithMetadata(dst []byte, e wire.Events, micros int64) []byte {
 	r := e.Records
 	if len(r.Meta) == 0 {
 		e.Records.Meta = wire.Metadata(nil).AppendTime(r.Count, micros)
 	} else {
-		e.Records.Meta = wire.Metadata(nil).AppendTime(0, micros).AppendPublic(r.Meta)
+		e.Records.Meta = s.appendPublic(wire.Metadata(nil).AppendTime(0, micros), r.Meta)
 	}
 	switch {
 	case e.Records.Size() <= wire.MaxRecordsBytes:
 	case r.Count == 1:
-		e.Records = r
+		e.Records.Meta = s.appendPublic(nil, r.Meta)
 	default:
 		half := r.Count / 2
 		e.Records = r.Slice(0, half)
 		rest := wire.Events{HasOffsets: true, Base: e.Base + uint64(half), Records: r.Slice(half, r.Count)}
-		return appendWithMetadata(appendWithMetadata(dst, e, micros), rest, micros)
+		return s.appendWithMetadata(s.appendWithMetadata(dst, e, micros), rest, micros)
 	}
 	return wire.AppendEvents(dst, &e)
+}
+
+// appendPublic appends the attributes in from that the subscriber can parse.
+func (s EventShape) appendPublic(dst, from wire.Metadata) wire.Metadata {
+	if s.Fields {
+		return dst.AppendPublicFields(from)
+	}
+	return dst.AppendPublic(from)
 }
 
 // appendByPublisher encodes f, starting a new frame when the publisher changes or the current frame is full.

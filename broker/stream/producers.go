@@ -20,7 +20,8 @@ const (
 	// active one, whose next batch then fails with UnknownProducer.
 	maxProducers = 4096
 
-	producersVersion = 1
+	// A snapshot has version 2 only if there are producers with record sequences.
+	producersVersion, recordProducersVersion = 1, 2
 )
 
 var errProducersState = errors.New("stream: idempotent producers: state cannot be read")
@@ -46,24 +47,42 @@ type producer struct {
 // durableShard.appendMu excludes the snapshots that segment rolls take.
 type producers struct {
 	byID    map[uint64]*producer
-	pending []pendingBatch // batches of the current write group, which are not in the log yet
-	version uint64         // incremented when a batch is recorded in byID
+	records recordProducers // nil until the first batch with a record sequence
+	pending []pendingBatch  // batches of the current write group, which are not in the log yet
+	version uint64          // incremented when a batch is recorded in byID or records
 }
 
 type pendingBatch struct {
 	id, sequence uint64
 	info         batchInfo
+	byRecord     bool // whether sequence is a record sequence
 }
 
 func newProducers() *producers { return &producers{byID: make(map[uint64]*producer)} }
 
 func digestOf(r wire.Records) uint64 { return xxhash.Sum64(r.Bytes) ^ uint64(r.Count)<<32 }
 
+// identify sets the fields by which an idempotent publish is compared with earlier batches.
+func (p *Publish) identify() {
+	if p.sequencing = p.Records.Meta.Sequencing(); p.sequencing == wire.BatchSequence {
+		p.digest = digestOf(p.Records)
+	}
+}
+
 // check returns the original batch if p is a duplicate, an error if p must be rejected, and neither if p is new.
 func (ps *producers) check(p *Publish) (*batchInfo, error) {
+	if p.sequencing != wire.BatchSequence {
+		state := ps.records[p.Producer]
+		for i := range ps.pending {
+			if pending := &ps.pending[i]; pending.byRecord && pending.id == p.Producer {
+				state.add(pending.sequence, pending.info)
+			}
+		}
+		return state.check(p.Sequence, p.Records.Count, p.sequencing == wire.PipelinedRecordSequence)
+	}
 	for i := len(ps.pending) - 1; i >= 0; i-- {
 		pending := &ps.pending[i]
-		if pending.id != p.Producer {
+		if pending.id != p.Producer || pending.byRecord {
 			continue
 		}
 		if p.Sequence == pending.sequence {
@@ -104,12 +123,16 @@ func (b *batchInfo) checkDuplicate(p *Publish) (*batchInfo, error) {
 
 // addPending records a batch of the current write group. commitPending or discardPending must follow.
 func (ps *producers) addPending(p *Publish) {
-	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchInfo{p.offset, p.Records.Count, p.digest}})
+	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchInfo{p.offset, p.Records.Count, p.digest}, p.sequencing != wire.BatchSequence})
 }
 
 func (ps *producers) commitPending() {
 	for _, pending := range ps.pending {
-		ps.record(pending.id, pending.sequence, pending.info)
+		if pending.byRecord {
+			ps.recordNumbered(pending.id, pending.sequence, pending.info)
+		} else {
+			ps.record(pending.id, pending.sequence, pending.info)
+		}
 	}
 	ps.pending = ps.pending[:0]
 }
@@ -141,12 +164,25 @@ func (ps *producers) record(id, sequence uint64, b batchInfo) {
 	state.lastOffset = b.offset
 }
 
+// recordNumbered is like record, for a batch with a record sequence.
+func (ps *producers) recordNumbered(id, sequence uint64, b batchInfo) {
+	if ps.records == nil {
+		ps.records = make(recordProducers)
+	}
+	ps.version++
+	ps.records.add(id, sequence, b)
+}
+
 func (ps *producers) replay(r seglog.Record) {
 	if !r.HasProducer {
 		return
 	}
 	records, err := wire.FrameRecords(r.Frame)
 	if err != nil {
+		return
+	}
+	if records.Meta.Sequencing() != wire.BatchSequence {
+		ps.recordNumbered(r.Producer, r.Sequence, batchInfo{offset: r.Base, count: r.Count})
 		return
 	}
 	ps.record(r.Producer, r.Sequence, batchInfo{r.Base, r.Count, digestOf(records)})
@@ -177,15 +213,19 @@ func (ps *producers) snapshot() []byte {
 			b = binary.LittleEndian.AppendUint64(b, m.digest)
 		}
 	}
+	if len(ps.records) > 0 {
+		b[0] = recordProducersVersion
+		b = ps.records.appendSnapshot(b)
+	}
 	return b
 }
 
 func (ps *producers) restore(b []byte) error {
 	const entry, batch = 17, 20
-	if len(b) < 5 || b[0] != producersVersion {
-		return fmt.Errorf("%w: no version %d header", errProducersState, producersVersion)
+	if len(b) < 5 || b[0] != producersVersion && b[0] != recordProducersVersion {
+		return fmt.Errorf("%w: no header of version %d or %d", errProducersState, producersVersion, recordProducersVersion)
 	}
-	n := binary.LittleEndian.Uint32(b[1:])
+	version, n := b[0], binary.LittleEndian.Uint32(b[1:])
 	b = b[5:]
 	byID := make(map[uint64]*producer, min(n, maxProducers))
 	for range n {
@@ -206,6 +246,13 @@ func (ps *producers) restore(b []byte) error {
 		}
 		byID[id] = state
 	}
-	ps.byID = byID
+	var records recordProducers
+	if version == recordProducersVersion {
+		var err error
+		if records, err = parseRecordProducers(b); err != nil {
+			return err
+		}
+	}
+	ps.byID, ps.records = byID, records
 	return nil
 }

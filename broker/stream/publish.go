@@ -18,7 +18,7 @@ type Publish struct {
 	PinnedShards uint32
 	// Shard is the shard number that the publisher chose explicitly, or nil if the broker routes the batch.
 	Shard *uint32
-	// If HasProducer is set, the batch is deduplicated by Producer and Sequence.
+	// If HasProducer is set, the batch is deduplicated by Producer and Sequence, with the rule that its metadata selects.
 	HasProducer        bool
 	Producer, Sequence uint64
 	// Done is called exactly once, on any goroutine, even during Shard.Publish. It must not block or call the shard.
@@ -27,10 +27,11 @@ type Publish struct {
 	// Command is set by Submit. Records then contains the command's data, so that size limits apply to the command.
 	Command *shardstate.Command
 
-	isControl bool      // whether this is a control record, which takes one offset and is never delivered
-	digest    uint64    // hash of Records, if HasProducer is set
-	offset    uint64    // offset of the first record, once assigned
-	queuedAt  time.Time // when the publish was queued; zero unless a subscriber can block it
+	isControl  bool            // whether this is a control record, which takes one offset and is never delivered
+	sequencing wire.Sequencing // the rule for Sequence, if HasProducer is set
+	digest     uint64          // hash of Records, if HasProducer is set and batches are numbered
+	offset     uint64          // offset of the first record, once assigned
+	queuedAt   time.Time       // when the publish was queued; zero unless a subscriber can block it
 }
 
 // Result is the outcome of a Publish: the offset of its first record, or an *Error or *RefusedError. Owner is set if

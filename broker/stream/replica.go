@@ -109,7 +109,7 @@ func (s *Shard) State() ReplicaState {
 // encodeProducers returns the encoded producer state. It is cached, because most shards are idle between snapshots.
 func (r *replicaShard) encodeProducers() []byte {
 	ps := r.producers
-	if len(ps.byID) == 0 {
+	if len(ps.byID)+len(ps.records) == 0 {
 		return nil
 	}
 	if r.encodedProducers == nil || r.encodedVersion != ps.version {

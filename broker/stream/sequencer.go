@@ -56,7 +56,7 @@ func (w *sequencer) confirmLeader(context.Context) error { return nil }
 
 func (w *sequencer) publish(p *Publish) {
 	if p.HasProducer {
-		p.digest = digestOf(p.Records)
+		p.identify()
 	}
 	p.queuedAt = time.Time{}
 	if w.shard.blockers.active() {

@@ -18,6 +18,7 @@ type Shard struct {
 	mark           atomic.Uint64              // the committed mark
 	failure        atomic.Pointer[Error]      // set once the log is poisoned
 	lastCorruption atomic.Pointer[corruption] // the latest corruption that a read found
+	bounds         atomic.Pointer[Bounds]     // the latest bounds that were read from the history
 	tail           *tail
 	shapes         shapeCaches
 	keys           dispatcher

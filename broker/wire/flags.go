@@ -32,7 +32,7 @@ func (f Flags) Has(want Flags) bool { return f&want == want }
 
 // The modifier bits that each kind of frame allows.
 const (
-	publishModifiers = FlagPublishAcked | FlagPublishKeyed | FlagPublishIdempotent | FlagPublishMetadata
+	publishModifiers = FlagPublishAcked | FlagPublishKeyed | FlagPublishIdempotent | FlagPublishMetadata | FlagPublishShard
 	ackModifiers     = FlagAckOwner | FlagAckCode | FlagAckDetail | FlagAckOffset
 	eventModifiers   = FlagEventOffsets | FlagEventSkipped | FlagEventPublisher | FlagEventTimes
 )
@@ -96,7 +96,7 @@ func (f Flags) Kind() (Kind, error) {
 		return 0, flagsErr(f, "modifier flag does not apply to this frame kind")
 	case f.Has(FlagPublishIdempotent) && !f.Has(FlagPublishAcked):
 		return 0, flagsErr(f, "idempotent without acked")
-	case f.Has(FlagEventSkipped) && !f.Has(FlagEventOffsets):
+	case kind != KindPublish && f.Has(FlagEventSkipped) && !f.Has(FlagEventOffsets):
 		return 0, flagsErr(f, "skipped without offsets")
 	case f.Has(FlagAckDetail) && !f.Has(FlagAckCode):
 		return 0, flagsErr(f, "detail without code")

@@ -76,7 +76,7 @@ func TestEveryFlagCombination(t *testing.T) {
 	}
 	want := map[Kind]int{
 		KindMessage:      1,
-		KindPublish:      4 * 3,       // keyed, metadata; unacked, acked, idempotent
+		KindPublish:      8 * 3,       // keyed, metadata, shard; unacked, acked, idempotent
 		KindAck:          2 * (3 + 2), // owner or not; plain, offset, offset and duplicates, code, code and detail
 		KindEvents:       4*3 + 2,     // publisher, times; plain, offsets, skipped; metadata with the last two
 		KindEventsLegacy: 4 * 3,

@@ -13,7 +13,7 @@ type KeyRun struct {
 func (r Records) KeyRuns() iter.Seq[*KeyRun] {
 	return func(yield func(*KeyRun) bool) {
 		var run KeyRun
-		for c, rest := (cursor{b: r.Meta}), r.Bytes; len(c.b) > 0 && c.invalidField == ""; run.First += run.Count {
+		for c, rest := r.Meta.runs(), r.Bytes; c.more(); run.First += run.Count {
 			run.Count, _ = c.readRun(&run.Attributes)
 			begin := rest
 			for range run.Count {

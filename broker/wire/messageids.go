@@ -27,7 +27,7 @@ const (
 // HasIDs reports whether the records have message IDs. In a valid batch, either all records have one or none has.
 func (m Metadata) HasIDs() bool {
 	var a Attributes
-	for c := (cursor{b: m}); len(c.b) > 1 && c.invalidField == ""; c.readRun(&a) {
+	for c := m.runs(); len(c.b) > 1 && c.invalidField == ""; c.readRun(&a) {
 		if c.b[0]&runID != 0 || c.b[1] != 0 { // otherwise the run covers no records
 			return c.b[0]&runID != 0
 		}
@@ -39,7 +39,7 @@ func (m Metadata) HasIDs() bool {
 func (m Metadata) IDs() iter.Seq2[[]byte, uint32] {
 	return func(yield func([]byte, uint32) bool) {
 		var a Attributes
-		for c := (cursor{b: m}); len(c.b) > 0 && c.invalidField == ""; {
+		for c := m.runs(); c.more(); {
 			if n, _ := c.readRun(&a); len(a.ID) > 0 && !yield(a.ID, n) {
 				return
 			}
@@ -50,8 +50,9 @@ func (m Metadata) IDs() iter.Seq2[[]byte, uint32] {
 // MapIDs returns a copy of m in which each message ID is replaced by the result of f. It returns m if m is malformed.
 func (m Metadata) MapIDs(f func(key, id []byte) []byte) Metadata {
 	var a Attributes
+	var base timeBase
 	mapped := make(Metadata, 0, len(m))
-	for c := (cursor{b: m}); len(c.b) > 0; {
+	for c := m.runs(); len(c.b) > 0; {
 		count, fields := c.readRun(&a)
 		if c.invalidField != "" {
 			return m
@@ -59,7 +60,7 @@ func (m Metadata) MapIDs(f func(key, id []byte) []byte) Metadata {
 		if len(a.ID) > 0 {
 			a.ID = f(a.Key, a.ID)
 		}
-		mapped = mapped.appendRun(count, fields, &a)
+		mapped = mapped.appendRun(count, fields, &a, &base)
 	}
 	return mapped
 }
@@ -165,9 +166,10 @@ func (r Records) Without(ds Duplicates) Records {
 		runCount, at     uint32 // runCount is the number of records with the attributes in run that out.Meta lacks
 		fields, inherits byte   // inherits marks the fields that carry over, and were set since the last retained run
 		used             byte
+		base             timeBase
 		rest, copies     = r.Bytes, len(ds) > 0
 	)
-	for c := (cursor{b: r.Meta}); len(c.b) > 0 && c.invalidField == ""; {
+	for c := r.Meta.runs(); c.more(); {
 		n, has := c.readRun(&a)
 		inherits |= has & (runTime | runPublisher)
 		records := rest
@@ -184,11 +186,11 @@ func (r Records) Without(ds Duplicates) Records {
 		if copies {
 			out.Bytes = append(out.Bytes, records[:len(records)-len(rest)]...)
 		}
-		if runCount > 0 && (inherits != 0 || a.Keyed != run.Keyed || !bytes.Equal(a.Key, run.Key) || !bytes.Equal(a.Headers, run.Headers)) {
-			out.Meta, runCount = out.Meta.appendRun(runCount, fields, &run), 0
+		if runCount > 0 && (inherits != 0 || a.Keyed != run.Keyed || !bytes.Equal(a.Key, run.Key) || !bytes.Equal(a.Headers, run.Headers) || !a.sameFields(&run)) {
+			out.Meta, runCount = out.Meta.appendRun(runCount, fields, &run, &base), 0
 		}
 		if runCount == 0 {
-			run, fields, inherits = a, has&(runKey|runHeaders)|inherits, 0
+			run, fields, inherits = a, has&(runKey|runHeaders|runExtended)|inherits, 0
 			used |= fields
 		}
 		runCount += n
@@ -196,6 +198,6 @@ func (r Records) Without(ds Duplicates) Records {
 	if used == 0 {
 		return Records{Count: out.Count, Bytes: out.Bytes}
 	}
-	out.Meta = out.Meta.appendRun(runCount, fields, &run)
+	out.Meta = out.Meta.appendRun(runCount, fields, &run, &base)
 	return out
 }

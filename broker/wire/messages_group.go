@@ -79,6 +79,8 @@ type GroupRange struct {
 
 // GroupRecord is a claimed record. Payload must not be nil.
 type GroupRecord struct {
+	RecordFields
+
 	Offset          uint64 `json:"offset"`
 	Payload         []byte `json:"payload"`
 	Attempts        uint32 `json:"attempts,omitempty"`

@@ -41,6 +41,8 @@ func (m *StreamRead) Target() Target {
 
 // StreamRecord is a record of a page. Keyed, Key and Headers require FeatureHiRecordMetadata.
 type StreamRecord struct {
+	RecordFields
+
 	Offset          uint64  `json:"offset"`
 	Payload         []byte  `json:"payload"`
 	Publisher       string  `json:"publisher,omitempty"`

@@ -30,8 +30,15 @@ type Attributes struct {
 	TimeMicros int64  // append time since the Unix epoch; 0 if it is unknown
 	Publisher  []byte // the publisher's identity; empty if it was not recorded
 	Keyed      bool   // distinguishes an empty key from no key
-	Key        []byte
-	Headers    Headers
+	// Null distinguishes a null value from an empty one. The payload of a null value is empty.
+	Null            bool
+	HasProducerTime bool
+	// ProducerTime is the time that the publisher gave the record, in Unix milliseconds, if HasProducerTime is set.
+	ProducerTime int64
+	Key          []byte
+	Headers      Headers
+	// NullHeaders has bit i set if the value of header i is null. Such a value is empty in Headers.
+	NullHeaders uint64
 	// Private is stored by the broker for its own use, and never sent to or accepted from a client.
 	Private []byte
 	// ID, if not empty, is the message ID of all records of the run. It occurs only in a publish, and is not stored.
@@ -51,14 +58,20 @@ const (
 	runHeaders
 	runPrivate
 	runID
+	runProducerTime
+	runOptions
 
-	runFields = runTime | runPublisher | runKey | runHeaders | runPrivate | runID
+	runExtended = runProducerTime | runOptions // the fields that require FeatureHiRecordFields
 )
 
 // Append adds a run of count records. If the time is zero or the publisher is nil, the previous run's value carries
 // over. An empty non-nil publisher clears the publisher.
 func (m Metadata) Append(count uint32, a Attributes) Metadata {
-	var fields byte
+	return m.appendRun(count, a.baseFields(), &a, &timeBase{})
+}
+
+// baseFields returns the bits of the fields that a sets, except for those in runExtended.
+func (a *Attributes) baseFields() (fields byte) {
 	if a.TimeMicros != 0 {
 		fields |= runTime
 	}
@@ -77,10 +90,14 @@ func (m Metadata) Append(count uint32, a Attributes) Metadata {
 	if len(a.ID) > 0 {
 		fields |= runID
 	}
-	return m.appendRun(count, fields, &a)
+	return fields
 }
 
-func (m Metadata) appendRun(count uint32, fields byte, a *Attributes) Metadata {
+// appendRun appends a run with the given fields. It derives the bits in runExtended from a.
+func (m Metadata) appendRun(count uint32, fields byte, a *Attributes, base *timeBase) Metadata {
+	if fields &^= runExtended; count > 0 {
+		fields |= a.fieldBits()
+	}
 	m = binary.AppendUvarint(append(m, fields), uint64(count))
 	if fields&runTime != 0 {
 		m = binary.BigEndian.AppendUint64(m, uint64(a.TimeMicros))
@@ -100,12 +117,15 @@ func (m Metadata) appendRun(count uint32, fields byte, a *Attributes) Metadata {
 	if fields&runID != 0 {
 		m = appendVar(m, a.ID)
 	}
+	if fields&runExtended != 0 {
+		m = m.appendFields(fields, a, base)
+	}
 	return m
 }
 
 // AppendTime adds a run of count records that sets the time, even to zero.
 func (m Metadata) AppendTime(count uint32, micros int64) Metadata {
-	return m.appendRun(count, runTime, &Attributes{TimeMicros: micros})
+	return m.appendRun(count, runTime, &Attributes{TimeMicros: micros}, nil)
 }
 
 // Join appends the metadata of the batch r to m. The records of r do not inherit a publisher from m.
@@ -123,12 +143,24 @@ func (m Metadata) Join(r Records) Metadata {
 	return append(m, r.Meta...)
 }
 
-// AppendPublic appends the runs of its argument to m, omitting Attributes.Private.
-func (m Metadata) AppendPublic(from Metadata) Metadata {
+// AppendPublic appends the runs of its argument to m, omitting Attributes.Private and everything that requires
+// FeatureHiRecordFields.
+func (m Metadata) AppendPublic(from Metadata) Metadata { return m.appendPublic(from, false) }
+
+// AppendPublicFields is like AppendPublic, but keeps nulls and producer times.
+func (m Metadata) AppendPublicFields(from Metadata) Metadata { return m.appendPublic(from, true) }
+
+func (m Metadata) appendPublic(from Metadata, keepFields bool) Metadata {
 	var a Attributes
-	for c := (cursor{b: from}); len(c.b) > 0 && c.invalidField == ""; {
+	var base timeBase
+	for c := from.runs(); c.more(); {
 		n, fields := c.readRun(&a)
-		m = m.appendRun(n, fields&^runPrivate, &a)
+		if !keepFields {
+			a.SetFields(RecordFields{})
+		}
+		if n > 0 || fields != runOptions { // omit the sequence marker
+			m = m.appendRun(n, fields&^runPrivate, &a, &base)
+		}
 	}
 	return m
 }
@@ -139,7 +171,7 @@ func (m Metadata) OnlyTime() (micros int64, ok bool) {
 		return 0, false
 	}
 	var a Attributes
-	c := cursor{b: m}
+	c := m.runs()
 	_, fields := c.readRun(&a)
 	return a.TimeMicros, fields == runTime && len(c.b) == 0
 }
@@ -147,7 +179,7 @@ func (m Metadata) OnlyTime() (micros int64, ok bool) {
 // HasHeaders reports whether any record has headers.
 func (m Metadata) HasHeaders() bool {
 	var a Attributes
-	for c := (cursor{b: m}); len(c.b) > 0 && c.invalidField == ""; {
+	for c := m.runs(); c.more(); {
 		if c.readRun(&a); len(a.Headers) > 0 {
 			return true
 		}
@@ -155,13 +187,25 @@ func (m Metadata) HasHeaders() bool {
 	return false
 }
 
+// runCursor decodes the runs of a Metadata.
+type runCursor struct {
+	cursor
+
+	base     timeBase
+	sequence byte // the options of the latest sequence marker, or 0
+}
+
+func (m Metadata) runs() runCursor { return runCursor{cursor: cursor{b: m}} }
+
+// more reports whether there is another run to read.
+func (c *runCursor) more() bool { return len(c.b) > 0 && c.invalidField == "" }
+
 // readRun decodes one run into a, which must contain the attributes of the previous run.
-func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
-	if fields = c.u8("fields"); fields&^runFields != 0 {
-		c.invalidField = "fields"
-	}
+func (c *runCursor) readRun(a *Attributes) (count uint32, fields byte) {
+	fields = c.u8("fields")
 	count = c.uvarint("count")
 	a.Keyed, a.Key, a.Headers, a.Private, a.ID = fields&runKey != 0, nil, nil, nil, nil
+	a.Null, a.HasProducerTime, a.ProducerTime, a.NullHeaders = false, false, 0, 0
 	if fields&runTime != 0 {
 		a.TimeMicros = int64(c.u64("time"))
 	}
@@ -180,6 +224,9 @@ func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
 	if fields&runID != 0 {
 		a.ID = c.bytesVar("message ID")
 	}
+	if fields&runExtended != 0 {
+		c.readFields(count, fields, a)
+	}
 	return count, fields
 }
 
@@ -187,13 +234,16 @@ func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
 func (m Metadata) check(count uint32) error {
 	var a Attributes
 	total, hasIDs := uint64(0), m.HasIDs()
-	for c := (cursor{b: m}); len(c.b) > 0; {
+	for c := m.runs(); len(c.b) > 0; {
 		n, fields := c.readRun(&a)
 		if fields&runPublisher != 0 && (len(a.Publisher) > MaxPublisher || !utf8.Valid(a.Publisher)) {
 			c.invalidField = "publisher"
 		}
 		if has := fields&runID != 0; has != (hasIDs && n > 0) || has && len(a.ID) == 0 {
 			c.invalidField = "message ID: either all records of a batch have one or none has"
+		}
+		if n == 0 && total > 0 && fields&runOptions != 0 {
+			c.invalidField = "sequence marker"
 		}
 		if c.invalidField != "" {
 			return malformed("metadata", "bad "+c.invalidField)
@@ -207,59 +257,74 @@ func (m Metadata) check(count uint32) error {
 }
 
 // CheckMetadata returns an error if r.Meta is malformed, exceeds a limit or sets a field that only brokers may set.
-// It also rejects message IDs, which only an ordinary publish can have.
+// It also rejects message IDs and the fields of FeatureHiRecordFields, which only an ordinary publish can have.
 func (r Records) CheckMetadata() error {
 	if r.Meta.HasIDs() {
 		return errors.New("this request does not support message IDs")
 	}
-	return r.CheckPublishMetadata()
+	hasFields, err := r.CheckPublishFields()
+	if err == nil && hasFields {
+		return errors.New("this request does not support null values, producer times or record sequences")
+	}
+	return err
 }
 
-// CheckPublishMetadata is like CheckMetadata, but permits message IDs. Metadata.CheckIDs checks their limits.
+// CheckPublishMetadata is like CheckMetadata, for an ordinary publish. Metadata.CheckIDs checks the limits of IDs.
 func (r Records) CheckPublishMetadata() error {
+	_, err := r.CheckPublishFields()
+	return err
+}
+
+// CheckPublishFields is like CheckPublishMetadata. If there is no error, it also returns the result of Meta.HasFields.
+func (r Records) CheckPublishFields() (hasFields bool, err error) {
 	if len(r.Meta) == 0 {
-		return nil
+		return false, nil
 	}
+	hasNulls := false
 	var a Attributes
 	expanded := int64(len(r.Bytes)) // batch size with keys and headers repeated for each record, as in JSON and SQL
-	for c := (cursor{b: r.Meta}); len(c.b) > 0; {
+	for c := r.Meta.runs(); len(c.b) > 0; {
 		n, fields := c.readRun(&a)
 		switch {
 		case c.invalidField != "":
-			return malformed("metadata", "bad "+c.invalidField)
+			return false, malformed("metadata", "bad "+c.invalidField)
 		case fields&runPrivate != 0:
-			return malformed("metadata", "bad fields")
+			return false, malformed("metadata", "bad fields")
 		case fields&(runTime|runPublisher) != 0:
-			return errors.New("only the broker sets the time and the publisher of a record")
+			return false, errors.New("only the broker sets the time and the publisher of a record")
 		case len(a.Key) > MaxKey:
-			return fmt.Errorf("%w: a key has %d bytes, the limit is %d", ErrMetadataLimit, len(a.Key), MaxKey)
+			return false, fmt.Errorf("%w: a key has %d bytes, the limit is %d", ErrMetadataLimit, len(a.Key), MaxKey)
 		}
 		if err := a.Headers.Check(); err != nil {
-			return err
+			return false, err
 		}
+		hasFields, hasNulls = hasFields || fields&runExtended != 0, hasNulls || a.Null || a.NullHeaders != 0
 		expanded += int64(n) * int64(len(a.Key)+len(a.Headers))
 	}
 	if size := max(expanded, int64(r.Size())); size > MaxRecordsWithMetadata {
-		return fmt.Errorf("%w: the batch has %d bytes with its keys and headers, the limit is %d", ErrMetadataLimit, size, MaxRecordsWithMetadata)
+		return false, fmt.Errorf("%w: the batch has %d bytes with its keys and headers, the limit is %d", ErrMetadataLimit, size, MaxRecordsWithMetadata)
 	}
-	return nil
+	if hasNulls {
+		err = r.checkNulls()
+	}
+	return hasFields, err
 }
 
 // AttributeReader returns the attributes of a batch's records in order.
 type AttributeReader struct {
-	c       cursor
+	c       runCursor
 	left    uint32 // remaining records of the current run
 	current Attributes
 }
 
 // Reader returns a reader of m. The micros argument is the time of records that have no time in m.
 func (m Metadata) Reader(micros int64) AttributeReader {
-	return AttributeReader{c: cursor{b: m}, current: Attributes{TimeMicros: micros}}
+	return AttributeReader{c: m.runs(), current: Attributes{TimeMicros: micros}}
 }
 
 // Next returns the attributes of the next record. Their byte slices alias the Metadata.
 func (r *AttributeReader) Next() Attributes {
-	for r.left == 0 && len(r.c.b) > 0 && r.c.invalidField == "" {
+	for r.left == 0 && r.c.more() {
 		r.left, _ = r.c.readRun(&r.current)
 	}
 	r.left--
@@ -270,12 +335,13 @@ func (r *AttributeReader) Next() Attributes {
 func (m Metadata) slice(from, to uint32) Metadata {
 	var out Metadata
 	var a Attributes
+	var base timeBase
 	var set byte // fields seen since the last run was added to the result
-	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.invalidField == "" && at < to; {
+	for c, at := m.runs(), uint32(0); c.more() && at < to; {
 		n, fields := c.readRun(&a)
 		set |= fields
 		if lo, hi := max(at, from), min(at+n, to); lo < hi {
-			out, set = out.appendRun(hi-lo, fields|set&(runTime|runPublisher), &a), 0
+			out, set = out.appendRun(hi-lo, fields|set&(runTime|runPublisher), &a, &base), 0
 		}
 		at += n
 	}

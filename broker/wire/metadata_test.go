@@ -22,7 +22,7 @@ func describeRecords(r Records) (out []string) {
 	attributes := r.Meta.Reader(0)
 	for _, payload := range r.All() {
 		a := attributes.Next()
-		out = append(out, fmt.Sprintf("%s %d %s %t %s %x", payload, a.TimeMicros, a.Publisher, a.Keyed, a.Key, a.Headers))
+		out = append(out, fmt.Sprintf("%s %d %s %t %s %x", payload, a.TimeMicros, a.Publisher, a.Keyed, a.Key, a.Headers)+describeFields(&a))
 	}
 	return out
 }
@@ -76,6 +76,7 @@ func TestCheckMetadata(t *testing.T) {
 func FuzzMetadata(f *testing.F) {
 	f.Add([]byte(sampleWithMetadata().Meta), uint8(3), uint8(0))
 	f.Add([]byte(sampleWithMetadata().Meta), uint8(3), uint8(1))
+	f.Add([]byte(sampleWithFields().WithSequencing(RecordSequence).Meta), uint8(5), uint8(1))
 	f.Fuzz(func(t *testing.T, meta []byte, count, cut uint8) {
 		in := RecordsOf(make([][]byte, count)...)
 		in.Meta = meta
@@ -92,6 +93,12 @@ func FuzzMetadata(f *testing.F) {
 		if err := Metadata(nil).Join(first).Join(rest).check(r.Count); err != nil {
 			t.Fatal(err)
 		}
+		if public := Metadata(nil).AppendPublic(r.Meta); public.HasFields() || public.check(r.Count) != nil {
+			t.Fatalf("an earlier client cannot parse %x", public)
+		}
+		if r.Meta = Metadata(nil).AppendPublicFields(r.Meta); !slices.Equal(describeRecords(r), want) || r.Meta.Sequencing() != BatchSequence {
+			t.Fatalf("delivered %q, want %q", describeRecords(r), want)
+		}
 	})
 }
 
@@ -100,4 +107,6 @@ var _ = examples(
 	&StreamRecords{Records: []StreamRecord{{Payload: []byte{}, Publisher: "p", TimestampMicros: 1, Keyed: true, Key: []byte("k")}}, NextOffset: 1},
 	&OffsetForTime{StreamRef: ledger, AtMicros: bigID},
 	&OffsetValue{Offset: new(uint64(0))},
+	&ShardBounds{StreamRef: ledger, Shard: 1},
+	&ShardBoundsView{Oldest: 1, End: 2, Mark: bigID},
 )

@@ -59,6 +59,9 @@ type Publish struct {
 	Keyed bool // distinguishes an empty key from no key
 	Key   []byte
 
+	HasShard bool // Shard selects the shard instead of Key; requires FeatureHiRecordFields
+	Shard    uint32
+
 	Tenant, Namespace, Stream []byte
 	Records                   Records
 }
@@ -95,6 +98,9 @@ func DecodePublish(f Flags, payload []byte) (Publish, error) {
 		p.Keyed = true
 		p.Key = c.bytes16("key")
 	}
+	if f.Has(FlagPublishShard) {
+		p.HasShard, p.Shard = true, c.u32("shard")
+	}
 	p.Tenant = c.text16("tenant")
 	p.Namespace = c.text16("namespace")
 	p.Stream = c.text16("stream")
@@ -125,6 +131,9 @@ func (p *Publish) flags() Flags {
 	if p.Keyed {
 		f |= FlagPublishKeyed
 	}
+	if p.HasShard {
+		f |= FlagPublishShard
+	}
 	if len(p.Records.Meta) > 0 {
 		f |= FlagPublishMetadata
 	}
@@ -141,6 +150,9 @@ func (p *Publish) payloadLen() int {
 	}
 	if p.Keyed {
 		n += 2 + len(p.Key)
+	}
+	if p.HasShard {
+		n += 4
 	}
 	return n
 }
@@ -178,6 +190,9 @@ func AppendPublish(dst []byte, p *Publish) []byte {
 	}
 	if p.Keyed {
 		dst = append16(dst, p.Key)
+	}
+	if p.HasShard {
+		dst = binary.BigEndian.AppendUint32(dst, p.Shard)
 	}
 	dst = append16(dst, p.Tenant)
 	dst = append16(dst, p.Namespace)

@@ -1126,6 +1126,9 @@ components:
           description: Action at the size limit. Defaults to DropOldest.
           type: string
           enum: [DropOldest, RejectNew]
+        compact:
+          description: Whether the stream has Kafka's cleanup.policy=compact. It keeps all records and cannot have a size or age limit.
+          type: boolean
     Queue:
       description: The lag limit of each subscription. Unset fields use the broker's defaults.
       type: object

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -81,6 +82,11 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 		}
 	}
 	req.GroupPolicies = req.Op == opFinish && a.Capabilities.Enabled(capability.GroupPolicies)
+	if !a.Capabilities.Enabled(capability.RecordFields) && hasFields(req.Records) {
+		if err := a.Capabilities.Require(capability.RecordFields); err != nil {
+			return resp, adminError(err)
+		}
+	}
 	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
 		resp = req.run(ctx, a.Registry)
 	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
@@ -98,6 +104,14 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 func hasMetadata(page []byte) bool {
 	records, _ := logpage.Parse(page) // a malformed page is rejected later, by toImport
 	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
+}
+
+func hasFields(page []byte) bool {
+	records, _ := logpage.Parse(page)
+	return slices.ContainsFunc(records, func(r seglog.Record) bool {
+		batch, _ := wire.FrameRecords(r.Frame) // the result is empty for a control record
+		return batch.Meta.HasFields()
+	})
 }
 
 func (req *logRequest) findShard(streams *registry.Registry) (*catalog.Entry, backend.Status) {

@@ -41,6 +41,8 @@ const (
 	MessageIDs
 	EventTags
 	ShardHistory
+	RecordFields
+	CompactPolicy
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -67,6 +69,8 @@ var table = [...]struct {
 	EventTags:        {"incarnation tags in HTTP event ids", 7},
 	ShardHistory:     {"key order across added shards", 7},
 	GroupPolicies:    {"retry policies, ordering and stored dead letters of consumer groups", 7},
+	RecordFields:     {"null values, producer times and record sequences", 7},
+	CompactPolicy:    {"the compact cleanup policy", 7},
 	Test:             {"the test capability", testVersion},
 }
 

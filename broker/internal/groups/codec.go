@@ -212,8 +212,25 @@ func decodeDeadLetter(b []byte) deadLetter {
 	return l
 }
 
+// Flags of a stored record.
+const (
+	recordKeyed = 1 << iota
+	recordNull
+	recordProducerTime // the producer time follows the flags
+	recordNullHeaders  // the mask of null headers follows
+
+	recordFlags = recordKeyed | recordNull | recordProducerTime | recordNullHeaders
+)
+
 func encodeRecord(r *stream.Record) []byte {
-	b := appendUvarints(make([]byte, 0, r.Size()+len(r.Publisher)+32), uint64(r.TimeMicros), bit(r.Keyed))
+	flags := bit(r.Keyed)*recordKeyed | bit(r.Null)*recordNull | bit(r.HasProducerTime)*recordProducerTime | bit(r.NullHeaders != 0)*recordNullHeaders
+	b := appendUvarints(make([]byte, 0, r.Size()+len(r.Publisher)+32), uint64(r.TimeMicros), flags)
+	if r.HasProducerTime {
+		b = appendUvarints(b, uint64(r.ProducerTime))
+	}
+	if r.NullHeaders != 0 {
+		b = appendUvarints(b, r.NullHeaders)
+	}
 	for _, field := range [...][]byte{r.Publisher, r.Key, r.Headers} {
 		b = shardstate.AppendField(b, field)
 	}
@@ -223,8 +240,17 @@ func encodeRecord(r *stream.Record) []byte {
 // decodeRecord returns a record that aliases b.
 func decodeRecord(offset uint64, b []byte) (*stream.Record, error) {
 	d, r := decoder{rest: b}, &stream.Record{Offset: offset}
-	r.TimeMicros, r.Keyed, r.Publisher, r.Key, r.Headers = int64(d.uint64()), d.bool(), d.field(), d.field(), d.field()
-	if r.Payload = d.rest; d.failed {
+	r.TimeMicros = int64(d.uint64())
+	flags := d.uint64()
+	r.Keyed, r.Null, r.HasProducerTime = flags&recordKeyed != 0, flags&recordNull != 0, flags&recordProducerTime != 0
+	if r.HasProducerTime {
+		r.ProducerTime = int64(d.uint64())
+	}
+	if flags&recordNullHeaders != 0 {
+		r.NullHeaders = d.uint64()
+	}
+	r.Publisher, r.Key, r.Headers = d.field(), d.field(), d.field()
+	if r.Payload = d.rest; d.failed || flags&^recordFlags != 0 {
 		return nil, errCorrupt
 	}
 	return r, nil

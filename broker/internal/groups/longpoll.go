@@ -172,6 +172,9 @@ func (r *pollRequest) newPoll() *poll {
 		if r.Metadata {
 			out.Keyed, out.Key, out.Headers = in.Keyed, in.Key, in.Headers
 		}
+		if r.Metadata && r.Offer.FeaturesHi.Has(wire.FeatureHiRecordFields) {
+			out.RecordFields = in.Fields()
+		}
 		return out
 	}
 	return p
@@ -181,11 +184,16 @@ func (r *pollRequest) newPoll() *poll {
 func withMetadata(r *stream.Record) wire.GroupRecord {
 	return wire.GroupRecord{
 		Offset: r.Offset, Payload: r.Payload, TimestampMicros: r.TimeMicros, Publisher: string(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,
+		RecordFields: r.Fields(),
 	}
 }
 
 func binarySize(r *wire.GroupRecord) int {
-	return len(r.Payload) + len(r.Key) + len(r.Headers) + len(r.Publisher)
+	size := len(r.Payload) + len(r.Key) + len(r.Headers) + len(r.Publisher)
+	if r.RecordFields != (wire.RecordFields{}) {
+		size += len(`"null":true,"null_headers":18446744073709551615,"producer_time_ms":-9223372036854775808,`)
+	}
+	return size
 }
 
 func jsonSize(r *wire.GroupRecord) int {

@@ -19,16 +19,20 @@ type record struct {
 	Headers       []header  `json:"headers,omitempty"`
 	Payload       *string   `json:"payload,omitempty"`
 	PayloadBase64 []byte    `json:"payload_base64,omitempty"`
+	// Null marks an empty payload that a Kafka producer sent as null. ProducerTime is in Unix milliseconds.
+	Null         bool   `json:"null,omitempty"`
+	ProducerTime *int64 `json:"producer_time_ms,omitempty"`
 }
 
 type header struct {
 	Name        string  `json:"name"`
 	Value       *string `json:"value,omitempty"`
 	ValueBase64 []byte  `json:"value_base64,omitempty"`
+	Null        bool    `json:"null,omitempty"`
 }
 
 func recordOf(shard uint32, r *stream.Record) *record {
-	out := &record{Shard: shard, Offset: r.Offset}
+	out := &record{Shard: shard, Offset: r.Offset, Null: r.Null, ProducerTime: r.Fields().ProducerTime}
 	out.Payload, out.PayloadBase64 = textOrBinary(r.Payload)
 	if r.TimeMicros != 0 {
 		out.Time = time.UnixMicro(r.TimeMicros).UTC()
@@ -37,7 +41,7 @@ func recordOf(shard uint32, r *stream.Record) *record {
 		out.Key, out.KeyBase64 = textOrBinary(r.Key)
 	}
 	for name, value := range r.Headers.All() {
-		h := header{Name: string(name)}
+		h := header{Name: string(name), Null: r.NullHeaders>>len(out.Headers)&1 != 0}
 		h.Value, h.ValueBase64 = textOrBinary(value)
 		out.Headers = append(out.Headers, h)
 	}

@@ -26,7 +26,13 @@ func appendRecord(dst []byte, shard uint32, r *stream.Record) ([]byte, error) {
 	if r.Keyed {
 		dst = appendField(dst, "key", r.Key)
 	}
-	return append(appendField(dst, "payload", r.Payload), "}\n"...), nil
+	if dst = appendField(dst, "payload", r.Payload); r.Null {
+		dst = append(dst, `,"null":true`...)
+	}
+	if r.HasProducerTime {
+		dst = strconv.AppendInt(append(dst, `,"producer_time_ms":`...), r.ProducerTime, 10)
+	}
+	return append(dst, "}\n"...), nil
 }
 
 // appendField appends a field with a text value, or else one with the suffix _base64.

@@ -95,6 +95,9 @@ func (s *session) readPublish(h wire.Header) (*publish, stream.Place, error) {
 	}
 	p.Records, p.Keyed, p.Key = m.Records, m.Keyed, m.Key
 	p.HasProducer, p.Producer, p.Sequence = m.Idempotent, m.ProducerID, m.Sequence
+	if m.HasShard {
+		p.Shard = new(m.Shard)
+	}
 	return p, s.admitPublish(p, m.Tenant, m.Namespace, m.Stream), nil
 }
 

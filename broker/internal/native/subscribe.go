@@ -93,7 +93,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Compressed: s.Offer.FeaturesHi.Has(wire.FeatureHiCompression),
 	}
 	if m.Metadata && s.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && o.Offsets {
-		o.Shape = stream.EventShape{Metadata: true}
+		o.Shape = stream.EventShape{Metadata: true, Fields: s.Offer.FeaturesHi.Has(wire.FeatureHiRecordFields)}
 	} else if flags&metadataFlags != 0 {
 		o.Shape = stream.EventShape{Offsets: o.Offsets, Times: flags.Has(wire.FlagEventTimes), Publishers: flags.Has(wire.FlagEventPublisher)}
 	}

@@ -21,10 +21,12 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 }
 
 // prepareMetadata validates the keys and headers of a publish, and adds its routing key and publisher to the records'
-// metadata. If the metadata cannot be stored, a publish with headers or message IDs is rejected. A publish with only keys
-// is accepted without its keys, because such publishes were valid before brokers stored keys.
+// metadata. If the metadata cannot be stored, the publish is rejected. A publish with only routing keys is accepted
+// without its keys, because such publishes were valid before brokers stored keys.
 func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
+	keysAreData := p.Shard != nil && len(r.Meta) > 0
+	mustStore := func() bool { return keysAreData || r.Meta.HasHeaders() || r.Meta.HasIDs() || r.Meta.HasFields() }
 	// Storing metadata prevents a downgrade, so a key that an older client sends only for routing must not enable it.
 	requested := storeKeys || len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
 	if len(r.Meta) == 0 && p.Keyed && (storeKeys || p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
@@ -33,11 +35,15 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 	if len(r.Meta) == 0 && !s.RecordPublishers {
 		return nil
 	}
-	switch err := r.CheckPublishMetadata(); {
+	switch hasFields, err := r.CheckPublishFields(); {
+	case err == nil && hasFields:
+		if e := s.checkFields(p); e != nil {
+			return e
+		}
 	case err == nil:
 	case !errors.Is(err, wire.ErrMetadataLimit):
 		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
-	case r.Meta.HasHeaders() || r.Meta.HasIDs():
+	case mustStore():
 		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
 	default:
 		r.Meta = nil
@@ -47,7 +53,7 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 		return nil
 	}
 	if err := s.requireMetadata(); err != nil {
-		if r.Meta.HasHeaders() || r.Meta.HasIDs() {
+		if mustStore() {
 			return stream.MetadataError(wire.CodeFeatureNotEnabled, err.Error())
 		}
 		r.Meta = nil
@@ -61,6 +67,17 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 		stamp := make(wire.Metadata, 0, len(subject)+runBytes+len(r.Meta)).Append(count, wire.Attributes{Publisher: []byte(subject)})
 		stamp = append(stamp, r.Meta...)
 		r.Meta = stamp
+	}
+	return nil
+}
+
+// checkFields rejects a publish with nulls, producer times or a record sequence that cannot be stored.
+func (s *Service) checkFields(p *stream.Publish) *stream.Error {
+	if err := s.Capabilities.Require(capability.RecordFields); err != nil {
+		return stream.MetadataError(wire.CodeFeatureNotEnabled, err.Error())
+	}
+	if _, _, valid := wire.UnpackRecordSequence(p.Sequence); p.Records.Meta.Sequencing() != wire.BatchSequence && (!valid || !p.HasProducer) {
+		return stream.MetadataError(wire.CodeInvalidRequest, "a record sequence requires an idempotent publish with a valid epoch and sequence number")
 	}
 	return nil
 }

@@ -52,6 +52,9 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 		if c.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) {
 			out.Keyed, out.Key, out.Headers = r.Keyed, r.Key, r.Headers
 		}
+		if c.Offer.FeaturesHi.Has(wire.FeatureHiRecordFields) {
+			out.RecordFields = r.Fields()
+		}
 	}
 	return page, nil
 }

@@ -168,7 +168,7 @@ func restoreRequest(s *restoreSource, o *RestoreOptions) admin.RestoreRequest {
 	}
 	if o.NoRetention && hasLog(&s.Spec) {
 		req.Source += " without retention"
-		req.Spec.Retention = admin.Retention{}
+		req.Spec.Retention = admin.Retention{Compact: s.Spec.Retention.Compact}
 	}
 	if o.NoOwner {
 		req.Spec.Owner = admin.Owner{}

@@ -15,12 +15,14 @@ const recordTimeLayout = "2006-01-02T15:04:05.000000Z07:00"
 
 // jsonMetadata is the metadata in a line of `felix sub -o json`.
 type jsonMetadata struct {
-	Time      string            `json:"time,omitempty"`
-	Publisher string            `json:"publisher,omitempty"`
-	Key       *string           `json:"key,omitempty"`
-	KeyBase64 []byte            `json:"key_base64,omitempty"`
-	Headers   map[string]string `json:"headers,omitempty"`
-	// HeadersBase64 lists all headers. It is set only if a name repeats or a value is not UTF-8.
+	Time         string            `json:"time,omitempty"`
+	Publisher    string            `json:"publisher,omitempty"`
+	Key          *string           `json:"key,omitempty"`
+	KeyBase64    []byte            `json:"key_base64,omitempty"`
+	Headers      map[string]string `json:"headers,omitempty"`
+	Null         bool              `json:"null,omitempty"`
+	ProducerTime *int64            `json:"producer_time_ms,omitempty"`
+	// HeadersBase64 lists all headers. It is set only if a name repeats, or a value is null or not UTF-8.
 	HeadersBase64 []jsonHeader `json:"headers_base64,omitempty"`
 }
 
@@ -33,7 +35,10 @@ func newJSONMetadata(m *client.Metadata) (out jsonMetadata) {
 	if m == nil {
 		return out
 	}
-	out.Publisher = m.Publisher
+	out.Publisher, out.Null = m.Publisher, m.Null
+	if !m.ProducerTime.IsZero() {
+		out.ProducerTime = new(m.ProducerTime.UnixMilli())
+	}
 	if !m.Time.IsZero() {
 		out.Time = m.Time.UTC().Format(recordTimeLayout)
 	}
@@ -47,7 +52,7 @@ func newJSONMetadata(m *client.Metadata) (out jsonMetadata) {
 	}
 	out.Headers = make(map[string]string, len(m.Headers))
 	for _, h := range m.Headers {
-		if utf8.Valid(h.Value) {
+		if h.Value != nil && utf8.Valid(h.Value) {
 			out.Headers[h.Name] = string(h.Value)
 		}
 	}

@@ -20,6 +20,7 @@ type streamFlags struct {
 	maxBytes   sizeFlag
 	maxAge     time.Duration
 	whenFull   enumFlag
+	compact    bool
 	entries    int
 	queueBytes sizeFlag
 	onFull     enumFlag
@@ -44,11 +45,13 @@ const (
 	flagFsyncEvery = "fsync-every"
 	flagDSNFile    = "dsn-file"
 	flagDSNStream  = "dsn-stream"
+	flagCompact    = "compact"
 	flagCodec      = "compression"
 )
 
 var settableFlags = []string{
 	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
+	flagCompact,
 }
 
 func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
@@ -75,6 +78,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
 	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "delete records older than this duration; 0 means no limit")
 	s.whenFull.register(cmd, flagWhenFull, "", "action at the --retain-bytes limit: delete the oldest records or reject publishes")
+	s.set.BoolVar(&s.compact, flagCompact, false, "report cleanup.policy=compact to Kafka clients and keep all records; excludes retention limits")
 	s.set.IntVar(&s.entries, flagEntries, 0, "maximum subscriber lag in batches; 0 uses the broker's setting (4096 by default)")
 	s.set.Var(&s.queueBytes, flagQueueBytes, "maximum subscriber lag in bytes; 0 uses the broker's setting (128 MiB by default)")
 	s.onFull.register(cmd, flagOnFull, "", "action when a subscriber exceeds the lag limit: disconnect it with a resume offset (DropNew), serve "+
@@ -122,7 +126,7 @@ func (s *streamFlags) compression() string {
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	return admin.StreamSpec{
 		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
-		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull()},
+		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull(), Compact: s.compact},
 		Queue:     admin.Queue{Entries: s.entries, Bytes: s.queueBytes.bytes, OnFull: s.orDefault(flagOnFull, &s.onFull)},
 		TailBytes: s.tailBytes.bytes,
 		Fsync:     admin.Fsync{Mode: s.orDefault(flagFsync, &s.fsync), Every: admin.Duration(s.fsyncEvery)},
@@ -146,6 +150,9 @@ func (s *streamFlags) updateRequest(before admin.StreamSpec) admin.StreamChange 
 	}
 	if s.isSet(flagWhenFull) {
 		retention.OnFull = s.retentionOnFull()
+	}
+	if s.isSet(flagCompact) {
+		retention.Compact = s.compact
 	}
 	if s.isSet(flagEntries) {
 		queue.Entries = s.entries

@@ -97,6 +97,9 @@ func problemOf(s *admin.Shard) string {
 const brokerDefaultText = "the broker's default"
 
 func describeRetention(r admin.Retention) string {
+	if r.Compact {
+		return "all records (cleanup.policy=compact; Felix does not compact)"
+	}
 	bytes, age := "any size", "any age"
 	if r.MaxBytes > 0 {
 		bytes = "up to " + term.Bytes(uint64(r.MaxBytes))

@@ -1,0 +1,39 @@
+package service
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+var _ = handle(TypedHandler[*wire.ShardBounds]{FeaturesHi: wire.FeatureHiRecordFields, Action: auth.StreamRead, Serve: shardBounds})
+
+func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Message, error) {
+	b, err := c.Shard.Bounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &wire.ShardBoundsView{Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID}, nil
+}
+
+// LeaderBounds returns a shard's bounds according to its leader, which may be another broker or a relay's upstream. Call
+// it on the session's goroutine. The error is a *stream.Error.
+func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint32) (stream.Bounds, error) {
+	m := &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: shard}
+	c := s.NewCall(Handlers[m.MessageType()], m, 0)
+	s.Wait.Reset()
+	response, err := c.Admit(nil)
+	if err == nil {
+		response, err = c.Run(ctx)
+	}
+	if err != nil {
+		return stream.Bounds{}, c.Classify(err)
+	}
+	view, ok := response.(*wire.ShardBoundsView)
+	if !ok {
+		return stream.Bounds{}, Errorf(wire.CodeInternal, "the shard's leader responded to %s with %s", m.MessageType(), response.MessageType())
+	}
+	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, nil
+}

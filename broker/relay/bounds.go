@@ -1,0 +1,36 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+)
+
+var _ stream.BoundedHistory = (*shard)(nil)
+
+// Bounds implements stream.BoundedHistory. For an upstream that cannot report its last event, the end is the mark.
+func (sh *shard) Bounds(ctx context.Context) (stream.Bounds, error) {
+	name := sh.stream.Name
+	c, err := sh.stream.relay.client(ctx, name.Tenant)
+	if err != nil {
+		return stream.Bounds{}, toStreamError(err)
+	}
+	ref := wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}
+	response, err := c.Request(ctx, &wire.ShardBounds{StreamRef: ref, Shard: sh.index}, nil)
+	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
+		mark := sh.knownMark()
+		return stream.Bounds{Oldest: sh.oldest.Load(), End: mark, Mark: mark}, nil
+	}
+	if err != nil {
+		return stream.Bounds{}, toStreamError(err)
+	}
+	view, ok := response.(*wire.ShardBoundsView)
+	if !ok {
+		return stream.Bounds{}, fmt.Errorf("relay: upstream responded to shard_bounds with %s", response.MessageType())
+	}
+	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, nil
+}

@@ -1,0 +1,89 @@
+package stream
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Bounds are the offsets at which a shard begins and ends. Oldest <= End <= Mark.
+type Bounds struct {
+	// Oldest is the first readable offset. A mirror reports the last one that it knows, which may be lower.
+	Oldest uint64
+	// End is the offset after the last event. Only generation-start records and offset gaps lie between it and Mark.
+	End uint64
+	// Mark is the committed mark.
+	Mark uint64
+}
+
+// BoundedHistory is a History that cannot be searched, because a read waits until there is a record to return.
+type BoundedHistory interface {
+	History
+	// Bounds returns the current bounds of the shard at its source.
+	Bounds(ctx context.Context) (Bounds, error)
+}
+
+// Bounds returns the shard's bounds. It reads the history only if the last offset is not an event in the tail ring, and
+// then only once for each committed mark.
+func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
+	b := Bounds{Mark: s.Mark()}
+	known := s.bounds.Load()
+	if known == nil || known.Mark > b.Mark {
+		known = &Bounds{}
+	}
+	b.Oldest = min(max(s.Oldest(), known.Oldest), b.Mark)
+	history, _ := s.store.history()
+	_, sparse := history.(Sparse)
+	switch {
+	case sparse:
+		b.End = s.recordsEnd(b.Mark)
+	case known.Mark == b.Mark:
+		b.End = known.End
+	case b.Oldest == b.Mark || s.ringEndsWithEvent(b.Mark):
+		b.End = b.Mark
+	default:
+		var err error
+		if b, err = s.findEnd(ctx, b, history); err != nil {
+			return Bounds{}, err
+		}
+		s.bounds.Store(new(b))
+	}
+	b.End = max(b.End, b.Oldest)
+	return b, nil
+}
+
+// ringEndsWithEvent reports whether the tail ring has an event at the offset before mark.
+func (s *Shard) ringEndsWithEvent(mark uint64) bool {
+	cur, _, _, inRing := s.tail.seek(mark - 1)
+	if !inRing {
+		return false
+	}
+	f, err := wire.PeekOffsetFrame(cur.chunk.buf[cur.byteOffset:cur.chunk.visible.Load()])
+	return err == nil && f.Base < mark && f.Base+uint64(f.Count) >= mark
+}
+
+// findEnd sets b.End from the history. It searches backwards in growing steps, because the last event is usually near.
+func (s *Shard) findEnd(ctx context.Context, b Bounds, history History) (Bounds, error) {
+	if source, ok := history.(BoundedHistory); ok {
+		at, err := source.Bounds(ctx)
+		return Bounds{Oldest: min(max(at.Oldest, b.Oldest), b.Mark), End: min(at.End, b.Mark), Mark: b.Mark}, err
+	}
+	b.End = b.Oldest
+	for hi, step := b.Mark, uint64(1); b.End < hi; step = max(step, 2*step) { // there is no event from hi to the mark
+		from := hi - min(step, hi-b.End-(hi-b.End)/2)
+		records, _, err := s.read(ctx, ReadOptions{From: from, End: hi, MaxRecords: 1, MaxBytes: 1}, b.Mark)
+		trimmed, isTrimmed := errors.AsType[*CursorError](err)
+		switch {
+		case isTrimmed: // retention removed the offset during the search
+			b.End = min(max(trimmed.Available, from+1), b.Mark)
+		case err != nil:
+			return b, err
+		case len(records) == 0:
+			hi = from
+		default:
+			b.End = records[0].Offset + 1
+		}
+	}
+	return b, nil
+}

@@ -1,0 +1,35 @@
+package wire
+
+var _ = register(
+	func() Message { return new(ShardBounds) },
+	func() Message { return new(ShardBoundsView) },
+)
+
+// ShardBounds requests the offsets at which a shard begins and ends. It requires FeatureHiRecordFields.
+type ShardBounds struct {
+	StreamRef
+
+	Shard     uint32 `json:"shard"`
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "shard_bounds".
+func (*ShardBounds) MessageType() string { return "shard_bounds" }
+
+// Target implements ShardRequest.
+func (m *ShardBounds) Target() Target {
+	t := m.target(m.Shard)
+	t.Repeatable = true
+	return t
+}
+
+// ShardBoundsView is the response to ShardBounds.
+type ShardBoundsView struct {
+	Oldest    uint64 `json:"oldest"` // first readable offset
+	End       uint64 `json:"end"`    // offset after the last event; at least Oldest
+	Mark      uint64 `json:"mark"`   // committed mark
+	RequestID uint64 `json:"request_id"`
+}
+
+// MessageType returns "shard_bounds_view".
+func (*ShardBoundsView) MessageType() string { return "shard_bounds_view" }
