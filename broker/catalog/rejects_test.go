@@ -1,6 +1,9 @@
 package catalog
 
-import "testing"
+import (
+	"maps"
+	"testing"
+)
 
 // rejectNewSpec returns the spec of a stream with RejectNew retention.
 func rejectNewSpec() StreamSpec {
@@ -16,16 +19,26 @@ func TestCommandsGoldenOfVersion4(t *testing.T) {
 		CreateStream{Spec: rejectNewSpec().Normalized(), Incarnation: incarnation(1), RequestID: "r", Places: []ShardPlace{{Group: 1}}},
 		UpdateStream{Name: name("s"), Change: Change{Retention: &Retention{MaxBytes: 5, OnFull: RejectNew}}},
 	})
-	fourth := 0
-	for _, cmd := range []Command{ImportStreams{}, CreateStream{}, UpdateStream{}} { // the commands that have a retention
-		fourth++
-		if !seen[cmd.kind()] {
-			t.Errorf("%s is not in the golden file", cmd.kind())
-		}
+	wantRetentionCommands(t, seen)
+}
+
+// wantRetentionCommands verifies that seen has exactly the commands that contain a retention policy.
+func wantRetentionCommands(t *testing.T, seen map[Kind]bool) {
+	t.Helper()
+	want := map[Kind]bool{ImportStreams{}.kind(): true, CreateStream{}.kind(): true, UpdateStream{}.kind(): true}
+	if !maps.Equal(seen, want) {
+		t.Errorf("the golden file has %v, want %v", seen, want)
 	}
-	if len(seen) != fourth {
-		t.Errorf("%d of %d commands are in the golden file", len(seen), fourth)
-	}
+}
+
+func TestCommandsWithTheCompactPolicyHaveVersion7(t *testing.T) {
+	spec := StreamSpec{Name: name("offsets"), Retention: Retention{Compact: true}}.Normalized()
+	entry := Entry{Spec: spec, Incarnation: incarnation(1), CreatedAt: epoch}
+	wantRetentionCommands(t, golden(t, "testdata/commands-v7-compact.jsonl", 7, []Command{
+		ImportStreams{Entries: []Entry{*entry.withShards(1)}},
+		CreateStream{Spec: spec, Incarnation: incarnation(1), Places: []ShardPlace{{Group: 1}}},
+		UpdateStream{Name: name("s"), Change: Change{Retention: &spec.Retention}},
+	}))
 }
 
 // A file has version 5 while a stream uses RejectNew, so a release that would drop the setting cannot open it.

@@ -101,7 +101,7 @@ func FuzzConditionalCommands(f *testing.F) {
 func TestUndoDataIsNotExchangedWithClients(t *testing.T) {
 	r := wire.RecordsOf([]byte("event"))
 	r.Meta = r.Meta.Append(1, wire.Attributes{Keyed: true, Key: []byte("key"), Private: []byte("undo")})
-	if frame := appendWithMetadata(nil, wire.Events{HasOffsets: true, Records: r}, 1); bytes.Contains(frame, []byte("undo")) || !bytes.Contains(frame, []byte("key")) {
+	if frame := (EventShape{}).appendWithMetadata(nil, wire.Events{HasOffsets: true, Records: r}, 1); bytes.Contains(frame, []byte("undo")) || !bytes.Contains(frame, []byte("key")) {
 		t.Errorf("delivered %q", frame)
 	}
 	if r.CheckMetadata() == nil {
