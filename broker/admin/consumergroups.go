@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// KafkaGroupPrefix precedes the name of a Kafka consumer group in a ConsumerGroupList and in metrics.
+const KafkaGroupPrefix = "kafka:"
+
 // ConsumerGroups reports the consumer groups of a broker or its cluster.
 type ConsumerGroups interface {
 	// ConsumerGroups lists the groups of the streams that pass the filter. The caller sorts and totals the list.

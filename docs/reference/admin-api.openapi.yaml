@@ -1536,7 +1536,7 @@ components:
           description: Stream name.
           type: string
         group:
-          description: Group name.
+          description: Group name. The name of a Kafka consumer group has the prefix `kafka:`.
           type: string
         lag:
           description: Unfinished records, including those in flight.

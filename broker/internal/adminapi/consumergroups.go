@@ -66,7 +66,7 @@ func reportShard(ctx context.Context, shard *stream.Shard, row admin.ConsumerGro
 	row.Committed, row.Tail = shard.Oldest(), shard.Mark()
 	row.Lag = shard.Between(row.Committed, row.Tail)
 	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row}
-	for name, i := range infos {
+	for name, i := range withKafkaGroups(infos, shard) {
 		row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters = *i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters
 		row.Lost = i.Lost
 		report.Groups[name] = row
@@ -181,7 +181,7 @@ func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
 	for _, s := range a.Registry.List() {
 		for shard, k := range s.LocalShards() {
 			infos, _ := groups.ListRecent(k.Shard) // an error means that this is a follower or relay, which has no groups to report
-			for name, i := range infos {
+			for name, i := range withKafkaGroups(infos, k.Shard) {
 				out = append(out, metrics.ConsumerGroupState{
 					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters, Lost: i.Lost,
 				})

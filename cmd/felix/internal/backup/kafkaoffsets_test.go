@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"math"
 	"testing"
+	"time"
 
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestRestoredKafkaOffsetsStayWithinTheRecords(t *testing.T) {
@@ -22,5 +26,33 @@ func TestRestoredKafkaOffsetsStayWithinTheRecords(t *testing.T) {
 		if other := entries[1]; other.Version != stored || other.Value[0] != 1 {
 			t.Errorf("another table's entry became %+v", other)
 		}
+	}
+}
+
+func TestRestoresKafkaOffsets(t *testing.T) {
+	t.Parallel()
+	d, _ := withCommits(t, nil, nil, nil, nil, nil, nil)
+	commit := func(stream string, offset int64, term uint64) {
+		n := named(stream)
+		ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}, Group: "g"}
+		_, err := d.records.Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: offset, Fence: wire.KafkaFence{Term: term}}, nil)
+		testkit.Must(t, err)
+	}
+	commit("orders", 4, 9)
+	r := openRepository(t, t.TempDir())
+	r.create(d)
+	for _, tt := range []struct {
+		name           string
+		until          time.Time
+		committed, lag uint64
+	}{{"all", time.Time{}, 4, 2}, {"some", commitEpoch.Add(time.Second), 2, 0}} {
+		o := ordersAs(tt.name)
+		o.Until = tt.until
+		r.restore(d, o)
+		list, err := d.ConsumerGroups(t.Context(), admin.ConsumerGroupQuery{Stream: tt.name, Group: "kafka:g"})
+		if err != nil || len(list.Groups) != 1 || list.Groups[0].Shards[0].Committed != tt.committed || list.Lag != tt.lag {
+			t.Errorf("%s: %+v, %v", tt.name, list, err)
+		}
+		commit(tt.name, 1, 1) // the restored fence must not reject a lower term
 	}
 }

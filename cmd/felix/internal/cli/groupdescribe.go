@@ -69,7 +69,7 @@ records that retention or a trim removed before the group finished them.`,
 	output := outputFlag(cmd)
 	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
 		if err := g.requireExists(ctx); err != nil {
-			return err
+			return g.describeKafkaGroup(ctx, output.value, err)
 		}
 		rows := []groupShard{}
 		var settings client.GroupSettings

@@ -1,0 +1,91 @@
+package kafka
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ = handle(0, 4, (*conn).listGroups)
+	_ = handle(0, 5, (*conn).describeGroups)
+	_ = handle(0, 2, (*conn).deleteGroups)
+)
+
+func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
+	resp := kmsg.NewPtrListGroupsResponse()
+	if _, self := c.coordinator(); !self { // clients ask every broker and concatenate the lists
+		return resp
+	}
+	r := c.coordinate(c.groupRequest(wire.KafkaList, ""))
+	resp.ErrorCode = r.Code
+	for _, g := range r.Groups {
+		if len(req.StatesFilter) == 0 || slices.ContainsFunc(req.StatesFilter, func(s string) bool { return strings.EqualFold(s, g.State) }) {
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Group, ProtocolType: g.ProtocolType, GroupState: g.State})
+		}
+	}
+	return resp
+}
+
+// findGroup returns a group's entry in the list of groups, or an error code. A group that is not listed is dead.
+func (c *conn) findGroup(group string) (wire.KafkaGroupInfo, int16) {
+	if group == "" {
+		return wire.KafkaGroupInfo{}, kerr.InvalidGroupID.Code
+	}
+	r := c.coordinate(c.groupRequest(wire.KafkaList, group))
+	if len(r.Groups) == 0 {
+		return wire.KafkaGroupInfo{State: kafkagroups.StateDead}, r.Code
+	}
+	return r.Groups[0], 0
+}
+
+// describeGroup returns a group with its members, or an error code.
+func (c *conn) describeGroup(group string) (wire.KafkaGroupInfo, int16) {
+	r := c.coordinate(c.groupRequest(wire.KafkaDescribe, group))
+	if r.Code != 0 || len(r.Info.Members) > 0 {
+		return r.Info, r.Code
+	}
+	return c.findGroup(group)
+}
+
+// distinct returns the names without repetitions, in their order.
+func distinct(names []string) []string {
+	seen := make(map[string]bool)
+	return slices.DeleteFunc(names, func(name string) bool {
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	})
+}
+
+func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
+	resp := kmsg.NewPtrDescribeGroupsResponse()
+	for _, name := range distinct(req.Groups) {
+		info, code := c.describeGroup(name)
+		g := kmsg.NewDescribeGroupsResponseGroup()
+		if g.Group, g.ErrorCode = name, code; code == 0 {
+			g.State, g.ProtocolType, g.Protocol = info.State, info.ProtocolType, info.Protocol
+		}
+		for _, k := range info.Members {
+			g.Members = append(g.Members, kmsg.DescribeGroupsResponseGroupMember{
+				MemberID: k.ID, InstanceID: orNull(k.Instance), ClientID: k.ClientID, ClientHost: k.Host,
+				ProtocolMetadata: k.Metadata, MemberAssignment: k.Assignment,
+			})
+		}
+		resp.Groups = append(resp.Groups, g)
+	}
+	return resp
+}
+
+func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest) kmsg.Response {
+	resp := kmsg.NewPtrDeleteGroupsResponse()
+	for _, name := range distinct(req.Groups) {
+		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: c.coordinate(c.groupRequest(wire.KafkaDelete, name)).Code})
+	}
+	return resp
+}

@@ -1,0 +1,161 @@
+package kafka
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// maxGrantRounds limits how often a request is repeated because the group's streams have changed.
+	maxGrantRounds = 8
+	// maxOffsetCalls limits the shard requests that one Kafka request has in flight.
+	maxOffsetCalls = 64
+)
+
+// groupRequest returns a request to the coordinator for a group of the connection's namespace.
+func (c *conn) groupRequest(op wire.KafkaOp, group string) *wire.KafkaGroup {
+	return &wire.KafkaGroup{TenantID: c.session.Principal().Tenant, Namespace: c.namespace, Group: group, Op: op}
+}
+
+// memberRequest is like groupRequest for a request that names a member.
+func (c *conn) memberRequest(op wire.KafkaOp, group, member string, instance *string, generation int32) *wire.KafkaGroup {
+	m := c.groupRequest(op, group)
+	m.Member, m.Generation = wire.KafkaMember{ID: member, Instance: orEmpty(instance)}, generation
+	return m
+}
+
+func orEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func orNull(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+// coordinate sends a request to the coordinator and waits for its final result. The result's code reports any failure.
+func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
+	if code := kafkagroups.Validate(m); code != 0 {
+		return &wire.KafkaGroupResult{Code: code}
+	}
+	for rounds := 0; rounds < maxGrantRounds && c.ctx.Err() == nil; {
+		var r *wire.KafkaGroupResult
+		call, err := c.admitGroupCall(m)
+		if err == nil {
+			r, err = runGroupCall[*wire.KafkaGroupResult](c, call)
+		}
+		switch {
+		case err != nil:
+			return &wire.KafkaGroupResult{Code: c.groupErrorCode(m.Group, err, kerr.CoordinatorNotAvailable)}
+		case r.Pending:
+			m.Member.ID = r.MemberID
+		case r.Need != nil:
+			m.Granted = r.Need
+			rounds++
+		default:
+			return r
+		}
+	}
+	return &wire.KafkaGroupResult{Code: kerr.CoordinatorNotAvailable.Code}
+}
+
+// admitGroupCall authorizes and admits a request, whose own memory the connection has already charged.
+func (c *conn) admitGroupCall(m wire.ShardRequest) (*service.Call, error) {
+	c.session.Wait.Reset()
+	call := c.session.NewCall(service.Handlers[m.MessageType()], m, 0)
+	_, err := call.Admit(nil) // these requests have no immediate response
+	return call, err
+}
+
+// runGroupCall runs an admitted call. It may be called from any goroutine.
+func runGroupCall[R wire.Message](c *conn, call *service.Call) (response R, _ error) {
+	m, err := call.Run(c.ctx)
+	if err != nil {
+		return response, call.Classify(err)
+	}
+	response, ok := m.(R)
+	if !ok {
+		return response, errors.New("unexpected response " + m.MessageType())
+	}
+	return response, nil
+}
+
+// groupErrorCode returns the Kafka code for the error of a group request, which is retry for a transient error. These
+// responses cannot carry a message, so it logs the errors whose code does not explain them.
+func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 {
+	e, ok := errors.AsType[*stream.Error](err)
+	switch {
+	case !ok:
+	case e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated:
+		return kerr.GroupAuthorizationFailed.Code
+	case e.Reason == wire.ReasonKafkaFenced:
+		return kerr.IllegalGeneration.Code
+	case e.Code == wire.CodeInvalidRequest && e.Reason == "": // the listener validates everything except the shard's index
+		return kerr.UnknownTopicOrPartition.Code
+	}
+	code := topicError(err, retry).code
+	if ok && e.Reason == wire.ReasonNotDurable {
+		code = kerr.PolicyViolation
+	}
+	if !code.Retriable {
+		c.svc.Log.Warn("rejected a request of a Kafka group", slog.String("group", group), slog.String("remote", c.client.Remote), slog.Any("error", err))
+	}
+	return code.Code
+}
+
+// offsetCalls runs the shard requests of one Kafka request concurrently.
+type offsetCalls struct {
+	c       *conn
+	group   string
+	slots   chan struct{}
+	running sync.WaitGroup
+}
+
+func (c *conn) newOffsetCalls(group string) *offsetCalls {
+	return &offsetCalls{c: c, group: group, slots: make(chan struct{}, maxOffsetCalls)}
+}
+
+// start sends the request that build returns for a partition. The done callback receives the group's offset, if the
+// response has one, and a Kafka error code. It may run on another goroutine.
+func (o *offsetCalls) start(topic string, partition int32, build func(wire.GroupRef) wire.ShardRequest, done func([]wire.KafkaOffset, int16)) {
+	c := o.c
+	name, err := c.streamName(topic)
+	if err != nil || partition < 0 {
+		done(nil, kerr.UnknownTopicOrPartition.Code)
+		return
+	}
+	// Clients retry this code without looking for another coordinator.
+	fail := func(err error) { done(nil, c.groupErrorCode(o.group, err, kerr.CoordinatorLoadInProgress)) }
+	call, err := c.admitGroupCall(build(wire.GroupRef{
+		StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: uint32(partition), Group: o.group,
+	}))
+	if err != nil {
+		fail(err)
+		return
+	}
+	o.slots <- struct{}{}
+	o.running.Go(func() {
+		defer func() { <-o.slots }()
+		if r, err := runGroupCall[*wire.KafkaOffsets](c, call); err != nil {
+			fail(err)
+		} else {
+			done(r.Offsets, 0)
+		}
+	})
+}
+
+// wait returns when every done callback has returned.
+func (o *offsetCalls) wait() { o.running.Wait() }

@@ -1,0 +1,150 @@
+package kafka
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ = handle(2, 8, (*conn).offsetCommit)
+	_ = handle(1, 7, (*conn).offsetFetch)
+	_ = handle(0, 0, (*conn).offsetDelete)
+)
+
+func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
+	accepted := c.coordinate(c.memberRequest(wire.KafkaCommit, req.Group, req.MemberID, req.InstanceID, req.Generation))
+	resp, calls := kmsg.NewPtrOffsetCommitResponse(), c.newOffsetCalls(req.Group)
+	defer calls.wait()
+	for _, t := range req.Topics {
+		partitions := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
+		resp.Topics = append(resp.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, Partitions: partitions})
+		for i, p := range t.Partitions {
+			out, metadata := &partitions[i], orEmpty(p.Metadata)
+			switch out.Partition = p.Partition; {
+			case accepted.Code != 0:
+				out.ErrorCode = accepted.Code
+			case len(metadata) > kafkagroups.MaxMetadataBytes:
+				out.ErrorCode = kerr.OffsetMetadataTooLarge.Code
+			default:
+				calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest {
+					return &wire.KafkaOffsetCommit{GroupRef: ref, Offset: p.Offset, Metadata: []byte(metadata), Fence: accepted.Fence}
+				}, func(_ []wire.KafkaOffset, code int16) { out.ErrorCode = code })
+			}
+		}
+	}
+	return resp
+}
+
+func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
+	resp, topics, all := kmsg.NewPtrOffsetFetchResponse(), req.Topics, req.Topics == nil && req.Version >= 2
+	if !kafkagroups.ValidName(req.Group) {
+		resp.ErrorCode = kerr.InvalidGroupID.Code
+	} else if all {
+		topics, resp.ErrorCode = c.topicsOfGroup(req.Group)
+	}
+	resp.Topics = c.fetchOffsets(req.Group, topics, resp.ErrorCode)
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		for _, p := range t.Partitions { // clients retry only the error of the whole response
+			resp.ErrorCode = cmp.Or(resp.ErrorCode, p.ErrorCode)
+		}
+		if all {
+			t.Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.OffsetFetchResponseTopicPartition) bool { return p.Offset == -1 })
+		}
+	}
+	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool { return all && len(t.Partitions) == 0 })
+	return resp
+}
+
+// fetchOffsets returns an entry for each partition, with offset -1 if it has no commit or does not exist. If failure is
+// not 0, every entry has that code. A partition that is named again is omitted, so that metadata is never multiplied.
+func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic, failure int16) (all []kmsg.OffsetFetchResponseTopic) {
+	type topicPartition struct {
+		topic     string
+		partition int32
+	}
+	calls, seen := c.newOffsetCalls(group), make(map[topicPartition]bool)
+	defer calls.wait()
+	for _, t := range topics {
+		partitions := make([]kmsg.OffsetFetchResponseTopicPartition, 0, len(t.Partitions))
+		for _, p := range t.Partitions {
+			if seen[topicPartition{t.Topic, p}] {
+				continue
+			}
+			seen[topicPartition{t.Topic, p}] = true
+			partitions = append(partitions, kmsg.OffsetFetchResponseTopicPartition{Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: failure})
+			if out := &partitions[len(partitions)-1]; failure == 0 {
+				calls.start(t.Topic, p, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetFetch{GroupRef: ref} },
+					func(offsets []wire.KafkaOffset, code int16) {
+						if len(offsets) > 0 {
+							out.Offset, *out.Metadata = offsets[0].Offset, string(offsets[0].Metadata)
+						} else if code != kerr.UnknownTopicOrPartition.Code {
+							out.ErrorCode = code
+						}
+					})
+			}
+		}
+		all = append(all, kmsg.OffsetFetchResponseTopic{Topic: t.Topic, Partitions: partitions})
+	}
+	return all
+}
+
+// topicsOfGroup returns all partitions of the topics on which a group may have offsets, or an error code.
+func (c *conn) topicsOfGroup(group string) (topics []kmsg.OffsetFetchRequestTopic, code int16) {
+	info, code := c.findGroup(group)
+	for _, topic := range info.Streams {
+		name, err := c.streamName(topic)
+		if err != nil { // wire.KafkaAnyStream
+			continue
+		}
+		d, e := c.session.Describe(name, nil)
+		if e != nil {
+			return nil, c.groupErrorCode(group, e, kerr.CoordinatorLoadInProgress)
+		}
+		t := kmsg.OffsetFetchRequestTopic{Topic: topic}
+		for p := range int32(d.Shards) {
+			t.Partitions = append(t.Partitions, p)
+		}
+		topics = append(topics, t)
+	}
+	return topics, code
+}
+
+func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
+	resp := kmsg.NewPtrOffsetDeleteResponse()
+	info, code := c.describeGroup(req.Group)
+	switch {
+	case code != 0:
+		resp.ErrorCode = code
+	case info.State == kafkagroups.StateDead:
+		resp.ErrorCode = kerr.GroupIDNotFound.Code
+	case len(info.Members) > 0 && info.ProtocolType != consumerProtocol:
+		resp.ErrorCode = kerr.NonEmptyGroup.Code
+	}
+	if resp.ErrorCode != 0 {
+		return resp
+	}
+	calls := c.newOffsetCalls(req.Group)
+	defer calls.wait()
+	for _, t := range req.Topics {
+		partitions := make([]kmsg.OffsetDeleteResponseTopicPartition, len(t.Partitions))
+		resp.Topics = append(resp.Topics, kmsg.OffsetDeleteResponseTopic{Topic: t.Topic, Partitions: partitions})
+		subscribed := len(info.Members) > 0 && slices.Contains(info.Streams, t.Topic)
+		for i, p := range t.Partitions {
+			out := &partitions[i]
+			if out.Partition = p.Partition; subscribed {
+				out.ErrorCode = kerr.GroupSubscribedToTopic.Code
+				continue
+			}
+			calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetDelete{GroupRef: ref} },
+				func(_ []wire.KafkaOffset, code int16) { out.ErrorCode = code })
+		}
+	}
+	return resp
+}
