@@ -83,7 +83,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 		}
 	}
 	s.Wait.received = int64(c.size)
-	if s.tenant.limit.PublishBytesPerSecond != 0 && (h.Action == auth.StreamPublish || h.Action == auth.CacheWrite) {
+	if (h.Action == auth.StreamPublish || h.Action == auth.CacheWrite) && s.tenant.limit.PublishBytesPerSecond != 0 {
 		if e := s.throttle(int(c.size)); e != nil {
 			return nil, e
 		}
