@@ -22,6 +22,7 @@ type Metrics struct {
 	Kubernetes    Kubernetes
 	Postgres      Postgres
 	Relay         Relay
+	Kafka         Kafka
 
 	reg   prometheus.Registerer
 	build *prometheus.GaugeVec
@@ -45,6 +46,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 		Kubernetes:    newKubernetes(b),
 		Postgres:      newPostgres(b),
 		Relay:         newRelay(b),
+		Kafka:         newKafka(b),
 		reg:           reg,
 	}
 	m.build = prometheus.NewGaugeVec(prometheus.GaugeOpts{

@@ -152,7 +152,7 @@ func (s *socket) stopAccepting() {
 func (s *socket) close() {
 	s.handshakes.close()
 	if s.kafka != nil {
-		s.kafka.StopAccepting()
+		s.kafka.Close()
 	}
 	if s.tcp != nil {
 		_ = s.tcp.Close() // fails only if the listener is already closed

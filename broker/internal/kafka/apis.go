@@ -38,6 +38,15 @@ func handle[R kmsg.Request](minVersion, maxVersion int16, serve func(*conn, R) k
 	return a
 }
 
+// responseHandled is returned by a handler that has sent or queued its response.
+var responseHandled kmsg.Response = new(kmsg.ProduceResponse)
+
+// limitTo replaces the default size limit of the request.
+func (a *api) limitTo(maxBytes uint32) *api {
+	a.maxBytes = maxBytes
+	return a
+}
+
 // allowBeforeAuth lets unauthenticated clients send the request, up to maxBytes.
 func (a *api) allowBeforeAuth(maxBytes uint32) *api {
 	a.beforeAuth, a.maxBytes = true, maxBytes

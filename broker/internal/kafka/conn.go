@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 )
@@ -53,6 +54,10 @@ type conn struct {
 	namespace string // contains the connection's topics
 	sasl      saslState
 	header    requestHeader // of the current request
+
+	pipeline service.Pipeline // safe for concurrent use
+	acks     acknowledger
+	readers  partitionReaders
 
 	disconnectCheck *time.Timer
 	checkEnded      chan struct{}
@@ -92,6 +97,10 @@ func (c *conn) serve() {
 	c.session = c.client.NewSession()
 	c.session.ProtocolChecksCredentials, c.session.Interrupt = true, c.abort
 	defer c.session.Close()
+	defer c.readers.closeAll()
+	defer c.acks.close()
+	c.svc.Metrics.Kafka.Connections.Inc()
+	defer c.svc.Metrics.Kafka.Connections.Dec()
 
 	authTimeout := c.svc.AuthTimeout
 	if c.srv.cfg.Crowded() {
@@ -147,6 +156,10 @@ func (c *conn) serveRequest() error {
 	if err != nil {
 		return err
 	}
+	if a == apis[kmsg.Produce.Int16()] {
+		return c.session.Receive(size, func() error { return c.serveProduce(a, size) })
+	}
+	c.acks.flush() // responses are sent in order, and the request must see the effects of earlier ones
 	var frame []byte
 	if err := c.session.Receive(size, func() error {
 		frame = make([]byte, size)
@@ -156,6 +169,16 @@ func (c *conn) serveRequest() error {
 		return err
 	}
 	return c.dispatch(a, frame)
+}
+
+// serveProduce reads and handles a Produce request. Its frame is reused, because the handler copies the records.
+func (c *conn) serveProduce(a *api, size uint32) error {
+	buf := bufpool.Take(int(size))
+	defer buf.Give()
+	if _, err := io.ReadFull(c.in, buf.B[:size]); err != nil {
+		return err
+	}
+	return c.dispatch(a, buf.B[:size])
 }
 
 // lookupAPI returns the table entry for a request, if the connection may send it.
@@ -169,8 +192,8 @@ func (c *conn) lookupAPI(key int16, size uint32) (*api, error) {
 			return nil, err
 		}
 	}
-	if size > a.maxBytes {
-		return nil, protocolErrorf("the %s request has %d bytes, and the limit is %d", kmsg.NameForKey(key), size, a.maxBytes)
+	if limit := min(a.maxBytes, c.srv.maxRequestBytes); size > limit {
+		return nil, protocolErrorf("the %s request has %d bytes, and the limit is %d", kmsg.NameForKey(key), size, limit)
 	}
 	return a, nil
 }
@@ -205,11 +228,15 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 		return err
 	}
 	defer release()
+	c.svc.Metrics.Kafka.Requests.Inc()
 	c.watchForDisconnect()
 	response := a.serve(c, req)
 	c.stopWatching()
-	if response == nil {
+	switch response {
+	case nil:
 		return net.ErrClosed
+	case responseHandled:
+		return nil
 	}
 	response.SetVersion(h.version)
 	if err := c.respond(h.correlationID, response); err != nil {
@@ -225,7 +252,11 @@ const decodingFactor, decodedFactor = 128, 8
 // decode decodes a request under the request budgets. The caller must call release unless there is an error.
 func (c *conn) decode(req kmsg.Request, body []byte) (release func(), err error) {
 	release = func() {}
-	if size := int64(len(body)); size > service.UncountedFrame && c.authenticated() {
+	if req.Key() == kmsg.Produce.Int16() {
+		if err := checkProduceLayout(req, body); err != nil {
+			return nil, err
+		}
+	} else if size := int64(len(body)); size > service.UncountedFrame && c.authenticated() {
 		if e := c.session.ReserveRequest(size * decodingFactor); e != nil {
 			return nil, e
 		}
@@ -246,7 +277,8 @@ func (c *conn) watchForDisconnect() {
 		return
 	}
 	c.disconnectCheck = time.AfterFunc(disconnectCheckDelay, func() {
-		if _, err := c.in.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		// A producer with acks=0 may disconnect at once, and its batches must still be admitted.
+		if _, err := c.in.Peek(1); c.header.key != kmsg.Produce.Int16() && err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			c.cancel()
 		}
 		c.checkEnded <- struct{}{}
@@ -270,18 +302,27 @@ func (c *conn) waitContext() (context.Context, context.CancelFunc) {
 	return ctx, func() { stop(); cancel() }
 }
 
-// appendResponseHeader appends a placeholder for the size, and the header.
-func appendResponseHeader(dst []byte, correlationID int32, response kmsg.Response) []byte {
-	dst = kbin.AppendInt32(append(dst, 0, 0, 0, 0), correlationID)
-	if response.IsFlexible() && response.Key() != kmsg.ApiVersions.Int16() {
+// appendResponseHeader appends the header, with a placeholder for setSize.
+func appendResponseHeader(dst []byte, correlationID int32, flexible bool) []byte {
+	if dst = kbin.AppendInt32(append(dst, 0, 0, 0, 0), correlationID); flexible {
 		dst = append(dst, 0)
 	}
 	return dst
 }
 
-func (c *conn) respond(correlationID int32, response kmsg.Response) error {
-	frame := response.AppendTo(appendResponseHeader(make([]byte, 0, 128), correlationID, response))
+func setSize(frame []byte) []byte {
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
+	return frame
+}
+
+// appendResponse encodes a response into buf, which is empty.
+func appendResponse(buf []byte, correlationID int32, response kmsg.Response) []byte {
+	flexible := response.IsFlexible() && response.Key() != kmsg.ApiVersions.Int16() // clients read it before they know the versions
+	return setSize(response.AppendTo(appendResponseHeader(buf, correlationID, flexible)))
+}
+
+func (c *conn) respond(correlationID int32, response kmsg.Response) error {
+	frame := appendResponse(make([]byte, 0, 128), correlationID, response)
 	if size := int64(len(frame)); size > service.RequestOverhead && c.authenticated() {
 		if e := c.session.ReserveResponse(size); e != nil {
 			return e

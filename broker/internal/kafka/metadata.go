@@ -1,7 +1,9 @@
 package kafka
 
 import (
+	"context"
 	"crypto/sha256"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +17,8 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	if c.svc.Draining() { // the client then asks another broker
 		return nil
 	}
+	ctx, cancel := c.adminContext(0)
+	defer cancel()
 	view := c.brokers()
 	resp := kmsg.NewPtrMetadataResponse()
 	for _, b := range view.all() {
@@ -26,12 +30,13 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	}
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		for _, topic := range c.srv.cfg.Topics.List(c.session.Principal().Tenant, c.namespace) {
-			if t := c.topicMetadata(topic, view); t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
+			if t := c.topicMetadata(ctx, topic, false, view); t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
 				resp.Topics = append(resp.Topics, t)
 			}
 		}
 		return resp
 	}
+	create := c.createsTopics() && (req.AllowAutoTopicCreation || req.Version < 4)
 	seen := make(map[string]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Topics {
 		switch {
@@ -41,7 +46,7 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 			resp.Topics = append(resp.Topics, t)
 		case !seen[*wanted.Topic]:
 			seen[*wanted.Topic] = true
-			resp.Topics = append(resp.Topics, c.topicMetadata(*wanted.Topic, view))
+			resp.Topics = append(resp.Topics, c.topicMetadata(ctx, *wanted.Topic, create, view))
 		}
 	}
 	return resp
@@ -63,10 +68,13 @@ func (c *conn) findTopic(topic string) (*stream.Stream, error) {
 	}
 }
 
-func (c *conn) topicMetadata(topic string, view brokerView) kmsg.MetadataResponseTopic {
+func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, view brokerView) kmsg.MetadataResponseTopic {
 	t := kmsg.NewMetadataResponseTopic()
 	t.Topic = &topic
 	st, err := c.findTopic(topic)
+	if create && err != nil && errors.Is(topicError(err, kerr.LeaderNotAvailable).code, kerr.UnknownTopicOrPartition) {
+		st, err = c.autoCreate(ctx, topic)
+	}
 	if err != nil {
 		t.ErrorCode = topicError(err, kerr.LeaderNotAvailable).code.Code
 		return t
@@ -87,6 +95,8 @@ func (c *conn) topicMetadata(topic string, view brokerView) kmsg.MetadataRespons
 }
 
 func (c *conn) isRelay() bool { return c.svc.RelayID != "" }
+
+func (c *conn) createsTopics() bool { return c.srv.cfg.AutoCreateTopics && !c.isRelay() }
 
 func topicID(incarnation string) [16]byte {
 	sum := sha256.Sum256([]byte(incarnation))

@@ -129,6 +129,7 @@ func (c *conn) useCredentials(creds credentials) error {
 	switch e := c.session.Renew(creds.tenant, creds.token); {
 	case e == nil:
 		c.namespace = namespace
+		c.readers.closeAll() // the new token may grant less
 		return nil
 	case e.Code == wire.CodeUnauthenticated:
 		return errors.New("the token is not valid for tenant " + creds.tenant)

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/wire"
 )
 
 // acceptRetry is the delay after a temporary accept error, such as a lack of file descriptors.
@@ -48,11 +49,25 @@ type Server struct {
 	cfg    Config
 	svc    *service.Service
 	socket net.Listener
+
+	maxRequestBytes uint32
+	codecs          *decompressor
+	batches         *batchCache
 }
 
 // NewServer returns a server that owns socket.
 func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
-	return &Server{cfg: *cfg, svc: svc, socket: socket}
+	return &Server{
+		cfg: *cfg, svc: svc, socket: socket, codecs: newDecompressor(), batches: newBatchCache(svc.Memory),
+		maxRequestBytes: uint32(max(svc.Memory.Scale(maxProduceBytes, 8), wire.MaxPayload+maxRequestBytes)),
+	}
+}
+
+// Close releases the server's resources. All connections must have ended.
+func (s *Server) Close() {
+	s.StopAccepting()
+	s.batches.close()
+	s.codecs.zstd.Close()
 }
 
 // Addr returns the bound address.

@@ -91,10 +91,14 @@ func Start(t testing.TB, brokers int, change ...func(*broker.Config)) *Cluster {
 }
 
 // Mint returns a token for Subject in Tenant with the given permissions.
-func (c *Cluster) Mint(permissions ...string) string {
-	const year = 365 * 24 * time.Hour
+func (c *Cluster) Mint(permissions ...string) string { return c.MintFor(year, permissions...) }
+
+const year = 365 * 24 * time.Hour
+
+// MintFor is like Mint for a token that expires after lifetime.
+func (c *Cluster) MintFor(lifetime time.Duration, permissions ...string) string {
 	token, err := auth.Mint(c.key, auth.Claims{
-		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(year), Permissions: permissions,
+		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(lifetime), Permissions: permissions,
 	})
 	testkit.Must(c.t, err)
 	return token

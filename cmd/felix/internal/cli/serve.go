@@ -41,6 +41,7 @@ type serveOptions struct {
 	cluster    clusterOptions
 	relay      relayOptions
 	http       httpOptions
+	kafka      kafkaOptions
 }
 
 func (a *app) serveCommand() *cobra.Command {
@@ -108,6 +109,7 @@ func serveFlags(cmd *cobra.Command) *serveOptions {
 	f.StringVar(&o.clientCA, "tls-client-ca", "", "PEM file with the CA certificates that verify client certificates")
 	o.clientAuth.register(cmd, "tls-client-auth", "", "client certificate policy (default \"Required\" with --tls-client-ca)")
 	o.http.register(cmd)
+	o.kafka.register(cmd)
 	o.cluster.register(cmd)
 	o.relay.register(cmd)
 	o.logFormat.register(cmd, "log-format", "", "log format; auto selects text on a terminal and JSON otherwise")
@@ -166,7 +168,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		}
 		cfg.Auth.Keys[tenant] = path
 	}
-	if err := o.http.apply(&cfg); err != nil {
+	if err := cmp.Or(o.http.apply(&cfg), o.kafka.apply(&cfg)); err != nil {
 		return cfg, err
 	}
 	if err := o.cluster.apply(&cfg); err != nil {
@@ -236,6 +238,9 @@ func (a *app) printDevInfo(b *broker.Broker, cfg broker.Config) {
 	}
 	if url := b.HTTPURL(); url != "" {
 		t.Row("HTTP", url)
+	}
+	if addr := b.KafkaAddr(); addr != nil {
+		t.Row("Kafka", addr.String())
 	}
 	file := broker.DevContext(cmp.Or(cfg.DataDir, "data"))
 	t.Row("context", file)

@@ -1,0 +1,147 @@
+package kafka
+
+import (
+	"context"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Special timestamps of a ListOffsets request.
+const latestTimestamp, earliestTimestamp = -1, -2
+
+// Version 7 of ListOffsets would add the search for the highest producer timestamp, which has no index.
+var (
+	_ = handle(1, 6, (*conn).listOffsets)
+	_ = handle(0, 2, (*conn).deleteRecords)
+)
+
+func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
+	defer cancel()
+	resp := kmsg.NewPtrListOffsetsResponse()
+	for _, topic := range req.Topics {
+		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
+		for _, wanted := range topic.Partitions {
+			p := kmsg.ListOffsetsResponseTopicPartition{Partition: wanted.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+			if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, &p); err != nil {
+				p.ErrorCode = topicError(err, kerr.NotLeaderForPartition).code.Code
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+// findPartition returns the name of the stream that has a partition.
+func (c *conn) findPartition(topic string, partition int32) (stream.Name, error) {
+	st, err := c.findTopic(topic)
+	if err != nil {
+		return stream.Name{}, err
+	}
+	return st.Name, c.checkPartition(st, partition)
+}
+
+func streamRef(name stream.Name) wire.StreamRef {
+	return wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}
+}
+
+// findOffset sets the offset and timestamp of p. They stay -1 if no record was appended at or after millis.
+func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+	name, err := c.findPartition(topic, p.Partition)
+	if err != nil {
+		return err
+	}
+	shard := uint32(p.Partition)
+	if millis == latestTimestamp || millis == earliestTimestamp {
+		b, err := c.session.LeaderBounds(ctx, name, shard)
+		if err != nil {
+			return err
+		}
+		if p.Offset = int64(b.End); millis == earliestTimestamp {
+			p.Offset = int64(b.Oldest)
+		}
+		return nil
+	}
+	if millis < 0 {
+		return errorf(kerr.UnsupportedVersion, "timestamp %d is not supported", millis)
+	}
+	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: streamRef(name), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
+	if err != nil || at.Offset == nil {
+		return err
+	}
+	page, err := callLeader[*wire.StreamRecords](ctx, c, &wire.StreamRead{StreamRef: streamRef(name), Shard: shard, From: *at.Offset, MaxRecords: 1})
+	if err == nil && len(page.Records) > 0 {
+		p.Offset, p.Timestamp = int64(page.Records[0].Offset), int64(page.Records[0].TimestampMicros/1000)
+	}
+	return err
+}
+
+// callLeader authorizes a shard request and serves it on the shard's leader.
+func callLeader[R wire.Message](ctx context.Context, c *conn, m wire.ShardRequest) (typed R, err error) {
+	call := c.session.NewCall(service.Handlers[m.MessageType()], m, 0)
+	c.session.Wait.Reset()
+	response, err := call.Admit(nil)
+	if err == nil && response == nil {
+		response, err = call.Run(ctx)
+	}
+	if err != nil {
+		return typed, call.Classify(err)
+	}
+	typed, ok := response.(R)
+	if !ok {
+		return typed, errorf(kerr.UnknownServerError, "the shard's leader responded to %s with %s", m.MessageType(), response.MessageType())
+	}
+	return typed, nil
+}
+
+func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest) kmsg.Response {
+	ctx, cancel := c.adminContext(req.TimeoutMillis)
+	defer cancel()
+	resp := kmsg.NewPtrDeleteRecordsResponse()
+	for _, topic := range req.Topics {
+		t := kmsg.DeleteRecordsResponseTopic{Topic: topic.Topic}
+		for _, wanted := range topic.Partitions {
+			p := kmsg.DeleteRecordsResponseTopicPartition{Partition: wanted.Partition}
+			var err error
+			if p.LowWatermark, err = c.trim(ctx, topic.Topic, wanted.Partition, wanted.Offset); err != nil {
+				p.ErrorCode = topicError(err, kerr.NotLeaderForPartition).code.Code
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+// trim deletes the records below an offset, or all records if it is -1. It returns the new oldest offset.
+func (c *conn) trim(ctx context.Context, topic string, partition int32, before int64) (int64, error) {
+	name, err := c.findPartition(topic, partition)
+	if err != nil {
+		return -1, err
+	}
+	if before == -1 {
+		b, err := c.session.LeaderBounds(ctx, name, uint32(partition))
+		if err != nil {
+			return -1, err
+		}
+		before = int64(b.End)
+	}
+	if before < 0 {
+		return -1, errOutOfRange
+	}
+	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{StreamRef: streamRef(name), Shard: uint32(partition), Before: uint64(before), Unconditional: true})
+	if err == nil {
+		return int64(done.Oldest), nil
+	}
+	if service.AsError(err).Reason == stream.ReasonTrimPastTail {
+		return -1, errOutOfRange
+	}
+	return -1, err
+}

@@ -1,0 +1,283 @@
+package kafka
+
+import (
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// maxProduceBytes is Kafka's default request limit, which some clients fill. A small memory budget lowers it.
+	maxProduceBytes = 100 << 20
+	// maxProduceEntries limits the topics, partitions and tagged fields of a Produce request together.
+	maxProduceEntries = 16384
+	// maxExpandedBytes limits the decompression for one request. The client must resend the remaining batches.
+	maxExpandedBytes = 512 << 20
+	// conversionFactor estimates the memory for converting a batch, as a multiple of its uncompressed size.
+	conversionFactor = 3
+)
+
+// Versions 0 to 2 carry the old record formats, which parseBatch rejects. They are advertised because librdkafka
+// otherwise stops compressing.
+var (
+	_ = handle(0, 9, (*conn).produce).limitTo(maxProduceBytes)
+	_ = handle(0, 4, (*conn).initProducerID)
+)
+
+// errNoTransactions has a code that every client reports at once, instead of retrying.
+var errNoTransactions = errorf(kerr.TransactionalIDAuthorizationFailed, "Felix does not support transactions; remove transactional.id")
+
+func (c *conn) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
+	resp := kmsg.NewPtrInitProducerIDResponse()
+	if req.TransactionalID != nil {
+		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = errNoTransactions.code.Code, -1, -1
+		return resp
+	}
+	resp.ProducerID, resp.ProducerEpoch = service.NewProducerID(), 0
+	return resp
+}
+
+// checkProduceLayout verifies the array lengths of a Produce request, so that decoding it allocates little.
+func checkProduceLayout(req kmsg.Request, body []byte) error {
+	r, flexible, entries := kbin.Reader{Src: body}, req.IsFlexible(), 0
+	length := func(fixed func() int) int {
+		if flexible {
+			return int(r.Uvarint()) - 1
+		}
+		return fixed()
+	}
+	short, long := func() int { return int(r.Int16()) }, func() int { return int(r.Int32()) }
+	each := func(n int, element func()) {
+		for ; n > 0 && r.Ok() && entries <= maxProduceEntries; n-- {
+			entries++
+			element()
+		}
+	}
+	skipTags := func() {
+		if flexible {
+			each(int(r.Uvarint()), func() { r.Uvarint(); r.Span(int(r.Uvarint())) })
+		}
+	}
+	if req.GetVersion() >= 3 {
+		r.Span(max(length(short), 0)) // transactional ID
+	}
+	r.Span(6) // acks and timeout
+	each(length(long), func() {
+		r.Span(length(short)) // topic
+		each(length(long), func() {
+			r.Int32()
+			r.Span(max(length(long), 0))
+			skipTags()
+		})
+		skipTags()
+	})
+	if skipTags(); !r.Ok() || entries > maxProduceEntries {
+		return protocolErrorf("the Produce request is malformed or has more than %d topics and partitions", maxProduceEntries)
+	}
+	return nil
+}
+
+// produce publishes the request's batches, and leaves the response to the connection's acknowledger.
+func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
+	ack := newPendingAck(c.header.correlationID, req)
+	if ack.bytes > 0 && c.session.ReserveResponse(ack.bytes) != nil {
+		return nil
+	}
+	c.svc.UnsentAcks.Add(1)
+	expanded, received := 0, time.Now()
+	for i, topic := range req.Topics {
+		for j, partition := range topic.Partitions {
+			result := &ack.response.Topics[i].Partitions[j]
+			b := &producedBatch{c: c, acks: req.Acks, topic: topic.Topic, partition: partition.Partition, received: received}
+			b.done = func(offset uint64, err error) {
+				if err == nil {
+					result.BaseOffset = int64(offset)
+				} else {
+					e := produceError(err)
+					if result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message; req.Acks == 0 {
+						c.abort() // the only way to report the error, as in Kafka
+					}
+				}
+				ack.finishOne()
+			}
+			b.publish(partition.Records, &expanded)
+		}
+	}
+	ack.finishOne()
+	c.acks.add(c, ack)
+	return responseHandled
+}
+
+// producedBatch is one partition's part of a Produce request.
+type producedBatch struct {
+	c         *conn
+	acks      int16
+	topic     string
+	partition int32
+	received  time.Time
+	done      func(offset uint64, err error) // called once, on any goroutine
+
+	p     service.Publish
+	shard uint32
+}
+
+// publish validates and publishes data. The expanded parameter counts the request's decompressed bytes.
+func (b *producedBatch) publish(data []byte, expanded *int) {
+	c, p := b.c, &b.p
+	name, err := c.streamName(b.topic)
+	if err != nil {
+		b.done(0, err)
+		return
+	}
+	batch, err := parseBatch(data)
+	b.shard = uint32(b.partition)
+	id := service.SequencedBatch{Stream: name, Shard: b.shard, Producer: batch.ProducerID, Epoch: batch.ProducerEpoch, First: batch.FirstSequence}
+	sequenced := batch.ProducerID >= 0
+	if err == nil {
+		err = b.convert(name, &batch, expanded)
+	}
+	if err != nil {
+		if sequenced && produceError(err).code.Retriable {
+			c.pipeline.Refuse(id)
+		}
+		if _, own := errors.AsType[*codedError](err); own {
+			c.svc.CountPublish(wire.Records{}, service.Errorf(wire.CodeInvalidRequest, "%v", err))
+		} else {
+			c.svc.CountPublish(wire.Records{}, err)
+		}
+		b.done(0, err)
+		return
+	}
+	if p.Shard = &b.shard; sequenced {
+		c.pipeline.Begin(p, id)
+	}
+	p.Done = func(r stream.Result) {
+		if sequenced {
+			c.pipeline.End(id, r.Err)
+		}
+		c.svc.Metrics.Publish.Ack.Observe(time.Since(b.received).Seconds())
+		c.svc.CountResult(p.Records, &r)
+		p.Release()
+		b.done(r.Offset, r.Err)
+	}
+	place, e := c.session.Admit(p, []byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream))
+	if e != nil {
+		p.Done(stream.Result{Err: e})
+		return
+	}
+	place.Publish(&p.Publish)
+}
+
+// convert sets the records of b.p. It checks the permission first, so that only publishers can cause decompression.
+func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expanded *int) (err error) {
+	c := b.c
+	if b.acks < -1 || b.acks > 1 {
+		return errorf(kerr.InvalidRequiredAcks, "acks must be -1, 0 or 1")
+	}
+	st := c.session.Publishable(name)
+	if st == nil {
+		if e := c.session.AuthorizePublish(service.StreamTarget(name)); e != nil {
+			return e
+		}
+		if st, err = c.svc.Lookup(service.StreamTarget(name)); err != nil {
+			return err
+		}
+	}
+	if err := c.checkPartition(st, b.partition); err != nil {
+		return err
+	}
+	keepTimes := st.Durability != stream.Postgres // its table has no column for them
+	if batch.Attributes&attributeCodec != codecNone {
+		err = c.withDecompressed(batch, expanded, func(records []byte) (err error) {
+			b.p.Records, err = decodeRecords(batch, records, keepTimes)
+			return err
+		})
+	} else if len(batch.Records) > wire.MaxPayload {
+		err = errBatchTooLarge
+	} else {
+		b.p.Records, err = decodeRecords(batch, batch.Records, keepTimes)
+	}
+	if err == nil && b.p.Records.Size() > wire.MaxRecordsWithMetadata-64 { // the pipeline adds a few bytes
+		return errBatchTooLarge
+	}
+	return err
+}
+
+var errBatchTooLarge = errorf(kerr.MessageTooLarge, "the uncompressed batch exceeds the limit of %d MiB; nothing was written", wire.MaxPayload>>20)
+
+// withDecompressed calls use with the uncompressed records of a batch. Their size is not known in advance, so it tries
+// growing buffers, each under the request budgets.
+func (c *conn) withDecompressed(batch *kmsg.RecordBatch, expanded *int, use func([]byte) error) error {
+	attempt := func(size int) error {
+		if *expanded += size; *expanded > maxExpandedBytes {
+			return c.svc.Overloaded("request_queue_full", "the request decompresses to too many bytes")
+		}
+		c.session.Wait.Reset()
+		if e := c.session.ReserveRequest(int64(size) * conversionFactor); e != nil {
+			return e
+		}
+		defer c.session.ReleaseRequest(int64(size) * conversionFactor)
+		buf := bufpool.Take(size)
+		defer buf.Give()
+		records, err := c.srv.codecs.decompress(buf.B[:0:size], int(batch.Attributes&attributeCodec), batch.Records)
+		switch {
+		case err == nil:
+			return use(records)
+		case errors.Is(err, errBufferFull):
+			return err
+		}
+		return errorf(kerr.InvalidRecord, "the batch cannot be decompressed: %v", err)
+	}
+	for size := max(32<<10, 8*len(batch.Records)); ; size *= 4 {
+		if err := attempt(min(size, wire.MaxPayload)); !errors.Is(err, errBufferFull) {
+			return err
+		}
+		if size >= wire.MaxPayload {
+			return errBatchTooLarge
+		}
+	}
+}
+
+func (c *conn) checkPartition(st *stream.Stream, partition int32) error {
+	if partition < 0 || int(partition) >= len(st.Places()) {
+		c.svc.RefreshShards(st.Name) // the client may have learned of added shards from another broker
+		return errorf(kerr.UnknownTopicOrPartition, "stream %s has no shard %d", st.Name, partition)
+	}
+	return nil
+}
+
+func produceError(err error) *codedError {
+	if refused, ok := errors.AsType[*stream.RefusedError](err); ok {
+		switch refused.Reason {
+		case stream.SequenceGap:
+			return errorf(kerr.OutOfOrderSequenceNumber, "the batch does not follow the producer's last batch")
+		case stream.SequenceExpired: // after an out-of-order error, Java would write the batch again in a new epoch
+			return errorf(kerr.DuplicateSequenceNumber, "the batch is already stored")
+		case stream.StaleEpoch:
+			return errorf(kerr.InvalidProducerEpoch, "the producer has a newer epoch")
+		default:
+			return errorf(kerr.NotEnoughReplicas, "an earlier batch of the producer was rejected")
+		}
+	}
+	e, ok := errors.AsType[*stream.Error](err)
+	switch {
+	case !ok:
+	case e.Retry == wire.RetryOutcomeUnknown:
+		return errorf(kerr.RequestTimedOut, "%s", e.Message)
+	case e.Reason == wire.ReasonTooLarge:
+		return errorf(kerr.MessageTooLarge, "%s", e.Message)
+	case e.Retry == wire.RetryFatal && (e.Code == wire.CodeInvalidRequest || e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled):
+		return errorf(kerr.InvalidRecord, "%s", e.Message)
+	case e.Retry == wire.RetryAfter: // another broker would not help, so the client need not refresh its metadata
+		return topicError(err, kerr.NotEnoughReplicas)
+	}
+	return topicError(err, kerr.NotLeaderForPartition)
+}

@@ -1,0 +1,197 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+	"weak"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	// readerIdleTime is how long a partition that fetches no longer name still counts as a subscription.
+	readerIdleTime = 10 * time.Second
+	// One read from a shard has between minReadBytes and maxReadBytes, if available, and at most maxReadRecords.
+	minReadBytes, maxReadBytes, maxReadRecords = 16 << 10, 1 << 20, 4096
+	// recordBytes estimates the memory of a stream.Record and of its framing.
+	recordBytes = 256
+	// encodedBatchBytes is the size at which a fetched batch ends.
+	encodedBatchBytes = 64 << 10
+)
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// partitionReader is what a connection retains of a partition between fetches.
+type partitionReader struct {
+	*service.Reader
+
+	lastFetch int // value of partitionReaders.fetches at the last use
+	usedAt    time.Time
+
+	shard *stream.Shard
+	key   shardKey
+	// On a mirror, the leader confirmed that the offsets from first to next are in range, and reported leader.
+	mirrored    bool
+	first, next uint64
+	leader      stream.Bounds
+}
+
+// partitionReaders are the partitions that a connection has fetched recently.
+type partitionReaders struct {
+	open    map[topicPartition]*partitionReader
+	fetches int
+	sweptAt time.Time
+}
+
+func (rs *partitionReaders) beginFetch() {
+	if rs.fetches++; time.Since(rs.sweptAt) > readerIdleTime {
+		rs.sweptAt = time.Now()
+		rs.closeIf(func(r *partitionReader) bool { return time.Since(r.usedAt) > readerIdleTime })
+	}
+}
+
+func (rs *partitionReaders) closeIf(unused func(*partitionReader) bool) {
+	maps.DeleteFunc(rs.open, func(_ topicPartition, r *partitionReader) bool {
+		if !unused(r) {
+			return false
+		}
+		r.Close()
+		return true
+	})
+}
+
+func (rs *partitionReaders) closeAll() { rs.closeIf(func(*partitionReader) bool { return true }) }
+
+func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, error) {
+	rs, key := &c.readers, topicPartition{name.Stream, partition}
+	r := rs.open[key]
+	if r != nil && r.lastFetch == rs.fetches {
+		return nil, errorf(kerr.InvalidRequest, "the request names a partition twice")
+	}
+	if r == nil {
+		if len(rs.open) >= c.svc.MaxSubscriptions {
+			rs.closeIf(func(r *partitionReader) bool { return r.lastFetch != rs.fetches })
+		}
+		if len(rs.open) >= c.svc.MaxSubscriptions {
+			return nil, errorf(kerr.PolicyViolation, "a request is limited to %d partitions", c.svc.MaxSubscriptions)
+		}
+		opened, e := c.session.OpenReader(name, uint32(partition))
+		if e != nil {
+			return nil, e
+		}
+		if r = (&partitionReader{Reader: opened}); rs.open == nil {
+			rs.open = make(map[topicPartition]*partitionReader)
+		}
+		rs.open[key] = r
+	}
+	r.lastFetch, r.usedAt = rs.fetches, time.Now()
+	return r, nil
+}
+
+var errOutOfRange = errorf(kerr.OffsetOutOfRange, "the offset is outside the log")
+
+// openPartition returns the reader for a fetch from offset. A mirror may lag and does not learn of deleted records, so
+// the leader checks each offset that does not continue the previous fetch.
+func (c *conn) openPartition(ctx context.Context, topic string, partition int32, offset int64) (*partitionReader, error) {
+	name, err := c.streamName(topic)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.reader(name, partition)
+	if err != nil {
+		return nil, err
+	}
+	shard, mirrored, err := r.Shard(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if offset < 0 {
+		return nil, errOutOfRange
+	}
+	from := uint64(offset)
+	var leader stream.Bounds
+	if mirrored && (shard != r.shard || from < r.first || from > r.next) {
+		if leader, err = c.session.LeaderBounds(ctx, name, uint32(partition)); err != nil {
+			return nil, err
+		}
+		if from < leader.Oldest || from > leader.Mark {
+			return nil, errOutOfRange
+		}
+		r.next = from
+	} else if mirrored {
+		leader = r.leader
+	}
+	if shard != r.shard {
+		r.shard, r.key = shard, weak.Make(shard)
+	}
+	r.mirrored, r.first, r.leader = mirrored, from, leader
+	return r, nil
+}
+
+// bounds returns the bounds to report for a fetch from offset. Mark is the local one, so End can exceed it on a mirror.
+func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bounds, error) {
+	if !r.shard.Leads() {
+		return stream.Bounds{}, errorf(kerr.NotLeaderForPartition, "the shard's leader has changed")
+	}
+	b, err := r.shard.Bounds(ctx)
+	if err != nil {
+		return b, err
+	}
+	if offset < b.Oldest || offset > b.Mark && !r.mirrored {
+		return b, errOutOfRange
+	}
+	b.Oldest, b.End = max(b.Oldest, r.leader.Oldest), max(b.End, r.leader.End)
+	return b, nil
+}
+
+// readBatches returns the batches that start with the one containing offset. They have about maxBytes, or fewer.
+func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint64, b stream.Bounds, maxBytes int) ([]*encodedBatch, error) {
+	return c.srv.batches.get(ctx, position{r.key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
+		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
+		if end != 0 {
+			o.End = min(o.End, end)
+		}
+		cost := int64(2*o.MaxBytes) + int64(min(o.End-offset, maxReadRecords))*recordBytes
+		c.session.Wait.Reset()
+		if e := c.session.ReserveRequest(cost); e != nil {
+			return nil, e
+		}
+		defer c.session.ReleaseRequest(cost)
+		records, next, err := r.shard.Read(ctx, o)
+		if err == nil && len(records) == 0 && next > offset && next < b.End { // only skipped offsets precede the cached batch
+			o.End, o.MaxRecords = b.End, 1
+			records, _, err = r.shard.Read(ctx, o)
+		}
+		if e, ok := errors.AsType[*stream.CursorError](err); ok && r.mirrored && e.Reason == stream.InFuture {
+			return nil, nil
+		}
+		batches := encodeBatches(r.key, offset, records)
+		for _, b := range batches {
+			c.svc.Metrics.Kafka.EncodedBytes.Add(float64(len(b.data)))
+		}
+		return batches, err
+	})
+}
+
+// encodeBatches encodes the records that a read from an offset returned. A batch ends where offsets are skipped.
+func encodeBatches(shard shardKey, from uint64, records []stream.Record) (batches []*encodedBatch) {
+	const framingBytes = 16
+	for len(records) > 0 {
+		n, size := 0, batchHeaderBytes
+		for n < len(records) && size < encodedBatchBytes && records[n].Offset == records[0].Offset+uint64(n) {
+			size += records[n].Size() + framingBytes
+			n++
+		}
+		b := &encodedBatch{shard: shard, from: from, next: records[n-1].Offset + 1, data: appendBatch(make([]byte, 0, size), records[:n])}
+		batches, from, records = append(batches, b), b.next, records[n:]
+	}
+	return batches
+}

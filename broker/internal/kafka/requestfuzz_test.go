@@ -1,0 +1,42 @@
+package kafka_test
+
+import (
+	"encoding/binary"
+	"os"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// FuzzRequest sends one request to a broker, which must respond or disconnect, and then still serve other clients.
+func FuzzRequest(f *testing.F) {
+	for _, req := range []kmsg.Request{
+		produceRequest("t", one("a", sequenced(0, 0))), produceRequest("t", one("a", compressed(codecs[3]))), fetchRequest("t", 0, 0),
+		&kmsg.MetadataRequest{Version: 12},
+		&kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}}},
+		&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, ReplicationFactor: 1}}},
+		&kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}}},
+	} {
+		f.Add(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)[4:])
+	}
+	f.Fuzz(func(t *testing.T, request []byte) {
+		testkit.Simulate(t, func(t *testing.T) {
+			b := &fixture{t: t, Cluster: simcluster.New(t, 1)}
+			b.AddStandalone("n1", withKafka).Start()
+			b.createStream("t", 1)
+			c := b.login("n1", b.Token)
+			c.produce("t", one("first"), nil)
+			frames := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...)
+			frames = append(frames, kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ApiVersionsRequest{}, 2)...) // acks=0 has no response
+			if _, err := c.Write(frames); err == nil {
+				if _, err := c.readFrame(); os.IsTimeout(err) {
+					t.Fatal("the broker neither responded nor disconnected")
+				}
+			}
+			b.login("n1", b.Token).metadata("t")
+		})
+	})
+}

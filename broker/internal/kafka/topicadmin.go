@@ -1,0 +1,238 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+)
+
+var (
+	_ = handle(2, 7, (*conn).createTopics)
+	_ = handle(1, 5, (*conn).deleteTopics)
+	_ = handle(0, 3, (*conn).createPartitions)
+)
+
+// adminContext returns the context for an admin request. Changes are always awaited, so a short timeout is raised.
+func (c *conn) adminContext(timeoutMillis int32) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.ctx, min(max(time.Duration(timeoutMillis)*time.Millisecond, 15*time.Second), time.Minute))
+}
+
+// adminResult returns the error code and message for the outcome of an operation on the catalog.
+func adminResult(err error) (code int16, message *string) {
+	if err == nil {
+		return 0, nil
+	}
+	e := topicError(err, kerr.RequestTimedOut)
+	switch _, invalid := errors.AsType[*catalog.InvalidError](err); {
+	case invalid:
+		e = errorf(kerr.InvalidConfig, "%v", err)
+	case errors.Is(err, catalog.ErrExists), errors.Is(err, catalog.ErrDeleting):
+		e = errorf(kerr.TopicAlreadyExists, "%v", err)
+	case errors.Is(err, catalog.ErrNotFound):
+		e = errorf(kerr.UnknownTopicOrPartition, "%v", err)
+	case errors.Is(err, catalog.ErrLimit), errors.Is(err, catalog.ErrConflict):
+		e = errorf(kerr.PolicyViolation, "%v", err)
+	}
+	return e.code.Code, &e.message
+}
+
+// manageable returns the name of a topic's stream if the session may manage it.
+func (c *conn) manageable(topic string) (catalog.Name, error) {
+	name, err := c.streamName(topic)
+	if err != nil {
+		return catalog.Name{}, err
+	}
+	if _, e := c.session.Authorize(auth.StreamManage, service.StreamTarget(name)); e != nil {
+		return catalog.Name{}, e
+	}
+	return catalog.Name(name), nil
+}
+
+func (c *conn) catalogEntry(ctx context.Context, name catalog.Name) (*catalog.Entry, error) {
+	e, err := c.srv.cfg.Topics.Get(ctx, name)
+	if err == nil && e == nil {
+		return nil, errorf(kerr.UnknownTopicOrPartition, "stream %s does not exist", name)
+	}
+	return e, err
+}
+
+// changeable returns the entry of a topic that the session may change, and the condition under which that holds.
+func (c *conn) changeable(ctx context.Context, topic string) (e *catalog.Entry, only catalog.Condition, err error) {
+	name, err := c.manageable(topic)
+	if err == nil {
+		e, err = c.catalogEntry(ctx, name)
+	}
+	if err != nil {
+		return nil, only, err
+	}
+	if o := e.Owner; o != (catalog.Owner{}) {
+		return nil, only, errorf(kerr.PolicyViolation, "FelixStream %s/%s manages stream %s; change that object instead", o.Namespace, o.Name, name)
+	}
+	return e, catalog.Condition{Incarnation: e.Incarnation, Owner: &catalog.Owner{}}, nil
+}
+
+func (c *conn) logChange(message string, name catalog.Name) {
+	p := c.session.Principal()
+	c.svc.Log.Info(message, slog.String("stream", name.String()), slog.String("by", p.Tenant+"/"+p.Subject), slog.String("protocol", "kafka"))
+}
+
+// defaultSpec returns the settings of a topic that specifies none. In a cluster, topics are replicated.
+func (c *conn) defaultSpec(name catalog.Name) catalog.StreamSpec {
+	spec := catalog.StreamSpec{Name: name, Shards: 1, Durability: catalog.Durable}
+	if c.srv.cfg.Cluster != nil {
+		spec.Durability = catalog.Quorum
+	}
+	return spec
+}
+
+// autoCreate creates a missing topic if the session may do so.
+func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, error) {
+	name, err := c.manageable(topic)
+	if err != nil {
+		return nil, errorf(kerr.UnknownTopicOrPartition, "topic %s does not exist", topic)
+	}
+	_, created, err := c.srv.cfg.Topics.Create(ctx, c.defaultSpec(name))
+	if created {
+		c.logChange("stream created", name)
+	} else if err != nil && !errors.Is(err, catalog.ErrExists) {
+		c.svc.Log.Warn("failed to create a topic automatically", slog.String("stream", name.String()), slog.Any("error", err))
+	}
+	return c.findTopic(topic)
+}
+
+func (c *conn) createTopics(req *kmsg.CreateTopicsRequest) kmsg.Response {
+	ctx, cancel := c.adminContext(req.TimeoutMillis)
+	defer cancel()
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	for i := range req.Topics {
+		t := kmsg.NewCreateTopicsResponseTopic()
+		t.Topic = req.Topics[i].Topic
+		t.ErrorCode, t.ErrorMessage = adminResult(c.createTopic(ctx, &req.Topics[i], req.ValidateOnly, &t))
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+var errManualAssignment = errorf(kerr.InvalidReplicaAssignment, "Felix places replicas itself; omit the assignment")
+
+func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic) (spec catalog.StreamSpec, err error) {
+	spec = c.defaultSpec(name)
+	switch {
+	case len(t.ReplicaAssignment) > 0:
+		return spec, errManualAssignment
+	case t.NumPartitions == 0 || t.NumPartitions < -1 || t.NumPartitions > catalog.MaxShards:
+		return spec, errorf(kerr.InvalidPartitions, "a topic has 1 to %d partitions", catalog.MaxShards)
+	case t.ReplicationFactor == 0 || t.ReplicationFactor < -1:
+		return spec, errorf(kerr.InvalidReplicationFactor, "the replication factor must be positive or -1")
+	case t.ReplicationFactor > 1 && c.srv.cfg.Cluster == nil:
+		return spec, errorf(kerr.InvalidReplicationFactor, "a standalone broker stores one copy; set the replication factor to 1 or -1")
+	}
+	spec.Shards = uint32(max(t.NumPartitions, 1))
+	settings := make(map[string]*string, len(t.Configs))
+	for _, config := range t.Configs {
+		settings[config.Name] = config.Value
+	}
+	spec.Retention, err = applyConfigs(&spec, settings)
+	return spec, err
+}
+
+func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool, result *kmsg.CreateTopicsResponseTopic) error {
+	name, err := c.manageable(t.Topic)
+	if err != nil {
+		return err
+	}
+	exists := errorf(kerr.TopicAlreadyExists, "Topic '%s' already exists.", t.Topic) // Kafka's wording, which some tools match
+	switch e, err := c.srv.cfg.Topics.Get(ctx, name); {
+	case err != nil:
+		return err
+	case e != nil:
+		return exists
+	}
+	spec, err := c.requestedSpec(name, t)
+	if err != nil {
+		return err
+	}
+	if !validateOnly {
+		e, created, err := c.srv.cfg.Topics.Create(ctx, spec)
+		if err != nil {
+			return err
+		} else if !created {
+			return exists
+		}
+		c.logChange("stream created", name)
+		result.TopicID = topicID(e.Incarnation)
+	}
+	result.NumPartitions, result.ReplicationFactor = int32(spec.Shards), 1 // as in Metadata, which lists only the leader
+	for _, config := range c.topicConfigs(&spec) {
+		result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.Name, Value: config.Value, ReadOnly: config.ReadOnly, Source: int8(config.Source)})
+	}
+	return nil
+}
+
+func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest) kmsg.Response {
+	ctx, cancel := c.adminContext(req.TimeoutMillis)
+	defer cancel()
+	resp := kmsg.NewPtrDeleteTopicsResponse()
+	for _, topic := range req.TopicNames {
+		e, only, err := c.changeable(ctx, topic)
+		if err == nil {
+			if err = c.srv.cfg.Topics.Delete(ctx, e.Spec.Name, only); err == nil {
+				c.logChange("stream deleted", e.Spec.Name)
+			}
+		}
+		t := kmsg.DeleteTopicsResponseTopic{Topic: &topic}
+		t.ErrorCode, t.ErrorMessage = adminResult(err)
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest) kmsg.Response {
+	ctx, cancel := c.adminContext(req.TimeoutMillis)
+	defer cancel()
+	resp := kmsg.NewPtrCreatePartitionsResponse()
+	for i := range req.Topics {
+		t := kmsg.CreatePartitionsResponseTopic{Topic: req.Topics[i].Topic}
+		t.ErrorCode, t.ErrorMessage = adminResult(c.addPartitions(ctx, &req.Topics[i], req.ValidateOnly))
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+func (c *conn) addPartitions(ctx context.Context, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
+	e, only, err := c.changeable(ctx, t.Topic)
+	switch {
+	case err != nil:
+		return err
+	case len(t.Assignment) > 0:
+		return errManualAssignment
+	case t.Count <= int32(e.Spec.Shards) || t.Count > catalog.MaxShards:
+		return errorf(kerr.InvalidPartitions, "the topic has %d partitions; the new count must be higher, and at most %d", e.Spec.Shards, catalog.MaxShards)
+	}
+	change := catalog.Change{Shards: new(uint32(t.Count)), If: only}
+	if r := e.Spec.Retention; r.MaxBytes > 0 { // Kafka's limit is for each partition, and a stream's is for all its shards
+		r.MaxBytes = totalBytes(r.MaxBytes/int64(e.Spec.Shards), *change.Shards)
+		change.Retention = &r
+	}
+	return c.updateTopic(ctx, e, change, validateOnly)
+}
+
+func (c *conn) updateTopic(ctx context.Context, e *catalog.Entry, change catalog.Change, validateOnly bool) error {
+	if validateOnly {
+		return nil
+	}
+	err := c.srv.cfg.Topics.Update(ctx, e.Spec.Name, change)
+	if err == nil {
+		c.logChange("stream changed", e.Spec.Name)
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package kafka_test
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+func (c *rawConn) createTopic(topic kmsg.CreateTopicsRequestTopic) int16 {
+	c.t.Helper()
+	topic.NumPartitions, topic.ReplicationFactor = cmp.Or(topic.NumPartitions, -1), cmp.Or(topic.ReplicationFactor, -1)
+	return call[*kmsg.CreateTopicsResponse](c, &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{topic}}).Topics[0].ErrorCode
+}
+
+func (c *rawConn) deleteTopic(topic string) int16 {
+	c.t.Helper()
+	return call[*kmsg.DeleteTopicsResponse](c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{topic}}).Topics[0].ErrorCode
+}
+
+func (c *rawConn) growTopic(topic string, count int32) int16 {
+	c.t.Helper()
+	req := &kmsg.CreatePartitionsRequest{Version: 3, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count}}}
+	return call[*kmsg.CreatePartitionsResponse](c, req).Topics[0].ErrorCode
+}
+
+func (c *rawConn) setConfig(topic, name, value string) int16 {
+	c.t.Helper()
+	return call[*kmsg.IncrementalAlterConfigsResponse](c, &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
+	}}}).Resources[0].ErrorCode
+}
+
+// retention returns the values of cleanup.policy, retention.ms and retention.bytes.
+func (c *rawConn) retention(topic string) (values []string) {
+	c.t.Helper()
+	r := call[*kmsg.DescribeConfigsResponse](c, &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"cleanup.policy", "retention.ms", "retention.bytes"},
+	}}}).Resources[0]
+	wantCode(c.t, r.ErrorCode, nil)
+	for _, config := range r.Configs {
+		values = append(values, *config.Value)
+	}
+	return values
+}
+
+func TestTopicLifecycle(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		a, b := f.login("n2", f.Token), f.login("n3", f.Token)
+		topic := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 2, ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{
+			{Name: "retention.bytes", Value: new("100000000")}, {Name: "segment.bytes", Value: new("1000000")},
+		}}
+		wantCode(t, a.createTopic(topic), nil)
+		wantCode(t, b.createTopic(topic), kerr.TopicAlreadyExists)
+		wantCode(t, b.setConfig("t", "retention.ms", "3600000"), nil)
+		wantCode(t, a.growTopic("t", 3), nil)
+		wantCode(t, b.growTopic("t", 3), kerr.InvalidPartitions)
+		equal(t, "settings", b.retention("t"), []string{"delete", "3600000", "100000000"})
+		st, err := f.Node("n1").Admin().Stream(t.Context(), topicName("t"))
+		testkit.Must(t, err)
+		equal(t, "stream", []any{st.Spec.Durability, st.Spec.Shards, st.Spec.Retention},
+			[]any{"Quorum", uint32(3), admin.Retention{MaxBytes: 300000000, MaxAge: admin.Duration(time.Hour), OnFull: st.Spec.Retention.OnFull}})
+
+		wantCode(t, a.setConfig("t", "cleanup.policy", "compact"), nil)
+		equal(t, "settings", b.retention("t"), []string{"compact", "-1", "-1"})
+
+		testkit.Must(t, f.client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("old")}).FirstErr())
+		consume(t, f.client(kgo.ConsumeTopics("t")), 1)
+		wantCode(t, a.deleteTopic("t"), nil)
+		wantCode(t, b.deleteTopic("t"), kerr.UnknownTopicOrPartition)
+		testkit.Must(t, f.client(kgo.AllowAutoTopicCreation()).ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("new")}).FirstErr())
+		equal(t, "first record of the recreated topic", string(consume(t, f.client(kgo.ConsumeTopics("t")), 1)[0].Value), "new")
+	}, autoCreate)
+}
+
+func TestInvalidTopicChangesAreRefused(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "cache~t"}), kerr.InvalidTopicException)
+		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 257}), kerr.InvalidPartitions)
+		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", ReplicationFactor: 3}), kerr.InvalidReplicationFactor)
+		for _, config := range [][2]string{{"retention.ms", "soon"}, {"retention.ms", "5"}, {"cleanup.policy", "none"}, {"message.timestamp.type", "LogAppendTime"}, {"typo", "1"}} {
+			wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: config[0], Value: &config[1]}}}), kerr.InvalidConfig)
+		}
+		dryRun := &kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}}
+		wantCode(t, call[*kmsg.CreateTopicsResponse](c, dryRun).Topics[0].ErrorCode, nil)
+		wantCode(t, c.metadata("t").Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
+
+		f.createStream("managed", 1, func(s *admin.StreamSpec) { s.Owner = admin.Owner{Namespace: "apps", Name: "managed", UID: "1"} })
+		wantCode(t, c.growTopic("managed", 2), kerr.PolicyViolation)
+		wantCode(t, c.setConfig("managed", "retention.ms", "60000"), kerr.PolicyViolation)
+		wantCode(t, c.deleteTopic("managed"), kerr.PolicyViolation)
+		equal(t, "settings", c.retention("managed"), []string{"delete", "-1", "-1"})
+
+		f.AddRelay("relay", f.Nodes(), withKafka).Start()
+		wantCode(t, f.login("relay", f.Token).deleteTopic("managed"), kerr.PolicyViolation)
+	})
+}

@@ -1,0 +1,73 @@
+package service
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Reader is access to one shard for a protocol whose clients poll. It counts as one of its tenant's subscriptions, but
+// has no position, so lag limits do not apply to it.
+type Reader struct {
+	src   Source
+	index uint32
+}
+
+// OpenReader returns a Reader if the session may read every key of the stream. The caller must close it.
+func (s *Session) OpenReader(name stream.Name, shard uint32) (*Reader, *stream.Error) {
+	r := &Reader{index: shard}
+	var e *stream.Error
+	if r.src, e = s.OpenSource(StreamTarget(name)); e != nil {
+		return nil, e
+	}
+	if err := s.svc.Memory.Reserve(memory.Subscriptions, subscriptionBytes); err != nil {
+		return nil, stream.NoMemory(err)
+	}
+	if e := r.src.opened.tenant.addSubscription(s.svc); e != nil {
+		s.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
+		return nil, e
+	}
+	return r, nil
+}
+
+// Close releases the reader's share of the limits.
+func (r *Reader) Close() {
+	r.src.opened.tenant.removeSubscription()
+	r.src.opened.conn.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
+}
+
+// Shard checks the authorization again and returns the shard, or its mirror if another broker leads it. Call it for each
+// poll, which also keeps a mirror updated.
+func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool, err error) {
+	conn := r.src.opened.conn
+	if conn.svc.Draining() {
+		return nil, false, DrainingError()
+	}
+	if e := r.src.reauthorize(); e != nil {
+		return nil, false, e
+	}
+	st, err := r.src.Stream()
+	if err != nil {
+		return nil, false, err
+	}
+	if r.index >= uint32(len(st.Places())) { // the client may have learned of added shards from another broker
+		conn.svc.RefreshShards(st.Name)
+		return nil, false, Errorf(wire.CodeNotFound, "stream %s has no shard %d", st.Name, r.index)
+	}
+	at, err := conn.Resolve(st, r.index, func(string) bool { return true })
+	switch {
+	case err != nil:
+		return nil, false, err
+	case at.Shard == nil:
+		return nil, false, notServedError(at.Leader)
+	case !at.Shard.Leads():
+		return nil, false, notServedError(at.NewLeader())
+	}
+	p, mirrored := at.Place.(stream.Preparer)
+	if mirrored {
+		_, err = p.Prepare(ctx, wire.Start{Kind: wire.StartLatest})
+	}
+	return at.Shard, mirrored, err
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"cmp"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker"
+)
+
+const autoCreateFlag = "kafka-auto-create-topics"
+
+type kafkaOptions struct {
+	broker.Kafka
+
+	autoCreate bool
+	flags      *pflag.FlagSet
+}
+
+func (o *kafkaOptions) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	o.flags = f
+	f.StringVar(&o.Listen, "kafka", "", "TCP address for Kafka clients, such as :9092; with --dev, on loopback without TLS or SASL")
+	f.StringVar(&o.Advertise, "kafka-advertise", "", "HOST:PORT that Kafka clients receive for this broker")
+	f.BoolVar(&o.Plaintext, "kafka-plaintext", false, "serve Kafka clients without TLS, behind a proxy that terminates it")
+	f.BoolVar(&o.autoCreate, autoCreateFlag, false, "create missing topics when Kafka clients ask for them; on with --dev")
+}
+
+func (o *kafkaOptions) apply(cfg *broker.Config) error {
+	if o.flags.Changed(autoCreateFlag) {
+		o.AutoCreateTopics = &o.autoCreate
+	}
+	if cfg.Kafka == nil && o.Listen == "" {
+		if o.Kafka != (broker.Kafka{}) {
+			return usagef("--kafka-advertise, --kafka-plaintext and --%s require --kafka", autoCreateFlag)
+		}
+		return nil
+	}
+	k := cmp.Or(cfg.Kafka, &broker.Kafka{})
+	k.Listen, k.Advertise, k.Plaintext = cmp.Or(o.Listen, k.Listen), cmp.Or(o.Advertise, k.Advertise), o.Plaintext || k.Plaintext
+	k.AutoCreateTopics = cmp.Or(o.AutoCreateTopics, k.AutoCreateTopics)
+	cfg.Kafka = k
+	return nil
+}
