@@ -1,9 +1,11 @@
 package stream
 
 import (
+	"context"
 	"math/rand/v2"
 	"testing"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -30,6 +32,34 @@ func TestBoundsEndAfterTheLastEvent(t *testing.T) {
 					t.Fatalf("seed %d: got %+v, %v; want %+v", seed, got, err, want)
 				}
 			}
+		}
+	}
+}
+
+// remoteHistory is a BoundedHistory that counts the requests for its bounds.
+type remoteHistory struct {
+	*fakeLog
+
+	bounds   Bounds
+	requests int
+}
+
+func (h *remoteHistory) Bounds(context.Context) (Bounds, error) {
+	h.requests++
+	return h.bounds, nil
+}
+
+func TestMirrorRequestsItsBoundsOnlyUntilAnEventArrives(t *testing.T) {
+	source := &remoteHistory{fakeLog: &fakeLog{}, bounds: Bounds{Oldest: 2, End: 5, Mark: 100}}
+	s, err := OpenMirror(Config{Name: Name{"t1", "default", "s"}}, Mirrored{Proposer: &sink{}, History: source, Next: 100})
+	testkit.Must(t, err)
+	defer closeShard(t, s, EndShutdown)
+	for i, want := range []Bounds{{2, 5, 100}, {2, 5, 100}, {2, 103, 103}} {
+		if i == 2 {
+			testkit.Must(t, s.Feed(101, 1, []wire.Records{records("a", "b")}))
+		}
+		if got, err := s.Bounds(t.Context()); err != nil || got != want || source.requests != 1 {
+			t.Errorf("got %+v, %v after %d requests; want %+v", got, err, source.requests, want)
 		}
 	}
 }

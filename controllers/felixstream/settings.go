@@ -135,6 +135,9 @@ func formatRetention(r admin.Retention) string {
 	if r.OnFull != "" {
 		policy = ", onFull " + r.OnFull
 	}
+	if r.Compact {
+		policy += ", compact"
+	}
 	return fmt.Sprintf("{maxBytes %d, maxAge %s%s}", r.MaxBytes, time.Duration(r.MaxAge), policy)
 }
 

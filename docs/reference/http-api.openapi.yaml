@@ -359,6 +359,8 @@ components:
         headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
         payload: {type: string}
         payload_base64: {type: string, format: byte}
+        "null": {type: boolean, description: Set if a Kafka producer sent a null value. The payload is then empty.}
+        producer_time_ms: {type: integer, format: int64, description: Unix time that a Kafka producer gave the record.}
     Header:
       type: object
       required: [name]
@@ -366,6 +368,7 @@ components:
         name: {type: string}
         value: {type: string}
         value_base64: {type: string, format: byte}
+        "null": {type: boolean, description: Set if a Kafka producer sent a null value.}
     Gap:
       type: object
       required: [shard, from, to]

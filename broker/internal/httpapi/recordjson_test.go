@@ -15,6 +15,7 @@ func FuzzAppendRecordMatchesTheEncoder(f *testing.F) {
 	f.Fuzz(func(t *testing.T, key, payload []byte, keyed bool, offset uint64, micros uint32) {
 		r := &stream.Record{Offset: offset, Payload: payload}
 		r.TimeMicros, r.Keyed, r.Key = int64(micros), keyed, key
+		r.Null, r.HasProducerTime, r.ProducerTime = len(payload) == 0, keyed, int64(offset)
 		var want bytes.Buffer
 		testkit.Must(t, newEncoder(&want).Encode(recordOf(3, r)))
 		if got, err := appendRecord(nil, 3, r); err != nil || !bytes.Equal(got, want.Bytes()) {

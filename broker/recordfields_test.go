@@ -1,0 +1,129 @@
+package broker_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestRecordFieldsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newHiddenCluster(t)
+		c.create("s", "Quorum", 2)
+		c.lead(c.z)
+		p, forwarded := fieldtest.Producer{Stream: "s"}, c.client()
+		relayed := c.AddRelay("relay", []*simcluster.Node{c.a}).Start().Client()
+		p.Extend(t, forwarded)
+		p.Extend(t, relayed)
+		c.Net.Delay("z", "a", 5*time.Millisecond, 0)
+		killed := make(chan struct{})
+		time.AfterFunc(3*time.Millisecond, func() { c.z.PowerOff(); close(killed) }) // while batches are in flight
+		p.Extend(t, forwarded)
+		<-killed
+		p.Extend(t, relayed)
+		c.z.Start()
+		c.AwaitInSync()
+		c.lead(c.z)
+		p.Extend(t, forwarded)
+		for _, through := range []*client.Client{forwarded, relayed} {
+			p.WantEnd(t, through, named("s").Tenant)
+			for _, step := range []struct {
+				epoch uint16
+				batch int
+				want  string
+			}{{0, 10, "stale_epoch"}, {1, 11, "sequence_gap"}, {1, 0, "sequence_expired"}} {
+				_, err := p.Send(through, step.epoch, step.batch, step.batch+1)
+				if e, ok := errors.AsType[*client.RefusedError](err); !ok || e.Reason != step.want {
+					t.Errorf("got %v, want %s", err, step.want)
+				}
+			}
+		}
+	})
+}
+
+func TestRecordFieldsSurviveRestartsAndDeadLettering(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, _, core := startCore(t)
+		createStream(t, core, admin.StreamSpec{Name: named("memory"), Durability: "Memory"})
+		p, memory := fieldtest.Producer{Stream: "s"}, fieldtest.Producer{Stream: "memory"}
+		memory.Extend(t, core.Client())
+		memory.Extend(t, core.Client())
+		for _, stop := range []func(){core.Stop, core.Kill, core.PowerOff} {
+			p.Extend(t, core.Client())
+			stop()
+			core.Start()
+		}
+		c := core.Client()
+		p.WantEnd(t, c, named("s").Tenant)
+		p.Extend(t, c)
+
+		g := c.Group(streamOf("s"), "g")
+		for i, d := range pollFor(t, g, 0, 1, 2) {
+			if got := fieldtest.Describe(d.Payload, d.Metadata); got != fieldtest.Want(0, i) {
+				t.Errorf("polled %s, want %s", got, fieldtest.Want(0, i))
+			}
+			testkit.Must(t, g.DeadLetter(ctx, d))
+		}
+		_, err := c.Trim(ctx, streamOf("s"), client.Trim{Before: 6})
+		testkit.Must(t, err)
+		count := 0
+		for l, err := range g.ReadDeadLetters(ctx, 0, client.DeadLetterOptions{}) {
+			testkit.Must(t, err)
+			if got := fieldtest.Describe(l.Payload, l.Metadata); got != fieldtest.Want(0, count) {
+				t.Errorf("the dead letter is %s, want %s", got, fieldtest.Want(0, count))
+			}
+			count++
+		}
+		if count != fieldtest.BatchRecords {
+			t.Errorf("%d dead letters", count)
+		}
+	})
+}
+
+func TestRecordFieldsMoveWithTheirShard(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		f, p := newMoveFixture(t, admin.Retention{}), fieldtest.Producer{Stream: "s"}
+		p.Extend(t, f.client)
+		m := f.begin()
+		f.await("the move finishes", func() bool { return f.place().Owner == m.To })
+		p.WantEnd(t, f.client, named("s").Tenant)
+		p.Extend(t, f.client)
+	})
+}
+
+func TestRecordFieldsAndTheCompactPolicyRequireFinalization(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		core := newCluster(t).AddStandalone("core")
+		markBaseline(t, core)
+		createStream(t, core.Start(), admin.StreamSpec{Name: named("s")})
+		p, compact := fieldtest.Producer{Stream: "s"}, admin.StreamChange{Retention: &admin.Retention{Compact: true}}
+		_, err := p.Send(core.Client(), 1, 0, 1)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeFeatureNotEnabled || !strings.Contains(e.Message, "felix cluster finalize") {
+			t.Fatalf("got %v", err)
+		}
+		if _, err = core.Admin().UpdateStream(bounded(t), named("s"), compact); err == nil || !strings.Contains(err.Error(), "felix cluster finalize") {
+			t.Fatalf("got %v", err)
+		}
+		_, err = core.Admin().Finalize(bounded(t), "")
+		testkit.Must(t, err)
+		p.Extend(t, core.Client())
+		_, err = core.Admin().UpdateStream(bounded(t), named("s"), compact)
+		testkit.Must(t, err)
+		core.Kill()
+		if s, err := core.Start().Admin().Stream(bounded(t), named("s")); err != nil || !s.Spec.Retention.Compact {
+			t.Errorf("after a restart: %+v, %v", s.Spec, err)
+		}
+	})
+}
