@@ -138,6 +138,11 @@ test-postgres: ## Test PostgreSQL streams against a real server
 	for need in postgres pgbouncer; do hack/need.sh $$need; done
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
+.PHONY: test-kafka
+test-kafka: bin/felix ## Test the Kafka listener with kcat, against one broker and three
+	hack/need.sh kcat
+	RACE=0 hack/test.sh -tags kafka -count=1 -timeout 4m ./test/kafka
+
 .PHONY: test-browser
 test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
 	for need in browser postgres python; do hack/need.sh $$need; done

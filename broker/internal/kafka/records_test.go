@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -123,8 +124,8 @@ func consume(t *testing.T, cl *kgo.Client, n int) (records []*kgo.Record) {
 
 func equal[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Fatalf("%s (-want +got):\n%s", what, diff)
+	if !reflect.DeepEqual(got, want) { // cmp takes seconds for large values
+		t.Fatalf("%s (-want +got):\n%s", what, cmp.Diff(want, got))
 	}
 }
 
@@ -472,5 +473,48 @@ func TestTenantLimitsApply(t *testing.T) {
 		wantCode(t, second.fetch("t", 0).ErrorCode, nil)
 	}, func(cfg *broker.Config) {
 		cfg.TenantLimits.Default.Connections, cfg.TenantLimits.Default.Subscriptions = 2, 1
+	})
+}
+
+func TestGracefulStopsLoseAndRepeatNothing(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		producer, consumer := f.client(), f.client(kgo.ConsumeTopics("t"))
+		for _, n := range f.Members() {
+			producer.Produce(t.Context(), &kgo.Record{Topic: "t", Value: []byte(n.Name)}, nil)
+			polling := f.login(n.Name, f.Token)
+			polling.send(fetchRequest("t", polling.listOffset("t", -1).Offset, 10*time.Second))
+			began := time.Now()
+			if n.Stop(); time.Since(began) > 2*time.Second {
+				t.Errorf("%s took %v to stop", n.Name, time.Since(began))
+			}
+			equal(t, "record", string(consume(t, consumer, 1)[0].Value), n.Name)
+			n.Start()
+			f.AwaitInSync()
+		}
+	})
+}
+
+func TestHistoryBeyondTheTailRing(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 2, func(s *admin.StreamSpec) { s.TailBytes = 64 << 10 })
+		f.AddRelay("relay", f.Nodes(), withKafka).Start()
+		var records []*kgo.Record
+		for i := range 600 {
+			records = append(records, &kgo.Record{Topic: "t", Partition: int32(i % 2), Value: fmt.Appendf(nil, "%*d", 1+i*i%3000, i)})
+		}
+		testkit.Must(t, f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(20000)).ProduceSync(t.Context(), records...).FirstErr())
+		for _, node := range []string{"n1", "relay"} {
+			for _, from := range []int64{200, 57, 0} { // later consumers meet the cached batches of earlier ones
+				next := []int64{from, from}
+				cl := f.client(f.through(node), kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().At(from)), kgo.FetchMaxBytes(100000))
+				for _, r := range consume(t, cl, len(records)-2*int(from)) {
+					if r.Offset != next[r.Partition] || !bytes.Equal(r.Value, records[2*r.Offset+int64(r.Partition)].Value) {
+						t.Fatalf("%s from %d: wrong record at offset %d, expected offset %d", node, from, r.Offset, next[r.Partition])
+					}
+					next[r.Partition]++
+				}
+			}
+		}
 	})
 }

@@ -1,0 +1,176 @@
+//go:build kafka
+
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+const felix = "../../bin/felix"
+
+// serve runs `felix serve` until the test ends or the returned function kills it.
+func serve(t *testing.T, args ...string) (kill func()) {
+	t.Helper()
+	var log bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), felix, append([]string{"serve"}, args...)...)
+	cmd.Stdout, cmd.Stderr = &log, &log
+	testkit.Must(t, cmd.Start())
+	t.Cleanup(func() {
+		_ = cmd.Wait() // the process was killed
+		if t.Failed() {
+			t.Logf("log of %q:\n%s", args, log.Bytes()[max(log.Len()-4000, 0):])
+		}
+	})
+	return func() { _ = cmd.Process.Kill() } // fails only if the process has exited
+}
+
+func run(ctx context.Context, input, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", program, err, &stderr)
+	}
+	return string(out), nil
+}
+
+// kcat holds the arguments that connect to a deployment.
+type kcat []string
+
+func (k kcat) try(ctx context.Context, input string, args ...string) (string, error) {
+	return run(ctx, input, "kcat", slices.Concat(k, args)...)
+}
+
+func (k kcat) run(t *testing.T, input string, args ...string) string {
+	t.Helper()
+	out, err := k.try(t.Context(), input, args...)
+	testkit.Must(t, err)
+	return out
+}
+
+func (k kcat) await(t *testing.T, metadata string) {
+	t.Helper()
+	testkit.Retry(t, "the metadata lists "+metadata, 100*time.Millisecond, func(ctx context.Context) error {
+		out, err := k.try(ctx, "", "-L")
+		if err == nil && !strings.Contains(out, metadata) {
+			err = fmt.Errorf("got %s", out)
+		}
+		return err
+	})
+}
+
+func equal(t *testing.T, what, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s:\ngot  %.2000q\nwant %.2000q", what, got, want)
+	}
+}
+
+func TestDevelopmentBroker(t *testing.T) {
+	t.Parallel()
+	addr, dir := testkit.FreeAddr(t), t.TempDir()
+	serve(t, "--dev", "--data", dir, "--listen", testkit.FreeAddr(t), "--admin", testkit.FreeAddr(t), "--kafka", addr)
+	k := kcat{"-b", addr}
+	k.await(t, `topic "demo"`)
+
+	var want string
+	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+		value := strings.Repeat(codec, 100)
+		k.run(t, "k:"+value+"\ndeleted:\n", "-P", "-t", "orders", "-K:", "-Z", "-z", codec, "-H", "h=1", "-H", "h=2", "-X", "enable.idempotence=true")
+		want += "k " + value + " h=1,h=2\ndeleted NULL h=1,h=2\n"
+	}
+	equal(t, "records", k.run(t, "", "-C", "-t", "orders", "-e", "-Z", "-X", "check.crcs=true", "-f", `%k %s %h\n`), want)
+	equal(t, "last record", k.run(t, "", "-C", "-t", "orders", "-e", "-o", "-1", "-f", `%o`), "9")
+	equal(t, "offset for a time", k.run(t, "", "-Q", "-t", "orders:0:1"), "orders [0] offset 0\n")
+
+	group := []string{"-G", "billing", "-e", "-X", "auto.offset.reset=earliest", "-f", `%o `, "orders"}
+	equal(t, "offsets of a new group", k.run(t, "", group...), "0 1 2 3 4 5 6 7 8 9 ")
+	k.run(t, "more\n", "-P", "-t", "orders")
+	equal(t, "offsets after the group's commit", k.run(t, "", group...), "10 ")
+
+	_, err := k.try(t.Context(), "a\n", "-P", "-t", "orders", "-X", "transactional.id=tx")
+	if err == nil || !strings.Contains(err.Error(), "does not support transactions") {
+		t.Errorf("a transactional producer ended with %v", err)
+	}
+}
+
+func TestClusterWithTLSAndSASL(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, err := run(t.Context(), "", felix, "dev-cluster", "--prepare", "--free-ports", "--data", dir)
+	testkit.Must(t, err)
+	configs, err := filepath.Glob(filepath.Join(dir, "*", "broker.yaml"))
+	testkit.Must(t, err)
+	var addrs []string
+	var kills []func()
+	for i, config := range configs {
+		listen := testkit.FreeAddr(t)
+		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
+		kills = append(kills, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
+	}
+	contextFile := filepath.Join(dir, "context.yaml")
+	var client struct {
+		Admin  string `json:"admin"`
+		Token  string `json:"token"`
+		CAFile string `json:"ca_file"`
+	}
+	text, err := os.ReadFile(contextFile)
+	testkit.Must(t, err)
+	testkit.Must(t, yaml.Unmarshal(text, &client))
+	if !filepath.IsAbs(client.CAFile) {
+		client.CAFile = filepath.Join(dir, client.CAFile)
+	}
+	k := kcat{
+		"-b", strings.Join(addrs, ","), "-X", "security.protocol=SASL_SSL", "-X", "ssl.ca.location=" + client.CAFile,
+		"-X", "broker.address.family=v4", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=dev", "-X", "sasl.password=" + client.Token,
+	}
+	k.await(t, "3 brokers")
+	api := &admin.Client{BaseURL: "http://" + strings.Split(client.Admin, ",")[0], Token: client.Token}
+	testkit.Retry(t, "every group has three voters", 100*time.Millisecond, func(ctx context.Context) error {
+		s, err := api.ClusterStatus(ctx)
+		for _, g := range s.Groups {
+			if g.Next != "" || len(g.Target) < 3 {
+				return fmt.Errorf("got group %+v", g)
+			}
+		}
+		return err
+	})
+	spec := admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "orders"}, Shards: 3, Durability: "Quorum"}
+	_, _, err = api.CreateStream(t.Context(), spec, "")
+	testkit.Must(t, err)
+
+	var want []string
+	for round := range 2 {
+		var input strings.Builder
+		for i := range 300 {
+			want = append(want, fmt.Sprintf("%d-%03d", round, i))
+			fmt.Fprintf(&input, "%d:%s\n", i, want[len(want)-1])
+		}
+		k.run(t, input.String(), "-P", "-E", "-t", "orders", "-K:", "-X", "enable.idempotence=true")
+		kills[0]() // after the first round
+	}
+	got := strings.Fields(k.run(t, "", "-C", "-E", "-t", "orders", "-e"))
+	slices.Sort(got)
+	equal(t, "records", strings.Join(got, " "), strings.Join(want, " "))
+
+	if _, err := k.try(t.Context(), "", "-L", "-m", "1", "-X", "sasl.password=wrong"); err == nil || !strings.Contains(err.Error(), "the token is not valid") {
+		t.Errorf("a client with a wrong token ended with %v", err)
+	}
+}
