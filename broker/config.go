@@ -230,12 +230,13 @@ func (c *Config) setDefaults() {
 	if c.Dev {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
-		c.HTTP, c.Kafka = devHTTP(c.HTTP), devKafka(c.Kafka)
+		c.HTTP = devHTTP(c.HTTP)
 		// Tokens of the system tenant can manage every tenant, so "dev" gets that role only if it is the only tenant.
 		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) {
 			c.Auth.SystemTenant = devTenant
 		}
 	}
+	c.Kafka = kafkaWithDefaults(c.Kafka, c.Dev)
 	c.Listen = cmp.Or(c.Listen, net.JoinHostPort(host, "5000"))
 	c.Admin.Listen = cmp.Or(c.Admin.Listen, net.JoinHostPort(host, "5001"))
 	if c.NodeID == "" {

@@ -13,15 +13,18 @@ import (
 // Kafka configures the listener for Kafka clients.
 type Kafka = server.Kafka
 
-// devKafka returns a copy of k for development mode. The host defaults to loopback, and a loopback host disables TLS.
-func devKafka(k *Kafka) *Kafka {
+// kafkaWithDefaults returns a copy of k. In development mode, the host defaults to loopback, and loopback disables TLS.
+func kafkaWithDefaults(k *Kafka, dev bool) *Kafka {
 	if k == nil {
 		return nil
 	}
-	dev, listener := *k, devHTTP(&HTTP{Listen: k.Listen, Plaintext: k.Plaintext})
-	dev.Listen, dev.Plaintext = listener.Listen, listener.Plaintext
-	dev.AutoCreateTopics = cmp.Or(k.AutoCreateTopics, new(true))
-	return &dev
+	out := *k
+	out.AutoCreateTopics = cmp.Or(k.AutoCreateTopics, &dev)
+	if dev {
+		listener := devHTTP(&HTTP{Listen: k.Listen, Plaintext: k.Plaintext})
+		out.Listen, out.Plaintext = listener.Listen, listener.Plaintext
+	}
+	return &out
 }
 
 // KafkaAddr returns the address of the Kafka listener, or nil if it is disabled.

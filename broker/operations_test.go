@@ -58,7 +58,7 @@ func TestConfigurationIsDocumented(t *testing.T) {
 		defaults[row[1]] = strings.Trim(row[2], "`")
 	}
 	var known []string
-	settings(reflect.ValueOf(Config{Cluster: &Cluster{Recover: new(Recovery)}, Relay: new(Relay), HTTP: new(HTTP), Auth: Auth{Kubernetes: new(Kubernetes)}}.Effective()), "", func(name string, v reflect.Value) {
+	settings(reflect.ValueOf(Config{Cluster: &Cluster{Recover: new(Recovery)}, Relay: new(Relay), HTTP: new(HTTP), Kafka: new(Kafka), Auth: Auth{Kubernetes: new(Kubernetes)}}.Effective()), "", func(name string, v reflect.Value) {
 		known = append(known, name)
 		b, err := yaml.Marshal(v.Interface())
 		if err != nil {
