@@ -170,7 +170,8 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 	slices.Sort(got)
 	equal(t, "records", strings.Join(got, " "), strings.Join(want, " "))
 
-	if _, err := k.try(t.Context(), "", "-L", "-m", "1", "-X", "sasl.password=wrong"); err == nil || !strings.Contains(err.Error(), "the token is not valid") {
+	k[1] = addrs[1] // only a running broker, because the client could spend its whole timeout on the killed one
+	if _, err := k.try(t.Context(), "", "-L", "-m", "2", "-X", "sasl.password=wrong"); err == nil || !strings.Contains(err.Error(), "the token is not valid") {
 		t.Errorf("a client with a wrong token ended with %v", err)
 	}
 }
