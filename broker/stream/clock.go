@@ -29,5 +29,8 @@ func (s *Shard) clock() Clock {
 // Now returns the time of Config.Clock, or of Config.Now if there is no Clock.
 func (s *Shard) Now() time.Time { return s.clock().Now() }
 
+// Cutoff returns the time before which a timestamp of the shard is known to be older than maxAge, despite clock steps.
+func (s *Shard) Cutoff(maxAge time.Duration) time.Time { return s.clock().Cutoff(maxAge) }
+
 // MayExpireKeys reports whether the shard's clock is reliable enough to delete cache keys.
 func (s *Shard) MayExpireKeys() bool { return s.clock().MayExpireKeys() }

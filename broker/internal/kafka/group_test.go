@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -27,7 +29,7 @@ func (f *fixture) groupMember(node, token string) *groupMember {
 
 func (m *groupMember) joinRequest(topics ...string) *kmsg.JoinGroupRequest {
 	return &kmsg.JoinGroupRequest{
-		Version: 7, Group: "billing", MemberID: m.id, SessionTimeoutMillis: 45_000, RebalanceTimeoutMillis: 60_000, ProtocolType: "consumer",
+		Version: 7, Group: "billing", MemberID: m.id, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 60_000, ProtocolType: "consumer",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)}},
 	}
 }
@@ -225,5 +227,34 @@ func TestGroupPermissions(t *testing.T) {
 		wantCode(t, consumer.deleteOffset("orders", 0), kerr.GroupAuthorizationFailed)
 		wantCode(t, consumer.deleteGroup(), kerr.GroupAuthorizationFailed)
 		consumer.wantOffset("orders", 0, 1)
+	})
+}
+
+func TestOffsetsOfIdleGroupsExpire(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		ctx, api := t.Context(), f.Node("n1").Admin()
+		st, err := api.BeginRestore(ctx, admin.RestoreRequest{Spec: admin.StreamSpec{Name: topicName("orders")}, Source: "test", FirstOffsets: []uint64{0}})
+		testkit.Must(t, err)
+		var entries []byte
+		for group, days := range map[string]int{"billing": 8, "idle": 8, "recent": 6} {
+			value := binary.BigEndian.AppendUint64(make([]byte, 16), uint64(time.Now().AddDate(0, 0, -days).UnixMicro()))
+			entries = shardstate.AppendChanges(entries, shardstate.Change{Table: shardstate.TableKafkaOffsets, Key: group, Entry: shardstate.Entry{Value: value}})
+		}
+		_, err = api.ImportState(ctx, admin.ShardRef{Name: topicName("orders"), Incarnation: st.Incarnation}, entries)
+		testkit.Must(t, err)
+		_, err = api.FinishRestore(ctx, topicName("orders"), admin.FinishRestoreRequest{Incarnation: st.Incarnation, NextOffsets: []uint64{0}})
+		testkit.Must(t, err)
+
+		time.Sleep(58 * time.Minute)
+		m := f.groupMember("n1", f.Mint("stream.subscribe:*"))
+		m.joinAlone("orders")
+		if groups := m.list(); len(groups) != 3 {
+			t.Fatalf("before the sweep: %+v", groups)
+		}
+		time.Sleep(3 * time.Minute)
+		m.leave()
+		if groups := m.list(); len(groups) != 2 || groups[0].Group != "billing" || groups[1].Group != "recent" {
+			t.Errorf("after the sweep: %+v", groups)
+		}
 	})
 }

@@ -88,7 +88,7 @@ func TestSweepExpiresOnlyUnusedGroups(t *testing.T) {
 	run(b, commitOf("recent", 1, 0, 0), 2*day)
 	run(b, commitOf("racing", 1, 0, 0), 0)
 	b.Load(shardstate.Change{Table: table, Key: "restored", Entry: shardstate.Entry{Value: stored{}.encode(), Version: 1}})
-	plan := planSweep(b.Finish(), []string{"active"}, start.Add(8*day))
+	plan := planSweep(b.Finish(), []string{"active"}, start.Add(8*day), start.Add(day))
 	run(b, commitOf("racing", 1, 0, 0), 8*day)
 	for _, c := range plan {
 		run(b, c, 8*day)

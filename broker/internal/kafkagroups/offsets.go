@@ -83,7 +83,9 @@ func Delete(ctx context.Context, shard *stream.Shard, group string) error {
 func Sweep(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetSweep) (offsets []wire.KafkaOffset, err error) {
 	view, err := readState(ctx, shard)
 	if err == nil && m.Expire {
-		for _, c := range planSweep(view.State, m.Active, shard.Now()) {
+		// An offset can be up to touchInterval and one sweep older than the group's last use.
+		cutoff := shard.Cutoff(Retention + touchInterval + SweepInterval)
+		for _, c := range planSweep(view.State, m.Active, shard.Now(), cutoff) {
 			if _, err := shard.Execute(ctx, c.encode()); err != nil {
 				return nil, err
 			}
@@ -96,12 +98,12 @@ func Sweep(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetSweep) (
 	return offsets, err
 }
 
-// planSweep returns the commands that mark the offsets of active and restored groups as used, and delete unused offsets.
-func planSweep(state *shardstate.State, active []string, now time.Time) []command {
+// planSweep returns the commands that mark the offsets of active and restored groups as used, and delete the other
+// offsets that were last used before cutoff.
+func planSweep(state *shardstate.State, active []string, now, cutoff time.Time) []command {
 	active = slices.Sorted(slices.Values(active))
 	touch := command{op: opTouch}
-	// An offset can be up to touchInterval and one sweep older than the group's last use.
-	expire := command{op: opExpire, operand: now.Add(-Retention - touchInterval - SweepInterval).UnixMicro()}
+	expire := command{op: opExpire, operand: cutoff.UnixMicro()}
 	for name, entry := range state.From(table, "") {
 		_, isActive := slices.BinarySearch(active, name)
 		switch used := decodeStored(entry.Value).used; {
