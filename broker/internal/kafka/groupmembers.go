@@ -41,8 +41,7 @@ func (c *conn) coordinator() (_ broker, self bool) {
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	if req.CoordinatorType != 0 {
-		// Every client treats this code as fatal and reports it. Some retry other codes until their timeout.
-		resp.ErrorCode, resp.ErrorMessage = kerr.TransactionalIDAuthorizationFailed.Code, new("Felix does not support transactions; unset transactional.id")
+		resp.ErrorCode, resp.ErrorMessage = errNoTransactions.code.Code, &errNoTransactions.message
 		resp.NodeID, resp.Port = -1, -1
 		return resp
 	}
