@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -172,6 +173,7 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 		}
 		if !used {
 			after.Shards, after.Spec.Shards = after.Shards[:len(before.Shards)], before.Spec.Shards
+			after.ShardHistory = slices.DeleteFunc(after.ShardHistory, func(a wire.ShardAddition) bool { return a.To > after.Spec.Shards })
 		}
 	}
 	later := after.Spec.Retention
