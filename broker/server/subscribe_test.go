@@ -99,7 +99,7 @@ func TestSubscribeErrors(t *testing.T) {
 		{"too old", wire.Subscribe{Stream: "s", Start: new(wire.StartAt(0))}, &wire.SubscribeCursorError{Reason: "too_old", Requested: 0, Available: oldest}},
 		{"in the future", wire.Subscribe{Stream: "s", Start: new(wire.StartAt(101))}, &wire.SubscribeCursorError{Reason: "in_future", Requested: 101, Available: 100}},
 		{"no such stream", wire.Subscribe{Stream: "none"}, &wire.ErrorMsg{Code: "not_found", Retry: "retry_after"}},
-		{"no such shard", wire.Subscribe{Stream: "s", Shard: new(uint32(2))}, &wire.ErrorMsg{Code: "invalid_request", Retry: "fatal"}},
+		{"no such shard", wire.Subscribe{Stream: "s", Shard: new(uint32(2))}, &wire.ErrorMsg{Code: "invalid_request", Retry: "fatal", Detail: &wire.ErrorDetail{Reason: "unknown_shard"}}},
 		{"damaged", wire.Subscribe{Stream: "damaged"}, &wire.ErrorMsg{Code: "shard_unavailable", Retry: "retry", Detail: &wire.ErrorDetail{Reason: "not_ready"}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
