@@ -36,7 +36,7 @@ func topicError(err error, retry *kerr.Error) *codedError {
 	switch {
 	case e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated:
 		code = kerr.TopicAuthorizationFailed
-	case e.Code == wire.CodeNotFound:
+	case e.Code == wire.CodeNotFound || e.Reason == wire.ReasonUnknownShard:
 		code = kerr.UnknownTopicOrPartition
 	case e.Retry != wire.RetryFatal:
 	case e.Code == wire.CodeInvalidRequest:

@@ -103,7 +103,7 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 		return kerr.GroupAuthorizationFailed.Code
 	case e.Reason == wire.ReasonKafkaFenced:
 		return kerr.IllegalGeneration.Code
-	case e.Code == wire.CodeInvalidRequest && e.Reason == "": // the listener validates everything except the shard's index
+	case e.Reason == wire.ReasonUnknownShard:
 		return kerr.UnknownTopicOrPartition.Code
 	}
 	code := topicError(err, retry).code
