@@ -25,7 +25,9 @@ func TestShardHistorySurvivesTheLogSnapshotsAndBootstrap(t *testing.T) {
 	}
 	for _, cmd := range []Command{
 		CreateStream{Spec: StreamSpec{Name: name("s")}, Incarnation: incarnation(1)},
-		grow(2, 0), Finalize{Version: 7}, grow(3, 10), grow(3, 11), grow(5, 20),
+		grow(2, 0),
+		Finalize{Version: 7},
+		grow(3, 10), grow(3, 11), grow(5, 20),
 	} {
 		testkit.Must(t, apply(cmd))
 	}
