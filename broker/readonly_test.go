@@ -125,6 +125,9 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 	if state, err := c.State(ctx, demo, nil, "k"); err != nil || string(state.Value) != "v" {
 		t.Errorf("state: %+v, %v", state, err)
 	}
+	if _, err := c.Request(ctx, &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: "dev", Namespace: "default", Stream: "demo"}}, nil); err != nil {
+		t.Errorf("bounds: %v", err)
+	}
 	if _, err := c.Publish(ctx, demo, client.Message{}); !isForbidden(err) {
 		t.Errorf("publish: %v", err)
 	}
@@ -133,7 +136,7 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 	}
 	groupRequests := 0
 	for name := range service.Handlers {
-		if name == "stream_read" || name == "offset_for_time" || name == "state_get" {
+		if name == "stream_read" || name == "offset_for_time" || name == "state_get" || name == "shard_bounds" {
 			continue
 		}
 		request, ok := wire.NewMessage(name).(wire.ShardRequest)
