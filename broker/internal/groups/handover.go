@@ -46,7 +46,7 @@ func (g *group) advanceHandover() {
 	}
 	for h.drained < latest {
 		a, _ := g.at.history.After(h.drained)
-		if g.at.index < a.From && !(g.setFence(a) && g.finishedFence(a)) {
+		if g.at.index < a.From && (!g.setFence(a) || !g.finishedFence(a)) {
 			return
 		}
 		h.drained, h.fence = a.To, 0

@@ -42,13 +42,13 @@ func handle[R kmsg.Request](minVersion, maxVersion int16, serve func(*conn, R) k
 var responseHandled kmsg.Response = new(kmsg.ProduceResponse)
 
 // limitTo replaces the default size limit of the request.
-func (a *api) limitTo(maxBytes uint32) *api {
+func (a *api) limitTo(maxBytes uint32) *api { //nolint:unparam // the result allows the call in a var declaration
 	a.maxBytes = maxBytes
 	return a
 }
 
 // allowBeforeAuth lets unauthenticated clients send the request, up to maxBytes.
-func (a *api) allowBeforeAuth(maxBytes uint32) *api {
+func (a *api) allowBeforeAuth(maxBytes uint32) *api { //nolint:unparam // the result allows the call in a var declaration
 	a.beforeAuth, a.maxBytes = true, maxBytes
 	return a
 }

@@ -74,7 +74,7 @@ func (d *decompressor) decompress(buf []byte, codec int, src []byte) ([]byte, er
 func readAll(buf []byte, r io.Reader) ([]byte, error) {
 	for buf = buf[:0]; len(buf) < cap(buf); {
 		n, err := r.Read(buf[len(buf):cap(buf)])
-		if buf = buf[:len(buf)+n]; err == io.EOF { //nolint:errorlint // readers return io.EOF itself
+		if buf = buf[:len(buf)+n]; err == io.EOF {
 			return buf, nil
 		} else if err != nil {
 			return nil, err

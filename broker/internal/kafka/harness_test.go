@@ -213,7 +213,7 @@ func (c *rawConn) metadata(topics ...string) *kmsg.MetadataResponse {
 
 func wantCode(t *testing.T, got int16, want *kerr.Error) {
 	t.Helper()
-	if e := kerr.TypedErrorForCode(got); e != want { //nolint:errorlint // the codes are singletons
+	if e := kerr.TypedErrorForCode(got); e != want {
 		t.Fatalf("got error %v, want %v", e, want)
 	}
 }

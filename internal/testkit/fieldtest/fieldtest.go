@@ -51,14 +51,14 @@ func Want(n, i int) string {
 
 // Describe returns the fields of a delivered record as text.
 func Describe(payload []byte, m *client.Metadata) string {
-	s := fmt.Sprintf("%q key=%q null=%t", payload, m.Key, m.Null)
+	s := fmt.Appendf(nil, "%q key=%q null=%t", payload, m.Key, m.Null)
 	if !m.ProducerTime.IsZero() {
-		s += fmt.Sprintf(" time=%d", m.ProducerTime.UnixMilli())
+		s = fmt.Appendf(s, " time=%d", m.ProducerTime.UnixMilli())
 	}
 	for _, h := range m.Headers {
-		s += fmt.Sprintf(" %s:%t", h.Name, h.Value == nil)
+		s = fmt.Appendf(s, " %s:%t", h.Name, h.Value == nil)
 	}
-	return s
+	return string(s)
 }
 
 // Send pipelines the batches from..to-1, and returns their offsets or the first error.
