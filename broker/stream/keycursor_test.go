@@ -352,7 +352,7 @@ func TestFilteredReadsAndLastRecords(t *testing.T) {
 			want    uint64
 			records int
 		}{{filterOf("b"), 2, 295, 2}, {filterOf("b"), 500, 1, 100}, {filterOf("*"), 3, 295, 3}, {filterOf("c"), 1, 300, 0}, {filterOf(), 7, 293, 7}, {filterOf(), 999, 0, 300}} {
-			offset, err := s.OffsetOfLast(t.Context(), c.keys, c.n)
+			offset, err := s.OffsetOfLast(t.Context(), c.keys, c.n, s.Mark())
 			if err != nil || offset != c.want {
 				t.Errorf("the last %d of %v start at %d, %v; want %d", c.n, c.keys, offset, err, c.want)
 			}

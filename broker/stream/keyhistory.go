@@ -183,11 +183,10 @@ func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 	return nil
 }
 
-// OffsetOfLastMatches returns the offset of the nth last committed record that matches q, and n. If fewer records
-// match, it returns the offset of the oldest and their number. If none does, it returns the committed mark and 0.
+// OffsetOfLastMatches returns the offset of the nth last record below mark that matches q, and n. If fewer records
+// match, it returns the offset of the oldest and their number. If none does, it returns mark and 0.
 // Without an index it may scan the whole shard, so ctx should have a deadline.
-func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n int) (offset uint64, found int, err error) {
-	mark := s.Mark()
+func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, mark uint64) (offset uint64, found int, err error) {
 	var log Reader
 	if history, ok := s.store.history(); ok && !s.store.isRemote() {
 		log = history.Reader(mark)

@@ -127,7 +127,7 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 			all, _ := readMatches(t, Segments(log).Reader(0), log.Oldest(), end, 64<<10, keep)
 			n := 1 << rng.IntN(11)
 			last := all[max(len(all)-n, 0):]
-			if offset, found, err := shard.OffsetOfLastMatches(t.Context(), q, n); err != nil || found != len(last) || offset != append(last, end)[0] {
+			if offset, found, err := shard.OffsetOfLastMatches(t.Context(), q, n, shard.Mark()); err != nil || found != len(last) || offset != append(last, end)[0] {
 				t.Fatalf("last %d of keys %q: %d from offset %d, %v; want %v", n, q.Keys, found, offset, err, last)
 			}
 		}

@@ -73,7 +73,7 @@ func BenchmarkLastRecordsOfKey(b *testing.B) {
 			} {
 				b.Run(c.name, func(b *testing.B) {
 					for b.Loop() {
-						from, _, err := shard.OffsetOfLastMatches(b.Context(), c.q, 20)
+						from, _, err := shard.OffsetOfLastMatches(b.Context(), c.q, 20, shard.Mark())
 						testkit.Must(b, err)
 						if got, _ := readMatches(b, MatchingReader(Segments(log).Reader(from), c.q), from, log.Next(), 256<<10, nil); len(got) != c.want {
 							b.Fatalf("read %d records, want %d", len(got), c.want)

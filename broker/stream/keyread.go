@@ -31,14 +31,14 @@ func matching(r Reader, keys wire.KeyFilter) Reader {
 	return MatchingReader(r, keyQuery(keys))
 }
 
-// OffsetOfLast returns the offset of the nth last record that keys selects, or of the oldest if there are fewer. If there
-// is none, it returns the committed mark. It may scan the whole shard, so ctx should have a deadline.
-func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int) (uint64, error) {
+// OffsetOfLast returns the offset of the nth last record below mark that keys selects, or of the oldest if there are
+// fewer. If there is none, it returns mark, which must not exceed the committed mark.
+// It may scan the whole shard, so ctx should have a deadline.
+func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, mark uint64) (uint64, error) {
 	if !keys.IsZero() {
-		offset, _, err := s.OffsetOfLastMatches(ctx, keyQuery(keys), n)
+		offset, _, err := s.OffsetOfLastMatches(ctx, keyQuery(keys), n, mark)
 		return offset, err
 	}
-	mark := s.Mark()
 	offset := mark
 	// Each window has as many offsets as records are missing, and doubles only to cross offsets without records.
 	for end, window := mark, uint64(n); n > 0 && end > s.Oldest(); {

@@ -27,6 +27,8 @@ type SubscribeOptions struct {
 	Deleted bool
 	// Live is the source's committed mark, which can be ahead of a mirror's. Start offsets up to Live are accepted.
 	Live uint64
+	// HistoryEnd, if set, limits the live offset. Records committed since the start was chosen then count as live.
+	HistoryEnd *uint64
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string
 }
@@ -56,6 +58,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	}
 	if d := s.lastCorruption.Load(); d != nil && d.offset == start {
 		return nil, d.clientError()
+	}
+	if o.HistoryEnd != nil {
+		live = max(start, min(live, *o.HistoryEnd))
 	}
 	// A client learns of a gap or a trim record only with the next event. If the log ends with such offsets, report a
 	// live offset below them. Otherwise a client that reads up to the live offset would wait forever.

@@ -30,14 +30,19 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 		MaxBytes:   int(min(cmp.Or(m.MaxBytes, wire.MaxReadBytes), wire.MaxReadBytes)),
 		Keys:       m.KeyFilter,
 	}
+	end := m.End
 	if m.Last > 0 {
+		mark := c.Shard.Mark()
 		var err error
-		if o.From, err = offsetOfLast(ctx, c.Shard, o.Keys, int(m.Last)); err != nil {
+		if o.From, err = offsetOfLast(ctx, c.Shard, o.Keys, int(m.Last), mark); err != nil {
 			return nil, err
 		}
+		if end == nil || *end > mark { // omit the records that were committed during the search
+			end = &mark
+		}
 	}
-	if m.End != nil {
-		if o.End = *m.End; o.End <= o.From {
+	if end != nil {
+		if o.End = *end; o.End <= o.From {
 			return &wire.StreamRecords{NextOffset: o.From, RequestID: m.RequestID}, nil
 		}
 	}

@@ -60,11 +60,12 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 	if !poll(ctx, func() bool { return at.Shard.Mark() >= latest.Live }) { // a mirror may still be receiving records
 		return nil, notServedError(&stream.Elsewhere{})
 	}
-	offset, err := offsetOfLast(c.ctx, at.Shard, o.Keys, n)
+	mark := at.Shard.Mark()
+	offset, err := offsetOfLast(c.ctx, at.Shard, o.Keys, n, mark)
 	if err != nil {
 		return nil, err
 	}
-	o.Start = wire.StartAt(offset)
+	o.Start, o.HistoryEnd = wire.StartAt(offset), &mark
 	sub, err := c.subscribeAt(at, o)
 	if e, ok := errors.AsType[*stream.CursorError](err); ok && e.Reason == stream.TooOld { // removed since the search
 		o.Start = wire.Start{Kind: wire.StartEarliest}
@@ -78,10 +79,10 @@ const lastSearchTimeout = 8 * time.Second
 
 var errLastSearch = errors.New("the search for the last matching records timed out; start at an offset or a time, or name exact keys")
 
-func offsetOfLast(ctx context.Context, shard *stream.Shard, keys wire.KeyFilter, n int) (uint64, error) {
+func offsetOfLast(ctx context.Context, shard *stream.Shard, keys wire.KeyFilter, n int, mark uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lastSearchTimeout, errLastSearch)
 	defer cancel()
-	offset, err := shard.OffsetOfLast(ctx, keys, n)
+	offset, err := shard.OffsetOfLast(ctx, keys, n, mark)
 	if err != nil && errors.Is(context.Cause(ctx), errLastSearch) {
 		e := KeyFilterError(errLastSearch)
 		e.Code = wire.CodeLimitExceeded

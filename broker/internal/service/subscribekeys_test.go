@@ -1,0 +1,37 @@
+package service
+
+import (
+	"context"
+	"testing"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
+)
+
+// busyMirror is a mirror whose source commits three records whenever it is asked to prepare a subscription.
+type busyMirror struct{ *stream.Shard }
+
+func (m busyMirror) Prepare(_ context.Context, start wire.Start) (stream.Prepared, error) {
+	done := make(chan error, 1)
+	m.Publish(&stream.Publish{Records: wire.RecordsOf(make([][]byte, 3)...), Done: func(r stream.Result) { done <- r.Err }})
+	err := <-done
+	return stream.Prepared{Offset: start.Offset, Live: m.Mark()}, err
+}
+
+func TestLastRecordsEndAtTheLiveOffsetWhileTheShardGrows(t *testing.T) {
+	s, src := newSource(t, false, auth.NewPrincipal("u", "t", peerPermissions))
+	st, err := src.Stream()
+	testkit.Must(t, err)
+	at, err := s.conn.Resolve(st, 0, nil)
+	testkit.Must(t, err)
+	at.Place = busyMirror{at.Shard}
+
+	sub, err := s.conn.subscribeAt(&at, stream.SubscribeOptions{Start: wire.StartAtLast(2)})
+	testkit.Must(t, err)
+	defer sub.Close()
+	if start, live, mark := sub.StartOffset(), sub.LiveOffset(), at.Shard.Mark(); start != 1 || live != 3 || mark != 6 {
+		t.Errorf("start %d, live offset %d and mark %d; want 1, 3 and 6", start, live, mark)
+	}
+}
