@@ -140,7 +140,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 	default:
 		var in stream.Import
 		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {
-			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), req.GroupPolicies)
+			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), e.ShardHistory, req.GroupPolicies)
 		}
 		if err == nil {
 			resp.Next, err = st.Shard.Archive.Import(ctx, in)

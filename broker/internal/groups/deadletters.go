@@ -122,6 +122,9 @@ func (g *group) releaseCopy(offset uint64) {
 }
 
 func (g *group) deadLetter(offset uint64, reason string) error {
+	if g.endRevoked(offset, 0) {
+		return nil
+	}
 	e, err := g.findDelivered(offset)
 	switch {
 	case err != nil:
@@ -138,8 +141,8 @@ func (g *group) deadLetter(offset uint64, reason string) error {
 // polls open no new records, so open records and dead letters together stay limited.
 func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, error) {
 	offsets = slices.Compact(slices.Sorted(slices.Values(offsets)))
-	if action == wire.GroupResolveRedrive && g.legacy && g.open >= maxOpen {
-		return 0, limitError("too_many_unacknowledged", "the group has %d unacknowledged records; consume some first", maxOpen)
+	if action == wire.GroupResolveRedrive && g.legacy && g.open+len(offsets) > maxOpen { // format version 1 cannot hold more
+		return 0, limitError("too_many_unacknowledged", "the group would have more than %d unacknowledged records; consume some first", maxOpen)
 	}
 	for _, offset := range offsets {
 		if _, listed := g.dead.get(offset); !listed {

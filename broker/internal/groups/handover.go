@@ -64,12 +64,17 @@ func (g *group) forgetLostAdditions() bool {
 	if g.at.now < h.staleSince+handoverMarginMS {
 		return false
 	}
-	for e := range g.entries(nil) {
-		e.movedAt = min(e.movedAt, g.at.history.Latest())
-	}
-	*h = handover{}
-	g.releaseParked()
+	g.restartHandover(g.at.history.Latest())
 	return true
+}
+
+// restartHandover discards the handover's progress. latest is the last addition in the stream's history.
+func (g *group) restartHandover(latest uint32) {
+	for e := range g.entries(nil) {
+		e.movedAt = min(e.movedAt, latest)
+	}
+	g.handover = handover{}
+	g.releaseParked()
 }
 
 // setFence sets the offset above all records that were routed with the count before a, and reports whether it is set.

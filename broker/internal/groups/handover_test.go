@@ -228,3 +228,29 @@ func TestOldAdditionsDoNotHoldAReplayUntilTheTail(t *testing.T) {
 		t.Errorf("the added shard delivered %d of %d records", len(s.shards[1].claimed), len(s.shards[1].log))
 	}
 }
+
+func TestRestoredGroupKeepsKeyOrderAfterAnUndoneAddition(t *testing.T) {
+	s := newShardedGroup(t, wire.RoutingModulo, 1)
+	s.configure(true)
+	s.grow(1)
+	for range 2 {
+		s.poll(0, 1)
+		s.now += 2 * handoverMarginMS
+	}
+
+	s.shards, s.history = s.shards[:1], nil // a restore to a time before the addition
+	s.shard(0).change(func(g *group) { g.restartHandover(0) })
+	for _, count := range []uint32{1, 2} {
+		for key := range 20 {
+			s.publish(fmt.Sprint(key), count)
+		}
+		if count == 1 {
+			s.grow(1)
+		}
+	}
+	for range 3 {
+		s.poll(1, 100)
+		s.now += handoverGraceMS
+	}
+	s.drain()
+}

@@ -264,6 +264,9 @@ func TestSeekKeepsAClaimedKeyBusy(t *testing.T) {
 	for name, end := range map[string]func(*fixture, wire.GroupRecord){
 		"ack":    func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionAck, "", r) },
 		"nack":   func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionNack, "", r) },
+		"dead letter": func(f *fixture, r wire.GroupRecord) {
+			f.expect(&wire.GroupDeadLetter{Offset: r.Offset}, success)
+		},
 		"expiry": func(f *fixture, _ wire.GroupRecord) { f.now += testVisibility },
 		"unordered": func(f *fixture, _ wire.GroupRecord) {
 			f.expect(&wire.GroupConfigure{Mode: wire.GroupUpdate, Ordered: new(false)}, success)
@@ -323,6 +326,24 @@ func TestSharedGroupIsConvertedOnlyByNewSettings(t *testing.T) {
 	if info := f.info(); !converted() || info.InFlight != 1 || len(f.deadLetters(0, 0).DeadLetters) != 1 {
 		t.Errorf("after the update: %+v", info)
 	}
+}
+
+func TestRedriveAllKeepsASharedGroupWithinItsFormat(t *testing.T) {
+	f := newFixture(t, maxOpen+1)
+	f.shared = true
+	f.poll(2)
+	f.finalized = true
+	f.expect(&wire.GroupDeadLetter{Offset: 0}, success)
+	f.expect(&wire.GroupDeadLetter{Offset: 1}, success)
+	open := f.poll(maxOpen)
+	if len(open) != maxOpen-1 {
+		t.Fatalf("claimed %d records", len(open))
+	}
+	all := &wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}
+	f.expect(all, "limit_exceeded/fatal")
+	f.expect(&wire.GroupAck{Offset: open[0].Offset}, success)
+	f.expectResponse(all, &wire.GroupResolved{Count: 2})
+	expectOffsets(t, f.poll(9), 0, 1)
 }
 
 func TestRetriesNameTheBlockedKey(t *testing.T) {

@@ -16,9 +16,10 @@ func UsesPolicies(c shardstate.Change) bool {
 }
 
 // Truncate removes the state that a shard's groups have for the offsets from end on. A point-in-time restore needs it,
-// because the groups come from a backup that has later records. Groups in format version 2 are changed only if
-// finalized is set.
-func Truncate(ctx context.Context, shard *stream.Shard, end uint64, finalized bool) error {
+// because the groups come from a backup that has later records. It also restarts the handover of ordered groups,
+// because the shards are restored to different points and the history can have lost additions.
+// Groups in format version 2 are changed only if finalized is set.
+func Truncate(ctx context.Context, shard *stream.Shard, end uint64, history wire.ShardHistory, finalized bool) error {
 	view, err := shard.ReadState(ctx)
 	if err != nil {
 		return err
@@ -30,7 +31,12 @@ func Truncate(ctx context.Context, shard *stream.Shard, end uint64, finalized bo
 			if g.load(view.State, name, newShardView(shard, view, now), false) != nil || !g.legacy && !finalized {
 				return nil
 			}
-			if !g.truncate(end) || g.err != nil {
+			changed := g.truncate(end)
+			if g.handover.known != 0 {
+				g.restartHandover(history.Latest())
+				changed = true
+			}
+			if !changed || g.err != nil {
 				return nil
 			}
 			return g.command(view.State, name)
