@@ -347,7 +347,7 @@ func TestHTTPUnavailableShardDoesNotBlockTheOthers(t *testing.T) {
 	places := f.memory("s", 2, nil).Places()
 	late := &leaderlessShard{Place: places[0]}
 	places[0] = late
-	f.check("GET s/events", nil, 503, "shard_unavailable")
+	f.check("GET s/events", nil, 503, `"code":"shard_unavailable","message":"shard 0: `)
 	c := f.events("?from=earliest", ",0")
 	places[1].Publish(&stream.Publish{Records: wire.RecordsOf([]byte("first")), Done: func(stream.Result) {}})
 	c.want("", "first", ",1")

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -90,7 +91,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	}
 	for i := 0; f.since != nil && i < shards; i++ {
 		if f.from[i], err = f.request.startAtTime(f.out.ctx, f.shardAt(i), *f.since); err != nil {
-			return nil, err
+			return nil, nameShard(err, f.shardAt(i))
 		}
 	}
 	if shards > 1 && !f.request.keys.IsZero() {
@@ -102,7 +103,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	}
 	f.tasks.Wait()
 	partial := f.others == earliest && !f.recreated && slices.Contains(errs, nil)
-	for _, err := range errs {
+	for i, err := range errs {
 		if err == nil || partial && unavailable(err) {
 			continue
 		}
@@ -111,9 +112,19 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 				sub.Cancel()
 			}
 		}
-		return nil, err
+		return nil, nameShard(err, f.shardAt(i))
 	}
 	return subs, nil
+}
+
+// nameShard adds the shard to the message of an error that reports an unavailable shard.
+func nameShard(err error, shard uint32) error {
+	if !unavailable(err) {
+		return err
+	}
+	e := *classify(err)
+	e.Message = fmt.Sprintf("shard %d: %s", shard, e.Message)
+	return &e
 }
 
 func noSuchShard(shard, shards int) error {
@@ -142,7 +153,7 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 				continue
 			}
 			// Retry, because this broker may be a deposed leader that is behind the broker that issued the event id.
-			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "shard %d: %s", f.shardAt(i), classify(err).Message)
+			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "%s", classify(err).Message)
 		}
 		if err == nil || !unavailable(err) || time.Now().After(deadline) || !f.sleep(delay) {
 			return sub, err
@@ -254,7 +265,7 @@ func (f *follower) resumeShard(i int, from wire.Start) {
 		}
 		sub, err := f.subscribe(i, from, true, resumeWait)
 		if err != nil {
-			f.out.sendEnd(err)
+			f.out.sendEnd(nameShard(err, f.shardAt(i)))
 			return
 		}
 		f.startFeeder(i, from, sub)
