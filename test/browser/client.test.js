@@ -149,6 +149,10 @@ describe("JavaScript client", () => {
     await assert.rejects(stream.publish(new Uint8Array(5 << 20)), { reason: "too_large", retry: "fatal" });
     await assert.rejects(stream.publish({ an: "object" }), TypeError);
     assert.throws(() => stream.subscribe({ key: [] }), RangeError);
+    assert.throws(() => stream.subscribe({ prefix: "ann" }), /unknown option prefix/);
+    assert.throws(() => client.cache("presence").watch({ keyPrefix: "ann" }), /unknown option keyPrefix/);
+    await assert.rejects(client.cache("presence").put("ann", "x", { ttl: 1000 }), /unknown option ttl/);
+    await assert.rejects(stream.publish("x", { keys: "ann" }), /unknown option keys/);
     assert.equal((await stream.publish("x")).offset, 0n);
 
     const waiting = stream.subscribe({ key: "ann" }).next();
@@ -167,12 +171,31 @@ describe("JavaScript client", () => {
     }
   });
 
+  test("onError reports why a subscription waits, and a deletion ends it", async (t) => {
+    const own = new Sandbox();
+    t.after(() => own.close());
+    writeFileSync(join(own.dir, "felix.yaml"), "tenant_limits: { default: { subscriptions: 1 } }");
+    const http = `127.0.0.1:${await freePort()}`;
+    const limited = await startBroker(own, await freePort(), "--http", http, "--config", "felix.yaml");
+    await limited.create("s", {});
+    const reasons = [];
+    const stream = connect(t, { url: `http://${http}`, token: limited.token, onError: (error) => reasons.push(error.reason) }).stream("s");
+    const first = stream.subscribe();
+    await first.ready;
+    const second = stream.subscribe();
+    await eventually(() => assert.equal(reasons[0], "tenant_subscriptions"));
+    first.close();
+    await second.ready;
+    own.run(felix, ["stream", "delete", "s", ...context]);
+    await assert.rejects(second.next(), { code: "not_found" });
+  });
+
   test("a subscription fails when its only token expires", async (t) => {
     await broker.create("expiry", {});
     const token = shortToken(join(sandbox.dir, "data/dev/key.pem"), 4, ["stream.read:stream:dev/default/expiry"]);
     const subscription = connect(t, { token }).stream("expiry").subscribe();
     await subscription.ready;
-    await assert.rejects(subscription.next(), { code: "unauthenticated" });
+    await assert.rejects(subscription.next(), { code: "unauthenticated", message: /expired/ });
   });
 
   test("after a restart, a Durable stream resumes and a Memory stream reports a gap", async (t) => {

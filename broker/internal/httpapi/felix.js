@@ -96,6 +96,15 @@ function asError(thrown) {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
+// src/options.ts
+var FOLLOW_OPTIONS = "after bufferBytes signal";
+function checkOptions(options, names) {
+  const unknown = Object.keys(options).find((name) => !names.split(" ").includes(name));
+  if (unknown !== void 0) {
+    throw new TypeError(`unknown option ${unknown}; use one of: ${names}`);
+  }
+}
+
 // src/events.ts
 var EventParser = class {
   #decoder = new TextDecoder();
@@ -270,6 +279,9 @@ var Subscription = class {
         }
         this.#connection.observe(socket, error);
         retryAfterMs = error.retryAfterMs;
+        if (error.status !== void 0 && this.#starts === starts) {
+          this.#connection.report(error);
+        }
       }
       if (this.#starts > starts) {
         failures = 0;
@@ -360,18 +372,22 @@ var Cache = class {
     }
   }
   /** Stores a value and returns its version. */
-  async put(key, value, { ttlMs, ifVersion } = {}) {
+  async put(key, value, options = {}) {
+    checkOptions(options, "ttlMs ifVersion");
+    const { ttlMs, ifVersion } = options;
     const ttl = ttlMs === void 0 ? void 0 : `${ttlMs}ms`;
     const { body } = await this.#send(key, { op: "PUT", headers: condition(ifVersion), body: toBytes(value) }, ttl);
     return parseExact(toText(body)).version;
   }
   /** Deletes a key and reports whether it existed. */
-  async delete(key, { ifVersion } = {}) {
-    const { body } = await this.#send(key, { op: "DELETE", headers: condition(ifVersion) });
+  async delete(key, options = {}) {
+    checkOptions(options, "ifVersion");
+    const { body } = await this.#send(key, { op: "DELETE", headers: condition(options.ifVersion) });
     return parseExact(toText(body)).deleted;
   }
   /** Starts a watch. If it cannot resume at its position, it delivers a reset and a snapshot. */
   watch(options = {}) {
+    checkOptions(options, `key prefix snapshot ${FOLLOW_OPTIONS}`);
     const { key, prefix, snapshot } = options;
     return new Subscription(this.#connection, `${this.#path}/events${query({ key, prefix, snapshot: snapshot?.toString() })}`, decode, options);
   }
@@ -507,14 +523,16 @@ var Socket = class {
 // src/connection.ts
 var CONNECT_TIMEOUT_MS = 15e3;
 var MAX_REJECTIONS = 3;
-function renewalDelay(token, now) {
+function expiryOf(token) {
   try {
-    const { exp } = JSON.parse(toText(fromBase64(token.split(".")[1] ?? "")));
-    const left = Number(exp) * 1e3 - now;
-    return left <= 0 ? 3e4 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 864e5) || void 0;
+    return Number(JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))).exp) * 1e3;
   } catch {
-    return void 0;
+    return NaN;
   }
+}
+function renewalDelay(token, now) {
+  const left = expiryOf(token) - now;
+  return left <= 0 ? 3e4 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 864e5) || void 0;
 }
 var Connection = class {
   #options;
@@ -586,7 +604,7 @@ var Connection = class {
         await this.#open();
       } catch (thrown) {
         const error = this.lastError = asError(thrown);
-        this.#report(error);
+        this.report(error);
         const rejected = error instanceof FelixError && error.retry === "fatal";
         if (rejected && (typeof this.#options.token === "string" || ++rejections >= MAX_REJECTIONS)) {
           this.#abortOperations(error);
@@ -639,7 +657,14 @@ var Connection = class {
     return result.trim();
   }
   async #authenticate(socket, token) {
-    await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+    try {
+      await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+    } catch (error) {
+      if (error instanceof FelixError && error.code === "unauthenticated" && expiryOf(token) < Date.now()) {
+        error.message += ": the token has expired";
+      }
+      throw error;
+    }
   }
   /** Renews a socket's token until the socket closes. A failed renewal leaves the old token in use. */
   async #renew(socket, token) {
@@ -656,7 +681,7 @@ var Connection = class {
       } catch (error) {
         failures++;
         if (socket === this.#current) {
-          this.#report(asError(error));
+          this.report(asError(error));
         }
       }
     }
@@ -679,7 +704,8 @@ var Connection = class {
     }
     queueMicrotask(() => this.#options.onDisconnect?.(cause));
   }
-  #report(error) {
+  /** Passes an error that the client retries to `onError`. */
+  report(error) {
     if (!this.#closer.signal.aborted) {
       queueMicrotask(() => this.#options.onError?.(error));
     }
@@ -788,8 +814,13 @@ var Stream = class {
     this.#requester = requester;
     this.#path = path;
   }
-  /** Publishes a record and resolves after its commit. Retries store no duplicate, and publishes with the same key keep their order. */
-  async publish(payload, { key, headers = [], id = randomId() } = {}) {
+  /**
+   * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
+   * Retries store no duplicate, unless added shards move the key between two attempts.
+   */
+  async publish(payload, options = {}) {
+    checkOptions(options, "key headers id");
+    const { key, headers = [], id = randomId() } = options;
     if (id !== null && typeof id !== "string") {
       throw new TypeError("id must be a string or null");
     }
@@ -802,6 +833,7 @@ var Stream = class {
   }
   /** Starts a subscription that delivers each matching record once, or reports a gap. */
   subscribe(options = {}) {
+    checkOptions(options, `key keyPrefix shard from since last ${FOLLOW_OPTIONS}`);
     const { key, keyPrefix, shard, from, since, last } = options;
     if ((key ?? keyPrefix) !== void 0 && [key ?? [], keyPrefix ?? []].flat().length === 0) {
       throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");

@@ -1,6 +1,7 @@
 import type { Connection } from "./connection.js";
 import { type Bytes, Content, contentOf, parseExact, query, toBytes, toText } from "./encoding.js";
 import { FelixError } from "./errors.js";
+import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Requester, Response } from "./requests.js";
 import type { Request } from "./socket.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
@@ -92,20 +93,24 @@ export class Cache {
   }
 
   /** Stores a value and returns its version. */
-  async put(key: string, value: Bytes, { ttlMs, ifVersion }: PutOptions = {}): Promise<bigint> {
+  async put(key: string, value: Bytes, options: PutOptions = {}): Promise<bigint> {
+    checkOptions(options, "ttlMs ifVersion");
+    const { ttlMs, ifVersion } = options;
     const ttl = ttlMs === undefined ? undefined : `${ttlMs}ms`;
     const { body } = await this.#send(key, { op: "PUT", headers: condition(ifVersion), body: toBytes(value) }, ttl);
     return (parseExact(toText(body)) as { version: bigint }).version;
   }
 
   /** Deletes a key and reports whether it existed. */
-  async delete(key: string, { ifVersion }: { ifVersion?: bigint | undefined } = {}): Promise<boolean> {
-    const { body } = await this.#send(key, { op: "DELETE", headers: condition(ifVersion) });
+  async delete(key: string, options: { ifVersion?: bigint | undefined } = {}): Promise<boolean> {
+    checkOptions(options, "ifVersion");
+    const { body } = await this.#send(key, { op: "DELETE", headers: condition(options.ifVersion) });
     return (parseExact(toText(body)) as { deleted: boolean }).deleted;
   }
 
   /** Starts a watch. If it cannot resume at its position, it delivers a reset and a snapshot. */
   watch(options: WatchOptions = {}): Subscription<CacheEvent> {
+    checkOptions(options, `key prefix snapshot ${FOLLOW_OPTIONS}`);
     const { key, prefix, snapshot } = options;
     return new Subscription(this.#connection, `${this.#path}/events${query({ key, prefix, snapshot: snapshot?.toString() })}`, decode, options);
   }

@@ -8,16 +8,20 @@ const CONNECT_TIMEOUT_MS = 15_000;
 /** Operations fail after the broker has rejected this many consecutive tokens from the callback. */
 const MAX_REJECTIONS = 3;
 
+/** Returns the time at which a token expires, or NaN if it has no readable expiry. */
+function expiryOf(token: string): number {
+  try {
+    return Number((JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))) as { exp?: number }).exp) * 1000;
+  } catch {
+    return NaN;
+  }
+}
+
 /** @internal Returns the milliseconds after which to renew a token, or undefined if it has no readable expiry. */
 export function renewalDelay(token: string, now: number): number | undefined {
-  try {
-    const { exp } = JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))) as { exp?: number };
-    const left = Number(exp) * 1000 - now;
-    // The broker has just accepted the token, so an expiry in the past means that the local clock is ahead.
-    return left <= 0 ? 30_000 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 86_400_000) || undefined;
-  } catch {
-    return undefined;
-  }
+  const left = expiryOf(token) - now;
+  // The broker has just accepted the token, so an expiry in the past means that the local clock is ahead.
+  return left <= 0 ? 30_000 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 86_400_000) || undefined;
 }
 
 /** @internal Provides an authenticated socket. It connects on demand, reconnects with backoff and renews the token. */
@@ -98,7 +102,7 @@ export class Connection {
         await this.#open();
       } catch (thrown) {
         const error = (this.lastError = asError(thrown));
-        this.#report(error);
+        this.report(error);
         const rejected = error instanceof FelixError && error.retry === "fatal";
         if (rejected && (typeof this.#options.token === "string" || ++rejections >= MAX_REJECTIONS)) {
           this.#abortOperations(error);
@@ -154,7 +158,15 @@ export class Connection {
   }
 
   async #authenticate(socket: Socket, token: string): Promise<void> {
-    await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+    try {
+      await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+    } catch (error) {
+      // The broker does not say why it rejects a token.
+      if (error instanceof FelixError && error.code === "unauthenticated" && expiryOf(token) < Date.now()) {
+        error.message += ": the token has expired";
+      }
+      throw error;
+    }
   }
 
   /** Renews a socket's token until the socket closes. A failed renewal leaves the old token in use. */
@@ -172,7 +184,7 @@ export class Connection {
       } catch (error) {
         failures++;
         if (socket === this.#current) {
-          this.#report(asError(error));
+          this.report(asError(error));
         }
       }
     }
@@ -199,7 +211,8 @@ export class Connection {
     queueMicrotask(() => this.#options.onDisconnect?.(cause));
   }
 
-  #report(error: Error): void {
+  /** Passes an error that the client retries to `onError`. */
+  report(error: Error): void {
     if (!this.#closer.signal.aborted) {
       queueMicrotask(() => this.#options.onError?.(error));
     }

@@ -1,5 +1,6 @@
 import type { Connection } from "./connection.js";
 import { type Bytes, type Content, contentOf, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
+import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Requester } from "./requests.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 
@@ -107,8 +108,13 @@ export class Stream {
     this.#path = path;
   }
 
-  /** Publishes a record and resolves after its commit. Retries store no duplicate, and publishes with the same key keep their order. */
-  async publish(payload: Bytes, { key, headers = [], id = randomId() }: PublishOptions = {}): Promise<Receipt> {
+  /**
+   * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
+   * Retries store no duplicate, unless added shards move the key between two attempts.
+   */
+  async publish(payload: Bytes, options: PublishOptions = {}): Promise<Receipt> {
+    checkOptions(options, "key headers id");
+    const { key, headers = [], id = randomId() } = options;
     if (id !== null && typeof id !== "string") {
       throw new TypeError("id must be a string or null");
     }
@@ -123,6 +129,7 @@ export class Stream {
 
   /** Starts a subscription that delivers each matching record once, or reports a gap. */
   subscribe(options: SubscribeOptions = {}): Subscription<StreamEvent> {
+    checkOptions(options, `key keyPrefix shard from since last ${FOLLOW_OPTIONS}`);
     const { key, keyPrefix, shard, from, since, last } = options;
     if ((key ?? keyPrefix) !== undefined && [key ?? [], keyPrefix ?? []].flat().length === 0) {
       throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");

@@ -152,6 +152,9 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
         }
         this.#connection.observe(socket, error);
         retryAfterMs = error.retryAfterMs;
+        if (error.status !== undefined && this.#starts === starts) {
+          this.#connection.report(error);
+        }
       }
       if (this.#starts > starts) {
         failures = 0;

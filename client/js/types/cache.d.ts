@@ -46,9 +46,9 @@ export declare class Cache {
     /** Returns a key's entry, or undefined if it is absent. */
     get(key: string): Promise<CacheEntry | undefined>;
     /** Stores a value and returns its version. */
-    put(key: string, value: Bytes, { ttlMs, ifVersion }?: PutOptions): Promise<bigint>;
+    put(key: string, value: Bytes, options?: PutOptions): Promise<bigint>;
     /** Deletes a key and reports whether it existed. */
-    delete(key: string, { ifVersion }?: {
+    delete(key: string, options?: {
         ifVersion?: bigint | undefined;
     }): Promise<boolean>;
     /** Starts a watch. If it cannot resume at its position, it delivers a reset and a snapshot. */

@@ -53,8 +53,11 @@ export interface Receipt {
 /** A stream. Get one from `Client.stream`. */
 export declare class Stream {
     #private;
-    /** Publishes a record and resolves after its commit. Retries store no duplicate, and publishes with the same key keep their order. */
-    publish(payload: Bytes, { key, headers, id }?: PublishOptions): Promise<Receipt>;
+    /**
+     * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
+     * Retries store no duplicate, unless added shards move the key between two attempts.
+     */
+    publish(payload: Bytes, options?: PublishOptions): Promise<Receipt>;
     /** Starts a subscription that delivers each matching record once, or reports a gap. */
     subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
 }
