@@ -23,7 +23,7 @@ func (discardStream) TryWriteAll([]byte) error    { return nil }
 func BenchmarkAccounting(b *testing.B) {
 	for _, c := range []struct{ size, subscribers int }{{256, 0}, {4096, 0}, {256, 20}, {4096, 20}, {1 << 20, 10}} {
 		b.Run(fmt.Sprintf("size=%d/subscribers=%d", c.size, c.subscribers), func(b *testing.B) {
-			var ratios []float64
+			var ratios, added []float64
 			for b.Loop() {
 				var took [2]time.Duration
 				for j := range took {
@@ -31,12 +31,17 @@ func BenchmarkAccounting(b *testing.B) {
 					took[side] = timeRound(b, []*memory.Budget{nil, memory.New(1<<30, nil)}[side], c.size, c.subscribers)
 				}
 				ratios = append(ratios, float64(took[1])/float64(took[0]))
+				added = append(added, float64(took[1]-took[0])/float64(publishesPerRound(c.size)))
 			}
 			slices.Sort(ratios)
 			b.ReportMetric(100*(ratios[len(ratios)/2]-1), "%added")
+			slices.Sort(added)
+			b.ReportMetric(added[len(added)/2], "ns-added/publish")
 		})
 	}
 }
+
+func publishesPerRound(size int) int { return min(4000, 64<<20/size) }
 
 func timeRound(b *testing.B, budget *memory.Budget, size, subscribers int) time.Duration {
 	e, err := New(Config{Memory: budget})
@@ -56,7 +61,7 @@ func timeRound(b *testing.B, budget *memory.Budget, size, subscribers int) time.
 	}
 	p := &stream.Publish{Records: wire.RecordsOf(make([]byte, size)), Done: func(stream.Result) {}}
 	start := time.Now()
-	for range min(4000, 64<<20/size) {
+	for range publishesPerRound(size) {
 		s.Publish(p) // a memory shard completes the publish before it returns
 	}
 	if err := s.Close(context.Background(), stream.EndShutdown); err != nil {
