@@ -91,7 +91,10 @@ func (c *kubeAPI) allow(ok bool, what ...string) {
 
 // kubeToken returns a token for a ServiceAccount, given as NAMESPACE:NAME.
 func kubeToken(account string) string {
+	namespace, _, _ := strings.Cut(account, ":")
 	body, _ := json.Marshal(map[string]any{
+		"kubernetes.io": map[string]string{"namespace": namespace},
+
 		"iss": "https://kubernetes.default.svc", "sub": account, "aud": []string{kubeAudience}, "exp": time.Now().Add(time.Hour).Unix(),
 	})
 	e := base64.RawURLEncoding.EncodeToString

@@ -16,7 +16,7 @@ import (
 )
 
 // relayOf starts a relay that uses core's certificate and authenticates to upstream with a ServiceAccount token.
-func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *broker.Broker {
+func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string, change ...func(*broker.Config)) *broker.Broker {
 	t := core.t
 	t.Helper()
 	token := filepath.Join(t.TempDir(), "token")
@@ -30,6 +30,9 @@ func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *
 		Relay: &broker.Relay{Upstream: broker.Upstream{Addrs: []string{upstream.Addr().String()}, CAFile: ca, TokenFile: token}},
 	}
 	c.withAuth(time.Minute)(&cfg)
+	for _, f := range change {
+		f(&cfg)
+	}
 	b, err := broker.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -178,16 +178,20 @@ func parseOAuth(message string) (creds credentials, err error) {
 	return creds, nil
 }
 
-// claimedTenant returns the unverified tid claim of a token, or "". It only selects the keys that verify the token.
+// claimedTenant returns a token's tid claim, the namespace of its ServiceAccount, or "". The claims are unverified, and
+// only select the tenant as a user name would.
 func claimedTenant(token string) string {
 	_, rest, _ := strings.Cut(token, ".")
 	payload, _, _ := strings.Cut(rest, ".")
 	var claims struct {
-		Tenant string `json:"tid"`
+		Tenant     string `json:"tid"`
+		Kubernetes struct {
+			Namespace string `json:"namespace"`
+		} `json:"kubernetes.io"`
 	}
 	text, err := base64.RawURLEncoding.DecodeString(payload)
 	if err != nil || json.Unmarshal(text, &claims) != nil {
 		return ""
 	}
-	return claims.Tenant
+	return cmp.Or(claims.Tenant, claims.Kubernetes.Namespace)
 }
