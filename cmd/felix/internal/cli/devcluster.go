@@ -22,6 +22,7 @@ type devClusterOptions struct {
 	freePorts bool
 	prepare   bool
 	http      httpOptions
+	kafka     string
 }
 
 func (a *app) devClusterCommand() *cobra.Command {
@@ -41,6 +42,7 @@ With --prepare, the command only writes the files and prints the commands that s
 		Example: `  felix dev-cluster
   felix dev-cluster --brokers 5
   felix dev-cluster --http :5080                   # HTTP data API on ports 5080, 5090 and 5100
+  felix dev-cluster --kafka :9092                  # Kafka listeners on ports 9092, 9102 and 9112
   felix stream create orders --durability Quorum   # then, in another terminal
   felix cluster status`,
 		Args: checkArgs(cobra.NoArgs),
@@ -53,6 +55,7 @@ With --prepare, the command only writes the files and prints the commands that s
 	f.BoolVar(&o.prepare, "prepare", false, "write the files without starting the brokers")
 	o.http.register(cmd)
 	f.Lookup("http").Usage = "TCP address of the first broker's HTTP data API, such as :5080 for plain HTTP on loopback; each further broker adds 10"
+	f.StringVar(&o.kafka, "kafka", "", "loopback address of the first broker's Kafka listener, such as :9092, with SASL but no TLS; each further broker adds 10")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.brokers < 1 {
 			return usagef("--brokers must be at least 1")
@@ -61,7 +64,7 @@ With --prepare, the command only writes the files and prints the commands that s
 		if err := o.http.apply(&withHTTP); err != nil {
 			return err
 		}
-		cfg := devcluster.Config{Dir: o.data, Brokers: o.brokers, Port: o.port, FreePorts: o.freePorts, HTTP: withHTTP.HTTP}
+		cfg := devcluster.Config{Dir: o.data, Brokers: o.brokers, Port: o.port, FreePorts: o.freePorts, HTTP: withHTTP.HTTP, Kafka: o.kafka}
 		if err := cfg.Validate(); err != nil {
 			return &usageError{err}
 		}
@@ -132,17 +135,24 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 // is appended to each command that connects to it.
 func (a *app) printClusterInfo(c *devcluster.Cluster, style term.Style, selector string) {
 	t := term.NewTable("BROKER", "CLIENT", "ADMIN", "PEER", "PID", "LOG")
-	var urls []string
+	var urls, kafka []string
 	for _, b := range c.Brokers {
 		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), shortestPath(b.LogFile()))
 		if b.HTTP != nil {
 			urls = append(urls, b.HTTPURL())
+		}
+		if b.Kafka != nil {
+			kafka = append(kafka, b.Kafka.Listen)
 		}
 	}
 	program := a.program()
 	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\n", style.Bold("A cluster is serving."), t)
 	if urls != nil {
 		fmt.Fprintf(a.env.Stdout, "HTTP data API:\n\n%s\n\n", strings.Join(urls, "\n"))
+	}
+	if kafka != nil {
+		fmt.Fprintf(a.env.Stdout, "Kafka:\n\nkcat -b %s -L -X security.protocol=SASL_PLAINTEXT \\\n  -X sasl.mechanism=PLAIN -X sasl.username=%s -X sasl.password=\"$(cat '%s')\"\n\n",
+			strings.Join(kafka, ","), devcluster.Tenant, shortestPath(c.TokenFile()))
 	}
 	printConsoleLink(a.env.Stdout, c.ContextFile)
 	fmt.Fprint(a.env.Stdout, "Try, in another terminal:\n\n")

@@ -25,6 +25,8 @@ type Broker struct {
 	Addr, Admin, Peer string
 	// HTTP is the listener of the HTTP data API, or nil if it is disabled.
 	HTTP *broker.HTTP
+	// Kafka is the listener for Kafka clients, or nil if it is disabled.
+	Kafka *broker.Kafka
 
 	binary string
 

@@ -45,6 +45,9 @@ type Config struct {
 	// HTTP enables the HTTP data API. Listen is the first broker's address. Each further broker's port is 10 higher,
 	// unless the port is 0. As in development mode, the host defaults to loopback, and loopback uses plain HTTP.
 	HTTP *broker.HTTP
+	// Kafka is the loopback address of the first broker's Kafka listener, or "" for none. Ports are assigned as for HTTP.
+	// The listeners use SASL without TLS, and create topics on first use.
+	Kafka string
 	// SharedKey is the file of a second signing key that the brokers trust. It is created if it is missing.
 	SharedKey string
 	// Binary is the path of the felix executable. It defaults to the current executable.
@@ -66,8 +69,15 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("port %d: expected 1 to %d", c.Port, 65535-10*maxBrokers))
 	}
 	if c.HTTP != nil {
-		if _, _, err := splitHTTPAddr(c.HTTP.Listen); err != nil {
+		if _, _, err := splitListenAddr("HTTP", c.HTTP.Listen); err != nil {
 			errs = append(errs, err)
+		}
+	}
+	if c.Kafka != "" {
+		if host, _, err := splitListenAddr("Kafka", c.Kafka); err != nil {
+			errs = append(errs, err)
+		} else if !isLoopback(host) {
+			errs = append(errs, fmt.Errorf("the Kafka address %q is not on loopback", c.Kafka))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -111,7 +121,7 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err := choosePorts(ctx, &cfg, c.Brokers); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
-	if err := chooseHTTP(cfg.HTTP, c.Brokers); err != nil {
+	if err := errors.Join(chooseHTTP(cfg.HTTP, c.Brokers), chooseKafka(cfg.Kafka, c.Brokers)); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	if err := c.writeFiles(&cfg, time.Now()); err != nil {
@@ -119,6 +129,9 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	return c, nil
 }
+
+// TokenFile returns the path of the file that contains Token, for clients that do not read the context file.
+func (c *Cluster) TokenFile() string { return filepath.Join(c.Dir, "token") }
 
 func brokerName(index int) string { return fmt.Sprintf("n%d", index+1) }
 

@@ -143,6 +143,19 @@ func TestEachBrokerHasItsOwnHTTPPort(t *testing.T) {
 	}
 }
 
+func TestEachBrokerHasItsOwnKafkaPort(t *testing.T) {
+	cfg, err := broker.ReadConfig(prepare(t, Config{Dir: t.TempDir(), Kafka: ":9092"}).Brokers[2].ConfigFile())
+	want := &broker.Kafka{Listen: "127.0.0.1:9112", Advertise: "127.0.0.1:9112", Plaintext: true, AutoCreateTopics: new(true)}
+	if err != nil || !cmp.Equal(cfg.Kafka, want) {
+		t.Errorf("got %+v, %v, want %+v", cfg.Kafka, err, want)
+	}
+	for _, addr := range []string{"9092", "0.0.0.0:9092"} {
+		if err := (Config{Dir: "x", Kafka: addr}).Validate(); err == nil {
+			t.Errorf("accepted the address %s", addr)
+		}
+	}
+}
+
 func TestValidate(t *testing.T) {
 	for _, cfg := range []Config{{}, {Dir: "x", Brokers: 10}, {Dir: "x", Brokers: -1}, {Dir: "x", Port: -1}, {Dir: "x", Port: 65535}} {
 		if _, err := Prepare(t.Context(), cfg); err == nil {

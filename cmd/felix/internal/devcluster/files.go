@@ -44,7 +44,7 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 			return err
 		}
 		bc := broker.Config{
-			DataDir: b.DataDir(), NodeID: b.Name, Listen: b.Addr, Advertise: b.Addr, HTTP: b.HTTP,
+			DataDir: b.DataDir(), NodeID: b.Name, Listen: b.Addr, Advertise: b.Addr, HTTP: b.HTTP, Kafka: b.Kafka,
 			TLS:    broker.TLS{CertFile: serving.Cert, KeyFile: serving.Key},
 			Admin:  broker.Admin{Listen: b.Admin},
 			Limits: broker.Limits{MemoryBytes: memoryBytes},
@@ -64,6 +64,9 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 		if err := vfs.WriteFileAtomic(vfs.OS, b.ConfigFile(), text, 0o600); err != nil {
 			return err
 		}
+	}
+	if err := vfs.WriteFileAtomic(vfs.OS, c.TokenFile(), []byte(c.Token+"\n"), 0o600); err != nil {
+		return err
 	}
 	return c.writeContext()
 }

@@ -45,33 +45,53 @@ func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 	if first == nil {
 		return nil
 	}
-	name, base, err := splitHTTPAddr(first.Listen)
-	if err != nil {
-		return err
+	host, addrs, err := listenAddrs("HTTP", first.Listen, len(brokers))
+	for i, addr := range addrs {
+		brokers[i].HTTP = &broker.HTTP{Listen: addr, AllowedOrigins: first.AllowedOrigins, Plaintext: first.Plaintext || isLoopback(host)}
 	}
-	for i, b := range brokers {
+	return err
+}
+
+// chooseKafka assigns a Kafka listener to every broker, based on the first broker's loopback address.
+func chooseKafka(first string, brokers []*Broker) error {
+	if first == "" {
+		return nil
+	}
+	_, addrs, err := listenAddrs("Kafka", first, len(brokers))
+	for i, addr := range addrs {
+		brokers[i].Kafka = &broker.Kafka{Listen: addr, Advertise: addr, Plaintext: true, AutoCreateTopics: new(true)}
+	}
+	return err
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// listenAddrs returns n addresses whose ports are 10 apart, or are arbitrary free ports if the first port is 0.
+func listenAddrs(protocol, first string, n int) (host string, addrs []string, err error) {
+	host, base, err := splitListenAddr(protocol, first)
+	if err != nil {
+		return "", nil, err
+	}
+	for i := range n {
 		port := base + 10*i
 		if base == 0 {
 			addr, err := freeport.Reserve()
 			if err != nil {
-				return err
+				return "", nil, err
 			}
 			port = int(addr.Port())
 		}
-		b.HTTP = &broker.HTTP{
-			Listen: net.JoinHostPort(name, strconv.Itoa(port)), AllowedOrigins: first.AllowedOrigins,
-			Plaintext: first.Plaintext || name == "localhost" || net.ParseIP(name).IsLoopback(),
-		}
+		addrs = append(addrs, net.JoinHostPort(host, strconv.Itoa(port)))
 	}
-	return nil
+	return host, addrs, nil
 }
 
-func splitHTTPAddr(addr string) (string, int, error) {
+func splitListenAddr(protocol, addr string) (string, int, error) {
 	const maxPort = 65535 - 10*maxBrokers
 	name, text, _ := net.SplitHostPort(addr) // on an error, text is empty and is rejected as a port
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 0 || port > maxPort {
-		return "", 0, fmt.Errorf("HTTP address %q: expected HOST:PORT or :PORT, with a port of up to %d", addr, maxPort)
+		return "", 0, fmt.Errorf("%s address %q: expected HOST:PORT or :PORT, with a port of up to %d", protocol, addr, maxPort)
 	}
 	return cmp.Or(name, loopbackHost), port, nil
 }
