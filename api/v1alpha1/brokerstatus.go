@@ -68,11 +68,11 @@ type FelixBrokerStatus struct {
 	// +optional
 	Zones int32 `json:"zones,omitempty"`
 
-	// Client addresses of each listener.
+	// Client addresses of each listener, including spec.kafka.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
-	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:MaxItems=9
 	Listeners []ListenerStatus `json:"listeners,omitempty"`
 
 	// Serial number and expiry time of each certificate.
@@ -120,7 +120,7 @@ type FelixBrokerStatus struct {
 
 // ListenerStatus lists the addresses of a listener.
 type ListenerStatus struct {
-	// Name of the listener in spec.listeners.
+	// Name of the listener in spec.listeners, or kafka for spec.kafka.
 	// +required
 	// +kubebuilder:validation:MaxLength=15
 	Name string `json:"name"`

@@ -19,6 +19,11 @@ func (b *FelixBroker) Default() {
 		setDefault(&s.Listeners[i].Type, ListenerInternal)
 		setDefault(&s.Listeners[i].ExternalTrafficPolicy, "Local")
 	}
+	if k := s.Kafka; k != nil {
+		setDefault(&k.Port, 9092)
+		setDefault(&k.Type, ListenerInternal)
+		setDefault(&k.ExternalTrafficPolicy, "Local")
+	}
 	setDefault(&s.TLS.Mode, TLSManaged)
 	setDefault(&s.TLS.Duration, duration(2160*time.Hour))
 	setDefault(&s.TLS.RenewBefore, duration(720*time.Hour))

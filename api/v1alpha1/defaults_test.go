@@ -18,6 +18,7 @@ func TestDefaults(t *testing.T) {
 		"image: felix\nreplicas: 0\nupstream: {brokerRef: {name: main}}",
 		"image: felix\nstorage: {size: 1Gi}",
 		"image: felix\nlisteners: [{name: a, port: 5000}, {name: b, port: 5001, type: NodePort, externalTrafficPolicy: Cluster}]",
+		"image: felix\nkafka: {}",
 		"image: felix\ntls: {mode: CertManager, issuerRef: {name: main}}",
 		"image: felix\nautoscaling: {mode: 'Off', maxReplicas: 9}",
 		"image: felix\nautoscaling: {mode: 'Off', maxReplicas: 9, scaleUp: {maxStep: 2}}",

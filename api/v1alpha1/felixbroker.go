@@ -66,6 +66,9 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.recovery) || has(self.storage)",message="backup, restore and recovery require spec.storage"
 // +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(oldSelf.restore)",message="restore cannot be added after creation; create a new FelixBroker, or run felix backup restore",fieldPath=.restore
 // +kubebuilder:validation:XValidation:rule="!has(self.http) || self.listeners.all(l, l.name != 'http' && l.port != self.http.port)",message="with spec.http, no listener may be named http or use http.port",fieldPath=.http
+// +kubebuilder:validation:XValidation:rule="!has(self.kafka) || self.listeners.all(l, !l.name.matches('^kafka(-[0-9]+)?$') && l.port != self.kafka.port)",message="with spec.kafka, no listener may be named kafka or kafka-NUMBER, or use kafka.port",fieldPath=.kafka
+// +kubebuilder:validation:XValidation:rule="!has(self.kafka) || !has(self.http) || self.kafka.port != self.http.port",message="kafka.port must differ from http.port",fieldPath=.kafka.port
+// +kubebuilder:validation:XValidation:rule="!has(self.kafka) || !has(self.upstream) || !has(self.kafka.advertisedHostTemplate) || !self.kafka.advertisedHostTemplate.contains('{')",message="kafka.advertisedHostTemplate of a relay pool must not contain {pod} or {ordinal}, because relays share one address",fieldPath=.kafka.advertisedHostTemplate
 type FelixBrokerSpec struct {
 	// Container image of the brokers. Changing it restarts the brokers.
 	// +required
@@ -143,6 +146,11 @@ type FelixBrokerSpec struct {
 	// or removing it restarts the brokers.
 	// +optional
 	HTTP *HTTPListener `json:"http,omitempty"`
+
+	// Listener for Kafka clients, which authenticate with a token over SASL. If unset, it is disabled. An image that
+	// predates the listener does not start with it. Adding or removing it restarts the brokers.
+	// +optional
+	Kafka *KafkaListener `json:"kafka,omitempty"`
 
 	// If true, any broker serves all shards to the Python and Rust clients instead of redirecting them, so one address is
 	// enough. It applies to all listeners. The Go client and the felix command do not need it, and relays ignore it.

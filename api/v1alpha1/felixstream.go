@@ -54,6 +54,7 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.onFull) || self.retention.onFull != 'RejectNew' || has(self.retention.maxBytes)",message="retention.onFull: RejectNew requires retention.maxBytes",fieldPath=.retention.onFull
 // +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull != 'RejectNew'",optionalOldSelf=true,message="retention.onFull: RejectNew is not supported with durability Postgres",fieldPath=.retention.onFull
 // +kubebuilder:validation:XValidation:rule="!has(self.groups) || size(self.groups) == 0 || self.durability != 'Memory'",message="groups are not allowed with durability Memory, which has no log to read from",fieldPath=.groups
+// +kubebuilder:validation:XValidation:rule="!has(self.retention.compact) || !self.retention.compact || (self.durability != 'Memory' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))",message="retention.compact keeps all records, so it is not allowed with maxBytes, maxAge or durability Memory",fieldPath=.retention.compact
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
@@ -217,6 +218,13 @@ type Retention struct {
 	// +optional
 	// +kubebuilder:default=DropOldest
 	OnFull RetentionPolicy `json:"onFull,omitempty"`
+
+	// Whether the stream reports cleanup.policy=compact to Kafka clients. Felix does not compact, so such a stream keeps
+	// all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
+	// unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
+	// changed.
+	// +optional
+	Compact *bool `json:"compact,omitempty"`
 }
 
 // RetentionPolicy specifies the action when a shard reaches its size limit.

@@ -74,6 +74,11 @@ func streamExamples() []example {
 		{name: "a short age", to: least + "retention: {maxAge: 500ms}", want: "retention.maxAge must be at least 1s"},
 		{name: "an age in memory", to: least + "durability: Memory\nretention: {maxAge: 1h, maxBytes: 1Gi}"},
 		{name: "an age in memory without a bound", to: least + "durability: Memory\nretention: {maxAge: 1h}", want: "maxAge requires retention.maxBytes"},
+		{name: "compact", from: least, to: least + "retention: {compact: true}"},
+		{name: "limits without compact", to: least + "retention: {compact: false, maxAge: 1h}"},
+		{name: "compact with an age limit", to: least + "retention: {compact: true, maxAge: 1h}", want: "keeps all records"},
+		{name: "compact with a size limit", to: least + "retention: {compact: true, maxBytes: 1Gi}", want: "keeps all records"},
+		{name: "compact in memory", to: least + "durability: Memory\nretention: {compact: true}", want: "keeps all records"},
 		{name: "retention that changes", from: least, to: least + "retention: {maxAge: 1h}"},
 
 		{name: "a ring", to: least + "replayRingMaxBytes: 1Mi"},

@@ -36,6 +36,9 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	if h := b.Spec.HTTP; h != nil {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, h.Port))
 	}
+	if k := b.Spec.Kafka; k != nil {
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, k.Port))
+	}
 	if !b.IsRelay() {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, PortPeer, own))
 	}

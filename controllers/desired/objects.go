@@ -1,6 +1,8 @@
 package desired
 
 import (
+	"slices"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -44,7 +46,7 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	if ca := UpstreamConfigMap(b); ca != nil {
 		objects = append(objects, ca)
 	}
-	for _, s := range listeners {
+	for _, s := range slices.Concat(listeners, kafkaServices(b, f)) {
 		objects = append(objects, s)
 	}
 	if c, p := Certificate(b, f); c != nil {

@@ -113,6 +113,7 @@ func brokerContainer(b *v1alpha1.FelixBroker) corev1.Container {
 		LivenessProbe:  httpProbe("/healthz", 10, 6),
 		ReadinessProbe: httpProbe("/readyz", 5, 2),
 	}
+	c.Args = append(c.Args, kafkaArgs(b)...)
 	if b.IsRelay() {
 		adaptForRelay(&c)
 	}
@@ -166,6 +167,9 @@ func containerPorts(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	}
 	if h := b.Spec.HTTP; h != nil {
 		p = append(p, corev1.ContainerPort{Name: portNameHTTP, ContainerPort: h.Port, Protocol: corev1.ProtocolTCP})
+	}
+	if k := b.Spec.Kafka; k != nil {
+		p = append(p, corev1.ContainerPort{Name: KafkaListenerName, ContainerPort: k.Port, Protocol: corev1.ProtocolTCP})
 	}
 	return append(p, corev1.ContainerPort{Name: PortNameHealth, ContainerPort: PortHealth, Protocol: corev1.ProtocolTCP})
 }

@@ -32,6 +32,7 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 			}
 		}
 	}
+	n.addKafka(b)
 	return n.names, n.addrs
 }
 

@@ -22,6 +22,9 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 	if !b.IsRelay() {
 		s.Spec.Ports = append(s.Spec.Ports, tcpPort(PortNamePeer, PortPeer))
 	}
+	if k := b.Spec.Kafka; k != nil { // service meshes route only the ports that a Service lists
+		s.Spec.Ports = append(s.Spec.Ports, tcpPort(KafkaListenerName, k.Port))
+	}
 	return s
 }
 

@@ -29,7 +29,7 @@ func (r *Reconciler) observeEndpoints(ctx context.Context, b *v1alpha1.FelixBrok
 		}
 		return 1
 	})
-	if !slices.ContainsFunc(b.Spec.Listeners, func(l v1alpha1.Listener) bool { return l.Type == v1alpha1.ListenerNodePort }) {
+	if !slices.ContainsFunc(desired.ExposedListeners(b), func(l v1alpha1.Listener) bool { return l.Type == v1alpha1.ListenerNodePort }) {
 		return nil
 	}
 	const key = "Nodes"

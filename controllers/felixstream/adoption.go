@@ -18,9 +18,9 @@ func decideAdoption(s *snapshot, d decision) decision {
 			name, describeOwner(owner))
 		return d
 	}
-	want := desiredSpec(s.stream)
-	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
-		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, immutable)
+	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
+	if unresolvable != "" {
+		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, unresolvable)
 		return d
 	}
 	if setting := unsupportedSetting(s.stream); setting != "" {

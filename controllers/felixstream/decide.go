@@ -154,20 +154,20 @@ func decideCreate(s *snapshot, d decision) decision {
 
 // decideUpdate returns the decision for an existing stream that this FelixStream owns.
 func decideUpdate(s *snapshot, d decision) decision {
-	want := desiredSpec(s.stream)
+	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	if setting := unsupportedSetting(s.stream); setting != "" {
 		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
 		return d
 	}
 	change, diffs := diffSpec(want, s.actual.Spec)
-	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
-		d.settingsProblem = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", immutable)
+	if unresolvable != "" {
+		d.settingsProblem = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", unresolvable)
 	}
 	if len(diffs) == 0 {
 		return d
 	}
 	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
-	drifted := s.stream.Status.Applied == specHash(want)
+	drifted := s.stream.Status.Applied == appliedHash(s.stream)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
 		d.settingsProblem = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d

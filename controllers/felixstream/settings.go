@@ -47,6 +47,9 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && s.Spec.Retention.MaxBytes != nil { // without a size limit, the stream is never full
 		spec.Retention.OnFull = string(v1alpha1.RetentionRejectNew)
 	}
+	if c := s.Spec.Retention.Compact; c != nil {
+		spec.Retention.Compact = *c
+	}
 	if q := s.Spec.ReplayRingMaxBytes; q != nil {
 		spec.TailBytes = min(max(v1alpha1.Bytes(*q), minTailBytes), maxTailBytes)
 	}
@@ -63,6 +66,21 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 		}
 	}
 	return spec
+}
+
+// targetSpec returns the settings for an existing stream, and describes the differences that no update can resolve. A
+// compact stream keeps its policy unless the FelixStream sets retention.compact. It then also stays without limits,
+// which would delete records that Kafka clients rely on.
+func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.StreamSpec, unresolvable string) {
+	want = desiredSpec(s)
+	unresolvable = immutableDiff(want, have)
+	if s.Spec.Retention.Compact == nil && have.Retention.Compact {
+		if want.Retention != (admin.Retention{}) {
+			unresolvable = cmp.Or(unresolvable, "the compact policy, which keeps all records (set retention.compact to false to apply the limits)")
+		}
+		want.Retention = have.Retention
+	}
+	return want, unresolvable
 }
 
 func durability(s *v1alpha1.FelixStream) v1alpha1.Durability {
@@ -145,8 +163,18 @@ func formatQueue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
-// specHash returns the value of status.applied. The hash is persisted, so the output of formatRetention and formatQueue
-// must not change between releases.
+// appliedHash returns the value of status.applied. An explicit retention.compact of false has its own hash, so that
+// adding it counts as a spec change and not as drift.
+func appliedHash(s *v1alpha1.FelixStream) string {
+	hash := specHash(desiredSpec(s))
+	if c := s.Spec.Retention.Compact; c != nil && !*c {
+		hash += "-delete"
+	}
+	return hash
+}
+
+// specHash identifies a stream's settings. The hash is persisted, so the output of formatRetention and formatQueue must
+// not change between releases.
 func specHash(want admin.StreamSpec) string {
 	text := fmt.Sprintf("%d %s %s %d", want.Shards, formatRetention(want.Retention), formatQueue(want.Queue), want.TailBytes)
 	if want.IsCache() {

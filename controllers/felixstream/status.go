@@ -31,13 +31,13 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	if durability(s.stream) == v1alpha1.DurabilityQuorum {
 		o.Replicas = int(s.broker.ReplicationFactor())
 	}
-	want := desiredSpec(s.stream)
+	want, _ := targetSpec(s.stream, s.actual.Spec)
 	switch _, diffs := diffSpec(want, s.actual.Spec); {
 	case o.Settings != nil:
 	case len(diffs) > 0:
 		o.Settings = newProblem(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", diffs[0])
 	default:
-		o.Applied = specHash(want)
+		o.Applied = appliedHash(s.stream)
 	}
 	return o
 }

@@ -15,10 +15,10 @@ import (
 const maxAddresses = 100
 
 // listenerStatuses returns the addresses of each listener: its Service name, load balancer addresses or node addresses. A
-// load balancer that is still being provisioned has none.
+// load balancer that is still being provisioned has none. If all pods advertise one Kafka address, it comes first.
 func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.ListenerStatus {
 	var out []v1alpha1.ListenerStatus
-	for i, l := range b.Spec.Listeners {
+	for i, l := range desired.ExposedListeners(b) {
 		s := v1alpha1.ListenerStatus{Name: l.Name}
 		switch l.Type {
 		case v1alpha1.ListenerLoadBalancer:
@@ -33,6 +33,9 @@ func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Listen
 			if slices.ContainsFunc(o.Services, func(s corev1.Service) bool { return s.Name == name }) {
 				s.Addresses = []string{joinHostPort(name+"."+b.Namespace+".svc", l.Port)}
 			}
+		}
+		if shared := desired.SharedKafkaAddress(b); shared != "" && l.Name == desired.KafkaListenerName {
+			s.Addresses = append([]string{shared}, slices.DeleteFunc(s.Addresses, func(a string) bool { return a == shared })...)
 		}
 		s.Addresses = s.Addresses[:min(len(s.Addresses), maxAddresses)]
 		out = append(out, s)

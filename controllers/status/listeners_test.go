@@ -55,3 +55,28 @@ func TestListenerAddresses(t *testing.T) {
 		t.Errorf("listeners (-want +got):\n%s", diff)
 	}
 }
+
+func TestKafkaListenerAddresses(t *testing.T) {
+	const lb = v1alpha1.ListenerLoadBalancer
+	service := corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "events-kafka", Labels: map[string]string{desired.LabelListener: "kafka"}}}
+	service.Spec.Type = corev1.ServiceTypeLoadBalancer
+	service.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "192.0.2.9"}}
+	o := observation(func(o *Observation) { o.Services = []corev1.Service{service} })
+	for _, tc := range []struct {
+		kind v1alpha1.ListenerType
+		host string
+		want []string
+	}{
+		{v1alpha1.ListenerInternal, "", []string{"events-kafka.shop.svc:9092"}},
+		{lb, "{pod}.example.com", []string{"192.0.2.9:9092"}},
+		{lb, "kafka.example.com", []string{"kafka.example.com:9092", "192.0.2.9:9092"}},
+		{lb, "192.0.2.9", []string{"192.0.2.9:9092"}},
+	} {
+		b := broker(func(b *v1alpha1.FelixBroker) {
+			b.Spec.Kafka = &v1alpha1.KafkaListener{Port: 9092, Type: tc.kind, AdvertisedHostTemplate: tc.host}
+		})
+		if diff := cmp.Diff([]v1alpha1.ListenerStatus{{Name: "kafka", Addresses: tc.want}}, Broker(b, o).Listeners[1:]); diff != "" {
+			t.Errorf("%s %q (-want +got):\n%s", tc.kind, tc.host, diff)
+		}
+	}
+}

@@ -60,6 +60,9 @@ func TestPermissions(t *testing.T) {
 	foreign := func(p *corev1.Pod) {
 		p.Spec.Volumes[0].Projected.Sources[0].ServiceAccountToken.Audience = "felix.dev/elsewhere/main"
 	}
+	kafka := func(mechanism string) []string {
+		return []string{"--once", "50", "--kafka", mechanism, "--kafka-addr", b.kafkaAddress(t)}
+	}
 	tests := []struct {
 		name, account string
 		change        func(*corev1.Pod)
@@ -71,6 +74,9 @@ func TestPermissions(t *testing.T) {
 		{name: "may read", account: "reader", args: []string{"--once", "1", "--read-only"}},
 		{name: "may read and not publish", account: "reader", args: []string{"--once", "1"}, refusal: "forbidden"},
 		{name: "may do nothing", account: "nobody", args: []string{"--once", "1"}, refusal: "forbidden"},
+		{name: "Kafka with PLAIN", account: "writer", args: kafka("PLAIN"), acked: 50},
+		{name: "Kafka with OAUTHBEARER", account: "writer", args: kafka("OAUTHBEARER"), acked: 50},
+		{name: "Kafka without publish", account: "reader", args: kafka("PLAIN"), refusal: "TOPIC_AUTHORIZATION_FAILED"},
 		{name: "a token for other brokers", account: "writer", change: foreign, args: []string{"--once", "1", "--patience", "15s"}, refusal: "unauthenticated"},
 	}
 	for _, tt := range tests {

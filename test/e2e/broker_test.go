@@ -40,6 +40,7 @@ func (b *broker) object() *felixv1.FelixBroker {
 		Spec: felixv1.FelixBrokerSpec{
 			Image: env.image, Replicas: &three,
 			Storage: &felixv1.Storage{Size: resource.MustParse("1Gi")},
+			Kafka:   &felixv1.KafkaListener{},
 			Resources: felixv1.Resources{
 				Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m"), corev1.ResourceMemory: resource.MustParse("128Mi")},
 				Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("768Mi")},
@@ -285,6 +286,22 @@ func (b *broker) touch(t *testing.T) {
 func (b *broker) patch(t *testing.T, change string) {
 	t.Helper()
 	kube.patch(t, &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}, change)
+}
+
+// kafkaAddress returns the bootstrap address for Kafka clients that the status reports.
+func (b *broker) kafkaAddress(t *testing.T) string {
+	t.Helper()
+	fb, err := b.get(suiteCtx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range fb.Status.Listeners {
+		if l.Name == "kafka" && len(l.Addresses) > 0 {
+			return l.Addresses[0]
+		}
+	}
+	t.Fatalf("the status has no Kafka address: %+v", fb.Status.Listeners)
+	return ""
 }
 
 func (b *broker) audience() string {

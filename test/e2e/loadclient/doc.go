@@ -10,5 +10,7 @@
 //
 // With --crowd it only subscribes, and checks each of its subscriptions independently until it is stopped.
 //
+// With --kafka it produces the --once records with franz-go, then consumes them in a group and commits.
+//
 // It publishes at a fixed rate, so that pauses can be attributed to the cluster.
 package main

@@ -41,6 +41,8 @@ type settings struct {
 	poolSize          int
 	connections       int
 	timeout           time.Duration
+	kafkaAddr         string
+	kafkaMechanism    string
 }
 
 type workload interface {
@@ -68,6 +70,8 @@ func parseFlags(args []string) (settings, error) {
 	flags.BoolVar(&s.readOnly, "read-only", false, "only read; with --once 1, report whether that is allowed")
 	flags.IntVar(&s.poolSize, "crowd", 0, "only read, with so many subscriptions, what the publishers of another client's --run publish")
 	flags.IntVar(&s.connections, "connections", 1, "connections of a crowd, at least")
+	flags.StringVar(&s.kafkaMechanism, "kafka", "", "use the Kafka protocol with this SASL mechanism, PLAIN or OAUTHBEARER; requires --once")
+	flags.StringVar(&s.kafkaAddr, "kafka-addr", "", "bootstrap host:port for --kafka")
 	flags.DurationVar(&s.timeout, "patience", 2*time.Minute, "how long to wait for the first answer, and for what is due at the end")
 	if err := flags.Parse(args); err != nil {
 		return s, err
@@ -91,6 +95,9 @@ func realMain(ctx context.Context, args []string) int {
 	var w workload = newRun(s, log)
 	if s.poolSize > 0 {
 		w = newSubscriberPool(s, log)
+	}
+	if s.kafkaMechanism != "" {
+		w = &kafkaRun{settings: s}
 	}
 	if s.recordLimit > 0 {
 		w.execute(ctx)

@@ -812,6 +812,89 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              kafka:
+                description: |-
+                  Listener for Kafka clients, which authenticate with a token over SASL. If unset, it is disabled. An image that
+                  predates the listener does not start with it. Adding or removing it restarts the brokers.
+                properties:
+                  advertisedHostTemplate:
+                    description: |-
+                      Host name or IPv4 address that all clients receive, inside and outside Kubernetes. With {pod} or {ordinal}, each
+                      broker advertises its own name and, unless type is NodePort, gets the Service BROKER-kafka-ORDINAL. Without them, the
+                      brokers share one address and forward requests to each other. Relay pools must use one address. If unset, brokers
+                      advertise their pods' DNS names, and relays the bootstrap Service. Changing it restarts the brokers.
+                    maxLength: 253
+                    pattern: ^([-A-Za-z0-9.]|\{pod\}|\{ordinal\})+$
+                    type: string
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Annotations for the Services. Values that contain {pod} or {ordinal} are expanded and applied only to per-pod
+                      Services. Can be changed.
+                    maxProperties: 64
+                    type: object
+                  autoCreateTopics:
+                    description: |-
+                      If true, brokers create a missing topic when a client with the verb manage requests it. Such a topic has no
+                      FelixStream, and needs spec.storage. Relays ignore the setting. Defaults to false. Changing it restarts the brokers.
+                    type: boolean
+                  externalTrafficPolicy:
+                    default: Local
+                    description: |-
+                      External traffic policy of a NodePort or LoadBalancer Service. Local preserves client IP addresses. Cluster can
+                      route through any node and hides them. Defaults to Local. Can be changed.
+                    enum:
+                    - Local
+                    - Cluster
+                    type: string
+                  loadBalancerClass:
+                    description: |-
+                      Load balancer implementation of the Services, such as service.k8s.aws/nlb. Requires type LoadBalancer. If unset,
+                      the cluster's default is used. Kubernetes cannot change the class of a Service, so after changing it, delete the
+                      Services. The operator recreates them.
+                    maxLength: 317
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
+                    type: string
+                  plaintext:
+                    description: |-
+                      If true, the port uses SASL without TLS, for a proxy or service mesh that encrypts the traffic. tls.clientAuth then
+                      does not apply to the port. Defaults to false. Changing it restarts the brokers.
+                    type: boolean
+                  port:
+                    default: 9092
+                    description: |-
+                      TCP port of the pods, the Services and the advertised addresses. With type NodePort, it is also the node port.
+                      Defaults to 9092. Changing it restarts the brokers.
+                    format: int32
+                    maximum: 65535
+                    minimum: 1024
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: ports 5001, 5002 and 8080 are reserved for admin, peer
+                        and health traffic
+                      rule: '!(self in [5001, 5002, 8080])'
+                  type:
+                    default: Internal
+                    description: |-
+                      Type of the bootstrap Service BROKER-kafka. Internal uses a ClusterIP Service. NodePort and LoadBalancer require
+                      advertisedHostTemplate. Defaults to Internal. Can be changed.
+                    enum:
+                    - Internal
+                    - NodePort
+                    - LoadBalancer
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: kafka.advertisedHostTemplate is required with type NodePort
+                    or LoadBalancer, because Kafka clients connect only to advertised
+                    addresses
+                  rule: self.type == 'Internal' || has(self.advertisedHostTemplate)
+                - message: kafka.port must be between 30000 and 32767 with type NodePort
+                  rule: self.type != 'NodePort' || (self.port >= 30000 && self.port
+                    <= 32767)
+                - message: kafka.loadBalancerClass requires type LoadBalancer
+                  rule: '!has(self.loadBalancerClass) || self.type == ''LoadBalancer'''
               listeners:
                 default:
                 - externalTrafficPolicy: Local
@@ -1949,6 +2032,19 @@ spec:
               message: with spec.http, no listener may be named http or use http.port
               rule: '!has(self.http) || self.listeners.all(l, l.name != ''http'' &&
                 l.port != self.http.port)'
+            - fieldPath: .kafka
+              message: with spec.kafka, no listener may be named kafka or kafka-NUMBER,
+                or use kafka.port
+              rule: '!has(self.kafka) || self.listeners.all(l, !l.name.matches(''^kafka(-[0-9]+)?$'')
+                && l.port != self.kafka.port)'
+            - fieldPath: .kafka.port
+              message: kafka.port must differ from http.port
+              rule: '!has(self.kafka) || !has(self.http) || self.kafka.port != self.http.port'
+            - fieldPath: .kafka.advertisedHostTemplate
+              message: kafka.advertisedHostTemplate of a relay pool must not contain
+                {pod} or {ordinal}, because relays share one address
+              rule: '!has(self.kafka) || !has(self.upstream) || !has(self.kafka.advertisedHostTemplate)
+                || !self.kafka.advertisedHostTemplate.contains(''{'')'
           status:
             description: Most recently observed state of the broker cluster or relay
               pool. Set by the operator.
@@ -2180,7 +2276,7 @@ spec:
                 format: int32
                 type: integer
               listeners:
-                description: Client addresses of each listener.
+                description: Client addresses of each listener, including spec.kafka.
                 items:
                   description: ListenerStatus lists the addresses of a listener.
                   properties:
@@ -2192,13 +2288,14 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     name:
-                      description: Name of the listener in spec.listeners.
+                      description: Name of the listener in spec.listeners, or kafka
+                        for spec.kafka.
                       maxLength: 15
                       type: string
                   required:
                   - name
                   type: object
-                maxItems: 8
+                maxItems: 9
                 type: array
                 x-kubernetes-list-map-keys:
                 - name

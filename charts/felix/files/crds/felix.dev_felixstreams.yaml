@@ -283,6 +283,13 @@ spec:
                   Size and age limits of the stream. By default, records on disk or in PostgreSQL are retained indefinitely. Can be
                   changed.
                 properties:
+                  compact:
+                    description: |-
+                      Whether the stream reports cleanup.policy=compact to Kafka clients. Felix does not compact, so such a stream keeps
+                      all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
+                      unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
+                      changed.
+                    type: boolean
                   maxAge:
                     description: |-
                       Age after which records are deleted, as a duration such as 168h (7 days). If unset, there is no age limit. With
@@ -433,6 +440,11 @@ spec:
                 log to read from
               rule: '!has(self.groups) || size(self.groups) == 0 || self.durability
                 != ''Memory'''
+            - fieldPath: .retention.compact
+              message: retention.compact keeps all records, so it is not allowed with
+                maxBytes, maxAge or durability Memory
+              rule: '!has(self.retention.compact) || !self.retention.compact || (self.durability
+                != ''Memory'' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))'
           status:
             description: |-
               Most recently observed state of the stream. Set by the operator. Offsets and sizes are refreshed every five

@@ -89,6 +89,7 @@ func TestReportRedactsEveryPodTemplate(t *testing.T) {
 		b.Spec.Backup = &v1alpha1.Backup{PodTemplate: &v1alpha1.JobPodTemplate{Annotations: annotations("backup"), Spec: spec("backup")}}
 		b.Spec.Restore = &v1alpha1.Restore{PodTemplate: &v1alpha1.JobPodTemplate{Annotations: annotations("restore"), Spec: spec("restore")}}
 		b.Spec.Listeners = []v1alpha1.Listener{{Name: "outside", Annotations: annotations("listener")}}
+		b.Spec.Kafka = &v1alpha1.KafkaListener{Annotations: annotations("kafka")}
 		w.put(b)
 		text := w.reportText(t)
 		for line := range strings.Lines(text) {

@@ -76,6 +76,9 @@ func RedactBroker(b *v1alpha1.FelixBroker) {
 	for i := range b.Spec.Listeners {
 		redactAnnotations(b.Spec.Listeners[i].Annotations)
 	}
+	if k := b.Spec.Kafka; k != nil {
+		redactAnnotations(k.Annotations)
+	}
 	if t := b.Spec.PodTemplate; t != nil {
 		redactTemplate(t.Annotations, t.Spec)
 	}
