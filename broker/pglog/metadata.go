@@ -18,8 +18,26 @@ const publishMetadataSQL = "SELECT log_offset, outcome, expected FROM felix.publ
 
 func hasMetadata(p *stream.Publish) bool { return len(p.Records.Meta) > 0 }
 
+// needsMetadata reports whether a publish must not be stored without its metadata. The keys of a batch that names its
+// shard are data, unlike routing keys.
+func needsMetadata(p *stream.Publish) bool {
+	if p.Records.Meta.HasHeaders() {
+		return true
+	}
+	if p.Shard == nil || p.Keyed {
+		return false
+	}
+	attributes := p.Records.Meta.Reader(0)
+	for range p.Records.Count {
+		if attributes.Next().Keyed {
+			return true
+		}
+	}
+	return false
+}
+
 // publishAll appends the batch with the statement that the schema version supports. Below metadataSchemaVersion, keys
-// and publisher identities are not stored, and publishes with headers are rejected.
+// and publisher identities are not stored, and publishes that need their metadata are rejected.
 func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
 	if !slices.ContainsFunc(batch, hasMetadata) {
 		return l.publish(ctx, c, batch, results, publishSQL)
@@ -34,7 +52,7 @@ func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.P
 	if version >= metadataSchemaVersion {
 		return l.publish(ctx, c, batch, results, publishMetadataSQL, metadataColumns(batch)...)
 	}
-	accepted := slices.DeleteFunc(slices.Clone(batch), func(p *stream.Publish) bool { return p.Records.Meta.HasHeaders() })
+	accepted := slices.DeleteFunc(slices.Clone(batch), needsMetadata)
 	written := make([]stream.Result, len(accepted))
 	if len(accepted) > 0 {
 		if err := l.publish(ctx, c, accepted, written, publishSQL); err != nil {
@@ -42,8 +60,8 @@ func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.P
 		}
 	}
 	for i, p := range batch {
-		if p.Records.Meta.HasHeaders() {
-			results[i].Err = stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require a newer database schema: run 'felix postgres migrate'")
+		if needsMetadata(p) {
+			results[i].Err = stream.MetadataError(wire.CodeFeatureNotEnabled, "keys and headers require a newer database schema: run 'felix postgres migrate'")
 		} else {
 			results[i], written = written[0], written[1:]
 		}

@@ -2,12 +2,15 @@ package postgres
 
 import (
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -32,5 +35,35 @@ func TestKafkaClientsUsePostgresStreamsWithoutIdempotence(t *testing.T) {
 		if got := fetches.Records(); len(got) != 1 || string(got[0].Key) != "key" || string(got[0].Value) != value {
 			t.Fatalf("got %v and error %v, want the record %q", got, fetches.Err(), value)
 		}
+	}
+}
+
+func TestKafkaOffsetsAreNotStoredInASharedDatabase(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t)
+	b.create(newDatabase(t))
+	name := nameOf(orders)
+	ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Group: "g"}
+	response, err := b.client.Request(bounded(t), &wire.KafkaOffsetCommit{GroupRef: ref}, nil)
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != wire.ReasonNotDurable {
+		t.Errorf("got %+v, %v", response, err)
+	}
+}
+
+func TestKafkaKeysNeedASchemaThatStoresThem(t *testing.T) {
+	t.Parallel()
+	d := newDatabaseOf(t, shared, false)
+	released, err := os.ReadFile("../../broker/pglog/migrations/0001_streams.sql")
+	testkit.Must(t, err)
+	exec(t, d.connect(), string(released)+"INSERT INTO felix.schema_versions VALUES (1, 1)")
+	b := startBroker(t, func(c *broker.Config) { c.Kafka = &broker.Kafka{Listen: "127.0.0.1:0"} })
+	cl, err := kgo.NewClient(kgo.SeedBrokers(b.KafkaAddr().String()), kgo.DefaultProduceTopic(b.create(d).Spec.Stream), kgo.DisableIdempotentWrite())
+	testkit.Must(t, err)
+	defer cl.Close()
+	if err := cl.ProduceSync(bounded(t), kgo.KeyStringRecord("key", "a")).FirstErr(); err == nil || kerr.IsRetriable(err) || !errors.As(err, new(*kerr.Error)) {
+		t.Errorf("a record with a key: %v", err)
+	}
+	if r, err := cl.ProduceSync(bounded(t), kgo.StringRecord("b")).First(); err != nil || r.Offset != 0 {
+		t.Errorf("a record without a key: %+v, %v", r, err)
 	}
 }

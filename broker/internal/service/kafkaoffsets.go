@@ -56,6 +56,12 @@ func commitKafkaOffset(ctx context.Context, c *Call, m *wire.KafkaOffsetCommit) 
 	if err := c.svc.Capabilities.Require(capability.KafkaOffsets); err != nil {
 		return nil, &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: capability.Reason, Message: err.Error()}
 	}
+	// Released brokers that share the database fail every read of a state that has a table unknown to them.
+	if c.Stream.Durability == stream.Postgres {
+		e := Errorf(wire.CodeInvalidRequest, "a Postgres stream cannot store the offsets of Kafka groups")
+		e.Reason = wire.ReasonNotDurable
+		return nil, e
+	}
 	return &wire.KafkaOffsets{}, kafkagroups.Commit(ctx, c.Shard, m)
 }
 
@@ -79,7 +85,7 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 		return nil
 	}
 	for st := range directory.Serving {
-		if st.Durability == stream.Memory || !match(st.Name) {
+		if st.Durability == stream.Memory || st.Durability == stream.Postgres || !match(st.Name) {
 			continue
 		}
 		for i, place := range st.Places() {
