@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"encoding/binary"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -227,6 +230,40 @@ func TestGroupPermissions(t *testing.T) {
 		wantCode(t, consumer.deleteOffset("orders", 0), kerr.GroupAuthorizationFailed)
 		wantCode(t, consumer.deleteGroup(), kerr.GroupAuthorizationFailed)
 		consumer.wantOffset("orders", 0, 1)
+	})
+}
+
+func TestNativeGroupRequestsNeitherRetainNorRevealNames(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("secret", 1)
+		f.groupMember("n1", f.Token).joinAlone("secret")
+		token := f.Mint("stream.subscribe:stream:" + simcluster.Tenant + "/default/orders")
+		c := f.Node("n1").Client(func(cfg *client.Config) { cfg.Token = token })
+		response, err := c.Request(t.Context(), &wire.KafkaGroup{TenantID: simcluster.Tenant, Namespace: "default", Group: "billing", Op: wire.KafkaDescribe}, nil)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeForbidden || strings.Contains(e.Error(), "secret") {
+			t.Errorf("describe: %+v, %v", response, err)
+		}
+		for namespace, topic := range map[string]string{"default/orders/" + strings.Repeat("x", 1<<16): "orders", "default": "orders/app-"} {
+			response, err := c.Request(t.Context(), &wire.KafkaGroup{
+				TenantID: simcluster.Tenant, Namespace: namespace, Group: "g", Op: wire.KafkaJoin, RequireID: true, SessionMS: 60_000,
+				Member: wire.KafkaMember{Streams: []string{topic}}, ProtocolType: "consumer", Protocols: []wire.KafkaBlob{{Name: "range"}},
+			}, nil)
+			if r, ok := response.(*wire.KafkaGroupResult); !ok || r.Code != kerr.InvalidRequest.Code {
+				t.Errorf("join of %.20s/%s: %+v, %v", namespace, topic, response, err)
+			}
+		}
+	})
+}
+
+func TestDescribeFindsEachOfSeveralGroups(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		m := f.groupMember("n1", f.Token)
+		wantCode(t, m.commit("orders", 0, 1, ""), nil)
+		groups := call[*kmsg.DescribeGroupsResponse](m.rawConn, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"z", "billing", "a"}}).Groups
+		if len(groups) != 3 || groups[0].State != "Dead" || groups[1].State != "Empty" || groups[2].State != "Dead" {
+			t.Errorf("got %+v", groups)
+		}
 	})
 }
 

@@ -3,6 +3,8 @@ package kafka
 import (
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,6 +12,9 @@ import (
 	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/wire"
 )
+
+// groupDeleteTimeout is how long a DeleteGroups request starts deletions. Clients retry the remaining groups.
+const groupDeleteTimeout = 10 * time.Second
 
 var (
 	_ = handle(0, 4, (*conn).listGroups)
@@ -44,13 +49,32 @@ func (c *conn) findGroup(group string) (wire.KafkaGroupInfo, int16) {
 	return r.Groups[0], 0
 }
 
-// describeGroup returns a group with its members, or an error code.
-func (c *conn) describeGroup(group string) (wire.KafkaGroupInfo, int16) {
+// lister returns a function that lists one group, or all if group is empty. It keeps the result, because a list queries
+// every shard of the namespace.
+func (c *conn) lister(group string) func() *wire.KafkaGroupResult {
+	return sync.OnceValue(func() *wire.KafkaGroupResult { return c.coordinate(c.groupRequest(wire.KafkaList, group)) })
+}
+
+// describeGroup returns a group with its members, or an error code. It finds a group without members in the result of list.
+func (c *conn) describeGroup(group string, list func() *wire.KafkaGroupResult) (wire.KafkaGroupInfo, int16) {
 	r := c.coordinate(c.groupRequest(wire.KafkaDescribe, group))
 	if r.Code != 0 || len(r.Info.Members) > 0 {
 		return r.Info, r.Code
 	}
-	return c.findGroup(group)
+	r = list()
+	i, found := slices.BinarySearchFunc(r.Groups, group, func(g wire.KafkaGroupInfo, name string) int { return strings.Compare(g.Group, name) })
+	if !found {
+		return wire.KafkaGroupInfo{State: kafkagroups.StateDead}, r.Code
+	}
+	return r.Groups[i], 0
+}
+
+// memberBytes returns the size of the members' data in a description.
+func memberBytes(members []wire.KafkaMember) (size int64) {
+	for _, k := range members {
+		size += int64(len(k.ID) + len(k.Instance) + len(k.ClientID) + len(k.Host) + len(k.Metadata) + len(k.Assignment))
+	}
+	return size
 }
 
 // distinct returns the names without repetitions, in their order.
@@ -65,8 +89,20 @@ func distinct(names []string) []string {
 
 func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
-	for _, name := range distinct(req.Groups) {
-		info, code := c.describeGroup(name)
+	names, only := distinct(req.Groups), ""
+	if len(names) == 1 {
+		only = names[0]
+	}
+	list := c.lister(only)
+	var reserved int64
+	defer func() { c.session.ReleaseResponse(reserved) }()
+	for _, name := range names {
+		info, code := c.describeGroup(name, list)
+		if size := memberBytes(info.Members); size > 0 && c.session.ReserveResponse(size) != nil {
+			info, code = wire.KafkaGroupInfo{}, kerr.CoordinatorLoadInProgress.Code
+		} else {
+			reserved += size
+		}
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		if g.Group, g.ErrorCode = name, code; code == 0 {
 			g.State, g.ProtocolType, g.Protocol = info.State, info.ProtocolType, info.Protocol
@@ -84,8 +120,13 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 
 func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
+	deadline := time.Now().Add(groupDeleteTimeout)
 	for _, name := range distinct(req.Groups) {
-		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: c.coordinate(c.groupRequest(wire.KafkaDelete, name)).Code})
+		code := kerr.CoordinatorLoadInProgress.Code
+		if time.Now().Before(deadline) {
+			code = c.coordinate(c.groupRequest(wire.KafkaDelete, name)).Code
+		}
+		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: code})
 	}
 	return resp
 }

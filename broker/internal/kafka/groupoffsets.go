@@ -118,7 +118,7 @@ func (c *conn) topicsOfGroup(group string) (topics []kmsg.OffsetFetchRequestTopi
 
 func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
-	info, code := c.describeGroup(req.Group)
+	info, code := c.describeGroup(req.Group, c.lister(req.Group))
 	switch {
 	case code != 0:
 		resp.ErrorCode = code

@@ -2,6 +2,7 @@ package kafkagroups
 
 import (
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -51,13 +52,16 @@ func ValidName(name string) bool {
 // Validate returns the Kafka error code for a request that no coordinator would accept, or 0.
 func Validate(m *wire.KafkaGroup) int16 {
 	invalid := func(s string) bool { return s != "" && !ValidName(s) }
+	// A slash would let a name continue into the next part of a permission's path.
+	notPathPart := func(s string) bool { return !ValidName(s) || strings.Contains(s, "/") }
 	switch {
 	case !ValidName(m.Group) && (m.Op != wire.KafkaList || m.Group != ""):
 		return codeInvalidGroupID
 	case len(m.Member.ID) > maxMemberIDBytes || !utf8.ValidString(m.Member.ID):
 		return codeUnknownMemberID
 	case invalid(m.Member.Instance), invalid(m.Member.ClientID), invalid(m.Member.Host), invalid(m.ProtocolType), invalid(m.Protocol),
-		len(m.Assignments) > maxMembers, len(m.Member.Streams) > maxMembers, slices.ContainsFunc(m.Member.Streams, invalid),
+		len(m.Assignments) > maxMembers, len(m.Member.Streams) > maxMembers, notPathPart(m.TenantID), notPathPart(m.Namespace),
+		slices.ContainsFunc(m.Member.Streams, notPathPart), slices.ContainsFunc(m.Granted, notPathPart),
 		slices.ContainsFunc(m.Assignments, func(a wire.KafkaBlob) bool { return !utf8.ValidString(a.Name) }):
 		return codeInvalidRequest
 	case m.Op != wire.KafkaJoin:

@@ -70,7 +70,7 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 }
 
 // filterKafkaGroups removes from a list the streams on which the session may neither consume nor manage the group, and
-// then the groups without streams.
+// then the groups without streams. It rejects a result that would name such a stream as needed.
 func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err error) {
 	r, ok := response.(*wire.KafkaGroupResult)
 	if !ok {
@@ -83,12 +83,18 @@ func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err
 		}
 		return d.Allowed
 	}
+	hidden := func(group string) func(string) bool {
+		return func(name string) bool {
+			t := &wire.Target{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Name: name, Group: group}
+			return err != nil || !allowed(auth.GroupConsume, t) && !allowed(auth.GroupManage, t)
+		}
+	}
+	if m, ok := c.request.(*wire.KafkaGroup); ok && slices.ContainsFunc(r.Need, hidden(m.Group)) && err == nil {
+		return Errorf(wire.CodeForbidden, "the Kafka group has a stream on which the token has no permission for the group")
+	}
 	for i := range r.Groups {
 		g := &r.Groups[i]
-		g.Streams = slices.DeleteFunc(g.Streams, func(name string) bool {
-			t := &wire.Target{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Name: name, Group: g.Group}
-			return err != nil || !allowed(auth.GroupConsume, t) && !allowed(auth.GroupManage, t)
-		})
+		g.Streams = slices.DeleteFunc(g.Streams, hidden(g.Group))
 	}
 	r.Groups = slices.DeleteFunc(r.Groups, func(g wire.KafkaGroupInfo) bool { return len(g.Streams) == 0 })
 	return err
