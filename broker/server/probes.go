@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quic-go/quic-go"
+
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
@@ -20,6 +22,9 @@ const (
 	// Announcements pause for growthPause sweeps after the connections have grown by more than 1/growthShare and
 	// minGrowth in one. They would compete with the handshakes, and soon be outdated.
 	growthShare, minGrowth, growthPause = 50, 200, 3
+	// Computing the redial spread visits every connection. While their number is steady, it skips one sweep for every
+	// spreadConnsPerSweep connections, up to maxSpreadAge sweeps.
+	spreadConnsPerSweep, maxSpreadAge = 1000, 10
 	// minSilenceRTTs is the least silence, in round trips, after which a client counts as unresponsive.
 	minSilenceRTTs = 8
 	// closeUnresponsive is the code with which the server closes a connection whose probes have stopped.
@@ -52,16 +57,19 @@ func missedProbesTimeout(interval time.Duration) time.Duration {
 type probeSchedule struct {
 	longest time.Duration // the longest interval that precedes the server's own keep-alive
 
-	mu       sync.Mutex // guards the fields below and those of each probeState
-	interval time.Duration
-	conns    map[*connection]*probeState
-	swept    int // the number of connections at the last sweep
-	paused   int // the number of sweeps until announcements continue
-	spread   time.Duration
-	stopping bool // see beginShutdown
+	mu        sync.Mutex // guards the fields below and those of each probeState
+	interval  time.Duration
+	conns     map[*connection]*probeState
+	swept     int // the number of connections at the last sweep
+	paused    int // the number of sweeps until announcements continue
+	spread    time.Duration
+	spreadAge int  // the number of sweeps since spread was computed
+	stopping  bool // see beginShutdown
 }
 
+// probeState has everything that a sweep reads, because following a connection's pointers misses the CPU cache.
 type probeState struct {
+	quic             *quic.Conn // nil for TCP
 	wanted, assigned time.Duration
 	spread           time.Duration // the redial spread that the client knows
 	announcing       bool
@@ -85,6 +93,9 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 	st := p.conns[c]
 	if st == nil {
 		st = &probeState{wanted: wanted, spread: p.spread}
+		if q, ok := c.Conn.(transport.QUIC); ok {
+			st.quic = q.Conn
+		}
 		p.conns[c] = st
 		p.interval = probeInterval(len(p.conns), p.interval)
 		st.assigned = p.intervalFor(st)
@@ -93,6 +104,13 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 	p.mu.Unlock()
 	c.expectProbes(assigned)
 	return announcement(assigned, spread)
+}
+
+// remove forgets a connection whose sessions have ended.
+func (p *probeSchedule) remove(c *connection) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.conns, c)
 }
 
 func announcement(interval, spread time.Duration) *wire.ProbeInterval {
@@ -114,22 +132,18 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.interval = probeInterval(len(p.conns), p.interval)
-	if !p.stopping {
-		p.spread = p.currentSpread()
-	}
 	p.paused = max(p.paused-1, 0)
 	if len(p.conns)-p.swept > max(minGrowth, p.swept/growthShare) {
 		p.paused = growthPause
 	}
 	p.swept = len(p.conns)
+	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(len(p.conns)/spreadConnsPerSweep, maxSpreadAge)) {
+		p.spread, p.spreadAge = p.currentSpread(), 0
+	}
 	for c, st := range p.conns {
-		if c.Context().Err() != nil {
-			delete(p.conns, c)
-			continue
-		}
 		timeout := missedProbesTimeout(st.assigned)
-		if q, ok := c.Conn.(transport.QUIC); ok {
-			stats := q.ConnectionStats()
+		if st.quic != nil {
+			stats := st.quic.ConnectionStats()
 			timeout = max(timeout, minSilenceRTTs*stats.SmoothedRTT)
 			st.silentFor += udp.PathWatchInterval
 			if stats.PacketsReceived != st.received {

@@ -82,12 +82,15 @@ func (w *eventWriter) write(b []byte) error {
 	return err
 }
 
-// open sends head, which ends with the first events. at is the id of the last of them.
+// open sends head, which ends with the first events. at is the id of the last of them. A keepAlive of 0 disables
+// keep-alive comments.
 func (w *eventWriter) open(to sink, head []byte, at eventID, keepAlive time.Duration) {
 	w.writeLock <- struct{}{}
 	defer w.unlock()
 	w.sink, w.eventID = to, at
-	w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
+	if keepAlive > 0 {
+		w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
+	}
 	_ = w.write(head)
 }
 
@@ -136,5 +139,7 @@ func (w *eventWriter) sendEnd(cause error) {
 // close takes the write lock permanently and stops the keep-alive timer. The response must have been aborted.
 func (w *eventWriter) close() {
 	w.writeLock <- struct{}{}
-	w.keepAlive.Stop()
+	if w.keepAlive != nil {
+		w.keepAlive.Stop()
+	}
 }

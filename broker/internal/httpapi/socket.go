@@ -30,6 +30,8 @@ const (
 	closeGrace = time.Second
 	// socketReadBytes is the size of the read buffer. It fits a pong or a credit message.
 	socketReadBytes = 64
+	// pingSlots is the number of instants in a ping interval at which pings are sent.
+	pingSlots = 500
 
 	reasonMalformed = "malformed_message"
 	reasonQueueFull = "request_queue_full"
@@ -137,11 +139,14 @@ func (s *socket) tick() {
 // pingInterval is five sixths of the idle timeout, which is the least for which proxies must keep a quiet connection.
 func (s *socket) pingInterval() time.Duration { return s.keepAlive * 5 / 2 }
 
+// scheduleTick rounds the time of the next ping down, so that one wake-up of an idle process serves many connections.
 func (s *socket) scheduleTick() {
+	interval := s.pingInterval()
+	early := time.Duration(time.Now().UnixNano()) % max(interval/pingSlots, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing.Load() {
-		s.timer.Reset(s.pingInterval())
+		s.timer.Reset(interval - early)
 	}
 }
 

@@ -199,7 +199,7 @@ func (c *socketCall) follow(f *follower, subs []*subscription) {
 	c.subscribed = true
 	context.AfterFunc(c.ctx, f.out.abort)
 	c.land()
-	f.start(c, nil, subs, s.keepAlive)
+	f.start(c, nil, subs, 0) // the connection has pings instead of keep-alive comments
 	s.tasks.Add(1)
 	context.AfterFunc(f.out.ctx, func() {
 		defer s.tasks.Done()
@@ -222,9 +222,6 @@ func (c *socketCall) writable() bool {
 }
 
 func (c *socketCall) write(ctx context.Context, b []byte) (err error) {
-	if string(b) == keepAliveComment { // the connection has pings instead
-		return nil
-	}
 	for out := c.out; len(b) > 0 && err == nil; c.promised = false {
 		if err = c.awaitCredit(ctx); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,13 +31,21 @@ func (p *poller) add(r *Reader) (added bool) {
 	}
 	_ = r.raw.Control(func(fd uintptr) { // fails only if the socket is closed
 		r.fd = int32(fd)
-		event := unix.EpollEvent{Events: unix.EPOLLIN, Fd: r.fd}
-		if added = p.readers[r.fd] == nil && unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, int(fd), &event) == nil; added {
+		if added = p.readers[r.fd] == nil && p.arm(r.fd) == nil; added {
 			p.readers[r.fd] = r
 		}
 	})
 	p.closeIfEmpty()
 	return added
+}
+
+// arm requests one event for a socket. The socket stays registered until it is closed, which makes parking it again cheap.
+func (p *poller) arm(fd int32) error {
+	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: fd}
+	if unix.EpollCtl(p.fd, unix.EPOLL_CTL_MOD, int(fd), &event) == nil {
+		return nil
+	}
+	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, int(fd), &event)
 }
 
 // interrupt resumes r if it is parked.
@@ -50,8 +59,6 @@ func (p *poller) interrupt(r *Reader) {
 
 // resume removes r and starts its callback. The caller holds mu.
 func (p *poller) resume(r *Reader) {
-	// Control fails only if the socket is closed, which has removed it from the epoll instance.
-	_ = r.raw.Control(func(fd uintptr) { _ = unix.EpollCtl(p.fd, unix.EPOLL_CTL_DEL, int(fd), nil) })
 	delete(p.readers, r.fd)
 	p.closeIfEmpty()
 	go r.resume()
@@ -87,7 +94,7 @@ func (p *poller) run(epoll syscall.RawConn) {
 	var events [128]unix.EpollEvent
 	var n int
 	poll := func(fd uintptr) bool {
-		n, _ = unix.EpollWait(int(fd), events[:], 0) // an interrupted call returns -1 and is repeated
+		n = readyEvents(fd, events[:]) // an interrupted call returns -1 and is repeated
 		return n != 0
 	}
 	for epoll.Read(poll) == nil {
@@ -99,4 +106,11 @@ func (p *poller) run(epoll syscall.RawConn) {
 		}
 		p.mu.Unlock()
 	}
+}
+
+// readyEvents calls epoll_wait and returns at once. It does not notify the Go scheduler, whose sysmon thread would wake up
+// and then poll every 20 µs.
+func readyEvents(epoll uintptr, events []unix.EpollEvent) int {
+	n, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0) //nolint:gosec // system call argument
+	return int(n)
 }
