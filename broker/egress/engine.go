@@ -223,7 +223,7 @@ func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(str
 	c.pages.subs.Add(1)
 	e.pages.subs.Add(1)
 	e.feeders.Add(1)
-	f.group = l.join(sub.WakeSource())
+	f.group = l.join(f)
 	f.stopWatching = context.AfterFunc(w.Context(), func() {
 		sub.Abandon()
 		f.interrupt()

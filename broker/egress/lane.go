@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/prefetch"
 )
 
 // LanePolicy picks the lane of a subscription.
@@ -56,6 +57,9 @@ type lane struct {
 type group struct {
 	lane *lane
 	refs int // number of feeders; guarded by lane.mu
+	// writePath is the memory that a write to the first feeder uses. It is empty unless the group is for a key filter,
+	// whose subscribers are written to too rarely to stay in the CPU cache.
+	writePath prefetch.List
 
 	parkedCount atomic.Int32 // len(parked)
 	queued      atomic.Bool  // whether the group is in lane.dirty
@@ -91,21 +95,29 @@ func (l *lane) run() {
 		dirty := l.dirty
 		l.dirty = nil
 		l.mu.Unlock()
-		for _, g := range dirty {
+		for i, g := range dirty {
+			if i+1 < len(dirty) {
+				dirty[i+1].Prefetch()
+			}
 			g.queued.Store(false)
 			g.serveParked()
 		}
 	}
 }
 
-// join returns the group of a source and adds a reference to it.
-func (l *lane) join(s stream.WakeSource) *group {
+// join returns the group of a feeder's source and adds a reference to it.
+func (l *lane) join(f *feeder) *group {
+	s := f.sub.WakeSource()
+	var writePath prefetch.List
+	if f.sub.Filtered() {
+		writePath.Add(f, f.sub, f.w)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.subs.Add(1)
 	g := l.groups[s]
 	if g == nil {
-		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // backdated, so the first commit counts as following a pause
+		g = &group{lane: l, writePath: writePath, origin: time.Now().Add(-2 * directGap)} // backdated, so the first commit counts as following a pause
 		g.parked, l.groups[s] = g.first[:0], g
 		s.Watch(g)
 	}
@@ -146,6 +158,9 @@ func (g *group) WakeLater() {
 		}
 	}
 }
+
+// Prefetch implements stream.DeferredWaker.
+func (g *group) Prefetch() { g.writePath.Load() }
 
 // pieceBytes returns the size of one write for the lane's feeders.
 func (l *lane) pieceBytes(c *Config) int {

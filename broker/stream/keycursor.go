@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/prefetch"
 )
 
 // maxPieceMatches limits the matches that one piece takes from a feed.
@@ -45,6 +46,8 @@ type WakeSource interface {
 type DeferredWaker interface {
 	Waker
 	WakeLater()
+	// Prefetch starts loading the memory that Wake uses into the CPU cache.
+	Prefetch()
 }
 
 // WakeSource returns the shard, or for a filtered subscription a source that ignores commits without a match.
@@ -53,6 +56,18 @@ func (s *Subscription) WakeSource() WakeSource {
 		return s.keys.feed
 	}
 	return s.shard
+}
+
+// Filtered reports whether the subscription has a key filter.
+func (s *Subscription) Filtered() bool { return s.keys != nil }
+
+// AddToPrefetch adds the memory that Direct and Advance use.
+func (s *Subscription) AddToPrefetch(l *prefetch.List) {
+	l.AddPath(s)
+	l.Add(s.queue.Load())
+	if s.keys != nil {
+		l.Add(s.keys, s.keys.feed.shape)
+	}
 }
 
 // joinFeed sets up a filtered subscription, and returns its position at the end of the feed.

@@ -13,7 +13,7 @@ import (
 
 const (
 	// inlineFeeds is the number of wakers that a commit lets write on the committing goroutine.
-	inlineFeeds = 8
+	inlineFeeds = 16
 	// minMatchLimit is the lowest limit on a shard's queued matches. Otherwise the limit is that of the tail ring.
 	minMatchLimit = 1 << 20
 	// matchChargeStep is the granularity at which queued matches are charged to the memory budget.
@@ -93,8 +93,14 @@ func (s *Shard) announceJump() {
 
 // wakeFeeds notifies the wakers of feeds. It defers all but a few, so that the caller is not delayed by their writes.
 func wakeFeeds(wakers []Waker) {
+	inline := len(wakers) <= inlineFeeds
+	for i := 0; inline && i < len(wakers); i++ {
+		if d, ok := wakers[i].(DeferredWaker); ok {
+			d.Prefetch()
+		}
+	}
 	for _, w := range wakers {
-		if d, ok := w.(DeferredWaker); ok && len(wakers) > inlineFeeds {
+		if d, ok := w.(DeferredWaker); ok && !inline {
 			d.WakeLater()
 		} else {
 			w.Wake()

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/prefetch"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -47,6 +48,12 @@ func (e *eventStream) Write(b []byte) (int, error) {
 	n, err := e.SendStream.Write(b)
 	e.failed = err != nil
 	return n, err
+}
+
+// AddToPrefetch implements prefetch.Source.
+func (e *eventStream) AddToPrefetch(l *prefetch.List) {
+	l.AddPath(e)
+	l.Add(e.SendStream)
 }
 
 // CancelWrite implements egress.Writer.

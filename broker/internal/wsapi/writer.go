@@ -10,6 +10,7 @@ import (
 	"github.com/gobwas/ws"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/internal/prefetch"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -45,6 +46,12 @@ func NewWriter(raw *tcpmux.PushConn, conn net.Conn, timeout time.Duration) *Writ
 
 // Writable reports whether the kernel has accepted all earlier frames.
 func (w *Writer) Writable() bool { return w.raw.Writable() }
+
+// AddToPrefetch adds the memory that SendNow uses.
+func (w *Writer) AddToPrefetch(l *prefetch.List) {
+	l.AddPath(w)
+	w.raw.PrefetchPush(l, w.conn)
+}
 
 // Send waits until the connection is writable, and then sends a message.
 func (w *Writer) Send(ctx context.Context, t Type, id uint32, body []byte) error {

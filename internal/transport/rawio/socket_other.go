@@ -2,7 +2,11 @@
 
 package rawio
 
-import "net"
+import (
+	"net"
+
+	"felix.dev/felix/internal/prefetch"
+)
 
 // Writer is a stub on this platform, so every write falls back to the connection's own Write.
 type Writer struct{}
@@ -15,6 +19,9 @@ func (*Writer) LimitUnsent(int) {}
 
 // TryWrite returns 0.
 func (*Writer) TryWrite([]byte) int { return 0 }
+
+// AddToPrefetch does nothing.
+func (*Writer) AddToPrefetch(*prefetch.List) {}
 
 // Reader reads through the connection on this platform.
 type Reader struct {

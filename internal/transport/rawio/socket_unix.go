@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"felix.dev/felix/internal/prefetch"
 )
 
 // Writer writes to a socket without blocking. It must not be copied after Init.
@@ -46,6 +48,14 @@ func (w *Writer) TryWrite(p []byte) int {
 	_ = w.raw.Write(w.attempt)
 	w.p = nil
 	return max(w.n, 0)
+}
+
+// AddToPrefetch adds the memory that TryWrite uses, apart from w itself. It may be called from any goroutine.
+func (w *Writer) AddToPrefetch(l *prefetch.List) {
+	if w.raw != nil {
+		l.Add(w.attempt)
+		_ = w.raw.Control(func(uintptr) { l.AddPath(w.raw, "fd", "pfd", "pd", "runtimeCtx") }) // Control delays Close, which clears the last field
+	}
 }
 
 // Reader reads from a socket's file descriptor, or through the connection if it has none. It must not be copied after
