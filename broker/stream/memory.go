@@ -19,6 +19,7 @@ type memoryShard struct {
 func openMemory(cfg Config) (*Shard, error) {
 	s, m := newShard(cfg), new(memoryShard)
 	m.shard, m.producers, s.tail.tracksArrivals = s, newProducers(), true
+	s.tail.reusesBuffers = true
 	m.attach(m, cfg.First, toRing)
 	if err := s.Reconfigure(cfg); err != nil {
 		return nil, err

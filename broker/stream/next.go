@@ -117,9 +117,9 @@ func (s *Subscription) nextFromRing(mark uint64, maxBytes int) (Piece, Status, b
 	case s.cursor.byteOffset < vis: // a commit has exposed the frame but not yet advanced the mark
 		s.skipTo(mark)
 		return Piece{}, s.enterIdle(mark), true
-	case after != nil:
+	case after != nil && after.share():
 		s.setCursor(cursor{after, 0})
-	case c.evicted.Load():
+	case c.evicted.Load(): // always true if after was reclaimed, because chunks are evicted in order
 		s.setCursor(cursor{})
 	default:
 		s.skipTo(mark) // the offsets up to the mark have no deliverable records

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/seglog"
@@ -34,11 +35,12 @@ type chunk struct {
 	precedingEnd uint64   // offset after the last record before this chunk; offsets from there to base are skipped
 	base         uint64   // offset of the first record
 	start        position // position of the first frame
-	buf          []byte   // encoded frames; bytes that are visible never change
+	buf          []byte   // encoded frames; visible bytes never change once the chunk is shared
 
 	visible atomic.Int64          // number of committed bytes, which subscribers may read
 	next    atomic.Pointer[chunk] // following chunk; set once visible is final, cleared on eviction
 	evicted atomic.Bool           // whether the chunk has left the ring; set before next is cleared
+	use     atomic.Uint32         // chunkPrivate, chunkShared or chunkReclaimed
 
 	times    seglog.Times // append time of each frame; guarded by tail.mu
 	arrivals []arrival    // when records arrived, if tail.tracksArrivals is set; guarded by tail.mu
@@ -54,6 +56,10 @@ type chunk struct {
 // the ring, and a commit makes them visible. Subscribers read chunks without a lock. Other encodings are in a
 // shapeCache.
 type tail struct {
+	// reusesBuffers requires that no log references the frames, and that each commit ends before the next frame is
+	// staged. It is constant once the shard is open.
+	reusesBuffers bool
+
 	tracksArrivals bool          // whether chunks record arrival times; constant once the shard is open
 	removedBytes   atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 	budget         *memory.Budget
@@ -72,6 +78,9 @@ type tail struct {
 	lastArrival     int64           // when the newest frame arrived, in Unix microseconds
 	evictedEnd      uint64          // offset after the newest record if the budget emptied the ring, and otherwise 0
 	closed          bool            // set by stopAccounting
+
+	// spare is a reclaimed buffer, guarded by mu. The pointer is weak, so an unused buffer is garbage and is not charged.
+	spare weak.Pointer[[maxChunkBytes]byte]
 
 	committedEnd struct{ entries, bytes atomic.Uint64 } // position after the last committed batch
 }
@@ -95,7 +104,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 		} else if t.limit >= 4*maxChunkBytes {
 			size = min(max(1<<bits.Len(uint(n)), minChunkBytes), firstChunkBytes)
 		}
-		fresh := &chunk{precedingEnd: s.end, base: base, start: s.position, buf: make([]byte, max(size, n))}
+		fresh := &chunk{precedingEnd: s.end, base: base, start: s.position, buf: t.newBuffer(max(size, n))}
 		if last != nil {
 			fresh.times = make(seglog.Times, 0, len(last.times))
 		}
@@ -178,6 +187,7 @@ func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 			break
 		}
 		t.drop(t.chunks[n])
+		t.reclaim(t.chunks[n])
 		n++
 	}
 	if n > 0 {
@@ -264,7 +274,7 @@ type cursor struct {
 	byteOffset int
 }
 
-// find returns the chunk that covers offset, or nil if offset precedes the ring.
+// find shares and returns the chunk that covers offset, or returns nil if offset precedes the ring.
 func (t *tail) find(offset uint64) *chunk {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -275,6 +285,7 @@ func (t *tail) find(offset uint64) *chunk {
 	if n == 0 {
 		return nil
 	}
+	t.chunks[n-1].share()
 	return t.chunks[n-1]
 }
 
