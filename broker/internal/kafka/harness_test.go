@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
-	"net/netip"
 	"os"
 	"testing"
 	"time"
@@ -31,8 +30,8 @@ type fixture struct {
 }
 
 func withKafka(cfg *broker.Config) {
-	addr, _ := netip.ParseAddrPort(cfg.Listen) // simulated hosts share one IP address
-	cfg.Kafka = &broker.Kafka{Listen: netip.AddrPortFrom(addr.Addr(), addr.Port()-10000).String()}
+	simcluster.WithKafka(cfg)
+	cfg.Kafka.Plaintext = false
 	if cfg.Cluster != nil {
 		cfg.Cluster.Groups = 3
 	}
