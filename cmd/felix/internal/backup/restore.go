@@ -219,7 +219,7 @@ func (w *streamRestorer) importRecords(ctx context.Context, ref admin.ShardRef, 
 	body := logpage.Append(nil, records...)
 	result, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return w.broker.ImportLog(ctx, ref, body) })
 	if err != nil {
-		return 0, err
+		return 0, explainRejectedRecords(err, records)
 	}
 	n := countEvents(records...)
 	w.records.Add(int64(n))

@@ -166,5 +166,5 @@ func (s *stateImport) flush(ctx context.Context) error {
 	page := s.page
 	s.page = nil // do not reuse the buffer, which a timed-out request may still be reading
 	_, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return s.broker.ImportState(ctx, s.ref, page) })
-	return err
+	return explainRejectedState(err, page)
 }
