@@ -87,6 +87,12 @@ func TestRecordFieldsSurviveRestartsAndDeadLettering(t *testing.T) {
 		if count != fieldtest.BatchRecords {
 			t.Errorf("%d dead letters", count)
 		}
+		list, err := core.Admin().DeadLetters(ctx, named("s"), "g", admin.DeadLetterQuery{Records: true})
+		testkit.Must(t, err)
+		null, headers, plain := list.DeadLetters[0].Record, list.DeadLetters[1].Record, list.DeadLetters[2].Record
+		if !null.Null || null.ProducerTime == nil || headers.Null || headers.Headers[0].Null || !headers.Headers[1].Null || plain.Null || plain.ProducerTime != nil {
+			t.Errorf("the admin API returned %+v, %+v and %+v", null, headers, plain)
+		}
 	})
 }
 

@@ -83,12 +83,18 @@ type DeadLetterRecord struct {
 	Key     []byte         `json:"key_base64,omitzero"`
 	Headers []RecordHeader `json:"headers,omitempty"`
 	Payload []byte         `json:"payload_base64,omitempty"`
+	// Null reports that a Kafka producer sent a null value.
+	Null bool `json:"null,omitempty"`
+	// ProducerTime is the time that a Kafka producer gave the record, in Unix milliseconds.
+	ProducerTime *int64 `json:"producer_time_ms,omitempty"`
 }
 
 // RecordHeader is a header of a record.
 type RecordHeader struct {
 	Name  string `json:"name"`
 	Value []byte `json:"value_base64,omitempty"`
+	// Null reports that a Kafka producer sent a null value.
+	Null bool `json:"null,omitempty"`
 }
 
 func (s *Server) groupRoutes(mux router) {

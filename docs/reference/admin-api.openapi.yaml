@@ -1702,6 +1702,13 @@ components:
           description: The payload. Omitted if it is empty.
           type: string
           format: byte
+        "null":
+          description: True if a Kafka producer sent a null value.
+          type: boolean
+        producer_time_ms:
+          description: The time that a Kafka producer gave the record, in Unix milliseconds.
+          type: integer
+          format: int64
     RecordHeader:
       description: A header of a record.
       type: object
@@ -1713,6 +1720,9 @@ components:
           description: The value. Omitted if it is empty.
           type: string
           format: byte
+        "null":
+          description: True if a Kafka producer sent a null value.
+          type: boolean
     SubscriptionList:
       description: A list of subscriptions on one broker or in a cluster.
       type: object

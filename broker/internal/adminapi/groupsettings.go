@@ -118,12 +118,12 @@ func (a Groups) DeadLetters(ctx context.Context, name admin.Name, group string, 
 }
 
 func deadLetterRecord(r *wire.GroupRecord) *admin.DeadLetterRecord {
-	out := &admin.DeadLetterRecord{Time: timeOfMicros(r.TimestampMicros), Payload: r.Payload}
+	out := &admin.DeadLetterRecord{Time: timeOfMicros(r.TimestampMicros), Payload: r.Payload, Null: r.Null, ProducerTime: r.ProducerTime}
 	if r.Keyed {
 		out.Key = append([]byte{}, r.Key...) // an empty key is not nil
 	}
 	for name, value := range r.Headers.All() {
-		out.Headers = append(out.Headers, admin.RecordHeader{Name: string(name), Value: value})
+		out.Headers = append(out.Headers, admin.RecordHeader{Name: string(name), Value: value, Null: r.NullHeaders>>len(out.Headers)&1 != 0})
 	}
 	return out
 }

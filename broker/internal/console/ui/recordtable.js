@@ -48,8 +48,8 @@ export function decodeText(base64) {
 export function preview(record) {
   const key = record.key ?? hex(record.key_base64 ?? "");
   const payload = record.payload ?? hex(record.payload_base64 ?? "");
-  const headers = (record.headers ?? []).map((header) => `${header.name}: ${header.value ?? hex(header.value_base64 ?? "")}`);
-  const notes = [record.payload === undefined && payload && "binary", !payload && "empty", key && `key: ${key}`, ...headers];
+  const headers = (record.headers ?? []).map((header) => `${header.name}: ${header.null ? "null" : (header.value ?? hex(header.value_base64 ?? ""))}`);
+  const notes = [record.payload === undefined && payload && "binary", !payload && (record.null ? "null" : "empty"), key && `key: ${key}`, ...headers];
   return { shard: record.shard, offset: record.offset, time: record.time, payload: truncate(payload), notes: truncate(notes.filter(Boolean).join(" · ")) };
 }
 

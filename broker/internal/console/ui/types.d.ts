@@ -52,7 +52,8 @@ export interface StreamRecord {
   payload_base64?: string;
   key?: string;
   key_base64?: string;
-  headers?: { name: string; value?: string; value_base64?: string }[];
+  null?: boolean;
+  headers?: { name: string; value?: string; value_base64?: string; null?: boolean }[];
 }
 
 export interface Subscription extends Name {
