@@ -65,6 +65,8 @@ func operationName(m wire.Message) string {
 		return "reading a committed value"
 	case *wire.PublishIf:
 		return "a conditional publish"
+	case *wire.KafkaOffsetCommit:
+		return "committing a Kafka group's offset"
 	}
 	if strings.HasPrefix(m.MessageType(), "group_") {
 		return "a consumer group"

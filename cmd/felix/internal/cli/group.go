@@ -172,7 +172,9 @@ func (g selectedGroup) requireExistsAsManager(ctx context.Context) error {
 
 func (g selectedGroup) notFoundError(ctx context.Context) error {
 	message := fmt.Sprintf("consumer group %q not found", g.name)
-	if similar := g.similarNames(ctx); len(similar) > 0 {
+	if strings.HasPrefix(g.name, admin.KafkaGroupPrefix) {
+		message += "; 'felix group' only lists and describes Kafka groups, so change them with Kafka's tools"
+	} else if similar := g.similarNames(ctx); len(similar) > 0 {
 		message += ", did you mean " + strings.Join(similar, " or ") + "?"
 	}
 	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: message}
