@@ -37,6 +37,7 @@ func publishAroundAnn(t *testing.T, owner *client.Client) {
 }
 
 // wantNativeReadsOnlyAnn tries subscriptions and every type of shard request. A new type fails unless it is forbidden.
+// The Kafka requests are in TestKeyGrantReadsNothingThroughAnyBroker of package kafka.
 func wantNativeReadsOnlyAnn(t *testing.T, c *client.Client) {
 	t.Helper()
 	ctx, demo, ann := t.Context(), streamOf("demo"), client.Keys("ann")

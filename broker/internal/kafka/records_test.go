@@ -433,6 +433,28 @@ func TestPermissions(t *testing.T) {
 	}, autoCreate)
 }
 
+func TestKeyGrantReadsNothingThroughAnyBroker(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		f.AddRelay("relay", f.Members(), withKafka).Start()
+		offset := f.login("n1", f.Token).produce("t", newBatch([]string{"a is mine", "secret"}), nil)
+		for _, n := range f.Nodes() {
+			equal(t, "records that fill the cache", valuesOf(t, f.login(n.Name, f.Token).fetch("t", offset)), "a is mine secret")
+			c := f.login(n.Name, f.Mint("stream.read:key:dev/default/t/key-a"))
+			p := c.fetch("t", offset)
+			if wantCode(t, p.ErrorCode, kerr.TopicAuthorizationFailed); len(p.RecordBatches) > 0 || p.HighWatermark != -1 {
+				t.Errorf("%s: fetched %+v", n.Name, p)
+			}
+			for _, timestamp := range []int64{-2, -1, 1} {
+				p := c.listOffset("t", timestamp)
+				if wantCode(t, p.ErrorCode, kerr.TopicAuthorizationFailed); p.Offset != -1 || p.Timestamp != -1 {
+					t.Errorf("%s: timestamp %d: got %+v", n.Name, timestamp, p)
+				}
+			}
+		}
+	})
+}
+
 func autoCreate(cfg *broker.Config) { cfg.Kafka.AutoCreateTopics = new(true) }
 
 func TestSessionEndsWithItsToken(t *testing.T) {
