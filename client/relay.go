@@ -17,6 +17,8 @@ type Frame struct {
 	Records wire.Records
 	// Skipped and Gap count offsets before Base, as in Event.
 	Skipped, Gap uint64
+	// FieldsOmitted reports that the sender predates nulls and producer times, so the records lack any that they had.
+	FieldsOmitted bool
 }
 
 // Next returns the offset that follows the frame's last record.
@@ -50,6 +52,11 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		s.frames, end, err = s.dec.decodeFrames(s.frames, s.current.Frames, s.reportGap)
 		switch {
 		case len(s.frames) > 0:
+			if !s.current.conn.featuresHi.Has(wire.FeatureHiRecordFields) {
+				for i := range s.frames {
+					s.frames[i].FieldsOmitted = true
+				}
+			}
 			s.retry.Reset()
 			s.position.Store(s.frames[len(s.frames)-1].Next())
 			return s.frames, nil

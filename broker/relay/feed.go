@@ -97,6 +97,7 @@ func isCursorError(err error) bool {
 func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 	m := &sh.stream.relay.cfg.Metrics.Relay
 	sh.noteFrameSizes(frames)
+	sh.noteOmittedFields(frames)
 	now := time.Now().UnixMicro()
 	var run []wire.Records
 	var base, next uint64

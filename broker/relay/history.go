@@ -85,6 +85,7 @@ func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pag
 			r.Release()
 			return seglog.Page{}, r.readError(err)
 		}
+		r.shard.noteOmittedFields(frames)
 		h.frames, h.large = frames, r.shard.noteFrameSizes(frames)
 	}
 	page, err := h.nextPage(limit, maxBytes, buf)

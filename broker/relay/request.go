@@ -21,7 +21,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
 		return nil, &stream.Error{
 			Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: m.MessageType(), Err: err,
-			Message: "the shard's leader does not support " + m.MessageType() + "; upgrade all brokers",
+			Message: "the shard's leader or an upstream relay does not support " + m.MessageType() + "; upgrade all brokers and relays",
 		}
 	}
 	if err != nil {

@@ -23,6 +23,7 @@ type shard struct {
 	inFlight        atomic.Int64  // publishes that upstream has not acknowledged
 	bypassedOffsets atomic.Uint64 // number of offsets that the mirror skipped without receiving records
 	upstreamMark    atomic.Uint64 // the highest committed mark that upstream has reported
+	fieldsOmitted   atomic.Bool   // whether any record came from an upstream that omits nulls and producer times
 
 	oldest                atomic.Uint64 // upstream's oldest offset, as of the last check
 	liveFrom              atomic.Uint64 // upstream's committed mark when the feed last subscribed

@@ -131,6 +131,12 @@ func (s *Shard) gaps() *seglog.Gaps {
 // GapCount returns the number of offset gaps in the log.
 func (s *Shard) GapCount() int { return s.gaps().Len() }
 
+// InGap reports whether an offset is inside a gap and is not its first. A reader there has read records that were lost.
+func (s *Shard) InGap(offset uint64) bool {
+	_, inside := s.gaps().End(offset)
+	return inside
+}
+
 // Between returns the number of offsets in [from, to), excluding gaps.
 func (s *Shard) Between(from, to uint64) uint64 {
 	to = s.recordsEnd(to)

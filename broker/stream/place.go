@@ -66,6 +66,12 @@ type Preparer interface {
 	Prepare(ctx context.Context, start wire.Start) (Prepared, error)
 }
 
+// FieldChecker is a Place whose source may deliver records without their nulls and producer times.
+type FieldChecker interface {
+	// CheckFields returns an *Error if any record that the local shard has returned so far may lack those fields.
+	CheckFields(ctx context.Context) error
+}
+
 // Prepared is the resolved start of a subscription.
 type Prepared struct {
 	Offset uint64

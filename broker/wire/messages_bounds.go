@@ -9,7 +9,9 @@ var _ = register(
 type ShardBounds struct {
 	StreamRef
 
-	Shard     uint32 `json:"shard"`
+	Shard uint32 `json:"shard"`
+	// Offset is the offset that ShardBoundsView.InGap describes.
+	Offset    uint64 `json:"offset,omitempty"`
 	RequestID uint64 `json:"request_id"`
 }
 
@@ -25,9 +27,10 @@ func (m *ShardBounds) Target() Target {
 
 // ShardBoundsView is the response to ShardBounds.
 type ShardBoundsView struct {
-	Oldest    uint64 `json:"oldest"` // first readable offset
-	End       uint64 `json:"end"`    // offset after the last event; at least Oldest
-	Mark      uint64 `json:"mark"`   // committed mark
+	Oldest    uint64 `json:"oldest"`           // first readable offset
+	End       uint64 `json:"end"`              // offset after the last event; at least Oldest
+	Mark      uint64 `json:"mark"`             // committed mark
+	InGap     bool   `json:"in_gap,omitempty"` // whether the request's offset is inside an offset gap
 	RequestID uint64 `json:"request_id"`
 }
 

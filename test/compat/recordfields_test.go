@@ -10,7 +10,6 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
 )
 
@@ -19,23 +18,17 @@ import (
 func TestRecordFieldsAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	d := newCluster(t, releases[1], 1)
-	connect := func() *client.Client {
-		c, err := client.Dial(t.Context(), d.client)
-		testkit.Must(t, err)
-		t.Cleanup(func() { _ = c.Close() })
-		return c
-	}
 	d.startAll(t, d.released)
 	producers := []*fieldtest.Producer{{Stream: "Durable"}, {Stream: "Quorum"}}
 	for _, p := range producers {
 		d.felix(t, d.released, "stream", "create", p.Stream, "--durability", p.Stream)
 	}
-	_, err := producers[1].Send(connect(), 1, 0, 1)
+	_, err := producers[1].Send(d.dial(t), 1, 0, 1)
 	if _, ok := errors.AsType[*client.UnsupportedError](err); !ok {
 		t.Fatalf("the earlier release: %v", err)
 	}
 	d.roll(t, current)
-	_, err = producers[1].Send(connect(), 1, 0, 1)
+	_, err = producers[1].Send(d.dial(t), 1, 0, 1)
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeFeatureNotEnabled {
 		t.Fatalf("before finalizing: %v", err)
 	}
@@ -43,13 +36,13 @@ func TestRecordFieldsAfterAnUpgrade(t *testing.T) {
 	d.felix(t, current, "cluster", "finalize")
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 		for _, p := range producers {
-			p.Extend(t, connect())
+			p.Extend(t, d.dial(t))
 		}
 		stop(t, signal, d.brokers...)
 		d.startAll(t, current)
 	}
 	for _, p := range producers {
-		p.Extend(t, connect())
+		p.Extend(t, d.dial(t))
 		batches := len(p.Offsets)
 		for _, with := range releases {
 			if printed := d.printAll(t, with, p.Stream, batches*fieldtest.BatchRecords); strings.Count(printed, `"payload":"value"`) != batches {

@@ -3,6 +3,7 @@ package kafka
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -47,4 +48,15 @@ func topicError(err error, retry *kerr.Error) *codedError {
 		code = kerr.UnknownServerError
 	}
 	return errorf(code, "%s", e.Message)
+}
+
+// readErrorCode returns the code for a partition of a Fetch or ListOffsets response. Those cannot carry a message, so it
+// logs the connection's first POLICY_VIOLATION.
+func (c *conn) readErrorCode(topic string, err error) int16 {
+	e := topicError(err, kerr.NotLeaderForPartition)
+	if e.code == kerr.PolicyViolation && !c.readers.warned {
+		c.readers.warned = true
+		c.svc.Log.Warn("rejected a read of a Kafka client", slog.String("topic", topic), slog.String("remote", c.client.Remote), slog.Any("error", e))
+	}
+	return e.code.Code
 }

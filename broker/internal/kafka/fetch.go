@@ -42,9 +42,9 @@ type fetchedPartition struct {
 	full     bool // whether more records exist than fit
 }
 
-func (p *fetchedPartition) fail(err error) {
+func (f *fetch) fail(p *fetchedPartition, err error) {
 	if p.reader = nil; len(p.batches) == 0 { // otherwise the next fetch reports the error
-		p.code = topicError(err, kerr.NotLeaderForPartition).code.Code
+		p.code = f.c.readErrorCode(p.topic, err)
 	}
 }
 
@@ -97,7 +97,7 @@ func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
 			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes)}
 			var err error
 			if p.reader, err = f.c.openPartition(ctx, p.topic, p.index, wanted.FetchOffset); err != nil {
-				p.fail(err)
+				f.fail(&p, err)
 			}
 			f.partitions = append(f.partitions, p)
 		}
@@ -146,7 +146,7 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 		p := &f.partitions[(n+f.c.readers.fetches)%len(f.partitions)]
 		if p.reader != nil && !p.full {
 			if err := f.collectPartition(ctx, p); err != nil {
-				p.fail(err)
+				f.fail(p, err)
 			}
 		}
 		full, failed = full || p.full, failed || p.reader == nil
@@ -167,6 +167,9 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		}
 		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room)
 		if len(batches) == 0 {
+			return err
+		}
+		if err := r.CheckFields(ctx); err != nil {
 			return err
 		}
 		for _, b := range batches {

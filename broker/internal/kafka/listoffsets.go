@@ -30,7 +30,7 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 		for _, wanted := range topic.Partitions {
 			p := kmsg.ListOffsetsResponseTopicPartition{Partition: wanted.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 			if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, &p); err != nil {
-				p.ErrorCode = topicError(err, kerr.NotLeaderForPartition).code.Code
+				p.ErrorCode = c.readErrorCode(topic.Topic, err)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}

@@ -38,10 +38,10 @@ type partitionReader struct {
 
 	shard *stream.Shard
 	key   shardKey
-	// On a mirror, the leader confirmed that the offsets from first to next are in range, and reported leader.
-	mirrored    bool
-	first, next uint64
-	leader      stream.Bounds
+	// On a mirror, next continues a read whose start the leader confirmed, and leader has the bounds that it reported.
+	mirrored bool
+	next     uint64
+	leader   stream.Bounds
 }
 
 // partitionReaders are the partitions that a connection has fetched recently.
@@ -49,6 +49,7 @@ type partitionReaders struct {
 	open    map[topicPartition]*partitionReader
 	fetches int
 	sweptAt time.Time
+	warned  bool // whether a rejected read was logged
 }
 
 func (rs *partitionReaders) beginFetch() {
@@ -118,11 +119,12 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	}
 	from := uint64(offset)
 	var leader stream.Bounds
-	if mirrored && (shard != r.shard || from < r.first || from > r.next) {
-		if leader, err = c.session.LeaderBounds(ctx, name, uint32(partition)); err != nil {
+	if mirrored && (shard != r.shard || from != r.next) {
+		var readable bool
+		if leader, readable, err = c.session.CheckLeaderOffset(ctx, name, uint32(partition), from); err != nil {
 			return nil, err
 		}
-		if from < leader.Oldest || from > leader.Mark {
+		if !readable {
 			return nil, errOutOfRange
 		}
 		r.next = from
@@ -132,7 +134,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if shard != r.shard {
 		r.shard, r.key = shard, weak.Make(shard)
 	}
-	r.mirrored, r.first, r.leader = mirrored, from, leader
+	r.mirrored, r.leader = mirrored, leader
 	return r, nil
 }
 
@@ -145,7 +147,7 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 	if err != nil {
 		return b, err
 	}
-	if offset < b.Oldest || offset > b.Mark && !r.mirrored {
+	if offset < b.Oldest || !r.mirrored && (offset > b.Mark || r.shard.InGap(offset)) {
 		return b, errOutOfRange
 	}
 	b.Oldest, b.End = max(b.Oldest, r.leader.Oldest), max(b.End, r.leader.End)

@@ -15,13 +15,19 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	if err != nil {
 		return nil, err
 	}
-	return &wire.ShardBoundsView{Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID}, nil
+	return &wire.ShardBoundsView{Oldest: b.Oldest, End: b.End, Mark: b.Mark, InGap: c.Shard.InGap(m.Offset), RequestID: m.RequestID}, nil
 }
 
 // LeaderBounds returns a shard's bounds according to its leader, which may be another broker or a relay's upstream. Call
 // it on the session's goroutine. The error is a *stream.Error.
 func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint32) (stream.Bounds, error) {
-	m := &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: shard}
+	b, _, err := s.CheckLeaderOffset(ctx, name, shard, 0)
+	return b, err
+}
+
+// CheckLeaderOffset is like LeaderBounds, and also reports whether a read can start at an offset.
+func (s *Session) CheckLeaderOffset(ctx context.Context, name stream.Name, shard uint32, offset uint64) (_ stream.Bounds, readable bool, _ error) {
+	m := &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: shard, Offset: offset}
 	c := s.NewCall(Handlers[m.MessageType()], m, 0)
 	s.Wait.Reset()
 	response, err := c.Admit(nil)
@@ -29,11 +35,11 @@ func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint
 		response, err = c.Run(ctx)
 	}
 	if err != nil {
-		return stream.Bounds{}, c.Classify(err)
+		return stream.Bounds{}, false, c.Classify(err)
 	}
 	view, ok := response.(*wire.ShardBoundsView)
 	if !ok {
-		return stream.Bounds{}, Errorf(wire.CodeInternal, "the shard's leader responded to %s with %s", m.MessageType(), response.MessageType())
+		return stream.Bounds{}, false, Errorf(wire.CodeInternal, "the shard's leader responded to %s with %s", m.MessageType(), response.MessageType())
 	}
-	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, nil
+	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, view.Oldest <= offset && offset <= view.Mark && !view.InGap, nil
 }

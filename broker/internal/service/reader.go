@@ -13,6 +13,7 @@ import (
 type Reader struct {
 	src   Source
 	index uint32
+	place stream.Place // of the last call to Shard
 }
 
 // OpenReader returns a Reader if the session may read every key of the stream. The caller must close it.
@@ -65,9 +66,19 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	case !at.Shard.Leads():
 		return nil, false, notServedError(at.NewLeader())
 	}
+	r.place = at.Place
 	p, mirrored := at.Place.(stream.Preparer)
 	if mirrored {
 		_, err = p.Prepare(ctx, wire.Start{Kind: wire.StartLatest})
 	}
 	return at.Shard, mirrored, err
+}
+
+// CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. Call
+// it after reading them.
+func (r *Reader) CheckFields(ctx context.Context) error {
+	if p, ok := r.place.(stream.FieldChecker); ok {
+		return p.CheckFields(ctx)
+	}
+	return nil
 }
