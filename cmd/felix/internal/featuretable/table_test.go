@@ -84,6 +84,7 @@ var features = []feature{
 	{"HTTP pages", online, httpPages},
 	{"HTTP events", online, httpEvents},
 	{"WebSocket", online, webSocket},
+	{"Kafka clients", online, kafkaClients},
 	{"felix sub --to-end", online, subToEnd},
 	{"felix stream describe", administrative, describe},
 	{"felix cluster verify", administrative, clusterVerify},

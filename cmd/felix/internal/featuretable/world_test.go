@@ -109,12 +109,13 @@ func withHTTP(cfg *broker.Config) { cfg.HTTP = &broker.HTTP{Listen: "127.0.0.1:0
 
 func memberConfig(cfg *broker.Config) {
 	withHTTP(cfg)
+	simcluster.WithKafka(cfg)
 	cfg.Cluster.Groups = 2
 }
 
 func newWorld(t *testing.T) *world {
 	c := simcluster.Start(t, 3, memberConfig)
-	relay := c.AddRelay("relay", c.Members(), withHTTP).Start()
+	relay := c.AddRelay("relay", c.Members(), withHTTP, simcluster.WithKafka).Start()
 	w := &world{t: t, cluster: c, when: "before the change"}
 	w.entries = []*entry{
 		{"broker", func() *simcluster.Node { return w.running()[0] }, c.Dial(c.Members())},
