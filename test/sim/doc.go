@@ -11,6 +11,7 @@
 //   - A keyed subscription delivers each matching record once and in its shard's order, with no other record and no gap.
 //   - Workers that crash while they consume and publish with message IDs produce each result once. An ordered group
 //     starts a record only after the key's previous record was handled.
+//   - An idempotent Kafka producer stores each record once. A fetcher and a group miss none, and the group's lag reaches zero.
 //   - No record or cache key expires early, and no record has a wrong time, although one broker's clock may be days off.
 //   - When all brokers but one are healthy, every Quorum stream and the catalog accept a write within majorityLimit.
 //   - When all brokers are healthy, they are in sync within syncLimit, and their replicas are equal.

@@ -65,7 +65,8 @@ type run struct {
 	rand   *rand.Rand
 	c      *simcluster.Cluster
 	load   *workload
-	clocks *clocks // nil if no clock is set wrong
+	clocks *clocks       // nil if no clock is set wrong
+	kafka  *kafkaClients // nil if the run has none
 
 	memoryLimit int64 // of each broker; 0 for the default
 
@@ -90,6 +91,7 @@ func explore(t *testing.T, seed uint64) {
 		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
 		memoryLimit: drawMemoryLimit(seed),
 	}
+	r.kafka = drawKafka(r, seed)
 	size := 3 + r.rand.IntN(5)
 	r.groups, r.replicas, r.voters = 1+r.rand.IntN(4), 3, pick(r, 3, 5, 5)
 	if size >= 5 && r.oneIn(6) {
@@ -112,6 +114,7 @@ func explore(t *testing.T, seed uint64) {
 		r.load.startMemoryPressure(seed)
 	}
 	feeds := startFeeds(r, seed, keepVolumes)
+	r.kafka.start(keepVolumes)
 	for range 10 + r.rand.IntN(15) {
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
 		for range pick(r, 0, 1, 1, 1, r.maxFaults) {
@@ -124,6 +127,7 @@ func explore(t *testing.T, seed uint64) {
 		}
 		steering.step()
 		feeds.step()
+		r.kafka.step()
 		r.pause(pick(r, 5*time.Millisecond, 400*time.Millisecond, 2*time.Second, 2*time.Second, 8*time.Second))
 		switch {
 		case r.oneIn(8):
@@ -167,7 +171,7 @@ func (r *run) addBroker() *simcluster.Node {
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
 			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),
 		}
-	})
+	}, r.kafka.configure)
 	r.brokers = append(r.brokers, n)
 	return n
 }

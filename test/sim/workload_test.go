@@ -76,7 +76,7 @@ func startWorkload(r *run, durable bool) *workload {
 	w.client = w.dial(r.brokers...)
 	w.edge = w.client
 	if r.oneIn(3) {
-		w.edge = w.dial(r.c.AddRelay("relay", r.brokers).Start())
+		w.edge = w.dial(r.c.AddRelay("relay", r.brokers, r.kafka.configure).Start())
 	}
 	for i := range r.groups {
 		w.addStream(fmt.Sprint("quorum-", i), "Quorum", w.edge)
