@@ -139,13 +139,14 @@ test-postgres: ## Test PostgreSQL streams against a real server
 	hack/test.sh -count=1 -timeout 20m ./test/postgres
 
 .PHONY: test-kafka
-test-kafka: bin/felix ## Test the Kafka listener with kcat, against one broker and three
+test-kafka: bin/felix ## Test the Kafka listener with kcat and franz-go, against one broker and three
 	hack/need.sh kcat
 	RACE=0 hack/test.sh -tags kafka -count=1 -timeout 4m ./test/kafka
+	RACE=0 hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/kafka
 
 .PHONY: test-browser
 test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
-	for need in browser postgres python; do hack/need.sh $$need; done
+	for need in browser postgres python kcat; do hack/need.sh $$need; done
 	go build -buildvcs=false -o bin/order-worker ./examples/order-worker
 	if bin=$$(hack/prebuilt.sh nodejs); then PATH=$$bin:$$PATH; fi; hack/npm.sh test
 

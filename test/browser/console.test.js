@@ -10,13 +10,14 @@ const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i
 
 describe("console on a standalone broker", () => {
   const sandbox = new Sandbox();
-  let browser, broker, port, address;
+  let browser, broker, port, address, kafka;
 
   before(async () => {
     port = await freePort();
     address = `127.0.0.1:${await freePort()}`;
+    kafka = `127.0.0.1:${await freePort()}`;
     browser = await launch();
-    broker = await startBroker(sandbox, port, "--listen", address);
+    broker = await startBroker(sandbox, port, "--listen", address, "--kafka", kafka);
   });
   after(() => Promise.all([browser?.close(), sandbox.close()]));
 
@@ -252,6 +253,18 @@ describe("console on a standalone broker", () => {
     await screenshot(page, "group");
     await go(page, `groups/dev/default/parcels/${encodeURIComponent(html)}`);
     await shows(page, /Group <img[^]*No such group/);
+  });
+
+  test("a Kafka group's progress", async (t) => {
+    await broker.create("payments");
+    await broker.publishLines("payments", range(0, 3));
+    sandbox.run("kcat", ["-b", kafka, "-G", "ledger", "-e", "-X", "auto.offset.reset=earliest", "payments"]);
+    await broker.publishLines("payments", range(0, 2));
+    const page = await open(t, browser, broker.link);
+    await page.keyboard.press("3");
+    await page.getByRole("link", { name: "kafka:ledger" }).click();
+    await showsColumn(page, "Shards", "Committed offset", ["3"]);
+    await showsColumn(page, "Shards", "Lag", ["2"]);
   });
 
   test("a group's dead letters have their reasons and records, as text", async (t) => {

@@ -6,11 +6,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,13 +29,17 @@ func serve(t *testing.T, args ...string) (kill func()) {
 	cmd := exec.CommandContext(t.Context(), felix, append([]string{"serve"}, args...)...)
 	cmd.Stdout, cmd.Stderr = &log, &log
 	testkit.Must(t, cmd.Start())
+	wait := sync.OnceValue(cmd.Wait)
 	t.Cleanup(func() {
-		_ = cmd.Wait() // the process was killed
+		_ = wait() // the process was killed
 		if t.Failed() {
 			t.Logf("log of %q:\n%s", args, log.Bytes()[max(log.Len()-4000, 0):])
 		}
 	})
-	return func() { _ = cmd.Process.Kill() } // fails only if the process has exited
+	return func() {
+		_ = cmd.Process.Kill() // fails only if the process has exited
+		_ = wait()
+	}
 }
 
 func run(ctx context.Context, input, program string, args ...string) (string, error) {
@@ -111,8 +115,32 @@ func TestDevelopmentBroker(t *testing.T) {
 	}
 }
 
-func TestClusterWithTLSAndSASL(t *testing.T) {
-	t.Parallel()
+// contextSettings is part of the command line's context file.
+type contextSettings struct {
+	Admin  string `json:"admin"`
+	Token  string `json:"token"`
+	CAFile string `json:"ca_file"`
+}
+
+func readContext(t *testing.T, file string) (s contextSettings) {
+	t.Helper()
+	testkit.Must(t, yaml.Unmarshal(testkit.ReadFile(t, file), &s))
+	return s
+}
+
+// testCluster is three brokers with TLS and SASL.
+type testCluster struct {
+	addrs               []string // of the Kafka listeners
+	admins              []string
+	kills               []func()
+	caFile, contextFile string
+	token               string
+	kcat                kcat
+}
+
+// startTestCluster returns when the cluster has a Quorum stream "orders" with three shards.
+func startTestCluster(t *testing.T) testCluster {
+	t.Helper()
 	dir := t.TempDir()
 	_, err := run(t.Context(), "", felix, "dev-cluster", "--prepare", "--free-ports", "--data", dir)
 	testkit.Must(t, err)
@@ -126,14 +154,7 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 		kills = append(kills, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
 	}
 	contextFile := filepath.Join(dir, "context.yaml")
-	var client struct {
-		Admin  string `json:"admin"`
-		Token  string `json:"token"`
-		CAFile string `json:"ca_file"`
-	}
-	text, err := os.ReadFile(contextFile)
-	testkit.Must(t, err)
-	testkit.Must(t, yaml.Unmarshal(text, &client))
+	client := readContext(t, contextFile)
 	if !filepath.IsAbs(client.CAFile) {
 		client.CAFile = filepath.Join(dir, client.CAFile)
 	}
@@ -155,8 +176,14 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 	spec := admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "orders"}, Shards: 3, Durability: "Quorum"}
 	_, _, err = api.CreateStream(t.Context(), spec, "")
 	testkit.Must(t, err)
+	return testCluster{addrs, strings.Split(client.Admin, ","), kills, client.CAFile, contextFile, client.Token, k}
+}
 
-	var want []string
+func TestClusterWithTLSAndSASL(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t)
+	k := c.kcat
+	var want, consumed []string
 	for round := range 2 {
 		var input strings.Builder
 		for i := range 300 {
@@ -164,13 +191,16 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 			fmt.Fprintf(&input, "%d:%s\n", i, want[len(want)-1])
 		}
 		k.run(t, input.String(), "-P", "-E", "-t", "orders", "-K:", "-X", "enable.idempotence=true")
-		kills[0]() // after the first round
+		consumed = append(consumed, strings.Fields(k.run(t, "", "-G", "billing", "-E", "-e", "-X", "auto.offset.reset=earliest", "orders"))...)
+		c.kills[0]() // after the first round
 	}
+	slices.Sort(consumed)
+	equal(t, "records of the group", strings.Join(consumed, " "), strings.Join(want, " "))
 	got := strings.Fields(k.run(t, "", "-C", "-E", "-t", "orders", "-e"))
 	slices.Sort(got)
 	equal(t, "records", strings.Join(got, " "), strings.Join(want, " "))
 
-	k[1] = addrs[1] // only a running broker, because the client could spend its whole timeout on the killed one
+	k[1] = c.addrs[1] // only a running broker, because the client could spend its whole timeout on the killed one
 	if _, err := k.try(t.Context(), "", "-L", "-m", "2", "-X", "sasl.password=wrong"); err == nil || !strings.Contains(err.Error(), "the token is not valid") {
 		t.Errorf("a client with a wrong token ended with %v", err)
 	}
