@@ -262,8 +262,8 @@ func BenchmarkOpenClaims(b *testing.B) {
 
 func TestSeekKeepsAClaimedKeyBusy(t *testing.T) {
 	for name, end := range map[string]func(*fixture, wire.GroupRecord){
-		"ack":    func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionAck, "", r) },
-		"nack":   func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionNack, "", r) },
+		"ack":  func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionAck, "", r) },
+		"nack": func(f *fixture, r wire.GroupRecord) { f.settle(wire.GroupActionNack, "", r) },
 		"dead letter": func(f *fixture, r wire.GroupRecord) {
 			f.expect(&wire.GroupDeadLetter{Offset: r.Offset}, success)
 		},
