@@ -61,7 +61,20 @@ func (p *poller) interrupt(r *Reader) {
 func (p *poller) resume(r *Reader) {
 	delete(p.readers, r.fd)
 	p.closeIfEmpty()
-	go r.resume()
+	go runOnLargeStack(r.resume)
+}
+
+// runOnLargeStack grows the stack before it calls f. Growing it in the middle of a TLS read would copy many frames, twice.
+func runOnLargeStack(f func()) {
+	growStack(0)
+	f()
+}
+
+//go:noinline
+func growStack(i int) byte {
+	var frame [4 << 10]byte
+	frame[i] = 1
+	return frame[len(frame)-1-i]
 }
 
 func (p *poller) open() bool {

@@ -30,6 +30,16 @@ func (c *Conn) checkIdle() {
 	}
 }
 
+// postponeIdleCheck restarts the idle timer after a PING. For a peer that probes regularly, the timer then never wakes
+// the process.
+func (c *Conn) postponeIdleCheck() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err == nil {
+		c.idleTimer.Reset(min(c.cfg.KeepAlive, c.cfg.IdleTimeout))
+	}
+}
+
 // SetIdleTimeout replaces Config.KeepAlive and Config.IdleTimeout for this connection, from its next idle check on.
 func (c *Conn) SetIdleTimeout(keepAlive, timeout time.Duration) {
 	c.mu.Lock()

@@ -87,6 +87,7 @@ func (c *Conn) readFrames(quiet bool) error {
 			err = c.readClose(h)
 		case framePing:
 			c.sendLiveness(framePong)
+			c.postponeIdleCheck()
 		case framePong:
 		case frameOpen:
 			err = c.handleControl(h)
