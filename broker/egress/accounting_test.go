@@ -3,6 +3,8 @@ package egress
 import (
 	"context"
 	"fmt"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +23,7 @@ func (discardStream) TryWriteAll([]byte) error    { return nil }
 // BenchmarkAccounting alternates rounds of publishing and delivery with and without a memory budget, and reports the
 // median of the time added. It has no network or disk, so a broker's relative cost is lower.
 func BenchmarkAccounting(b *testing.B) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	for _, c := range []struct{ size, subscribers int }{{256, 0}, {4096, 0}, {256, 20}, {4096, 20}, {1 << 20, 10}} {
 		b.Run(fmt.Sprintf("size=%d/subscribers=%d", c.size, c.subscribers), func(b *testing.B) {
 			var ratios, added []float64
@@ -44,6 +47,7 @@ func BenchmarkAccounting(b *testing.B) {
 func publishesPerRound(size int) int { return min(4000, 64<<20/size) }
 
 func timeRound(b *testing.B, budget *memory.Budget, size, subscribers int) time.Duration {
+	runtime.GC() // otherwise a round pays for the garbage of the other side
 	e, err := New(Config{Memory: budget})
 	if err != nil {
 		b.Fatal(err)
