@@ -38,8 +38,10 @@ func parseBatch(data []byte) (b kmsg.RecordBatch, err error) {
 		return b, errorf(kerr.InvalidRecord, "a partition's data must be exactly one record batch")
 	case uint32(b.CRC) != crc32.Checksum(data[batchCRCEnd:], castagnoli):
 		return b, errorf(kerr.CorruptMessage, "the batch's checksum is wrong")
-	case b.Attributes&(attributeTransactional|attributeControl) != 0:
+	case b.Attributes&attributeTransactional != 0:
 		return b, errNoTransactions
+	case b.Attributes&attributeControl != 0:
+		return b, errorf(kerr.InvalidRecord, "a client cannot write a control batch")
 	case b.Attributes&attributeCodec > codecZstd:
 		return b, errorf(kerr.UnsupportedCompressionType, "compression codec %d is unknown", b.Attributes&attributeCodec)
 	case b.NumRecords <= 0 || b.LastOffsetDelta != b.NumRecords-1:

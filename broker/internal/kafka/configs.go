@@ -186,6 +186,9 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 	for _, config := range r.Configs {
 		switch config.Op {
 		case kmsg.IncrementalAlterConfigOpSet:
+			if config.Value == nil {
+				return errorf(kerr.InvalidRequest, "%s cannot be set to null; delete the setting to restore its default", config.Name)
+			}
 			settings[config.Name] = config.Value
 		case kmsg.IncrementalAlterConfigOpDelete:
 			settings[config.Name] = nil

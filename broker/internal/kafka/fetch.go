@@ -66,7 +66,7 @@ func (f *fetch) Wake() {
 }
 
 func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
-	if req.SessionID != 0 { // sessions are never created, so clients send full requests
+	if req.SessionEpoch > 0 { // an incremental request needs a session, and none is ever created
 		resp := kmsg.NewPtrFetchResponse()
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp

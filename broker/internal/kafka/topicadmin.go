@@ -112,11 +112,17 @@ func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, er
 func (c *conn) createTopics(req *kmsg.CreateTopicsRequest) kmsg.Response {
 	ctx, cancel := c.adminContext(req.TimeoutMillis)
 	defer cancel()
-	resp := kmsg.NewPtrCreateTopicsResponse()
+	resp, mentions := kmsg.NewPtrCreateTopicsResponse(), make(map[string]int)
+	for i := range req.Topics {
+		mentions[req.Topics[i].Topic]++
+	}
 	for i := range req.Topics {
 		t := kmsg.NewCreateTopicsResponseTopic()
-		t.Topic = req.Topics[i].Topic
-		t.ErrorCode, t.ErrorMessage = adminResult(c.createTopic(ctx, &req.Topics[i], req.ValidateOnly, &t))
+		if t.Topic = req.Topics[i].Topic; mentions[t.Topic] > 1 {
+			t.ErrorCode, t.ErrorMessage = adminResult(errorf(kerr.InvalidRequest, "the request names the topic more than once"))
+		} else {
+			t.ErrorCode, t.ErrorMessage = adminResult(c.createTopic(ctx, &req.Topics[i], req.ValidateOnly, &t))
+		}
 		resp.Topics = append(resp.Topics, t)
 	}
 	return resp

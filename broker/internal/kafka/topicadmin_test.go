@@ -90,6 +90,8 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 		}
 		dryRun := &kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}}
 		wantCode(t, call[*kmsg.CreateTopicsResponse](c, dryRun).Topics[0].ErrorCode, nil)
+		twice := &kmsg.CreateTopicsRequest{Version: 7, Topics: append(dryRun.Topics, dryRun.Topics...)}
+		wantCode(t, call[*kmsg.CreateTopicsResponse](c, twice).Topics[0].ErrorCode, kerr.InvalidRequest)
 		wantCode(t, c.metadata("t").Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
 
 		f.createStream("managed", 1, func(s *admin.StreamSpec) { s.Owner = admin.Owner{Namespace: "apps", Name: "managed", UID: "1"} })
