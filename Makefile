@@ -144,6 +144,16 @@ test-kafka: bin/felix ## Test the Kafka listener with kcat and franz-go, against
 	RACE=0 hack/test.sh -tags kafka -count=1 -timeout 4m ./test/kafka
 	RACE=0 hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/kafka
 
+.PHONY: test-kafka-compare
+test-kafka-compare: bin/felix ## Compare the Kafka listener's responses with Apache Kafka's
+	test/kafka/install.sh apache
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 9m -run TestResponsesMatchApacheKafka ./test/kafka
+
+.PHONY: test-kafka-clients
+test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, JavaScript and Go clients, and with Kafka Connect
+	test/kafka/install.sh clients
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestFranzGoSuite|TestConnect' ./test/kafka
+
 .PHONY: test-browser
 test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
 	for need in browser postgres python kcat; do hack/need.sh $$need; done

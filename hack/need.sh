@@ -11,6 +11,7 @@
 #   hack/need.sh browser   Chromium and nginx
 #   hack/need.sh link      the tools that delay packets between network namespaces, for test/bench/link.sh
 #   hack/need.sh kcat      a Kafka client, for the Kafka tests
+#   hack/need.sh java      a JDK and Maven, for Apache Kafka and its Java client
 #   hack/need.sh curl
 #   hack/need.sh shellcheck
 set -euo pipefail
@@ -20,6 +21,7 @@ has() {
 	cc) command -v "$(go env CC)" ;;
 	python) command -v python3 && python3 -c 'import ensurepip, venv' ;;
 	nodejs) command -v node && command -v npm ;;
+	java) command -v javac && command -v mvn ;;
 	browser) command -v chromium && { command -v nginx || command -v /usr/sbin/nginx; } ;;
 	shellcheck | curl | kcat) command -v "$1" ;;
 	link) command -v vde_switch && command -v wirefilter && command -v ip && command -v nsenter ;;
@@ -34,17 +36,18 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|kcat|curl|shellcheck}
+what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|kcat|java|curl|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
 nodejs) packages=(nodejs npm) ;;
+java) packages=(default-jdk-headless maven) ;;
 browser) packages=(chromium fonts-liberation nginx) ;;
 shellcheck | curl | pgbouncer | kcat) packages=("$what") ;;
 link) packages=(vde-switch vde-wirefilter iproute2 util-linux) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, kcat, curl or shellcheck" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, kcat, java, curl or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim postgres clients felixctl rust chaos memory dist controllers e2e)
+all=(test sim postgres clients felixctl rust kafka-compare kafka-clients chaos memory dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -27,6 +27,8 @@ for name; do
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
 	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;
 	rust) step rust 30 test/conformance/rust.sh ;;
+	kafka-compare) step kafka-compare 15 make test-kafka-compare ;;
+	kafka-clients) step kafka-clients 30 make test-kafka-clients ;;
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	memory) step memory 20 env OVERLOAD_FOR="${OVERLOAD_FOR:-2m}" make test-memory ;;
 	dist) step dist 45 make dist ;;

@@ -12,5 +12,5 @@ export default [
   },
   ...typescript.configs.recommendedTypeChecked.map((config) => ({ ...config, files: ["client/js/src/*.ts"] })),
   { files: ["client/js/src/*.ts"], languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: process.cwd() } } },
-  { files: ["test/browser/**", "examples/*/server.mjs"], languageOptions: { globals: globals.node } },
+  { files: ["test/browser/**", "test/kafka/**", "examples/*/server.mjs"], languageOptions: { globals: globals.node } },
 ];

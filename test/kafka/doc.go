@@ -1,4 +1,7 @@
 // Package kafka tests the Kafka listener of real broker processes with franz-go and with kcat, which uses librdkafka.
 //
 // Run the tests with `make test-kafka`. They fail if kcat is not installed.
+//
+// The tests with the build tag kafkapeers need Apache Kafka and other client libraries, which install.sh installs. Run them
+// with `make test-kafka-compare` and `make test-kafka-clients`.
 package kafka

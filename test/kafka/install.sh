@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Installs the peers of the Kafka tests into bin/kafka, from their package registries.
+#
+#   test/kafka/install.sh apache     Apache Kafka
+#   test/kafka/install.sh clients    also Kafka Connect, and the client libraries with the programs in test/kafka/clients
+set -euo pipefail
+cd "$(dirname "$0")"
+what=${1:?usage: test/kafka/install.sh apache|clients}
+root=$(cd ../.. && pwd)
+out=$root/bin/kafka
+
+jars() { # PROFILE
+	cmp -s pom.xml "$out/$1/pom.xml" && return
+	rm -rf "${out:?}/$1"
+	mvn -B -q -P "$1" dependency:copy-dependencies -DoutputDirectory="$out/$1"
+	cp pom.xml "$out/$1"
+}
+
+"$root/hack/need.sh" java
+jars kafka-4
+[ "$what" = apache ] && exit
+
+"$root/hack/need.sh" postgres
+jars connect
+
+jars kafka-3
+javac -cp "$out/kafka-3/*" -d "$out/classes" clients/Client.java
+
+"$root/hack/need.sh" python
+[ -x "$out/python/bin/pip" ] || python3 -m venv "$out/python"
+"$out/python/bin/pip" install --quiet --disable-pip-version-check -r clients/requirements.txt
+
+"$root/hack/need.sh" nodejs
+npm install --prefix "$out" --silent --ignore-scripts --no-audit --no-fund kafkajs@2.2.4
+cp clients/kafkajs.mjs "$out" # Node.js looks for packages beside the script
+
+go build -C clients/sarama -buildvcs=false -o "$out/sarama" .
+go test -vet=off -c -o "$out/kgo.test" github.com/twmb/franz-go/pkg/kgo
