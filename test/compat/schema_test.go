@@ -84,7 +84,18 @@ func subset(part, whole any) bool {
 }
 
 // guardedRule matches a CEL rule that holds whenever one field is unset.
-var guardedRule = regexp.MustCompile(`^!has\(self\.(\w+)\) \|\|`)
+var guardedRule = regexp.MustCompile(`^!has\(self\.([\w.]+)\) \|\|`)
+
+// isNewField reports whether a released schema lacks the field at a dotted path. The fields that contain it must have
+// defaults, because has() fails if one of them is missing.
+func isNewField(before object, path string) bool {
+	name, rest, nested := strings.Cut(path, ".")
+	field := as[object](before["properties"])[name]
+	if !nested {
+		return field == nil
+	}
+	return as[object](field)["default"] != nil && isNewField(as[object](field), rest)
+}
 
 // addedRules lists the new CEL rules that can reject an update of a valid object. Messages are ignored. A rule cannot if
 // it applies only at creation or when a new field is set, adds an alternative to a released rule, or restates the
@@ -106,7 +117,7 @@ func addedRules(before, after object) []string {
 			return true
 		}
 		guard := guardedRule.FindStringSubmatch(rule)
-		return slices.Contains(rules(before), rule) || guard != nil && as[object](before["properties"])[guard[1]] == nil
+		return slices.Contains(rules(before), rule) || guard != nil && isNewField(before, guard[1])
 	})
 }
 
@@ -128,6 +139,18 @@ func TestSchemaBreaks(t *testing.T) {
 		{"description changed", `{items: {description: a}}`, `{items: {description: b}}`, 0},
 		{"field added", `{properties: {a: {}}}`, `{properties: {a: {}, b: {required: [c]}}}`, 0},
 		{"field named description removed", `{properties: {description: {}}}`, `{}`, 1},
+		{
+			"rule guarded by a new nested field", `{properties: {a: {default: {}}}}`,
+			`{properties: {a: {default: {}}}, x-kubernetes-validations: [{rule: "!has(self.a.b) || false"}]}`, 0,
+		},
+		{
+			"rule guarded by a released nested field", `{properties: {a: {default: {}, properties: {b: {}}}}}`,
+			`{properties: {a: {default: {}, properties: {b: {}}}}, x-kubernetes-validations: [{rule: "!has(self.a.b) || false"}]}`, 1,
+		},
+		{
+			"guard inside an optional field", `{properties: {a: {}}}`,
+			`{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a.b) || false"}]}`, 1,
+		},
 		{"type changed", `{items: {type: string}}`, `{items: {type: integer}}`, 1},
 		{"default changed", `{default: 1}`, `{default: 2}`, 1},
 		{"enum extended", `{enum: [a]}`, `{enum: [a, b]}`, 0},
