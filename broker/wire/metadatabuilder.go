@@ -14,9 +14,6 @@ type MetadataBuilder struct {
 	countAt int
 }
 
-// Reset empties the builder, which then appends to buf[:0].
-func (b *MetadataBuilder) Reset(buf []byte) { *b = MetadataBuilder{meta: buf[:0]} }
-
 // Add appends the attributes of the next record. It does not retain a. Consecutive records share a run if they have the
 // same nulls and producer time, and no other attributes.
 func (b *MetadataBuilder) Add(a *Attributes) {

@@ -20,7 +20,7 @@ const (
 	// MaxGroupsPerShard limits the Kafka groups with an offset on one shard.
 	MaxGroupsPerShard = 10_000
 	// fenceLife is how long a stored fence rejects older commits. It far exceeds the life of a request. It ends because
-	// a forced recovery or a shared database can give a shard a coordinator whose term is lower.
+	// a forced recovery can give a shard a coordinator whose term is lower.
 	fenceLife = 5 * time.Minute
 
 	stampBytes = 24

@@ -45,9 +45,6 @@ func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) b
 
 // recentState returns a shard's state without I/O. It is empty if this broker does not serve the shard.
 func recentState(shard *stream.Shard) shardstate.View {
-	if shared, ok := shard.StateStore().(shardstate.SharedStore); ok {
-		return shared.RecentState()
-	}
 	view, _ := shard.LocalState()
 	return view
 }
