@@ -69,25 +69,34 @@ func (h *idHistory) extend(t *testing.T, c *client.Client) {
 	}
 }
 
+// extendAcrossFailover calls extend through a forwarding broker and a relay before, during and after a power loss of the
+// leader z. The delay must end while batches are in flight. When the function returns, z leads again.
+func extendAcrossFailover(t *testing.T, c *hiddenCluster, delay time.Duration, extend func(*testing.T, *client.Client)) (forwarded, relayed *client.Client) {
+	t.Helper()
+	c.lead(c.z)
+	forwarded = c.client()
+	relayed = c.AddRelay("relay", []*simcluster.Node{c.a}).Start().Client()
+	extend(t, forwarded)
+	extend(t, relayed)
+	c.Net.Delay("z", "a", 5*time.Millisecond, 0)
+	killed := make(chan struct{})
+	time.AfterFunc(delay, func() { c.z.PowerOff(); close(killed) })
+	extend(t, forwarded)
+	<-killed
+	extend(t, relayed)
+	c.z.Start()
+	c.AwaitInSync()
+	c.lead(c.z)
+	return forwarded, relayed
+}
+
 func TestMessageIDsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)
 		c.create("s", "Quorum", 1)
-		c.lead(c.z)
-		h, forwarded := idHistory{stream: "s"}, c.client()
-		relayed := c.AddRelay("relay", []*simcluster.Node{c.a}).Start().Client()
-		h.extend(t, forwarded)
-		h.extend(t, relayed)
-		c.Net.Delay("z", "a", 5*time.Millisecond, 0)
-		killed := make(chan struct{})
-		time.AfterFunc(12*time.Millisecond, func() { c.z.PowerOff(); close(killed) }) // while batches are in flight
-		h.extend(t, forwarded)
-		<-killed
-		h.extend(t, relayed)
-		c.z.Start()
-		c.AwaitInSync()
-		c.lead(c.z)
+		h := idHistory{stream: "s"}
+		forwarded, _ := extendAcrossFailover(t, c, 12*time.Millisecond, h.extend)
 		_, err := c.a.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
 		testkit.Must(t, err)
 		h.extend(t, forwarded)

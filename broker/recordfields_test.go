@@ -11,7 +11,6 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
-	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestRecordFieldsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
@@ -19,20 +18,8 @@ func TestRecordFieldsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)
 		c.create("s", "Quorum", 2)
-		c.lead(c.z)
-		p, forwarded := fieldtest.Producer{Stream: "s"}, c.client()
-		relayed := c.AddRelay("relay", []*simcluster.Node{c.a}).Start().Client()
-		p.Extend(t, forwarded)
-		p.Extend(t, relayed)
-		c.Net.Delay("z", "a", 5*time.Millisecond, 0)
-		killed := make(chan struct{})
-		time.AfterFunc(3*time.Millisecond, func() { c.z.PowerOff(); close(killed) }) // while batches are in flight
-		p.Extend(t, forwarded)
-		<-killed
-		p.Extend(t, relayed)
-		c.z.Start()
-		c.AwaitInSync()
-		c.lead(c.z)
+		p := fieldtest.Producer{Stream: "s"}
+		forwarded, relayed := extendAcrossFailover(t, c, 3*time.Millisecond, p.Extend)
 		p.Extend(t, forwarded)
 		for _, through := range []*client.Client{forwarded, relayed} {
 			p.WantEnd(t, through, named("s").Tenant)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -25,11 +24,10 @@ func TestKafkaOffsetsAfterAnUpgrade(t *testing.T) {
 		d.publish(t, released, name, 0, 10)
 	}
 	commit := func(name string) error {
-		c, err := client.Dial(t.Context(), d.client)
-		testkit.Must(t, err)
+		c := d.dial(t)
 		defer c.Close()
 		ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: d.client.Tenant, Namespace: "default", Stream: name}, Group: "billing"}
-		_, err = c.Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: 7}, nil)
+		_, err := c.Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: 7}, nil)
 		return err
 	}
 	d.roll(t, current)

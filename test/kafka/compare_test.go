@@ -4,9 +4,7 @@ package kafka
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"os"
@@ -22,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
 	"felix.dev/felix/test/internal/proc"
 )
 
@@ -190,13 +189,11 @@ func (c connection) send(req kmsg.Request) {
 // receive reads the response to req, and records it unless step is empty.
 func (c connection) receive(step string, req kmsg.Request) kmsg.Response {
 	c.t.Helper()
-	var size uint32
-	if err := binary.Read(c, binary.BigEndian, &size); err != nil {
+	frame, err := kafkatest.ReadFrame(c)
+	if err != nil {
 		c.t.Fatalf("%s at %s, step %q: %v", kmsg.NameForKey(req.Key()), c.addr, step, err)
 	}
-	r := kbin.Reader{Src: make([]byte, size)}
-	_, err := io.ReadFull(c, r.Src)
-	testkit.Must(c.t, err)
+	r := kbin.Reader{Src: frame}
 	resp := req.ResponseKind()
 	if r.Int32(); resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 		kmsg.SkipTags(&r)

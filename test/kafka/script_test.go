@@ -5,9 +5,7 @@ package kafka
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
 	"testing"
@@ -17,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
 )
 
 // producerTime is the timestamp of each batch's first record, in October 2025.
@@ -174,10 +173,7 @@ func batch(records []kmsg.Record, change func(*kmsg.RecordBatch)) []byte {
 	if change != nil {
 		change(&b)
 	}
-	b.Length = int32(49 + len(b.Records))
-	data := b.AppendTo(nil)
-	binary.BigEndian.PutUint32(data[17:], crc32.Checksum(data[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return data
+	return kafkatest.EncodeBatch(&b)
 }
 
 func produce(topic string, partition int32, data []byte) *kmsg.ProduceRequest {

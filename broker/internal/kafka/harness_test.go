@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
-	"io"
 	"net"
 	"os"
 	"testing"
@@ -19,6 +17,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -161,13 +160,7 @@ func (c *rawConn) readFrame() ([]byte, error) {
 	if err := c.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		return nil, err
 	}
-	var size [4]byte
-	if _, err := io.ReadFull(c, size[:]); err != nil {
-		return nil, err
-	}
-	frame := make([]byte, binary.BigEndian.Uint32(size[:]))
-	_, err := io.ReadFull(c, frame)
-	return frame, err
+	return kafkatest.ReadFrame(c)
 }
 
 // wantClosed fails the test unless the broker closes the connection without another response.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"net/http"
 	"reflect"
@@ -23,6 +22,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -37,10 +37,7 @@ func newBatch(values []string, change ...func(*kmsg.RecordBatch)) []byte {
 	for _, c := range change {
 		c(&b)
 	}
-	data := b.AppendTo(nil)
-	binary.BigEndian.PutUint32(data[8:], uint32(len(data)-12))
-	binary.BigEndian.PutUint32(data[17:], crc32.Checksum(data[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return data
+	return kafkatest.EncodeBatch(&b)
 }
 
 func one(value string, change ...func(*kmsg.RecordBatch)) []byte {

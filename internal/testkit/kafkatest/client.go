@@ -90,7 +90,7 @@ func exchange[R kmsg.Response](ctx context.Context, conn net.Conn, requests ...k
 		}
 	}
 	for i, req := range requests {
-		frame, err := readFrame(conn)
+		frame, err := ReadFrame(conn)
 		if err != nil {
 			return responses, fmt.Errorf("%w: %w", errConnection, err)
 		}
@@ -110,7 +110,8 @@ func exchange[R kmsg.Response](ctx context.Context, conn net.Conn, requests ...k
 	return responses, nil
 }
 
-func readFrame(r io.Reader) ([]byte, error) {
+// ReadFrame returns the next response, without its size.
+func ReadFrame(r io.Reader) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return nil, err

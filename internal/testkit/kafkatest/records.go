@@ -40,7 +40,12 @@ func (b Batch) encode() []byte {
 		encoded.Length = int32(len(encoded.AppendTo(nil)) - 1)
 		out.Records, out.MaxTimestamp = encoded.AppendTo(out.Records), max(out.MaxTimestamp, r.TimeMillis)
 	}
-	data := out.AppendTo(nil)
+	return EncodeBatch(&out)
+}
+
+// EncodeBatch encodes b with the length and checksum of its contents.
+func EncodeBatch(b *kmsg.RecordBatch) []byte {
+	data := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(data[8:], uint32(len(data)-12))
 	binary.BigEndian.PutUint32(data[17:], crc32.Checksum(data[21:], crc32.MakeTable(crc32.Castagnoli)))
 	return data
