@@ -26,7 +26,7 @@ func devHTTP(h *HTTP) *HTTP {
 	if host, port, err := net.SplitHostPort(h.Listen); err == nil { // Validate reports a malformed address
 		host = cmp.Or(host, "127.0.0.1")
 		dev.Listen = net.JoinHostPort(host, port)
-		dev.Plaintext = h.Plaintext || host == "localhost" || net.ParseIP(host).IsLoopback()
+		dev.Plaintext = h.Plaintext || isLoopback(host)
 	}
 	return &dev
 }
@@ -62,3 +62,5 @@ func (b *Broker) dataAPI() http.Handler {
 		b.server.HTTPHandler().ServeHTTP(w, r)
 	})
 }
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }

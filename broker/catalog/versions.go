@@ -85,28 +85,25 @@ func usesPostgres(cmd Command) bool {
 }
 
 // usesRejectNew reports whether a command uses RejectNew, which version 4 added.
-func usesRejectNew(cmd Command) bool {
+// usesRetention reports whether cmd contains a retention policy that matches.
+func usesRetention(cmd Command, matches func(Retention) bool) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
-		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return matches(e.Spec.Retention) })
 	case CreateStream:
-		return c.Spec.Retention.OnFull == RejectNew
+		return matches(c.Spec.Retention)
 	case UpdateStream:
-		return c.Change.Retention != nil && c.Change.Retention.OnFull == RejectNew
+		return c.Change.Retention != nil && matches(*c.Change.Retention)
 	}
 	return false
 }
 
+func usesRejectNew(cmd Command) bool {
+	return usesRetention(cmd, func(r Retention) bool { return r.OnFull == RejectNew })
+}
+
 func usesCompact(cmd Command) bool {
-	switch c := cmd.(type) {
-	case ImportStreams:
-		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Spec.Retention.Compact })
-	case CreateStream:
-		return c.Spec.Retention.Compact
-	case UpdateStream:
-		return c.Change.Retention != nil && c.Change.Retention.Compact
-	}
-	return false
+	return usesRetention(cmd, func(r Retention) bool { return r.Compact })
 }
 
 func usesRebalancing(cmd Command) bool {

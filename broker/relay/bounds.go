@@ -19,8 +19,7 @@ func (sh *shard) Bounds(ctx context.Context) (stream.Bounds, error) {
 	if err != nil {
 		return stream.Bounds{}, toStreamError(err)
 	}
-	ref := wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}
-	response, err := c.Request(ctx, &wire.ShardBounds{StreamRef: ref, Shard: sh.index}, nil)
+	response, err := c.Request(ctx, &wire.ShardBounds{StreamRef: name.Ref(), Shard: sh.index}, nil)
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
 		mark := sh.knownMark()
 		return stream.Bounds{Oldest: sh.oldest.Load(), End: mark, Mark: mark}, nil

@@ -28,10 +28,8 @@ func (sh *shard) CheckFields(ctx context.Context) error {
 	if !sh.fieldsOmitted.Load() {
 		return nil
 	}
-	name := sh.stream.Name
-	ref := wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}
 	// One feature bit covers the fields and this request, which passes through every upstream relay.
-	if _, err := sh.stream.relay.Forward(ctx, &wire.ShardBounds{StreamRef: ref, Shard: sh.index}, nil); err != nil {
+	if _, err := sh.stream.relay.Forward(ctx, &wire.ShardBounds{StreamRef: sh.stream.Name.Ref(), Shard: sh.index}, nil); err != nil {
 		return err
 	}
 	const problem = "the records came from an earlier release, which omits null values and producer times"

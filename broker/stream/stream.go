@@ -68,5 +68,10 @@ type Name struct {
 	Tenant, Namespace, Stream string
 }
 
+// Ref returns the name in the form that requests use.
+func (n Name) Ref() wire.StreamRef {
+	return wire.StreamRef{TenantID: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
+}
+
 // String returns "tenant/namespace/stream", the form that permissions are checked against.
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }

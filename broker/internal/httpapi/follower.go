@@ -103,7 +103,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	}
 	f.tasks.Wait()
 	partial := f.others == earliest && !f.recreated && slices.Contains(errs, nil)
-	for i, err := range errs {
+	for _, err := range errs {
 		if err == nil || partial && unavailable(err) {
 			continue
 		}
@@ -112,7 +112,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 				sub.Cancel()
 			}
 		}
-		return nil, nameShard(err, f.shardAt(i))
+		return nil, err
 	}
 	return subs, nil
 }
@@ -156,7 +156,7 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "%s", classify(err).Message)
 		}
 		if err == nil || !unavailable(err) || time.Now().After(deadline) || !f.sleep(delay) {
-			return sub, err
+			return sub, nameShard(err, f.shardAt(i))
 		}
 	}
 }
@@ -265,7 +265,7 @@ func (f *follower) resumeShard(i int, from wire.Start) {
 		}
 		sub, err := f.subscribe(i, from, true, resumeWait)
 		if err != nil {
-			f.out.sendEnd(nameShard(err, f.shardAt(i)))
+			f.out.sendEnd(err)
 			return
 		}
 		f.startFeeder(i, from, sub)

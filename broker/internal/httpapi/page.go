@@ -108,8 +108,7 @@ func (r *request) startAtTime(ctx context.Context, shard uint32, t time.Time) (w
 		return earliest, err
 	}
 	defer sub.Cancel()
-	ref := wire.StreamRef{TenantID: r.name.Tenant, Namespace: r.name.Namespace, Stream: r.name.Stream}
-	found, err := call[*wire.OffsetValue](ctx, r, &wire.OffsetForTime{StreamRef: ref, Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))}, 0)
+	found, err := call[*wire.OffsetValue](ctx, r, &wire.OffsetForTime{StreamRef: r.name.Ref(), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))}, 0)
 	switch {
 	case err != nil:
 		return earliest, err

@@ -37,16 +37,13 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	return resp
 }
 
-// findGroup returns a group's entry in the list of groups, or an error code. A group that is not listed is dead.
-func (c *conn) findGroup(group string) (wire.KafkaGroupInfo, int16) {
-	if group == "" {
-		return wire.KafkaGroupInfo{}, kerr.InvalidGroupID.Code
-	}
-	r := c.coordinate(c.groupRequest(wire.KafkaList, group))
-	if len(r.Groups) == 0 {
+// findGroup returns a group's entry in the result of a list, or an error code. A group that is not listed is dead.
+func findGroup(r *wire.KafkaGroupResult, group string) (wire.KafkaGroupInfo, int16) {
+	i, found := slices.BinarySearchFunc(r.Groups, group, func(g wire.KafkaGroupInfo, name string) int { return strings.Compare(g.Group, name) })
+	if !found {
 		return wire.KafkaGroupInfo{State: kafkagroups.StateDead}, r.Code
 	}
-	return r.Groups[0], 0
+	return r.Groups[i], 0
 }
 
 // lister returns a function that lists one group, or all if group is empty. It keeps the result, because a list queries
@@ -61,12 +58,7 @@ func (c *conn) describeGroup(group string, list func() *wire.KafkaGroupResult) (
 	if r.Code != 0 || len(r.Info.Members) > 0 {
 		return r.Info, r.Code
 	}
-	r = list()
-	i, found := slices.BinarySearchFunc(r.Groups, group, func(g wire.KafkaGroupInfo, name string) int { return strings.Compare(g.Group, name) })
-	if !found {
-		return wire.KafkaGroupInfo{State: kafkagroups.StateDead}, r.Code
-	}
-	return r.Groups[i], 0
+	return findGroup(list(), group)
 }
 
 // memberBytes returns the size of the members' data in a description.

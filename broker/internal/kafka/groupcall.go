@@ -103,8 +103,6 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 		return kerr.GroupAuthorizationFailed.Code
 	case e.Reason == wire.ReasonKafkaFenced:
 		return kerr.IllegalGeneration.Code
-	case e.Reason == wire.ReasonUnknownShard:
-		return kerr.UnknownTopicOrPartition.Code
 	}
 	code := topicError(err, retry).code
 	if ok && e.Reason == wire.ReasonNotDurable {
@@ -139,9 +137,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	}
 	// Clients retry this code without looking for another coordinator.
 	fail := func(err error) { done(nil, c.groupErrorCode(o.group, err, kerr.CoordinatorLoadInProgress)) }
-	call, err := c.admitGroupCall(build(wire.GroupRef{
-		StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: uint32(partition), Group: o.group,
-	}))
+	call, err := c.admitGroupCall(build(wire.GroupRef{StreamRef: name.Ref(), Shard: uint32(partition), Group: o.group}))
 	if err != nil {
 		fail(err)
 		return

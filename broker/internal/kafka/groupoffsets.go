@@ -65,10 +65,6 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 // fetchOffsets returns an entry for each partition, with offset -1 if it has no commit or does not exist. If failure is
 // not 0, every entry has that code. A partition that is named again is omitted, so that metadata is never multiplied.
 func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic, failure int16) (all []kmsg.OffsetFetchResponseTopic) {
-	type topicPartition struct {
-		topic     string
-		partition int32
-	}
 	calls, seen := c.newOffsetCalls(group), make(map[topicPartition]bool)
 	defer calls.wait()
 	for _, t := range topics {
@@ -97,7 +93,7 @@ func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic,
 
 // topicsOfGroup returns all partitions of the topics on which a group may have offsets, or an error code.
 func (c *conn) topicsOfGroup(group string) (topics []kmsg.OffsetFetchRequestTopic, code int16) {
-	info, code := c.findGroup(group)
+	info, code := findGroup(c.coordinate(c.groupRequest(wire.KafkaList, group)), group)
 	for _, topic := range info.Streams {
 		name, err := c.streamName(topic)
 		if err != nil { // wire.KafkaAnyStream

@@ -48,10 +48,6 @@ func (c *conn) findPartition(topic string, partition int32) (stream.Name, error)
 	return st.Name, c.checkPartition(st, partition)
 }
 
-func streamRef(name stream.Name) wire.StreamRef {
-	return wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}
-}
-
 // findOffset sets the offset and timestamp of p. They stay -1 if no record was appended at or after millis.
 func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
 	name, err := c.findPartition(topic, p.Partition)
@@ -72,11 +68,11 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	if millis < 0 {
 		return errorf(kerr.UnsupportedVersion, "timestamp %d is not supported", millis)
 	}
-	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: streamRef(name), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
+	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
 	if err != nil || at.Offset == nil {
 		return err
 	}
-	page, err := callLeader[*wire.StreamRecords](ctx, c, &wire.StreamRead{StreamRef: streamRef(name), Shard: shard, From: *at.Offset, MaxRecords: 1})
+	page, err := callLeader[*wire.StreamRecords](ctx, c, &wire.StreamRead{StreamRef: name.Ref(), Shard: shard, From: *at.Offset, MaxRecords: 1})
 	if err == nil && len(page.Records) > 0 {
 		p.Offset, p.Timestamp = int64(page.Records[0].Offset), int64(page.Records[0].TimestampMicros/1000)
 	}
@@ -85,14 +81,9 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 
 // callLeader authorizes a shard request and serves it on the shard's leader.
 func callLeader[R wire.Message](ctx context.Context, c *conn, m wire.ShardRequest) (typed R, err error) {
-	call := c.session.NewCall(service.Handlers[m.MessageType()], m, 0)
-	c.session.Wait.Reset()
-	response, err := call.Admit(nil)
-	if err == nil && response == nil {
-		response, err = call.Run(ctx)
-	}
+	response, err := c.session.Request(ctx, m)
 	if err != nil {
-		return typed, call.Classify(err)
+		return typed, err
 	}
 	typed, ok := response.(R)
 	if !ok {
@@ -136,7 +127,7 @@ func (c *conn) trim(ctx context.Context, topic string, partition int32, before i
 	if before < 0 {
 		return -1, errOutOfRange
 	}
-	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{StreamRef: streamRef(name), Shard: uint32(partition), Before: uint64(before), Unconditional: true})
+	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{StreamRef: name.Ref(), Shard: uint32(partition), Before: uint64(before), Unconditional: true})
 	if err == nil {
 		return int64(done.Oldest), nil
 	}

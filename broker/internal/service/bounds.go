@@ -27,15 +27,10 @@ func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint
 
 // CheckLeaderOffset is like LeaderBounds, and also reports whether a read can start at an offset.
 func (s *Session) CheckLeaderOffset(ctx context.Context, name stream.Name, shard uint32, offset uint64) (_ stream.Bounds, readable bool, _ error) {
-	m := &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}, Shard: shard, Offset: offset}
-	c := s.NewCall(Handlers[m.MessageType()], m, 0)
-	s.Wait.Reset()
-	response, err := c.Admit(nil)
-	if err == nil {
-		response, err = c.Run(ctx)
-	}
+	m := &wire.ShardBounds{StreamRef: name.Ref(), Shard: shard, Offset: offset}
+	response, err := s.Request(ctx, m)
 	if err != nil {
-		return stream.Bounds{}, false, c.Classify(err)
+		return stream.Bounds{}, false, err
 	}
 	view, ok := response.(*wire.ShardBoundsView)
 	if !ok {

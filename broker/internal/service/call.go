@@ -116,6 +116,21 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 	return response, err
 }
 
+// Request admits and runs a request that the protocol has built itself. Call it on the session's goroutine. The error is
+// a *stream.Error.
+func (s *Session) Request(ctx context.Context, m wire.ShardRequest) (wire.Message, error) {
+	c := s.NewCall(Handlers[m.MessageType()], m, 0)
+	s.Wait.Reset()
+	response, err := c.Admit(nil)
+	if err == nil && response == nil {
+		response, err = c.Run(ctx)
+	}
+	if err != nil {
+		return nil, c.Classify(err)
+	}
+	return response, nil
+}
+
 // Release releases the call's budgets. Call it before sending the response, so that a client that does not read cannot
 // delay a shutdown.
 func (c *Call) Release() { releaseAll(c.session.inFlightBudgets(), c.cost) }

@@ -90,7 +90,7 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 		}
 		for i, place := range st.Places() {
 			if _, leader := place.Here(); leader == nil || !leader.Lost {
-				shards = append(shards, shardRef{wire.StreamRef{TenantID: st.Name.Tenant, Namespace: st.Name.Namespace, Stream: st.Name.Stream}, uint32(i)})
+				shards = append(shards, shardRef{st.Name.Ref(), uint32(i)})
 			}
 		}
 	}
