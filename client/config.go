@@ -267,7 +267,8 @@ const (
 		wire.FeatureCacheConditional | wire.FeatureGroupSkipped
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
 		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch |
-		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiRecordFields | wire.FeatureHiFollow
+		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiRecordFields | wire.FeatureHiFollow |
+		wire.FeatureHiPublisherEpoch
 )
 
 // Transport selects the network protocol of a client's connections. Delivery guarantees do not depend on it.

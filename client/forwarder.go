@@ -64,6 +64,7 @@ type Forwarder struct {
 	// gotResponse is set once the current transport stream has received a response.
 	gotResponse     bool
 	pin             pinner
+	epoch           epochCounter
 	canNameShard    bool
 	onShardsChanged func(Shards)
 }
@@ -174,6 +175,7 @@ func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 		if !st.hasMetadata {
 			records.Meta = nil
 		}
+		out = f.epoch.appendOnce(out)
 		if b.Keyed || b.Shards.Count != 0 {
 			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
 		}

@@ -43,6 +43,7 @@ type publishQueue struct {
 	// stream is the current transport stream, or nil if there is none.
 	stream *publishStream
 	pin    pinner
+	epoch  epochCounter
 	// writeStart is when the Write in progress began, or zero if there is none.
 	writeStart time.Time
 	// singleWriteAt is when the last write ended, if that write contained a single record. Otherwise it is zero.
@@ -219,6 +220,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			b.sequenced, b.sequence = true, q.nextSequence
 			q.nextSequence++
 		}
+		out = q.epoch.appendOnce(out)
 		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards)
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,

@@ -32,6 +32,8 @@ type publishStream struct {
 	hasMessageIDs bool
 	// hasFields reports whether the broker accepts nulls, producer times, record sequences and a shard in a binary publish.
 	hasFields bool
+	// hasEpochs reports whether the broker accepts publisher_epoch.
+	hasEpochs bool
 	// allowsDirect reports whether the publisher may switch from this broker to the shards' leaders.
 	allowsDirect bool
 }
@@ -43,6 +45,7 @@ func newPublishStream(cn *conn, st *controlStream) *publishStream {
 		hasMetadata:   cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
 		hasMessageIDs: cn.featuresHi.Has(wire.FeatureHiRecordMetadata | wire.FeatureHiMessageIDs),
 		hasFields:     cn.featuresHi.Has(wire.FeatureHiRecordMetadata | wire.FeatureHiRecordFields),
+		hasEpochs:     cn.featuresHi.Has(wire.FeatureHiPublisherEpoch),
 		allowsDirect:  cn.allowsDirectPublish(),
 	}
 }
@@ -241,6 +244,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
+	q.epoch.advance(st)
 	q.p.mu.Unlock()
 	// A publish timeout may have discarded the producer ID since connect. A new ID needs a new transport stream.
 	if q.lacksProducer() {

@@ -62,6 +62,7 @@ var _ = register(
 	func() Message { return new(PublishError) },
 	func() Message { return new(PinShards) },
 	func() Message { return new(PublishWidth) },
+	func() Message { return new(PublisherEpoch) },
 	func() Message { return new(ShardsChanged) },
 	func() Message { return new(ProducerInit) },
 	func() Message { return new(ProducerInitOK) },

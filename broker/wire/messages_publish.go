@@ -82,6 +82,19 @@ type PublishWidth PinShards
 // MessageType returns "publish_width".
 func (*PublishWidth) MessageType() string { return "publish_width" }
 
+// FeatureHiPublisherEpoch enables the PublisherEpoch message. It is an extension to the base protocol.
+const FeatureHiPublisherEpoch FeaturesHi = 0x0000_0400
+
+// PublisherEpoch assigns a QUIC stream to a publisher. The broker then rejects further publishes on that publisher's
+// streams with a lower epoch. The client chooses PublisherID at random.
+type PublisherEpoch struct {
+	PublisherID uint64 `json:"publisher_id"`
+	Epoch       uint64 `json:"epoch"`
+}
+
+// MessageType returns "publisher_epoch".
+func (*PublisherEpoch) MessageType() string { return "publisher_epoch" }
+
 // ShardsChanged tells a publisher that the shard count or routing differs from its last PinShards.
 type ShardsChanged struct {
 	Shards  uint32  `json:"shards"`

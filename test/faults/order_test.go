@@ -7,12 +7,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // offsetChecker verifies that all publishers and subscribers observe the same record at each offset.
@@ -201,6 +203,33 @@ func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 		}
 		if bytes := n.shard("s").LogBytes; bytes < 15*segment {
 			t.Errorf("the log has %d bytes, too few segments of %d for this test", bytes, segment)
+		}
+	})
+}
+
+// A record of a connection that the publisher has abandoned must not be stored after those of the next connection.
+func TestDelayedPublishDoesNotFollowNewerOnes(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const delay = 3 * time.Second
+		n := startNode(t)
+		s := n.create("s")
+		p := publisher(t, n.dial(func(c *client.Config) { c.IdleTimeout, c.KeepAlive = time.Second, 200*time.Millisecond }), s)
+		publish(t, p, 1, 0, 1, 100)
+		n.net.Delay(simcluster.ClientHost, nodeName, delay, 0)
+		n.net.CutOneWay(nodeName, simcluster.ClientHost)
+		if _, err := tryPublish(bounded(t), p, 1, 1, 1, 100); !errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Fatalf("the delayed publish returned %v, want an unknown outcome", err)
+		}
+		time.Sleep(100 * time.Millisecond) // the connection's closing packet is delayed too
+		n.net.HealAll()
+		last := publish(t, p, 1, 2, 1, 100)[0]
+		time.Sleep(delay)
+		if end := n.shard("s").NextOffset; end != last.offset+1 {
+			t.Errorf("the shard ends at %d, but the newest record is at %d", end, last.offset)
+		}
+		if got := sum(n.metrics(), "felix_publish_requests_total", "invalid_request"); got != 1 {
+			t.Errorf("the broker rejected %v publishes, want only the delayed one", got)
 		}
 	})
 }

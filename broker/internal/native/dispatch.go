@@ -19,7 +19,7 @@ var (
 	features = wire.ClusterFeatures | wire.IdempotentFeatures | wire.FeaturePublishPipeline | wire.FeatureStreamPublishWindow |
 		wire.FeatureAckOnCommit | wire.FeatureSubscribeQueue | wire.FeatureCacheShards | wire.FeatureCacheWatch | wire.FeatureCacheWatchRetained
 	featuresHi = wire.FeatureHiStreamDeleted | wire.FeatureHiPublishWidth | wire.FeatureHiExplicitShard | wire.FeatureHiResharding |
-		wire.FeatureHiMultiplex | wire.FeatureHiFollow | wire.FeatureHiMessageIDs
+		wire.FeatureHiMultiplex | wire.FeatureHiFollow | wire.FeatureHiMessageIDs | wire.FeatureHiPublisherEpoch
 )
 
 func init() {
@@ -29,6 +29,7 @@ func init() {
 	handle(oneWay, (*session).publishIdempotent)
 	handle(oneWay, (*session).publishWidth)
 	handle(oneWay, (*session).pinShards)
+	handle(oneWay, (*session).publisherEpoch)
 	handle(twoWay, (*session).producerInit)
 	handle(twoWay, (*session).subscribe)
 	handle(twoWay, (*session).cacheWatch)

@@ -58,9 +58,15 @@ func (p *publish) expectAck(flags wire.Flags, id uint64) {
 func (s *session) publishFrame(h wire.Header) error {
 	p, place, err := s.readPublish(h)
 	if place != nil {
-		place.Publish(&p.Publish.Publish)
+		s.Submit(&p.Publish, place)
 	}
 	return err
+}
+
+// publisherEpoch serves publisher_epoch, which has no response.
+func (s *session) publisherEpoch(m *wire.PublisherEpoch) error {
+	s.SetPublisherEpoch(m.PublisherID, m.Epoch)
+	return nil
 }
 
 // readPublish reads and admits a publish. It returns no shard handle if the publish was rejected.

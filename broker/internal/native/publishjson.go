@@ -43,6 +43,6 @@ func (s *session) publishIdempotent(m *wire.PublishIdempotent) error {
 func (s *session) publishRecords(p *publish, tenant, namespace, name string, key []byte, records wire.Records) {
 	p.Records, p.Keyed, p.Key = records, key != nil, key
 	if place := s.admitPublish(p, []byte(tenant), []byte(namespace), []byte(name)); place != nil {
-		place.Publish(&p.Publish.Publish)
+		s.Submit(&p.Publish, place)
 	}
 }

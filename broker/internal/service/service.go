@@ -41,6 +41,7 @@ type Service struct {
 	shards                   shardBudgets
 	partial                  partialFrames
 	tenants                  tenants
+	fences                   publishFences
 	checked                  subscriptionSet
 	grants                   grantSet
 	caches                   cache.Manager
@@ -63,6 +64,7 @@ type Service struct {
 func New(cfg *Config) *Service {
 	s := &Service{
 		Config: *cfg, conns: make(map[*Conn]struct{}),
+		fences:  publishFences{byKey: make(map[fenceKey]*publishFence)},
 		ingress: Budget{limit: cfg.IngressBytes},
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*Session]partialFrame)},
 	}

@@ -41,6 +41,8 @@ type Session struct {
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
 	credentialRound uint64                 // Service.credentialRound (a count of periodic checks) at the last token check
+	fence           *publishFence          // nil until SetPublisherEpoch
+	epoch           uint64
 }
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
@@ -52,8 +54,9 @@ func (c *Conn) NewSession() Session {
 func (s *Session) Close() {
 	s.Wait.stop()
 	s.releaseGrants()
+	s.svc.fences.leave(s.fence)
 	s.svc.Memory.Release(memory.Connections, s.reservedBytes)
-	s.reservedBytes = 0
+	s.reservedBytes, s.fence = 0, nil
 }
 
 // Principal returns the session's principal, or nil before authentication.
