@@ -26,18 +26,6 @@ func Reserve() (netip.AddrPort, error) {
 	return reserveFrom(rand.IntN(portCount)) //nolint:gosec // not a secret
 }
 
-// Adopt reserves an address that Reserve returned in a process that has since exited.
-func Adopt(addr netip.AddrPort) error {
-	i := int(addr.Port()) - firstPort
-	if i < 0 || i >= portCount {
-		return fmt.Errorf("adopt %s: the port is not in the reserved range", addr)
-	}
-	if err := reserve(i); err != nil {
-		return fmt.Errorf("adopt %s: %w", addr, err)
-	}
-	return nil
-}
-
 func reserveFrom(start int) (netip.AddrPort, error) {
 	var err error
 	for n := range portCount {

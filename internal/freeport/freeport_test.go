@@ -1,7 +1,6 @@
 package freeport
 
 import (
-	"errors"
 	"net"
 	"runtime"
 	"testing"
@@ -33,23 +32,6 @@ func TestPortOfAnotherProgramIsSkipped(t *testing.T) {
 	defer l.Close()
 	i := int(addr.Port()) - firstPort
 	locks[i].Load().Close()
-	if next, err := reserveFrom(i); err != nil || next == addr {
-		t.Errorf("reservation from %v = %v, %v; want another port", addr, next, err)
-	}
-}
-
-func TestAdoptedPortIsNotReissued(t *testing.T) {
-	addr, err := Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if Adopt(addr) == nil || Adopt(loopback(firstPort-1)) == nil {
-		t.Error("adopted a port that is still reserved, or outside the range")
-	}
-	i := int(addr.Port()) - firstPort
-	if err := errors.Join(locks[i].Load().Close(), Adopt(addr)); err != nil { // closing the lock stands for an exit
-		t.Fatal(err)
-	}
 	if next, err := reserveFrom(i); err != nil || next == addr {
 		t.Errorf("reservation from %v = %v, %v; want another port", addr, next, err)
 	}

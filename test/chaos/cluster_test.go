@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +21,6 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/freeport"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -68,6 +66,7 @@ func prepare(t *testing.T, brokers int, change ...func(*broker.Config)) (c *clus
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	testkit.ReserveClusterPorts(t, c.dir)
 	var context struct{ Token string }
 	text, err := os.ReadFile(filepath.Join(c.dir, "context.yaml"))
 	if err == nil {
@@ -81,10 +80,6 @@ func prepare(t *testing.T, brokers int, change ...func(*broker.Config)) (c *clus
 		cfg, err := broker.ReadConfig(filepath.Join(c.dir, "n"+strconv.Itoa(i+1), "broker.yaml"))
 		if err != nil {
 			t.Fatal(err)
-		}
-		// The command's reservations ended when it exited, so another test could take the port of a killed broker.
-		for _, addr := range []string{cfg.Listen, cfg.Admin.Listen, cfg.Cluster.Listen} {
-			testkit.Must(t, freeport.Adopt(netip.MustParseAddrPort(addr)))
 		}
 		for _, f := range slices.Concat([]func(*broker.Config){small}, change) {
 			f(&cfg)

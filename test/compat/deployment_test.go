@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -54,28 +53,14 @@ func newCluster(t *testing.T, released *build, brokers int) *deployment {
 	return newDeployment(t, released, brokers, true)
 }
 
-var loopbackAddr = regexp.MustCompile(`127\.0\.0\.1:\d+`)
-
 func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *deployment {
 	t.Helper()
 	dir := t.TempDir()
 	contextFile := filepath.Join(dir, "context.yaml")
 	d := &deployment{released: released, cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
 	d.felix(t, released, "dev-cluster", "--prepare", "--free-ports", "--data", dir, "--brokers", strconv.Itoa(brokers))
-
-	// dev-cluster does not reserve the ports that it picks, so a parallel test could take them.
-	reserved := map[string]string{}
-	reservePorts := func(file string) object {
-		text := loopbackAddr.ReplaceAllStringFunc(string(testkit.ReadFile(t, file)), func(addr string) string {
-			if reserved[addr] == "" {
-				reserved[addr] = testkit.FreeAddr(t)
-			}
-			return reserved[addr]
-		})
-		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
-		return readYAML(t, file)
-	}
-	settings := reservePorts(contextFile)
+	testkit.ReserveClusterPorts(t, dir)
+	settings := readYAML(t, contextFile)
 	d.token = as[string](settings["token"])
 	d.client = client.Config{
 		Addrs: strings.Split(as[string](settings["addr"]), ","), CAFile: filepath.Join(dir, as[string](settings["ca_file"])),
@@ -86,7 +71,7 @@ func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *
 	for i := range brokers {
 		b := &broker{name: fmt.Sprintf("n%d", i+1)}
 		b.config = filepath.Join(dir, b.name, "broker.yaml")
-		config := reservePorts(b.config)
+		config := readYAML(t, b.config)
 		b.data = as[string](config["data_dir"])
 		b.admin = as[string](as[object](config["admin"])["listen"])
 		// Small enough that logs have closed segments. Retention discards part of a segment only if it exceeds 64 KiB.

@@ -144,6 +144,7 @@ func startTestCluster(t *testing.T) testCluster {
 	dir := t.TempDir()
 	_, err := run(t.Context(), "", felix, "dev-cluster", "--prepare", "--free-ports", "--data", dir)
 	testkit.Must(t, err)
+	testkit.ReserveClusterPorts(t, dir)
 	configs, err := filepath.Glob(filepath.Join(dir, "*", "broker.yaml"))
 	testkit.Must(t, err)
 	var addrs []string
