@@ -179,6 +179,9 @@ func (w *workload) readOn(ctx context.Context, stream string, shard uint32, even
 func (f *feeds) check() {
 	r := f.r
 	r.within(syncLimit, "read "+feedStream, f.readStored)
+	if r.t.Failed() {
+		f.logStored()
+	}
 	counts, stored := map[string]int{}, map[feedRecord]bool{}
 	for shard, events := range f.stored {
 		// Each shard has its own message IDs, so a publish that is repeated after a shard was added can be in two shards.
@@ -205,5 +208,16 @@ func (f *feeds) check() {
 	}
 	if f.pipeline != nil {
 		f.pipeline.check(counts)
+	}
+}
+
+// logStored logs the additions of shards and the position of each record, which explain a key's wrong order.
+func (f *feeds) logStored() {
+	st, err := f.r.brokers[0].Admin().Stream(f.r.t.Context(), adminName(feedStream))
+	f.r.logf("%s has the shard history %+v, error %v", feedStream, st.ShardHistory, err)
+	for shard, events := range f.stored {
+		for _, e := range events {
+			f.r.logf("shard %d, offset %d: %q at %d", shard, e.Offset, e.Payload, e.Metadata.Time.UnixMicro())
+		}
 	}
 }
