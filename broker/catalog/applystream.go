@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"felix.dev/felix/broker/wire"
 )
 
 func (CreateStream) kind() Kind { return "create_stream" }
@@ -150,6 +148,10 @@ func (c UpdateStream) apply(t *transition) error {
 	}
 	e := *existing
 	if added := want.Shards - existing.Spec.Shards; added != 0 {
+		history, err := existing.historyWith(c.Change.Addition, want.Shards)
+		if err != nil {
+			return err
+		}
 		places, err := t.assignShards(&want, c.Places, added)
 		if err != nil {
 			return err
@@ -159,9 +161,7 @@ func (c UpdateStream) apply(t *transition) error {
 			e.Places = slices.Concat(existing.Places, places)
 		}
 		t.reserveBlocks(&e, int(existing.Spec.Shards))
-		if at := c.Change.ShardsAddedAt; at != 0 {
-			e.ShardHistory = append(slices.Clip(e.ShardHistory), wire.ShardAddition{From: existing.Spec.Shards, To: want.Shards, TimeMicros: at})
-		}
+		e.ShardHistory = history
 	}
 	e.Spec, e.Owner, e.Restore.Pending = want, owner, pending
 	t.setEntry(&e)

@@ -1,5 +1,7 @@
 package catalog
 
+import "felix.dev/felix/broker/wire"
+
 // Change lists the settings to update. A nil field is left unchanged. The name, durability and routing are
 // immutable.
 type Change struct {
@@ -16,9 +18,9 @@ type Change struct {
 	// Compression and Cache require command version 6.
 	Compression *Compression `json:"compression,omitempty"`
 	Cache       *CacheLimits `json:"cache,omitempty"`
-	// ShardsAddedAt, if set, records an increase of Shards in Entry.ShardHistory with this time, in Unix microseconds.
-	// It requires command version 7.
-	ShardsAddedAt int64 `json:"shards_added_at,omitempty"`
+	// Addition, if set, records an increase of Shards in Entry.ShardHistory. The increase fails with ErrConflict unless it
+	// has the addition's counts. It requires command version 7.
+	Addition *wire.ShardAddition `json:"addition,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,

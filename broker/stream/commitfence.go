@@ -25,7 +25,7 @@ type requiredShards struct {
 // enter admits a commit that was routed among the given number of shards. After success the caller must call leave.
 func (f *commitFence) enter(shards uint32) error {
 	f.inFlight.Add(1)
-	if r := f.required.Load(); r != nil && shards < r.count && time.Now().Before(r.until) {
+	if shards < f.count() {
 		f.leave()
 		return &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonMoving, Message: "shards are being added to the stream; nothing was written"}
 	}
@@ -33,6 +33,16 @@ func (f *commitFence) enter(shards uint32) error {
 }
 
 func (f *commitFence) leave() { f.inFlight.Add(-1) }
+
+func (f *commitFence) count() uint32 {
+	if r := f.required.Load(); r != nil && time.Now().Before(r.until) {
+		return r.count
+	}
+	return 0
+}
+
+// PendingShards returns the count that FenceCommits has prepared the shard for, or 0 if there is no fence.
+func (s *Shard) PendingShards() uint32 { return s.fence.count() }
 
 // FenceCommits prepares the shard for its stream to grow to count shards. It reports whether the state map has keys or
 // is being changed. If the map is empty, the shard rejects state changes from commits that were routed with a lower

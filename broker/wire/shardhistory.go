@@ -20,21 +20,41 @@ type ShardAddition struct {
 	To   uint32 `json:"to"`
 	// TimeMicros is the time of the increase in Unix microseconds, by the clock that timestamps records.
 	TimeMicros int64 `json:"time_micros"`
+	// Tails has the next offset of each of the From shards, read before the increase took effect. No record below it was
+	// routed with To shards. Only Durable and Quorum streams have tails, and StreamDetails omits them.
+	Tails []uint64 `json:"tails,omitempty"`
+}
+
+// Tail returns a shard's next offset before the increase, or 0 if it is unknown.
+func (a ShardAddition) Tail(shard uint32) uint64 {
+	if uint64(shard) >= uint64(len(a.Tails)) {
+		return 0
+	}
+	return a.Tails[shard]
 }
 
 // ShardHistory lists the recorded increases of a stream's shard count, oldest first.
 type ShardHistory []ShardAddition
 
-// Valid reports whether the counts only increase, and do not exceed the given one.
+// Valid reports whether the counts only increase, and do not exceed the given one, and whether the tails match them.
 func (h ShardHistory) Valid(shards uint32) bool {
 	previous := uint32(1)
 	for _, a := range h {
-		if a.From < previous || a.To <= a.From {
+		if a.From < previous || a.To <= a.From || len(a.Tails) != 0 && len(a.Tails) != int(a.From) {
 			return false
 		}
 		previous = a.To
 	}
 	return len(h) == 0 || previous <= shards
+}
+
+// WithoutTails returns a copy of the history without the tails, which only brokers need.
+func (h ShardHistory) WithoutTails() ShardHistory {
+	h = slices.Clone(h)
+	for i := range h {
+		h[i].Tails = nil
+	}
+	return h
 }
 
 // Latest returns the shard count after the last addition, or 0 if there is none.
@@ -56,24 +76,23 @@ func (h ShardHistory) After(shards uint32) (ShardAddition, bool) {
 }
 
 // MovedAt returns the shard count that moved a record's key to the record's shard, or 0 if no addition did. The key's
-// records with a lower result are older. Within a shard, the result for one key never decreases over time.
+// records with a lower result are older. Within a shard, the result for one key never decreases with the offset.
 //
-// The record's time matters only for a key that left the shard and returned, which modulo routing allows.
-func (h ShardHistory) MovedAt(key []byte, routing Routing, shard uint32, timeMicros int64) (shards uint32) {
+// The record's offset matters only for a key that left the shard and returned, which modulo routing allows.
+func (h ShardHistory) MovedAt(key []byte, routing Routing, shard uint32, offset uint64) (shards uint32) {
 	if len(h) == 0 {
 		return 0
 	}
 	hash := keyHash(key)
 	wasHere := shardOfHash(hash, h[0].From, routing) == shard
-	var left *ShardAddition
-	for i, a := range h {
+	left := false
+	for _, a := range h {
 		isHere := shardOfHash(hash, a.To, routing) == shard
 		switch {
 		case wasHere && !isHere:
-			left = &h[i]
+			left = true
 		case !wasHere && isHere:
-			// Divide the key's absence in the middle, which tolerates the largest clock error in both directions.
-			if left != nil && timeMicros < min(a.TimeMicros, (left.TimeMicros+AdoptionGrace.Microseconds()+a.TimeMicros)/2) {
+			if left && offset < a.Tail(shard) {
 				return shards
 			}
 			shards = a.To

@@ -1410,6 +1410,10 @@ components:
           description: Time of the increase in Unix microseconds.
           type: integer
           format: int64
+        tails:
+          description: Next offset of each existing shard just before the increase. Only for Durable and Quorum streams.
+          type: array
+          items: {type: integer, format: uint64}
     FinishRestoreRequest:
       description: A request to complete the restore of a stream.
       type: object

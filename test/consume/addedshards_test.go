@@ -96,6 +96,50 @@ func TestOrderedGroupKeepsKeyOrderAcrossSeveralAdditions(t *testing.T) {
 	}
 }
 
+func TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps(t *testing.T) {
+	simulate(t, true, 1, func(e *env) {
+		_, err := e.node.Admin().ApplyGroup(e.Context(), jobsName, "g", admin.GroupConfig{Ordered: new(true)})
+		testkit.Must(e, err)
+		const key = "b/10" // on shards 0, 1, 0 and 1
+		for n := range uint32(4) {
+			e.shards = n + 1
+			e.node.StepClock(5 * time.Second) // the addition gets a later time than the record that follows it
+			_, err := e.node.Admin().UpdateStream(e.Context(), jobsName, admin.StreamChange{Shards: &e.shards})
+			testkit.Must(e, err)
+			e.node.StepClock(-5 * time.Second)
+			time.Sleep(2 * time.Second)
+			e.publishEach(1, func(int) client.Message {
+				return client.Message{Key: []byte(key), Payload: fmt.Append(nil, key, " ", n)}
+			})
+		}
+		e.consumeInOrder(4)
+	})
+}
+
+func TestConcurrentAdditionsRecordTheTailsOfAllShards(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		cluster := simcluster.Start(t, 3)
+		a, b := cluster.Members()[0].Admin(), cluster.Members()[1].Admin()
+		_, _, err := a.CreateStream(t.Context(), admin.StreamSpec{Name: jobsName, Durability: "Quorum"}, "")
+		testkit.Must(t, err)
+		cluster.AwaitInSync()
+		receipt, err := cluster.Dial(cluster.Members()).Publish(t.Context(), jobs, client.Message{Payload: []byte("x")})
+		testkit.Must(t, err)
+		var lower sync.WaitGroup // its request fails if it comes second
+		lower.Go(func() { _, _ = a.UpdateStream(t.Context(), jobsName, admin.StreamChange{Shards: new(uint32(2))}) })
+		st, err := b.UpdateStream(t.Context(), jobsName, admin.StreamChange{Shards: new(uint32(3))})
+		if lower.Wait(); err != nil || st.ShardHistory.Latest() != 3 {
+			t.Fatalf("got %+v, %v", st.ShardHistory, err)
+		}
+		for _, added := range st.ShardHistory {
+			if len(added.Tails) != int(added.From) || added.Tail(0) != receipt.Offset+1 {
+				t.Errorf("got %+v after offset %d", added, receipt.Offset)
+			}
+		}
+	})
+}
+
 func TestConsumeOutlastsALaggingCatalog(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -42,29 +43,72 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 	if err != nil {
 		return nil, err
 	}
-	if !a.mayHaveCommits(e) || *change.Shards <= e.Spec.Shards {
-		return a.updateWithHistory(ctx, name, change)
+	for e != nil && *change.Shards > e.Spec.Shards {
+		s, err := a.addShards(ctx, e, change)
+		if !errors.Is(err, catalog.ErrConflict) {
+			return s, err
+		}
+		before := e.Spec.Shards // try again if a concurrent addition caused the conflict
+		if e, _ = a.newestEntry(ctx, name); e == nil || e.Spec.Shards == before {
+			return nil, err
+		}
+	}
+	return a.Registry.Update(ctx, name, change)
+}
+
+// addShards applies a change that increases the shard count, and records the addition if the format version allows it.
+func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog.Change) (s *registry.Stream, err error) {
+	addition := &wire.ShardAddition{From: e.Spec.Shards, To: *change.Shards}
+	record := a.Now != nil && a.Capabilities.Enabled(capability.ShardHistory)
+	commit := func() (*registry.Stream, error) {
+		if record {
+			change.Addition, addition.TimeMicros = addition, a.Now().UnixMicro()
+		}
+		return a.Registry.Update(ctx, e.Spec.Name, change)
+	}
+	if !a.mayHaveCommits(e) {
+		return commit()
 	}
 	if change.If.Incarnation == "" {
 		change.If.Incarnation = e.Incarnation
 	}
-	var s *registry.Stream
-	if err = a.fenceAll(ctx, e, *change.Shards); err == nil {
-		s, err = a.updateWithHistory(ctx, name, change)
-		if err == nil || outcomeUnknown(ctx, err) {
+	if err = a.fenceAll(ctx, e, addition.To); err == nil && record {
+		addition.Tails, err = a.readTails(ctx, e)
+	}
+	if err == nil {
+		if s, err = commit(); err == nil || outcomeUnknown(ctx, err) {
 			return s, err
 		}
 	}
-	a.unfenceAll(ctx, e, *change.Shards)
+	a.unfenceAll(ctx, e, addition.To)
 	return nil, err
 }
 
-// updateWithHistory changes a stream, and records an addition of shards if the format version allows it.
-func (a Streams) updateWithHistory(ctx context.Context, name catalog.Name, change catalog.Change) (*registry.Stream, error) {
-	if a.Now != nil && a.Capabilities.Enabled(capability.ShardHistory) {
-		change.ShardsAddedAt = a.Now().UnixMicro()
+// readTails returns the next offset of each shard, or 0 for a lost shard.
+func (a Streams) readTails(ctx context.Context, e *catalog.Entry) ([]uint64, error) {
+	tails := make([]uint64, e.Spec.Shards)
+	return tails, a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
+		shard.Op = opTail
+		for {
+			resp, err := Backups{a}.dispatch(ctx, shard)
+			if tails[shard.Shard] = resp.Next; err == nil {
+				return nil
+			}
+			if !awaitRetry(ctx) {
+				return unavailableError("cannot add shards to stream %s until shard %d has reported its next offset: %v", e.Spec.Name, shard.Shard, err)
+			}
+		}
+	})
+}
+
+// awaitRetry waits for fenceRetryInterval. It reports false if ctx ends first.
+func awaitRetry(ctx context.Context) bool {
+	select {
+	case <-time.After(fenceRetryInterval):
+		return true
+	case <-ctx.Done():
+		return false
 	}
-	return a.Registry.Update(ctx, name, change)
 }
 
 func outcomeUnknown(ctx context.Context, err error) bool {
@@ -102,10 +146,7 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) e
 					"delete its state keys first, or create another stream", e.Spec.Name, shard.Shard)
 			case err == nil:
 				return nil
-			}
-			select {
-			case <-time.After(fenceRetryInterval):
-			case <-ctx.Done():
+			case !awaitRetry(ctx):
 				return unavailableError("cannot add shards to stream %s until shard %d has been checked for commit state: %v", e.Spec.Name, shard.Shard, err)
 			}
 		}

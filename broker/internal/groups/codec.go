@@ -100,7 +100,7 @@ func (h *header) encode(cursor uint64) []byte {
 	p, o := &h.policy, &h.handover
 	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
-		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince)
+		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince, o.stopwatch)
 	return appendReclaims(b, h.reclaims)
 }
 
@@ -119,7 +119,7 @@ func decodeHeader(b []byte) (header, error) {
 		draining: d.bool(),
 		handover: handover{
 			known: d.uint32(), noticedAt: d.uint64(), drained: d.uint32(), fence: d.uint64(), released: d.uint32(), checkAt: d.uint64(),
-			staleSince: d.uint64(),
+			staleSince: d.uint64(), stopwatch: d.uint64(),
 		},
 		reclaims: d.reclaims(),
 	}

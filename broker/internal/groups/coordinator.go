@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -26,6 +27,16 @@ type Coordinator struct {
 	// comparison has ended.
 	refreshes    map[refreshKey]chan struct{}
 	refreshesEnd time.Time
+	start        stopwatchStart // set by the first request
+}
+
+type stopwatchStart struct {
+	id uint64
+	at time.Time
+}
+
+func (s stopwatchStart) read() stopwatch {
+	return stopwatch{id: s.id, ms: 1 + uint64(time.Since(s.at).Milliseconds())}
 }
 
 type queueKey struct {
@@ -36,6 +47,7 @@ type queueKey struct {
 // queue orders the requests of one group. It exists only while the group has requests in flight.
 type queue struct {
 	queueKey
+	start     stopwatchStart
 	refs      int           // number of requests using the queue; guarded by Coordinator.mu
 	batchSlot chan struct{} // semaphore of capacity 1, held while a batch is committed
 
@@ -68,8 +80,9 @@ func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 	if q == nil {
 		if c.queues == nil {
 			c.queues = make(map[queueKey]*queue)
+			c.start = stopwatchStart{id: rand.Uint64() | 1, at: time.Now()} //nolint:gosec // the ID need only be unique
 		}
-		q = &queue{queueKey: key, batchSlot: make(chan struct{}, 1)}
+		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1)}
 		c.queues[key] = q
 		shard.Watch(q)
 	}
@@ -141,7 +154,7 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 		g.reset()
 		groupPool.Put(g)
 	}()
-	c := commit{site: site, name: q.name, batch: batch, group: g}
+	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g}
 	err := c.run(ctx)
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonMemoryFull {
 		c.noMemory = e // commit the rest of the batch without its dead letters
@@ -165,6 +178,7 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 // commit applies a batch of operations to a group and stores the result.
 type commit struct {
 	site     *Site
+	start    stopwatchStart
 	name     string
 	batch    []*operation
 	group    *group
@@ -188,7 +202,7 @@ func (c *commit) run(ctx context.Context) error {
 
 func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
 	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
-	at.noMemory, c.wake, c.lost = c.noMemory, false, 0
+	at.stopwatch, at.noMemory, c.wake, c.lost = c.start.read(), c.noMemory, false, 0
 	if err := g.load(view.State, c.name, at, enabled); err != nil {
 		return nil, err
 	}

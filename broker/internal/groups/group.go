@@ -43,6 +43,7 @@ type group struct {
 // shardView is the time and the shard at which requests are applied.
 type shardView struct {
 	now          uint64 // Unix milliseconds
+	stopwatch    stopwatch
 	oldest, tail uint64
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between func(from, to uint64) uint64
@@ -51,6 +52,7 @@ type shardView struct {
 	offsetAt func(micros int64) (uint64, error)
 
 	index, shards uint32 // the shard's index and the stream's shard count
+	pendingShards uint32 // the count of an addition that may be in progress, or 0
 	routing       wire.Routing
 	history       wire.ShardHistory
 	first         uint64 // the offset at which the shard began
@@ -238,7 +240,7 @@ func (g *group) describe() *wire.GroupInfo {
 
 // room returns the number of new records that the group may read.
 func (g *group) room() int {
-	if g.draining || g.handover.staleSince != 0 {
+	if g.draining || g.historyLags() {
 		return 0
 	}
 	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)

@@ -12,6 +12,8 @@ const (
 	handoverMarginMS = uint64(wire.AdditionMargin / time.Millisecond)
 	// handoverCheckMS is the interval at which a shard with parked keys asks whether the other shards are drained.
 	handoverCheckMS = 1000
+	// minFenceSpan is the number of offsets after an addition that a fence covers whatever the times of their records.
+	minFenceSpan = 10_000
 	// seekDelayMS is how long a shard that seeks backwards gives the other shards to do the same.
 	seekDelayMS = 2000
 )
@@ -23,6 +25,8 @@ const (
 // addition. A shard is drained once it has finished its records up to a fence, except those that this addition or a
 // later one moved. The oldest unfinished addition therefore never waits for a parked record, which rules out a deadlock.
 //
+// Brokers' wall clocks differ and can step, so the times are readings of the leader's stopwatch.
+//
 // The zero value is correct at any position, because it assumes nothing to be drained.
 type handover struct {
 	known     uint32 // the latest addition that the shard has noticed
@@ -33,16 +37,36 @@ type handover struct {
 	checkAt   uint64 // the earliest time of the next check of the other shards
 	// staleSince is when the stream's history was first found to end before known, or 0.
 	staleSince uint64
+	stopwatch  uint64 // the ID of the stopwatch that the times are from
+}
+
+// stopwatch is a reading of a monotonic clock. Only readings with the same ID are comparable.
+type stopwatch struct {
+	id uint64
+	ms uint64 // at least 1
+}
+
+// useStopwatch starts the waits again if another broker or process began them.
+func (h *handover) useStopwatch(s stopwatch) {
+	if h.stopwatch == s.id {
+		return
+	}
+	if h.stopwatch, h.noticedAt, h.staleSince = s.id, s.ms, 0; h.checkAt != 0 {
+		h.checkAt = s.ms + seekDelayMS
+	}
 }
 
 // advanceHandover notices added shards, and the additions for which this shard has become drained.
 func (g *group) advanceHandover() {
 	h, latest := &g.handover, g.at.history.Latest()
-	if !g.ordered || latest < h.known && !g.forgetLostAdditions() {
+	if !g.ordered || max(latest, h.known) == 0 {
+		return
+	}
+	if h.useStopwatch(g.at.stopwatch); latest < h.known && !g.forgetLostAdditions() {
 		return
 	}
 	if h.staleSince = 0; latest > h.known {
-		h.known, h.noticedAt = latest, g.at.now
+		h.known, h.noticedAt = latest, g.at.stopwatch.ms
 	}
 	for h.drained < latest {
 		a, _ := g.at.history.After(h.drained)
@@ -59,9 +83,9 @@ func (g *group) advanceHandover() {
 func (g *group) forgetLostAdditions() bool {
 	h := &g.handover
 	if h.staleSince == 0 {
-		h.staleSince = g.at.now
+		h.staleSince = g.at.stopwatch.ms
 	}
-	if g.at.now < h.staleSince+handoverMarginMS {
+	if g.at.stopwatch.ms < h.staleSince+handoverMarginMS {
 		return false
 	}
 	g.restartHandover(g.at.history.Latest())
@@ -73,23 +97,27 @@ func (g *group) restartHandover(latest uint32) {
 	for e := range g.entries(nil) {
 		e.movedAt = min(e.movedAt, latest)
 	}
-	g.handover = handover{}
+	g.handover = handover{stopwatch: g.at.stopwatch.id}
 	g.releaseParked()
 }
 
 // setFence sets the offset above all records that were routed with the count before a, and reports whether it is set.
 func (g *group) setFence(a wire.ShardAddition) bool {
-	h, end := &g.handover, a.TimeMicros+wire.AdditionMargin.Microseconds()
-	switch {
-	case h.fence != 0:
-	case int64(g.at.now) >= end/1000:
-		if offset, err := g.at.offsetAt(end); err == nil { // after an error, the next request tries again
-			h.fence = 1 + offset
-		}
-	case g.at.now >= h.noticedAt+handoverGraceMS:
-		h.fence = 1 + g.at.tail
+	h := &g.handover
+	if h.fence != 0 || g.at.stopwatch.ms < h.noticedAt+handoverGraceMS {
+		return h.fence != 0
 	}
-	return h.fence != 0
+	fence := g.at.tail
+	// The tail is always safe, but after an old addition it would hold the moved keys for the whole backlog.
+	if least := a.Tail(g.at.index) + minFenceSpan; least < fence {
+		offset, err := g.at.offsetAt(a.TimeMicros + wire.AdditionMargin.Microseconds())
+		if err != nil {
+			return false // the next request tries again
+		}
+		fence = max(least, offset)
+	}
+	h.fence = 1 + fence
+	return true
 }
 
 // finishedFence reports whether the records below the fence are finished, except those that wait for a or later additions.
@@ -113,14 +141,14 @@ func (g *group) finishedFence(a wire.ShardAddition) bool {
 // rewindHandover starts the handover again after a seek backwards.
 func (g *group) rewindHandover() {
 	if h := &g.handover; h.known != 0 {
-		*h = handover{known: h.known, noticedAt: h.noticedAt, staleSince: h.staleSince, checkAt: g.at.now + seekDelayMS}
+		h.drained, h.fence, h.released, h.checkAt = 0, 0, 0, g.at.stopwatch.ms+seekDelayMS
 	}
 }
 
 // awaitedAddition returns the addition that moved a record's key here, or 0 if the record need not wait for one.
 func (g *group) awaitedAddition(r *stream.Record) uint32 {
 	if h := &g.handover; h.released < h.known && r.Keyed {
-		if shards := g.at.history.MovedAt(r.Key, g.at.routing, g.at.index, r.TimeMicros); shards > h.released {
+		if shards := g.at.history.MovedAt(r.Key, g.at.routing, g.at.index, r.Offset); shards > h.released {
 			return shards
 		}
 	}
@@ -136,23 +164,28 @@ func (g *group) hasParked() bool {
 	return false
 }
 
+// historyLags reports whether the log can have records that were routed with a count which this broker does not know.
+func (g *group) historyLags() bool {
+	return g.handover.staleSince != 0 || g.ordered && g.at.pendingShards > g.at.shards
+}
+
 // awaitsHandover reports whether records can become available without a change to this shard.
-func (g *group) awaitsHandover() bool { return g.handover.staleSince != 0 || g.hasParked() }
+func (g *group) awaitsHandover() bool { return g.historyLags() || g.hasParked() }
 
 // startCheck returns the addition for which a poll must now check the other shards, and whether there is one.
 func (g *group) startCheck() (wire.ShardAddition, bool) {
 	h := &g.handover
-	if h.checkAt > g.at.now || !g.hasParked() {
+	if h.checkAt > g.at.stopwatch.ms || !g.hasParked() {
 		return wire.ShardAddition{}, false
 	}
-	h.checkAt = g.at.now + handoverCheckMS
+	h.checkAt = g.at.stopwatch.ms + handoverCheckMS
 	return g.at.history.After(h.released)
 }
 
 // completeHandover releases the keys that an addition moved, after the other shards have reported that they are drained.
 func (g *group) completeHandover(a wire.ShardAddition) {
 	h := &g.handover
-	if next, _ := g.at.history.After(h.released); next == a && a.To <= h.known {
+	if next, _ := g.at.history.After(h.released); next.To == a.To && a.To <= h.known {
 		h.released, h.checkAt = a.To, 0
 		g.releaseParked()
 	}

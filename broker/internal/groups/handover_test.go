@@ -26,6 +26,8 @@ type groupShard struct {
 	*fixture
 	log     []numberedRecord
 	claimed []uint64
+	skew    int64  // the error of the leader's wall clock in milliseconds
+	started uint64 // when the leader's stopwatch started
 }
 
 type numberedRecord struct {
@@ -35,7 +37,7 @@ type numberedRecord struct {
 }
 
 func newShardedGroup(t *testing.T, routing wire.Routing, shards uint32) *shardedGroup {
-	s := &shardedGroup{t: t, routing: routing, now: 1, published: map[string]int{}, finished: map[string]int{}}
+	s := &shardedGroup{t: t, routing: routing, now: 1 << 40, published: map[string]int{}, finished: map[string]int{}}
 	s.grow(shards)
 	s.history = nil
 	return s
@@ -43,7 +45,11 @@ func newShardedGroup(t *testing.T, routing wire.Routing, shards uint32) *sharded
 
 func (s *shardedGroup) grow(by uint32) {
 	from := uint32(len(s.shards))
-	s.history = append(s.history, wire.ShardAddition{From: from, To: from + by, TimeMicros: int64(s.now) * 1000})
+	a := wire.ShardAddition{From: from, To: from + by, TimeMicros: int64(s.now) * 1000}
+	for _, k := range s.shards {
+		a.Tails = append(a.Tails, k.tail)
+	}
+	s.history = append(s.history, a)
 	for i := range by {
 		k := &groupShard{fixture: newFixture(s.t, 0)}
 		k.finalized, k.index, k.routing = true, from+i, s.routing
@@ -66,14 +72,19 @@ func (s *shardedGroup) grow(by uint32) {
 // shard returns a shard with an up-to-date clock and catalog.
 func (s *shardedGroup) shard(i int) *groupShard {
 	k := s.shards[i]
-	k.now, k.history, k.shards = s.now, s.history, uint32(len(s.shards))
+	k.now, k.history, k.shards = s.now+uint64(k.skew), s.history, uint32(len(s.shards))
+	k.stopwatch = stopwatch{id: 1 + k.started, ms: 1 + s.now - k.started}
 	return k
 }
 
 func (s *shardedGroup) publish(key string, count uint32) {
 	k := s.shards[wire.ShardOf([]byte(key), true, count, s.routing)]
 	s.published[key]++
-	k.log = append(k.log, numberedRecord{key, s.published[key], int64(s.now) * 1000})
+	micros := (int64(s.now) + k.skew) * 1000
+	if n := len(k.log); n > 0 {
+		micros = max(micros, k.log[n-1].micros)
+	}
+	k.log = append(k.log, numberedRecord{key, s.published[key], micros})
 	k.publish(1)
 }
 
@@ -121,10 +132,12 @@ func (s *shardedGroup) poll(i, n int) {
 func (s *shardedGroup) ack(i, n int) {
 	k := s.shard(i)
 	n = min(n, len(k.claimed))
-	for _, offset := range k.claimed[:n] {
-		k.change(func(g *group) { testkit.Must(s.t, g.ack(offset, 0)) })
-		s.finished[k.log[offset].key]++
-	}
+	k.change(func(g *group) {
+		for _, offset := range k.claimed[:n] {
+			testkit.Must(s.t, g.ack(offset, 0))
+			s.finished[k.log[offset].key]++
+		}
+	})
 	k.claimed = k.claimed[n:]
 }
 
@@ -180,6 +193,10 @@ func TestOrderedGroupKeepsKeyOrderAcrossAnyAdditionsAndSeeks(t *testing.T) {
 					s.replay()
 				case n < 4:
 					s.now += 2 * handoverMarginMS
+				case n < 7:
+					s.shards[shard].skew = (rng.Int64N(21) - 10) * []int64{1000, 100_000}[rng.IntN(2)]
+				case n < 8: // a new leader
+					s.shards[shard].started = s.now
 				case n < 15:
 					s.now += rng.Uint64N(4000)
 				case n < 50:
@@ -209,7 +226,7 @@ func TestOrderedGroupWaitsForALaggingCatalog(t *testing.T) {
 	}
 	k.history, k.shards = nil, 2 // the shard's new leader has not learned of the addition
 	expectOffsets(t, k.poll(100))
-	k.now += handoverMarginMS // the addition is lost permanently
+	k.stopwatch.ms += handoverMarginMS // the addition is lost permanently
 	if got := k.poll(100); len(got) == 0 || len(got) != len(k.log) {
 		t.Errorf("got %d of %d records", len(got), len(k.log))
 	}
@@ -219,12 +236,15 @@ func TestOldAdditionsDoNotHoldAReplayUntilTheTail(t *testing.T) {
 	s := newShardedGroup(t, wire.RoutingJump, 1)
 	s.grow(1)
 	s.now += 2 * handoverMarginMS
-	for key := range 20 {
+	for key := range 4 * minFenceSpan {
 		s.publish(fmt.Sprint(key), 2)
 	}
 	s.configure(true)
+	s.now += handoverGraceMS
+	s.poll(0, minFenceSpan)
+	s.ack(0, minFenceSpan)
 	s.poll(1, 100)
-	if s.poll(1, 100); len(s.shards[1].claimed) == 0 || len(s.shards[1].claimed) != len(s.shards[1].log) {
+	if s.poll(1, 100); len(s.shards[1].claimed) != 100 {
 		t.Errorf("the added shard delivered %d of %d records", len(s.shards[1].claimed), len(s.shards[1].log))
 	}
 }
@@ -252,5 +272,44 @@ func TestRestoredGroupKeepsKeyOrderAfterAnUndoneAddition(t *testing.T) {
 		s.poll(1, 100)
 		s.now += handoverGraceMS
 	}
+	s.drain()
+}
+
+// returningKey is on shards 0, 1, 0 and 1 of one to four shards with modulo routing.
+const returningKey = "b/10"
+
+func TestPublishersGetTheWholeGracePeriod(t *testing.T) {
+	for name, event := range map[string]func(*shardedGroup){
+		"the clock steps": func(s *shardedGroup) { s.shards[0].skew = int64(handoverGraceMS) },
+		"the shard is down": func(s *shardedGroup) {
+			s.now += 2 * handoverMarginMS
+			s.shards[0].started = s.now
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShardedGroup(t, wire.RoutingModulo, 1)
+			s.configure(true)
+			s.grow(1)
+			s.poll(0, 1)
+			event(s)
+			s.poll(0, 1)
+			s.publish(returningKey, 1)
+			s.publish(returningKey, 2)
+			s.poll(1, 1)
+			s.poll(1, 1)
+			s.drain()
+		})
+	}
+}
+
+func TestOrderedGroupWaitsForAnAdditionInProgress(t *testing.T) {
+	s := newShardedGroup(t, wire.RoutingModulo, 2)
+	s.configure(true)
+	s.publish(returningKey, 2)
+	s.grow(1)
+	s.publish(returningKey, 3)
+	k := s.shard(0)
+	k.history, k.shards, k.pendingShards = nil, 2, 3 // the record arrived before the catalog's change
+	expectOffsets(t, k.poll(1))
 	s.drain()
 }

@@ -30,6 +30,7 @@ func (s *Site) Shards() uint32 { return uint32(len(s.Current().Places())) }
 
 func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) shardView {
 	at := newShardView(s.Shard, view, now)
+	at.pendingShards = s.Shard.PendingShards()
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
 	if int(s.Index) < len(s.Stream.FirstOffsets) {

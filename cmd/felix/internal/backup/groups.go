@@ -94,7 +94,7 @@ func firstUnfinished(group []byte) uint64 {
 // given offset on. It returns nil if the stored group has no settings.
 func restartedHeader(group []byte, offset uint64) []byte {
 	// The positions of the header's values.
-	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 22
+	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 23
 	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
 	if !ok {
 		return nil

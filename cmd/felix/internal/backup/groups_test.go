@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -203,7 +204,7 @@ func TestRestoreKeepsTheShardHistory(t *testing.T) {
 	r.create(d)
 	r.restore(d, ordersAs("copy"))
 	got, err := d.Stream(t.Context(), named("copy"))
-	if err != nil || len(want.ShardHistory) != 1 || !slices.Equal(got.ShardHistory, want.ShardHistory) {
+	if err != nil || len(want.ShardHistory) != 1 || !reflect.DeepEqual(got.ShardHistory, want.ShardHistory) {
 		t.Errorf("got %v, %v; want %v", got.ShardHistory, err, want.ShardHistory)
 	}
 }
