@@ -75,31 +75,30 @@ func (h ShardHistory) After(shards uint32) (ShardAddition, bool) {
 	return ShardAddition{}, false
 }
 
-// MovedAt returns the shard count that moved a record's key to the record's shard, or 0 if no addition did. The key's
-// records with a lower result are older. Within a shard, the result for one key never decreases with the offset.
+// Moves returns the shard counts that moved a record's key to the record's shard and then away from it. Each is 0 if no
+// addition did. The key's records with a lower arrived are older. Within a shard, it never decreases with the offset.
 //
 // The record's offset matters only for a key that left the shard and returned, which modulo routing allows.
-func (h ShardHistory) MovedAt(key []byte, routing Routing, shard uint32, offset uint64) (shards uint32) {
+func (h ShardHistory) Moves(key []byte, routing Routing, shard uint32, offset uint64) (arrived, left uint32) {
 	if len(h) == 0 {
-		return 0
+		return 0, 0
 	}
 	hash := keyHash(key)
 	wasHere := shardOfHash(hash, h[0].From, routing) == shard
-	left := false
 	for _, a := range h {
 		isHere := shardOfHash(hash, a.To, routing) == shard
 		switch {
 		case wasHere && !isHere:
-			left = true
+			left = a.To
 		case !wasHere && isHere:
-			if left && offset < a.Tail(shard) {
-				return shards
+			if left != 0 && offset < a.Tail(shard) {
+				return arrived, left
 			}
-			shards = a.To
+			arrived, left = a.To, 0
 		}
 		wasHere = isHere
 	}
-	return shards
+	return arrived, left
 }
 
 // ReadOrder returns the indexes of a stream's shards in the order in which to read the stored records that match a

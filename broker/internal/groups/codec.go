@@ -95,12 +95,23 @@ func (d *decoder) reclaims() (reclaims []owner) {
 	return reclaims
 }
 
+func (d *decoder) scans() (scans []scan) {
+	for range d.readAtMost(uint64(len(d.rest))) {
+		scans = append(scans, scan{d.uint32(), d.uint64()})
+	}
+	return scans
+}
+
 // encode returns the stored header. The cursor is stored for backups, which do not decode pages.
 func (h *header) encode(cursor uint64) []byte {
 	p, o := &h.policy, &h.handover
 	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
-		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince, o.stopwatch)
+		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince, o.stopwatch,
+		uint64(len(o.scans)))
+	for _, s := range o.scans {
+		b = appendUvarints(b, uint64(s.addition), s.next)
+	}
 	return appendReclaims(b, h.reclaims)
 }
 
@@ -119,7 +130,7 @@ func decodeHeader(b []byte) (header, error) {
 		draining: d.bool(),
 		handover: handover{
 			known: d.uint32(), noticedAt: d.uint64(), drained: d.uint32(), fence: d.uint64(), released: d.uint32(), checkAt: d.uint64(),
-			staleSince: d.uint64(), stopwatch: d.uint64(),
+			staleSince: d.uint64(), stopwatch: d.uint64(), scans: d.scans(),
 		},
 		reclaims: d.reclaims(),
 	}

@@ -147,12 +147,12 @@ func (g *group) skipTo(offset uint64) {
 func (g *group) cursor() uint64 {
 	if len(g.pages) > 0 && !g.pages[0].decoded {
 		if offset, f := peekPage(g.pages[0].first, g.pages[0].stored); f&(redriven|revoked) == 0 {
-			return offset
+			return min(offset, g.next)
 		}
 	}
 	for e := range g.entries(func(s *summary) bool { return s.uncopied > 0 }) {
 		if !e.has(redriven | revoked) {
-			return e.offset
+			return min(e.offset, g.next)
 		}
 	}
 	return g.next
@@ -207,7 +207,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	for _, e := range kept {
 		g.enqueue(e)
 	}
-	if offset < g.next {
+	if offset < g.readEnd() {
 		g.rewindHandover()
 	}
 	g.next, g.skipped = offset, 0
@@ -239,9 +239,11 @@ func (g *group) describe() *wire.GroupInfo {
 }
 
 // room returns the number of new records that the group may read.
-func (g *group) room() int {
+func (g *group) room() int { return g.roomBelow(maxOrderedOpen) }
+
+func (g *group) roomBelow(limit int) int {
 	if g.draining || g.historyLags() {
 		return 0
 	}
-	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)
+	return min(maxOpen-(g.open-g.blocked), limit-g.open)
 }

@@ -26,6 +26,7 @@ type fixture struct {
 	records   []uint64       // the offsets that have a record
 	sizes     map[uint64]int // 0 by default
 	keyOf     func(offset uint64) string
+	readLimit int // the most records that one read returns; 7 by default
 	group     group
 }
 
@@ -54,7 +55,7 @@ func (f *fixture) readLog(from, end uint64, maxRecords, _ int) (readResult, erro
 		if r.Payload = strconv.AppendUint(nil, r.Offset, 10); f.keyOf != nil && f.keyOf(r.Offset) != "" {
 			r.Keyed, r.Key = true, []byte(f.keyOf(r.Offset))
 		}
-		if page.records = append(page.records, r); len(page.records) == min(maxRecords, 7) {
+		if page.records = append(page.records, r); len(page.records) == min(maxRecords, cmp.Or(f.readLimit, 7)) {
 			page.next = r.Offset + 1
 			break
 		}

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -38,6 +39,7 @@ type handover struct {
 	// staleSince is when the stream's history was first found to end before known, or 0.
 	staleSince uint64
 	stopwatch  uint64 // the ID of the stopwatch that the times are from
+	scans      []scan // ordered by addition
 }
 
 // stopwatch is a reading of a monotonic clock. Only readings with the same ID are comparable.
@@ -68,6 +70,7 @@ func (g *group) advanceHandover() {
 	if h.staleSince = 0; latest > h.known {
 		h.known, h.noticedAt = latest, g.at.stopwatch.ms
 	}
+	h.scans = slices.DeleteFunc(h.scans, func(s scan) bool { return s.next <= g.next })
 	for h.drained < latest {
 		a, _ := g.at.history.After(h.drained)
 		if g.at.index < a.From && (!g.setFence(a) || !g.finishedFence(a)) {
@@ -94,6 +97,7 @@ func (g *group) forgetLostAdditions() bool {
 
 // restartHandover discards the handover's progress. latest is the last addition in the stream's history.
 func (g *group) restartHandover(latest uint32) {
+	g.forgetScans()
 	for e := range g.entries(nil) {
 		e.movedAt = min(e.movedAt, latest)
 	}
@@ -123,8 +127,8 @@ func (g *group) setFence(a wire.ShardAddition) bool {
 // finishedFence reports whether the records below the fence are finished, except those that wait for a or later additions.
 func (g *group) finishedFence(a wire.ShardAddition) bool {
 	h := &g.handover
-	fence, fullOfParked := h.fence-1, g.open >= maxOrderedOpen && g.open == g.blocked
-	if g.next < fence && !fullOfParked { // a full group cannot reach the fence
+	fence := h.fence - 1
+	if max(g.next, h.scanned(a.To)) < fence {
 		return false
 	}
 	for e := range g.entries(func(s *summary) bool { return s.due != never || s.parked > 0 && h.released < h.drained }) {
@@ -141,14 +145,14 @@ func (g *group) finishedFence(a wire.ShardAddition) bool {
 // rewindHandover starts the handover again after a seek backwards.
 func (g *group) rewindHandover() {
 	if h := &g.handover; h.known != 0 {
-		h.drained, h.fence, h.released, h.checkAt = 0, 0, 0, g.at.stopwatch.ms+seekDelayMS
+		h.drained, h.fence, h.released, h.scans, h.checkAt = 0, 0, 0, nil, g.at.stopwatch.ms+seekDelayMS
 	}
 }
 
 // awaitedAddition returns the addition that moved a record's key here, or 0 if the record need not wait for one.
 func (g *group) awaitedAddition(r *stream.Record) uint32 {
 	if h := &g.handover; h.released < h.known && r.Keyed {
-		if shards := g.at.history.MovedAt(r.Key, g.at.routing, g.at.index, r.Offset); shards > h.released {
+		if shards, _ := g.at.history.Moves(r.Key, g.at.routing, g.at.index, r.Offset); shards > h.released {
 			return shards
 		}
 	}

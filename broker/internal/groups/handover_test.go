@@ -162,8 +162,8 @@ func (s *shardedGroup) drain() {
 			return
 		}
 		for i := range s.shards {
-			s.poll(i, 100)
-			s.ack(i, 100)
+			s.poll(i, maxOpen)
+			s.ack(i, maxOpen)
 		}
 	}
 	s.t.Fatalf("the group is stuck at %v of %v; %s routing, history %v", s.finished, s.published, s.routing, s.history)

@@ -161,6 +161,7 @@ func (g *group) setOrdered(ordered bool) {
 	if ordered == g.ordered {
 		return
 	}
+	g.forgetScans()
 	g.ordered, g.draining = ordered, ordered && g.open > 0
 	g.handover, g.keys = handover{}, keyIndex{}
 	for e := range g.entries(nil) {

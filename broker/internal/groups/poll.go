@@ -65,6 +65,9 @@ func (g *group) poll(p *poll) error {
 	if err == nil && !p.unfinished { // new records must not overtake the open ones that the next attempt finds
 		err = g.deliverNew(p)
 	}
+	if err == nil && !p.full {
+		err = g.scanToFence(p)
+	}
 	if len(p.records) == 1 && !p.prefetch && !g.legacy {
 		g.find(p.records[0].Offset).flags |= expiryCounts
 	}
@@ -236,6 +239,10 @@ func (g *group) openNew(p *poll, r *stream.Record) (bool, error) {
 	head := g.headOf(e.key)
 	if head != nil && head.has(revoked) {
 		return false, nil
+	}
+	if g.openedAhead(r) {
+		g.next = r.Offset + 1
+		return true, nil
 	}
 	if e.movedAt = g.awaitedAddition(r); e.movedAt != 0 {
 		e.status = parked

@@ -14,7 +14,7 @@ import (
 // and an error if the record was never delivered.
 func (g *group) findDelivered(offset uint64) (*entry, error) {
 	switch {
-	case offset < g.next:
+	case offset < g.readEnd():
 		if e := g.find(offset); e == nil || !e.isBlocked() && !e.has(revoked) && (e.key == 0 || e.attempts > 0) {
 			return e, nil
 		}

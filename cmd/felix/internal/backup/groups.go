@@ -93,8 +93,8 @@ func firstUnfinished(group []byte) uint64 {
 // restartedHeader returns the header of a group that has the settings of a stored group, and has read nothing from the
 // given offset on. It returns nil if the stored group has no settings.
 func restartedHeader(group []byte, offset uint64) []byte {
-	// The positions of the header's values.
-	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 23
+	// The positions of the values in a header without scans.
+	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 24
 	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
 	if !ok {
 		return nil
