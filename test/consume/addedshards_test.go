@@ -116,6 +116,41 @@ func TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps(t *testing.T) {
 	})
 }
 
+// restoreFirstShard replaces the stream with a copy of shard 0 that has no shard history, like a restore to a time
+// before the first addition.
+func (e *env) restoreFirstShard() {
+	ctx, a := e.Context(), e.node.Admin()
+	st, err := a.Stream(ctx, jobsName)
+	testkit.Must(e, err)
+	shard := admin.ShardRef{Name: jobsName, Incarnation: st.Incarnation}
+	log, err := a.ReadLog(ctx, shard, 0)
+	testkit.Must(e, err)
+	state, err := a.ReadState(ctx, shard, "")
+	testkit.Must(e, err)
+	testkit.Must(e, a.DeleteStream(ctx, jobsName))
+	st, err = a.BeginRestore(ctx, admin.RestoreRequest{Spec: admin.StreamSpec{Name: jobsName}, Source: "backup", FirstOffsets: []uint64{0}, HighestOffset: log.NextOffset})
+	testkit.Must(e, err)
+	shard.Incarnation = st.Incarnation
+	_, err = a.ImportLog(ctx, shard, log.Records)
+	testkit.Must(e, err)
+	_, err = a.ImportState(ctx, shard, state.Entries)
+	testkit.Must(e, err)
+	_, err = a.FinishRestore(ctx, jobsName, admin.FinishRestoreRequest{Incarnation: st.Incarnation, NextOffsets: []uint64{log.NextOffset}})
+	testkit.Must(e, err)
+	e.client = e.node.Client()
+	e.group = e.client.Group(jobs, "g")
+}
+
+func TestRestoreRestartsTheHandover(t *testing.T) {
+	simulate(t, true, 1, func(e *env) {
+		_, err := e.node.Admin().ApplyGroup(e.Context(), jobsName, "g", admin.GroupConfig{Ordered: new(true)})
+		testkit.Must(e, err)
+		e.consumeInOrder(e.growWhilePublishing(1, 2))
+		e.restoreFirstShard() // its group is drained for an addition that the stream no longer has
+		e.consumeInOrder(e.growWhilePublishing(1, 2))
+	})
+}
+
 func TestConcurrentAdditionsRecordTheTailsOfAllShards(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
