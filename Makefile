@@ -197,7 +197,7 @@ bench: ## Go benchmarks of the hot paths (COUNT, OLD=file to compare with)
 	hack/bench.sh
 
 .PHONY: bench-compare
-bench-compare: ## Compare QUIC and TCP with NATS; writes a table and a plot to dist/ (ARGS="-only quorum" selects rows)
+bench-compare: ## Compare with NATS, centrifuge and Apache Kafka; writes a table and a plot to dist/ (ARGS="-only quorum" selects rows)
 	NAME=bench-compare test/bench/table.sh -compare -keep $(ARGS)
 
 ##@ Source

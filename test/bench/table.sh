@@ -18,6 +18,11 @@ CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version
 go build -buildvcs=false -o dist/bench-table ./test/bench
 CGO_ENABLED=0 go build -C test/bench/peers -buildvcs=false -trimpath -o "$root/dist/peers" .
 
+commands=$(dist/bench-table -list "$@")
+if [[ $commands == *"peers kafka "* ]]; then
+	test/kafka/install.sh apache
+fi
+
 out=dist/${NAME:-bench-$(date +%Y%m%d-%H%M%S)}
 dist/bench-table -felix dist/felix-bench -peers dist/peers -svg "$out.svg" -raw "$out.jsonl" "$@" | tee "$out.md"
 echo "saved: $out.md $out.svg $out.jsonl" >&2

@@ -1,11 +1,13 @@
 // Command peers applies the loads of `felix bench` to the systems that Felix is compared with. Each NATS server runs
-// in a child process, whose CPU time and memory are measured, and all connections use TLS 1.3. It needs Linux.
+// in a child process, whose CPU time and memory are measured, and all connections except Kafka's use TLS 1.3. It
+// needs Linux.
 //
 //	peers fanout --size 4096 --fanout 100              # saturated
 //	peers fanout --size 256 --fanout 1000 --rate 10    # paced
 //	peers publish --publishers 64 --replicas 3         # JetStream
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //	peers keyed --server centrifuge                    # one key, subject or channel for each connection
+//	peers kafka --warmup 1m [--felix bin/felix]        # franz-go against Apache Kafka or Felix
 //
 // It prints one line of name=value pairs, named as in Felix's report, and fails unless every record is accounted for.
 // It is a separate module, so that Felix does not depend on NATS or centrifuge. Scenarios are added with register.

@@ -12,23 +12,20 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
 
 // sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
 type sseServer struct {
-	dir, addr, token           string
+	program
+
+	addr, token                string
 	publishPath, subscribePath string
 	tls                        *tls.Config
 	client                     *http.Client
-	cmd                        *exec.Cmd
 	subcommand                 []string // the subcommand and flags that run centrifuge
 	nativeAddr                 string   // address of Felix's native protocol
 }
@@ -87,35 +84,14 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 	return s.post(ctx, "http://"+admin+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s","durability":"Memory"}}`))
 }
 
-func (s *sseServer) writeFile(name string, content []byte) error {
-	return os.WriteFile(filepath.Join(s.dir, name), content, 0o600)
-}
-
-func (s *sseServer) command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir = s.dir
-	return cmd
-}
-
-func (s *sseServer) run(ctx context.Context, program string, args ...string) error {
-	cmd := s.command(ctx, program, args...)
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
+func (s *sseServer) run(ctx context.Context, path string, args ...string) error {
+	if err := s.launch(ctx, path, args...); err != nil {
 		return err
 	}
-	s.cmd = cmd
 	return pollUntil("the server to listen", func() bool {
 		conn, err := s.dial(ctx)
 		return err == nil && conn.Close() == nil
 	})
-}
-
-func (s *sseServer) stop() {
-	if s.cmd != nil {
-		_ = s.cmd.Process.Kill() // the process may already have exited
-		_ = s.cmd.Wait()         // the error only reports the kill
-	}
-	_ = os.RemoveAll(s.dir) // best-effort cleanup of a temporary directory
 }
 
 func (s *sseServer) dial(ctx context.Context) (net.Conn, error) {
@@ -123,12 +99,16 @@ func (s *sseServer) dial(ctx context.Context) (net.Conn, error) {
 }
 
 func (s *sseServer) post(ctx context.Context, url, contentType string, body []byte) error {
+	return post(ctx, s.client, s.token, url, contentType, body)
+}
+
+func post(ctx context.Context, client *http.Client, token, url, contentType string, body []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	r.Header = http.Header{"Authorization": {"Bearer " + s.token}, "Content-Type": {contentType}}
-	response, err := s.client.Do(r)
+	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {contentType}}
+	response, err := client.Do(r)
 	if err != nil {
 		return err
 	}
@@ -138,22 +118,4 @@ func (s *sseServer) post(ctx context.Context, url, contentType string, body []by
 		return fmt.Errorf("POST %s: %s: %s", url, response.Status, text)
 	}
 	return err
-}
-
-func (s *sseServer) pid() int { return s.cmd.Process.Pid }
-
-func (s *sseServer) usage() (usage, error) {
-	pid := s.pid()
-	var cpu unix.Timespec
-	// The expression computes the process's CPU clock ID, as clock_getcpuclockid(3) does on Linux.
-	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil {
-		return usage{}, err
-	}
-	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	if err != nil {
-		return usage{}, err
-	}
-	var total, resident int
-	_, err = fmt.Sscan(string(statm), &total, &resident)
-	return usage{CPU: time.Duration(cpu.Nano()), RSS: resident * os.Getpagesize(), At: time.Now()}, err
 }

@@ -1,0 +1,31 @@
+package main
+
+const apacheKafka = "Apache Kafka"
+
+// These cases drive Felix's Kafka listener and Apache Kafka with franz-go. They form one group, so that they share the
+// long warm-up of one JVM.
+var _ = addCases(func(s settings, p *plan) {
+	const name = comparePrefix + "Kafka"
+	ours, theirs := s, s
+	ours.warmup, ours.duration = 3*s.duration, 4*s.duration
+	theirs.warmup, theirs.duration = 70*s.duration, ours.duration
+	p.addGroup(name, ours.peerCommand(felixName, "kafka", "--felix", s.binary), theirs.peerCommand(apacheKafka, "kafka"))
+	for _, c := range []struct {
+		label, workload string
+		metric          metricSpec
+		limit           float64
+	}{
+		{"64 producers, fsync", "concurrent_fsync", throughput, 2},
+		{"64 producers, no fsync", "concurrent", throughput, 1},
+		{"1 batching producer, fsync", "batched_fsync", throughput, 2},
+		{"1 batching producer, no fsync", "batched", throughput, 1},
+		{"100 groups at 100/s", "groups_paced", efficiency, 2},
+		{"100 groups saturated", "groups_saturated", efficiency, 2},
+		{"100 groups saturated", "groups_saturated", residentSet, 1.0 / 3},
+		{"all cases", "all", metricSpec{"peak server RSS", "bytes", "broker_peak_rss_bytes", false, atMost}, 1.0 / 3},
+	} {
+		m, key := c.metric, c.workload+"."+c.metric.key
+		p.addRatioCell(name, "Kafka, "+c.label+": "+m.name, m.unit,
+			metricRef{felixName, key, m.invert}, metricRef{apacheKafka, key, m.invert}, m.relation, c.limit)
+	}
+})
