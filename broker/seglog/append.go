@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -83,21 +84,22 @@ func (l *Log) append(recs []Record, logged bool) error {
 	l.appendedBytes.Add(size)
 	if logged {
 		l.loggedEnd.Store(next)
-		l.bypassedJournal.Store(false)
+		l.wantsPrefill.Store(false)
 		l.journalInFlight.Add(1)
 		l.onJournalResult(recs[0].Base, next, nil)
 		return nil
 	}
 	if l.tryJournal(recs[0].Base, next, buf) {
-		l.bypassedJournal.Store(false)
+		l.wantsPrefill.Store(false)
 		return nil
 	}
-	l.bypassedJournal.Store(true)
+	l.meanAppendBytes = (7*cmp.Or(l.meanAppendBytes, size) + size) / 8
+	l.wantsPrefill.Store(l.meanAppendBytes < bulkAppendBytes)
 	storeMax(&l.syncTarget, next)
 	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
 		l.flusher.wake()
 	}
-	if l.cfg.Prefill && w.needsPrefill(&l.cfg, l.segmentBytes.Load()) {
+	if l.cfg.Prefill && l.wantsPrefill.Load() && w.needsPrefill(&l.cfg, l.segmentBytes.Load()) {
 		l.maintainer.wake()
 	}
 	return nil

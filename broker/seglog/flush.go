@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// writeBehindBytes is the amount of appended data at which FsyncInterval syncs early. A roll blocks appends until the
+// old segment is synced, so it should find little left to write.
+const writeBehindBytes = 8 << 20
+
 // waitSync requests a sync of all written data and the file size, and waits for it. It returns ErrPoisoned if the log
 // is poisoned, or else ErrClosed if it is closed. The log must have an active segment.
 func (l *Log) waitSync() error {
@@ -28,6 +32,7 @@ type flushState struct {
 	committed       uint64 // the last offset passed to Config.Committed
 	failureReported bool   // whether Log.failure has been passed to Config.Committed
 	resets          uint64 // the last observed value of Log.resetCount
+	bytesAtSync     int64  // the value of Log.appendedBytes when the last sync began
 
 	timer         *time.Timer   // fires when the next FsyncInterval sync is due
 	armedInterval time.Duration // the interval with which timer was started, or 0 if timer is not running
@@ -86,6 +91,7 @@ func (l *Log) flush(st *flushState, due bool) {
 	case FsyncAlways:
 		due = l.syncTarget.Load() > l.synced.Load()
 	case FsyncInterval:
+		due = due || l.appendedBytes.Load()-st.bytesAtSync >= writeBehindBytes
 		if !due && !requested && st.armedInterval != policy.every && l.poisonErr() == nil && l.synced.Load() < l.next.Load() {
 			st.timer.Reset(policy.every)
 			st.armedInterval = policy.every
@@ -96,6 +102,7 @@ func (l *Log) flush(st *flushState, due bool) {
 	if !due && !requested {
 		return
 	}
+	st.bytesAtSync = l.appendedBytes.Load()
 	t, ok := l.beginSync()
 	if !ok {
 		return

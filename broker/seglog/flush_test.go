@@ -137,6 +137,25 @@ func TestInterval(t *testing.T) {
 	})
 }
 
+func TestIntervalSyncsEarlyAfterLargeAppends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newDisk(t).config()
+		cfg.Fsync, cfg.SegmentBytes = FsyncInterval, 4*writeBehindBytes
+		l, _ := mustOpen(t, cfg)
+		for i, want := range []uint64{0, 2, 2} {
+			mustAppend(t, l, batch(l.Next(), 1, writeBehindBytes/2))
+			if synctest.Wait(); l.Durable() != want {
+				t.Errorf("after append %d, %d records are durable, want %d", i, l.Durable(), want)
+			}
+		}
+		time.Sleep(defaultFsyncEvery)
+		if synctest.Wait(); l.Durable() != 3 {
+			t.Errorf("after the interval, %d of 3 records are durable", l.Durable())
+		}
+		mustClose(t, l)
+	})
+}
+
 // In interval mode, a failed flush also poisons the log and is reported once.
 func TestIntervalPoison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

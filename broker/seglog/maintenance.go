@@ -18,6 +18,10 @@ type prefillSizes struct {
 
 var defaultPrefill = prefillSizes{startAt: 64 << 10, min: 1 << 20, max: 16 << 20, chunk: 1 << 20}
 
+// bulkAppendBytes is the mean append size from which a log is not preallocated. Writing that many zeros first costs
+// more than the cheaper sync saves.
+const bulkAppendBytes = 512 << 10
+
 // prefillRetryDelay is how long preallocation pauses after an error.
 const prefillRetryDelay = 10 * time.Second
 
@@ -55,7 +59,7 @@ func (l *Log) runMaintainer() {
 			l.wakeKeyIndexer()
 			l.scheduleAgeCheck()
 		}
-		if !l.cfg.Prefill || !l.bypassedJournal.Load() || time.Now().Before(l.prefillRetryAt) {
+		if !l.cfg.Prefill || !l.wantsPrefill.Load() || time.Now().Before(l.prefillRetryAt) {
 			continue
 		}
 		if err := l.preallocate(); err != nil {

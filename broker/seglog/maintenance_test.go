@@ -68,6 +68,29 @@ func TestPrefill(t *testing.T) {
 	})
 }
 
+func TestBulkAppendsAreNotPrefilled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newDisk(t).config()
+		cfg.SegmentBytes, cfg.Prefill, cfg.prefill = 4*bulkAppendBytes, true, testPrefill
+		l, _ := mustOpen(t, cfg)
+		for i, size := range []int{2 * bulkAppendBytes, 200, 2 * bulkAppendBytes} {
+			mustAppend(t, l, batch(l.Next(), 1, size))
+			synctest.Wait()
+			if ahead := l.active.Load().prefill.bytesAhead(); ahead > 0 {
+				t.Errorf("append %d of %d bytes left %d bytes preallocated", i, size, ahead)
+			}
+		}
+		for range 8 {
+			mustAppend(t, l, batch(l.Next(), 1, 200))
+		}
+		if synctest.Wait(); l.active.Load().prefill.bytesAhead() == 0 {
+			t.Error("preallocation did not resume for small appends")
+		}
+		checkDense(t, l, 0, l.Next())
+		mustClose(t, l)
+	})
+}
+
 // When prefilling fails on a full disk, it backs off, and appends that fit still succeed.
 func TestPrefillBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
