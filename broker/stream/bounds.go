@@ -53,14 +53,22 @@ func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
 	return b, nil
 }
 
-// ringEndsWithEvent reports whether the tail ring has an event at the offset before mark.
+// ringEndsWithEvent reports whether the tail ring has or had an event at the offset before mark, which is above 0. All
+// callers share one search of the chunk.
 func (s *Shard) ringEndsWithEvent(mark uint64) bool {
+	if s.markAfterEvent.Load() == mark {
+		return true
+	}
 	cur, _, _, inRing := s.tail.seek(mark - 1)
 	if !inRing {
 		return false
 	}
 	f, err := wire.PeekOffsetFrame(cur.chunk.buf[cur.byteOffset:cur.chunk.visible.Load()])
-	return err == nil && f.Base < mark && f.Base+uint64(f.Count) >= mark
+	if err != nil || f.Base >= mark || f.Base+uint64(f.Count) < mark {
+		return false
+	}
+	s.markAfterEvent.Store(mark)
+	return true
 }
 
 // findEnd sets b.End from the history. It searches backwards in growing steps, because the last event is usually near.

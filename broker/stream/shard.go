@@ -19,6 +19,7 @@ type Shard struct {
 	failure        atomic.Pointer[Error]      // set once the log is poisoned
 	lastCorruption atomic.Pointer[corruption] // the latest corruption that a read found
 	bounds         atomic.Pointer[Bounds]     // the latest bounds that were read from the history
+	markAfterEvent atomic.Uint64              // a committed mark that is known to follow an event directly, or 0
 	tail           *tail
 	shapes         shapeCaches
 	keys           dispatcher
