@@ -52,13 +52,13 @@ func parseBatch(data []byte) (b kmsg.RecordBatch, err error) {
 	return b, nil
 }
 
-// decodeRecords converts the uncompressed records of b. The result does not alias them.
-func decodeRecords(b *kmsg.RecordBatch, records []byte, keepTimes bool) (wire.Records, error) {
+// decodeRecords converts the uncompressed records of b. The result does not alias them. Its values are appended to the
+// empty slice values, for which a capacity of len(records) suffices.
+func decodeRecords(values []byte, b *kmsg.RecordBatch, records []byte, keepTimes bool) (wire.Records, error) {
 	var (
 		meta    wire.MetadataBuilder
 		headers wire.Headers
 		all     = kbin.Reader{Src: records}
-		values  = make([]byte, 0, len(records)) // a record's framing is longer than the length prefix that replaces it
 	)
 	for i := range b.NumRecords {
 		r := kbin.Reader{Src: all.Span(int(all.Varint()))}

@@ -341,3 +341,17 @@ func (c *conn) write(frame []byte) error {
 	_, err := c.socket.Write(frame)
 	return err
 }
+
+// writeParts sets the size of a frame that consists of several slices, and writes it to an authenticated connection.
+func (c *conn) writeParts(frame net.Buffers) error {
+	size := 0
+	for _, part := range frame {
+		size += len(part)
+	}
+	binary.BigEndian.PutUint32(frame[0], uint32(size-4))
+	if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
+		return err
+	}
+	_, err := frame.WriteTo(c.socket)
+	return err
+}

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -23,6 +24,8 @@ const (
 	locateTimeout = 2 * time.Second
 	// errorWait is how long a response with transient errors waits for records, so that the client does not spin.
 	errorWait = 100 * time.Millisecond
+	// minVectoredBytes is the size from which a batch is written directly from the cache. A smaller one is cheaper to copy.
+	minVectoredBytes = 4 << 10
 )
 
 var _ = handle(4, 12, (*conn).fetch)
@@ -48,21 +51,15 @@ func (f *fetch) fail(p *fetchedPartition, err error) {
 	}
 }
 
-// fetch is a Fetch request in progress. It implements stream.Waker.
+// fetch is a Fetch request in progress.
 type fetch struct {
 	c          *conn
 	partitions []fetchedPartition // in the order of the request
 	wake       chan struct{}
 
 	bytes, maxBytes int
+	vectoredBytes   int   // part of bytes that is not copied into the response buffer
 	reserved        int64 // bytes charged to the budgets for unread responses
-}
-
-func (f *fetch) Wake() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
@@ -106,7 +103,13 @@ func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
 
 // poll collects records until there are minBytes of them, a partition has failed or the wait has passed.
 func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
-	began, watching := time.Now(), false
+	for i := range f.partitions {
+		if r := f.partitions[i].reader; r != nil {
+			r.waiter.Store(f)
+			defer r.waiter.Store(nil)
+		}
+	}
+	began := time.Now()
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
@@ -116,18 +119,6 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 		}
 		if failed {
 			timer.Reset(min(wait, errorWait) - time.Since(began))
-		}
-		if !watching {
-			watching = true
-			for i := range f.partitions {
-				if p := &f.partitions[i]; p.reader != nil {
-					p.reader.shard.Watch(f)
-					defer p.reader.shard.Unwatch(f)
-					if p.reader.shard.Mark() != p.bounds.Mark { // a commit preceded Watch
-						f.Wake()
-					}
-				}
-			}
 		}
 		select {
 		case <-f.wake:
@@ -186,9 +177,17 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			}
 			p.batches, p.bytes, f.bytes = append(p.batches, b), p.bytes+size, f.bytes+size
 			p.next, r.next = b.next, b.next
+			if f.vectored(b) {
+				f.vectoredBytes += size
+			}
 		}
 	}
 	return nil
+}
+
+// vectored reports whether b is written without a copy. TLS has no vectored write, so it would need more system calls.
+func (f *fetch) vectored(b *encodedBatch) bool {
+	return f.c.srv.cfg.TLS == nil && len(b.data) >= minVectoredBytes
 }
 
 // respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
@@ -203,7 +202,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		}
 		f.reserved += overhead
 	}
-	buf := bufpool.Take(size)
+	buf := bufpool.Take(size - f.vectoredBytes)
 	defer buf.Give()
 	appendLen, appendString, noTags := kbin.AppendArrayLen, kbin.AppendString, ""
 	if flexible {
@@ -214,6 +213,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		out = kbin.AppendInt32(kbin.AppendInt16(out, 0), 0) // error code and session ID
 	}
 	out = appendLen(out, len(req.Topics))
+	var parts net.Buffers // the response before out
 	rest := f.partitions
 	for _, topic := range req.Topics {
 		out = appendLen(appendString(out, topic.Topic), len(topic.Partitions))
@@ -232,12 +232,19 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 			}
 			out = appendLen(out, p.bytes)
 			for _, b := range p.batches {
-				out = append(out, b.data...)
+				if f.vectored(b) {
+					parts, out = append(parts, out, b.data), out[len(out):]
+				} else {
+					out = append(out, b.data...)
+				}
 			}
 			out = append(out, noTags...)
 		}
 		out, rest = append(out, noTags...), rest[len(topic.Partitions):]
 	}
 	f.c.svc.Metrics.Kafka.FetchedBytes.Add(float64(f.bytes))
-	return f.c.write(setSize(append(out, noTags...)))
+	if out = append(out, noTags...); parts == nil {
+		return f.c.write(setSize(out))
+	}
+	return f.c.writeParts(append(parts, out))
 }

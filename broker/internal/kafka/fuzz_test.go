@@ -24,7 +24,7 @@ func FuzzBatch(f *testing.F) {
 	f.Add(sampleBatch())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, _ := parseBatch(data) // the header is returned despite a wrong checksum, which the fuzzer cannot repair
-		stored, err := decodeRecords(&b, b.Records, true)
+		stored, err := decodeRecords(nil, &b, b.Records, true)
 		if err != nil || b.NumRecords <= 0 {
 			return
 		}
@@ -39,7 +39,7 @@ func FuzzBatch(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := decodeRecords(&fetched, fetched.Records, true)
+		again, err := decodeRecords(nil, &fetched, fetched.Records, true)
 		if err != nil || !bytes.Equal(again.AppendRegion(nil), stored.AppendRegion(nil)) {
 			t.Fatalf("stored %+v, and after a fetch %+v, %v", stored, again, err)
 		}

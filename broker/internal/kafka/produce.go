@@ -98,6 +98,7 @@ func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 			result := &ack.response.Topics[i].Partitions[j]
 			b := &producedBatch{c: c, acks: req.Acks, topic: topic.Topic, partition: partition.Partition, received: received}
 			b.done = func(offset uint64, err error) {
+				b.values.Give()
 				if err == nil {
 					result.BaseOffset = int64(offset)
 				} else {
@@ -125,8 +126,9 @@ type producedBatch struct {
 	received  time.Time
 	done      func(offset uint64, err error) // called once, on any goroutine
 
-	p     service.Publish
-	shard uint32
+	p      service.Publish
+	shard  uint32
+	values *bufpool.Buffer // contains the values of p.Records until the publish is done
 }
 
 // publish validates and publishes data. The expanded parameter counts the request's decompressed bytes.
@@ -195,15 +197,17 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 		return err
 	}
 	keepTimes := st.Durability != stream.Postgres // its table has no column for them
+	decode := func(records []byte) (err error) {
+		b.values = bufpool.Take(len(records))
+		b.p.Records, err = decodeRecords(b.values.B, batch, records, keepTimes)
+		return err
+	}
 	if batch.Attributes&attributeCodec != codecNone {
-		err = c.withDecompressed(batch, expanded, func(records []byte) (err error) {
-			b.p.Records, err = decodeRecords(batch, records, keepTimes)
-			return err
-		})
+		err = c.withDecompressed(batch, expanded, decode)
 	} else if len(batch.Records) > wire.MaxPayload {
 		err = errBatchTooLarge
 	} else {
-		b.p.Records, err = decodeRecords(batch, batch.Records, keepTimes)
+		err = decode(batch.Records)
 	}
 	if err == nil && b.p.Records.Size() > wire.MaxRecordsWithMetadata-64 { // the pipeline adds a few bytes
 		return errBatchTooLarge

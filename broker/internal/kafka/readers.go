@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -42,6 +43,29 @@ type partitionReader struct {
 	mirrored bool
 	next     uint64
 	leader   stream.Bounds
+
+	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
+	waiter atomic.Pointer[fetch] // nil unless a fetch is collecting records
+}
+
+// Wake implements stream.Waker.
+func (r *partitionReader) Wake() {
+	if f := r.waiter.Load(); f != nil {
+		select {
+		case f.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// setShard replaces the watched shard. shard may be nil.
+func (r *partitionReader) setShard(shard *stream.Shard) {
+	if r.shard != nil {
+		r.shard.Unwatch(r)
+	}
+	if r.shard, r.key = shard, weak.Make(shard); shard != nil {
+		shard.Watch(r)
+	}
 }
 
 // partitionReaders are the partitions that a connection has fetched recently.
@@ -64,6 +88,7 @@ func (rs *partitionReaders) closeIf(unused func(*partitionReader) bool) {
 		if !unused(r) {
 			return false
 		}
+		r.setShard(nil)
 		r.Close()
 		return true
 	})
@@ -132,7 +157,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 		leader = r.leader
 	}
 	if shard != r.shard {
-		r.shard, r.key = shard, weak.Make(shard)
+		r.setShard(shard)
 	}
 	r.mirrored, r.leader = mirrored, leader
 	return r, nil
