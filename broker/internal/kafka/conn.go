@@ -59,6 +59,8 @@ type conn struct {
 	acks     acknowledger
 	readers  partitionReaders
 
+	locating, polling sharedTimeout // limit the two phases of a fetch
+
 	disconnectCheck *time.Timer
 	checkEnded      chan struct{}
 }

@@ -75,10 +75,8 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		}
 	}()
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)
-	ctx, cancel := context.WithTimeout(c.ctx, max(wait, 0)+service.RequestTimeout)
-	defer cancel()
-	f.open(ctx, req)
-	f.poll(ctx, int(req.MinBytes), wait)
+	f.open(c.locating.get(c.ctx, locateTimeout), req)
+	f.poll(c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout), int(req.MinBytes), wait)
 	if f.respond(req) != nil {
 		return nil
 	}
@@ -86,8 +84,6 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 }
 
 func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
-	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
-	defer cancel()
 	f.c.readers.beginFetch()
 	for _, topic := range req.Topics {
 		for _, wanted := range topic.Partitions {
