@@ -253,8 +253,15 @@ func TestIdempotentProducerAcrossLeaderKills(t *testing.T) {
 		}
 		for _, n := range f.Members() { // a leader change leaves a skipped offset at the end, which must not look like lag
 			c, end := f.login(n.Name, f.Token), offsets[len(offsets)-3]+1
-			equal(t, "latest offset through "+n.Name, c.listOffset("t", -1).Offset, end)
-			equal(t, "high watermark through "+n.Name, c.fetch("t", end).HighWatermark, end)
+			testkit.Retry(t, "leader rebalancing has ended", 100*time.Millisecond, func(context.Context) error {
+				latest, fetched := c.listOffset("t", -1), c.fetch("t", end)
+				if moved := kerr.NotLeaderForPartition; latest.ErrorCode == moved.Code || fetched.ErrorCode == moved.Code {
+					return moved
+				}
+				equal(t, "latest offset through "+n.Name, latest.Offset, end)
+				equal(t, "high watermark through "+n.Name, fetched.HighWatermark, end)
+				return nil
+			})
 		}
 	})
 }
