@@ -295,3 +295,16 @@ func TestOffsetsOfIdleGroupsExpire(t *testing.T) {
 		}
 	})
 }
+
+func TestPatternSubscriptionsSeeOnlyPermittedTopics(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		f.createStream("other", 1)
+		for _, action := range []string{"stream.subscribe", "stream.publish", "stream.manage"} {
+			c := f.login("n1", f.Mint(action+":stream:"+simcluster.Tenant+"/default/orders"))
+			if topics := c.metadata().Topics; len(topics) != 1 || *topics[0].Topic != "orders" {
+				t.Errorf("%s: listed %+v, want only orders", action, topics)
+			}
+		}
+	})
+}

@@ -8,7 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 var _ = handle(0, 12, (*conn).metadata)
@@ -30,6 +33,9 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	}
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		for _, topic := range c.srv.cfg.Topics.List(c.session.Principal().Tenant, c.namespace) {
+			if c.hidesTopic(topic) {
+				continue
+			}
 			if t := c.topicMetadata(ctx, topic, false, view); t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
 				resp.Topics = append(resp.Topics, t)
 			}
@@ -50,6 +56,21 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		}
 	}
 	return resp
+}
+
+// hidesTopic reports whether the list of all topics omits one that the session has no permission for. A pattern
+// subscription that matched the topic would fail as a whole.
+func (c *conn) hidesTopic(topic string) bool {
+	name, err := c.streamName(topic)
+	if err != nil {
+		return true
+	}
+	for _, action := range []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage} {
+		if _, e := c.session.Authorize(action, service.StreamTarget(name)); e == nil || e.Code != wire.CodeForbidden {
+			return false
+		}
+	}
+	return c.session.Principal().GrantedKeys(auth.StreamPublish, auth.Stream{Tenant: name.Tenant, Namespace: name.Namespace, Name: topic}) == nil
 }
 
 // findTopic returns the stream of a topic that the session may describe.
