@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Bounds are the offsets at which a shard begins and ends. Oldest <= End <= Mark.
@@ -51,6 +52,14 @@ func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
 	}
 	b.End = max(b.End, b.Oldest)
 	return b, nil
+}
+
+// RemovedOnlyControl reports whether the offsets from offset up to oldest are known to have held only control records.
+// The shard remembers those that end with its newest trim.
+func (s *Shard) RemovedOnlyControl(offset, oldest uint64) bool {
+	state := s.Tables()
+	run, _ := state.Get(shardstate.TableShard, shardstate.KeyControlRun)
+	return offset < oldest && oldest <= run.Version && state.RewindControl(run.Version) <= offset
 }
 
 // ringEndsWithEvent reports whether the tail ring has or had an event at the offset before mark, which is above 0. All

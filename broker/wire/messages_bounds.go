@@ -10,7 +10,7 @@ type ShardBounds struct {
 	StreamRef
 
 	Shard uint32 `json:"shard"`
-	// Offset is the offset that ShardBoundsView.InGap describes.
+	// Offset is the offset that ShardBoundsView.InGap and Resumable describe.
 	Offset    uint64 `json:"offset,omitempty"`
 	RequestID uint64 `json:"request_id"`
 }
@@ -27,10 +27,12 @@ func (m *ShardBounds) Target() Target {
 
 // ShardBoundsView is the response to ShardBounds.
 type ShardBoundsView struct {
-	Oldest    uint64 `json:"oldest"`           // first readable offset
-	End       uint64 `json:"end"`              // offset after the last event; at least Oldest
-	Mark      uint64 `json:"mark"`             // committed mark
-	InGap     bool   `json:"in_gap,omitempty"` // whether the request's offset is inside an offset gap
+	Oldest uint64 `json:"oldest"`           // first readable offset
+	End    uint64 `json:"end"`              // offset after the last event; at least Oldest
+	Mark   uint64 `json:"mark"`             // committed mark
+	InGap  bool   `json:"in_gap,omitempty"` // whether the request's offset is inside an offset gap
+	// Resumable reports that the request's offset is below Oldest, but that no event lay between them.
+	Resumable bool   `json:"resumable,omitempty"`
 	RequestID uint64 `json:"request_id"`
 }
 

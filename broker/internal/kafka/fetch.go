@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"net"
 	"time"
 
@@ -132,13 +133,35 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 	for n := range f.partitions {
 		p := &f.partitions[(n+f.c.readers.fetches)%len(f.partitions)]
 		if p.reader != nil && !p.full {
-			if err := f.collectPartition(ctx, p); err != nil {
+			err := f.collectPartition(ctx, p)
+			if err != nil && errors.Is(topicError(err, kerr.NotLeaderForPartition).code, kerr.OffsetOutOfRange) {
+				err = f.resumeAtOldest(ctx, p)
+			}
+			if err != nil {
 				f.fail(p, err)
 			}
 		}
 		full, failed = full || p.full, failed || p.reader == nil
 	}
 	return full, failed
+}
+
+// resumeAtOldest continues after control records that retention has removed. With OFFSET_OUT_OF_RANGE, a consumer that
+// has missed nothing would by default skip to the end.
+func (f *fetch) resumeAtOldest(ctx context.Context, p *fetchedPartition) error {
+	name, err := f.c.streamName(p.topic)
+	if err != nil {
+		return err
+	}
+	leader, readable, err := f.c.session.CheckLeaderOffset(ctx, name, uint32(p.index), p.next)
+	if err != nil {
+		return err
+	}
+	if !readable || p.next >= leader.Oldest {
+		return errOutOfRange
+	}
+	p.next = leader.Oldest
+	return f.collectPartition(ctx, p)
 }
 
 func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err error) {
@@ -218,6 +241,8 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 			end, oldest := int64(p.bounds.End), int64(p.bounds.Oldest)
 			if p.code != 0 {
 				end, oldest = -1, -1
+			} else if from := topic.Partitions[i].FetchOffset; from < oldest && oldest == end && p.bytes == 0 {
+				end, oldest = from, from // only removed control records follow, so the client has reached the end
 			}
 			out = kbin.AppendInt16(kbin.AppendInt32(out, p.index), p.code)
 			if out = kbin.AppendInt64(kbin.AppendInt64(out, end), end); v >= 5 { // high watermark and last stable offset

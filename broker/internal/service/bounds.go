@@ -15,7 +15,10 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	if err != nil {
 		return nil, err
 	}
-	return &wire.ShardBoundsView{Oldest: b.Oldest, End: b.End, Mark: b.Mark, InGap: c.Shard.InGap(m.Offset), RequestID: m.RequestID}, nil
+	return &wire.ShardBoundsView{
+		Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID,
+		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest),
+	}, nil
 }
 
 // LeaderBounds returns a shard's bounds according to its leader, which may be another broker or a relay's upstream. Call
@@ -25,7 +28,8 @@ func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint
 	return b, err
 }
 
-// CheckLeaderOffset is like LeaderBounds, and also reports whether a read can start at an offset.
+// CheckLeaderOffset is like LeaderBounds, and also reports whether a read can start at an offset. If such an offset is
+// below Oldest, the read starts at Oldest and misses no event.
 func (s *Session) CheckLeaderOffset(ctx context.Context, name stream.Name, shard uint32, offset uint64) (_ stream.Bounds, readable bool, _ error) {
 	m := &wire.ShardBounds{StreamRef: name.Ref(), Shard: shard, Offset: offset}
 	response, err := s.Request(ctx, m)
@@ -36,5 +40,6 @@ func (s *Session) CheckLeaderOffset(ctx context.Context, name stream.Name, shard
 	if !ok {
 		return stream.Bounds{}, false, Errorf(wire.CodeInternal, "the shard's leader responded to %s with %s", m.MessageType(), response.MessageType())
 	}
-	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, view.Oldest <= offset && offset <= view.Mark && !view.InGap, nil
+	readable = view.Resumable || view.Oldest <= offset && offset <= view.Mark && !view.InGap
+	return stream.Bounds{Oldest: view.Oldest, End: view.End, Mark: view.Mark}, readable, nil
 }
