@@ -24,7 +24,9 @@ import (
 const fixedSeeds = 12
 
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
-var failedSeeds = seedsWithoutSteering
+var failedSeeds = append([]uint64{
+	9300065, // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
+}, seedsWithoutSteering...)
 
 // seedsWithoutSteering are failed seeds whose schedules rebalances, pins, memory pressure or feeds would change.
 var seedsWithoutSteering = append([]uint64{
