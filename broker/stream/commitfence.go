@@ -13,14 +13,16 @@ import (
 // commit increments inFlight before it reads required, and FenceCommits sets required before it reads inFlight.
 // Therefore either the commit sees the fence, or FenceCommits sees the commit.
 type commitFence struct {
-	inFlight atomic.Int64 // number of running commits that change state or have conditions on it
-	required atomic.Pointer[requiredShards]
+	inFlight atomic.Int64                     // number of running commits that change state or have conditions on it
+	required atomic.Pointer[[]requiredShards] // one for each concurrent addition; replaced, never modified
 }
 
 type requiredShards struct {
 	count uint32
 	until time.Time
 }
+
+func (r requiredShards) active() bool { return time.Now().Before(r.until) }
 
 // enter admits a commit that was routed among the given number of shards. After success the caller must call leave.
 func (f *commitFence) enter(shards uint32) error {
@@ -34,11 +36,33 @@ func (f *commitFence) enter(shards uint32) error {
 
 func (f *commitFence) leave() { f.inFlight.Add(-1) }
 
-func (f *commitFence) count() uint32 {
-	if r := f.required.Load(); r != nil && time.Now().Before(r.until) {
-		return r.count
+// count returns the highest shard count that has not expired, or 0 if there is none.
+func (f *commitFence) count() (highest uint32) {
+	if all := f.required.Load(); all != nil {
+		for _, r := range *all {
+			if r.active() {
+				highest = max(highest, r.count)
+			}
+		}
 	}
-	return 0
+	return highest
+}
+
+// set replaces the requirement for r.count, and drops those that have expired.
+func (f *commitFence) set(r requiredShards) {
+	for {
+		old, all := f.required.Load(), []requiredShards{r}
+		if old != nil {
+			for _, other := range *old {
+				if other.count != r.count && other.active() {
+					all = append(all, other)
+				}
+			}
+		}
+		if f.required.CompareAndSwap(old, &all) {
+			return
+		}
+	}
 }
 
 // PendingShards returns the count that FenceCommits has prepared the shard for, or 0 if there is no fence.
@@ -51,7 +75,7 @@ func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Durat
 	if s.Tables().Len(shardstate.TableCommits) > 0 {
 		return true, nil
 	}
-	s.fence.required.Store(&requiredShards{count, time.Now().Add(limit)})
+	s.fence.set(requiredShards{count, time.Now().Add(limit)})
 	changing := s.fence.inFlight.Load() > 0
 	view, err := s.ReadState(ctx)
 	if err != nil {
@@ -61,8 +85,4 @@ func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Durat
 }
 
 // UnfenceCommits ends the fence for count shards, if there is one.
-func (s *Shard) UnfenceCommits(count uint32) {
-	if r := s.fence.required.Load(); r != nil && r.count == count {
-		s.fence.required.CompareAndSwap(r, nil)
-	}
-}
+func (s *Shard) UnfenceCommits(count uint32) { s.fence.set(requiredShards{count: count}) }

@@ -80,6 +80,11 @@ func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog
 			return s, err
 		}
 	}
+	if errors.Is(err, catalog.ErrConflict) {
+		if now, _ := a.newestEntry(ctx, e.Spec.Name); now != nil && now.Spec.Shards == addition.To {
+			return nil, err // a concurrent addition of the same shards has succeeded, and still needs the fence
+		}
+	}
 	a.unfenceAll(ctx, e, addition.To)
 	return nil, err
 }

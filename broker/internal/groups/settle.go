@@ -11,7 +11,7 @@ import (
 )
 
 // findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,
-// and an error if the record was never delivered.
+// and an error if the record was never delivered. A record that a scan passed over also returns nil, and is delivered later.
 func (g *group) findDelivered(offset uint64) (*entry, error) {
 	switch {
 	case offset < g.readEnd():
