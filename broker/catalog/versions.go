@@ -84,7 +84,6 @@ func usesPostgres(cmd Command) bool {
 	return false
 }
 
-// usesRejectNew reports whether a command uses RejectNew, which version 4 added.
 // usesRetention reports whether cmd contains a retention policy that matches.
 func usesRetention(cmd Command, matches func(Retention) bool) bool {
 	switch c := cmd.(type) {
@@ -98,6 +97,7 @@ func usesRetention(cmd Command, matches func(Retention) bool) bool {
 	return false
 }
 
+// usesRejectNew reports whether a command uses RejectNew, which version 4 added.
 func usesRejectNew(cmd Command) bool {
 	return usesRetention(cmd, func(r Retention) bool { return r.OnFull == RejectNew })
 }
