@@ -48,10 +48,11 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 // write waits for one of the connection slots reserved for writes, and runs the callback with a pooled connection.
 // waitCtx limits only the wait for the slot. The database enforces the statement timeout.
 func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
-	p, err := l.db.readyPool()
+	p, err := l.db.borrowPool()
 	if err != nil {
 		return err
 	}
+	defer p.release()
 	if err := p.writes.acquire(waitCtx); err != nil {
 		return fmt.Errorf("%w (%w)", errBusy, err)
 	}

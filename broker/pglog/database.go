@@ -125,18 +125,31 @@ func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error)
 	}
 	d.pool.Store(next)
 	if current != nil {
-		d.tasks.Go(current.Close) // close in the background, because Close waits for connections in use
+		d.tasks.Go(current.retire)
 		wake(d.poolChanged)
 	}
 	return next, nil
 }
 
-// readyPool returns the pool, or an error if the database is unusable.
-func (d *database) readyPool() (*pool, error) {
+// checkAvailable returns an error if the database is unusable.
+func (d *database) checkAvailable() error {
 	if t := d.lastError.Load(); t != nil {
-		return nil, fmt.Errorf("%w: %w", errUnavailable, t.err)
+		return fmt.Errorf("%w: %w", errUnavailable, t.err)
 	}
-	return d.pool.Load(), nil
+	return nil
+}
+
+// borrowPool returns the current pool, or an error if the database is unusable. The pool stays open until the caller
+// releases it, even if the DSN file changes.
+func (d *database) borrowPool() (*pool, error) {
+	if err := d.checkAvailable(); err != nil {
+		return nil, err
+	}
+	for {
+		if p := d.pool.Load(); p.borrowers.TryRLock() { // fails only for a pool that has been replaced
+			return p, nil
+		}
+	}
 }
 
 // reportFailure counts a failed operation and requests an immediate health check.

@@ -128,10 +128,11 @@ func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 }
 
 func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
-	p, err := l.db.readyPool()
+	p, err := l.db.borrowPool()
 	if err != nil {
 		return nil, err
 	}
+	defer p.release()
 	// After a database rollback, history reads fail until runTailer accepts the log again.
 	if t := l.lastError.Load(); t != nil && isRollback(t.err) {
 		return nil, t.err

@@ -35,7 +35,7 @@ func (d *database) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errPoolChanged) {
+		if errors.Is(err, errPoolChanged) || d.pool.Load() != p {
 			continue
 		}
 		d.setError(&d.listenErr, err, "database notifications are unavailable, falling back to polling", "")

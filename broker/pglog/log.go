@@ -89,7 +89,7 @@ func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the 
 
 // writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent publishing.
 func (l *Log) writeError() error {
-	if _, err := l.db.readyPool(); err != nil {
+	if err := l.db.checkAvailable(); err != nil {
 		return err
 	}
 	if t := l.lastError.Load(); t != nil && isPersistent(t.err) {
@@ -159,8 +159,9 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 	if s := l.shard.Load(); s != nil {
 		end = s.Mark()
 	}
-	p, err := l.db.readyPool()
+	p, err := l.db.borrowPool()
 	if err == nil {
+		defer p.release()
 		var at int64
 		if err = p.QueryRow(ctx, "SELECT felix.end_stream($1)", l.cfg.Stream).Scan(&at); err == nil {
 			return max(end, uint64(at))

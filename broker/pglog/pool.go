@@ -3,6 +3,7 @@ package pglog
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,8 @@ const connectTimeout = 10 * time.Second
 type pool struct {
 	*pgxpool.Pool
 
+	borrowers sync.RWMutex // read-locked by each operation, and locked permanently by retire
+
 	version atomic.Int32 // the schema version at the last check
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
@@ -27,6 +30,16 @@ type pool struct {
 	// History and state reads, writes and retention can block for a long time. Each may use only its share of the
 	// connections and otherwise waits, so that some connections remain for reading new records and for health checks.
 	history, writes, retention connShare
+}
+
+// release ends the use of a pool that borrowPool returned.
+func (p *pool) release() { p.borrowers.RUnlock() }
+
+// retire closes a replaced pool once its operations have finished. Close alone would fail those that still wait for a
+// connection.
+func (p *pool) retire() {
+	p.borrowers.Lock()
+	p.Close()
 }
 
 // connShare is a semaphore that limits the connections of one kind of operation.

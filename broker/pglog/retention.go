@@ -51,11 +51,10 @@ func (l *Log) runRetention(ctx context.Context) {
 // error is reported elsewhere.
 func (l *Log) trimAll(ctx context.Context) error {
 	for {
-		p, err := l.db.readyPool()
-		if err != nil || l.shard.Load() == nil || l.writeError() != nil { // never trim after a possible database rollback
+		if l.shard.Load() == nil || l.writeError() != nil { // never trim after a possible database rollback
 			return nil //nolint:nilerr // the health check reports the error
 		}
-		n, err := l.trim(ctx, p)
+		n, err := l.trim(ctx)
 		if err != nil {
 			return err
 		}
@@ -69,7 +68,12 @@ func (l *Log) trimAll(ctx context.Context) error {
 	}
 }
 
-func (l *Log) trim(ctx context.Context, p *pool) (n int64, err error) {
+func (l *Log) trim(ctx context.Context) (n int64, err error) {
+	p, err := l.db.borrowPool()
+	if err != nil {
+		return 0, err
+	}
+	defer p.release()
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
 	if err := p.retention.acquire(ctx); err != nil {

@@ -61,7 +61,11 @@ func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err e
 	if err := s.checkUsable(); err != nil {
 		return view, err
 	}
-	p := s.l.db.pool.Load()
+	p, err := s.l.db.borrowPool()
+	if err != nil {
+		return view, publishError(err)
+	}
+	defer p.release()
 	ctx, cancel := context.WithTimeout(ctx, s.l.db.cfg.StatementTimeout)
 	defer cancel()
 	if err := p.history.acquire(ctx); err != nil {
@@ -184,9 +188,12 @@ func (d *database) refreshStates(ctx context.Context) {
 // DeleteState removes the consumer groups and commit values of a deleted stream. It returns no error, because rows that
 // remain after a failure are never used.
 func (l *Log) DeleteState(ctx context.Context) {
-	p, err := l.db.readyPool()
-	if err == nil && p.version.Load() >= stateSchemaVersion {
-		_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
+	p, err := l.db.borrowPool()
+	if err == nil {
+		defer p.release()
+		if p.version.Load() >= stateSchemaVersion {
+			_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
+		}
 	}
 	if err != nil && !isWriteDenied(err) {
 		l.log.Warn("failed to delete the stream's state from the database", slog.Any("error", err))

@@ -32,27 +32,30 @@ func (l *Log) runTailer(ctx context.Context) {
 	}
 }
 
-// catchUp opens the stream if necessary and feeds all new records to the shard.
-func (l *Log) catchUp(ctx context.Context) error {
-	p, err := l.db.readyPool()
-	if err != nil {
-		return err
+// catchUp feeds all new records to the shard.
+func (l *Log) catchUp(ctx context.Context) (err error) {
+	for more := true; more && ctx.Err() == nil; {
+		more, err = l.advance(ctx)
 	}
+	return err
+}
+
+// advance opens the stream if necessary and feeds one page to the shard. It reports whether more records may follow.
+func (l *Log) advance(ctx context.Context) (more bool, err error) {
+	p, err := l.db.borrowPool()
+	if err != nil {
+		return false, err
+	}
+	defer p.release()
 	if l.shard.Load() == nil {
 		if err := l.open(ctx, p); err != nil {
-			return l.handleReadError(ctx, err)
+			return false, l.handleReadError(ctx, err)
 		}
 	}
-	for ctx.Err() == nil {
-		more, err := l.feedPage(ctx, p)
-		if err != nil {
-			return l.handleReadError(ctx, err)
-		}
-		if !more {
-			break
-		}
+	if more, err = l.feedPage(ctx, p); err != nil {
+		return false, l.handleReadError(ctx, err)
 	}
-	return nil
+	return more, nil
 }
 
 // handleReadError requests a health check if the database may have caused err, and returns the error to report.

@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -84,4 +86,45 @@ func TestMountedSecret(t *testing.T) {
 			t.Errorf("a stream names %s", name)
 		}
 	}
+}
+
+// Two publishes take turns on one connection, so one of them is waiting for the old pool when the DSN file changes.
+func TestRotationCompletesWaitingPublishes(t *testing.T) {
+	d := newDatabase(t)
+	b := startBroker(t, polls(200*time.Millisecond), func(c *broker.Config) {
+		c.Postgres.Connections = 4
+		c.Postgres.StatementTimeout = broker.Duration(time.Hour)
+	})
+	const streams = 2
+	b.createMany(d, streams)
+	c := d.connect()
+	role := d.name + "_rotated"
+	exec(t, c, "CREATE ROLE "+role+" LOGIN PASSWORD 'second' IN ROLE felix_owner")
+	awaitSessions := func(condition string, exist bool) {
+		t.Helper()
+		testkit.Eventually(t, condition, func() bool {
+			var found bool
+			err := c.QueryRow(bounded(t), "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'felix' AND "+condition).Scan(&found)
+			return err == nil && found == exist
+		})
+	}
+
+	tx := begin(t, d.connect())
+	var publishes sync.WaitGroup
+	defer publishes.Wait()
+	for i := range streams {
+		name := fmt.Sprint("s", i)
+		exec(t, tx, "SELECT felix.append($1, 'held')", name)
+		publishes.Go(func() {
+			r, err := b.client.Publish(bounded(t), client.Stream{Namespace: "default", Name: name}, client.Message{Payload: []byte("waits")})
+			if err != nil || r.Offset != 1 {
+				t.Errorf("publish to %s: offset %d, %v", name, r.Offset, err)
+			}
+		})
+	}
+	awaitSessions("wait_event_type = 'Lock'", true)
+	d.write(d.dsnOf(role, "second"))
+	awaitSessions("wait_event_type = 'Lock' AND usename = '"+role+"'", true)
+	commit(t, tx)
+	awaitSessions("usename <> '"+role+"'", false)
 }
