@@ -21,7 +21,7 @@ const (
 // Log is an open segmented log. One goroutine at a time may append. Other methods are safe for concurrent use.
 //
 // The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
-// docs/internals/locks.md). listMu and mu are never held across disk I/O. Readers never take appendMu or trimMu.
+// docs/internals/locks.md). listMu and mu are never held across disk I/O. Cursors never take appendMu or trimMu.
 type Log struct {
 	cfg Config // the configuration passed to Open; later changes are in the limits, policy and segmentBytes fields
 	fs  vfs.FS
@@ -112,6 +112,9 @@ type Log struct {
 	ageLowered  atomic.Bool
 	rollBlocked atomic.Bool // whether the last roll that retention attempted failed on a full disk
 	head        headRecord  // cached first retained record, for age checks; guarded by trimMu
+
+	removedRun  skippedRun                 // control records at the end of the deleted part of the log; guarded by trimMu
+	lastSkipped atomic.Pointer[skippedRun] // the last result of Skips.Rewind
 
 	syncs           atomic.Uint64
 	syncNanos       atomic.Int64
@@ -281,6 +284,7 @@ type Stats struct {
 	DamagedReads          uint64
 	Err                   error // the result of Log.Err
 	Gaps                  *Gaps
+	Skips                 Skips
 	NewestMicros          int64 // latest append time of a record in Unix microseconds; 0 if there is none
 }
 
@@ -298,8 +302,8 @@ func (l *Log) Stats() Stats {
 		TrimmedSegments: l.trimmedSegments.Load(),
 		DamagedReads:    l.corruptReads.Load(),
 		Err:             l.Err(),
-		Gaps:            l.gaps.Load(),
-		NewestMicros:    l.newestTime.Load(),
+		Gaps:            l.gaps.Load(), Skips: Skips{l},
+		NewestMicros: l.newestTime.Load(),
 	}
 }
 

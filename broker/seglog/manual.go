@@ -131,7 +131,8 @@ func (l *Log) clearSegments(base uint64) {
 		w.close()
 	}
 	l.expiredEnd.Store(0)
-	l.unlinking, l.badTail, l.head = nil, false, headRecord{}
+	l.lastSkipped.Store(nil)
+	l.unlinking, l.badTail, l.head, l.removedRun = nil, false, headRecord{}, skippedRun{}
 	l.pendingRepair = &repair{purge: true}
 }
 
@@ -143,20 +144,7 @@ func (l *Log) purge() error {
 	if err != nil {
 		return err
 	}
-	names := ls.keyRuns
-	if ls.hasStartMark {
-		names = append(names, startName)
-	}
-	if ls.hasDurableMark {
-		names = append(names, markName)
-	}
-	for _, base := range ls.indexes {
-		names = append(names, filepath.Base(l.path(base, indexSuffix)))
-	}
-	for _, base := range ls.states {
-		names = append(names, filepath.Base(l.path(base, stateSuffix)))
-	}
-	for _, name := range names {
+	for _, name := range ls.auxiliaryFiles() {
 		if err := l.removeFile(name); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ const (
 	stateSuffix    = ".state"
 	markName       = "durable.mark"
 	startName      = "start.mark"
+	skippedName    = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
 	newSegmentName = "segment" + vfs.TempSuffix     // a segment that a roll is creating
 	preparedName   = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
 	baseDigits     = 20
@@ -42,7 +43,29 @@ type dirListing struct {
 	features       [featureCount]bool
 	hasDurableMark bool
 	hasStartMark   bool
+	hasSkipped     bool
 	other          []string
+}
+
+// auxiliaryFiles returns the names of the marks, indexes and snapshots.
+func (ls *dirListing) auxiliaryFiles() []string {
+	names := slices.Clone(ls.keyRuns)
+	if ls.hasSkipped {
+		names = append(names, skippedName)
+	}
+	if ls.hasStartMark {
+		names = append(names, startName)
+	}
+	if ls.hasDurableMark {
+		names = append(names, markName)
+	}
+	for _, base := range ls.indexes {
+		names = append(names, pathIn("", base, indexSuffix))
+	}
+	for _, base := range ls.states {
+		names = append(names, pathIn("", base, stateSuffix))
+	}
+	return names
 }
 
 // listDir classifies the files in a log's directory. A missing directory is treated as empty.
@@ -71,6 +94,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.states = append(ls.states, base)
 		case name == markName:
 			ls.hasDurableMark = true
+		case name == skippedName:
+			ls.hasSkipped = true
 		case name == startName:
 			ls.hasStartMark = true
 		case strings.HasSuffix(name, keyRunSuffix):

@@ -57,6 +57,7 @@ func (l *Log) punchOldest() error {
 			return errPunchDeferred
 		default:
 			start = e
+			l.rememberSkipped(start.offset)
 		}
 	}
 	// punchedPos is 0 after Open, so the last punch is repeated in case a crash interrupted it.

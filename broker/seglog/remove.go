@@ -23,21 +23,7 @@ func Remove(fsys vfs.FS, dir string) error {
 	}
 	// Delete the marks, indexes and snapshots first. Open treats them as evidence that segments existed, so a partly
 	// removed log would otherwise look corrupt.
-	first := ls.keyRuns
-	if ls.hasStartMark {
-		first = append(first, startName)
-	}
-	if ls.hasDurableMark {
-		first = append(first, markName)
-	}
-	for _, base := range ls.indexes {
-		first = append(first, filepath.Base(pathIn(dir, base, indexSuffix)))
-	}
-	for _, base := range ls.states {
-		first = append(first, filepath.Base(pathIn(dir, base, stateSuffix)))
-	}
-	first = append(first, ls.temps...)
-	steps := [][]string{first}
+	steps := [][]string{append(ls.auxiliaryFiles(), ls.temps...)}
 	// Delete the segments newest first, each durably before the next. A partly removed log may be reopened and
 	// refilled from another replica, so it must not end at the same offset as the complete log.
 	for _, base := range slices.Backward(ls.segments) {

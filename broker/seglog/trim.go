@@ -38,6 +38,7 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 			return removed, l.punchOldest()
 		}
 		oldest := s[0]
+		l.rememberSkipped(s[1].base)
 		l.detachOldest()
 		oldest.retire(true)
 		l.unlinking = oldest

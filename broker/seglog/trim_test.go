@@ -148,7 +148,8 @@ func TestTrimUnderReader(t *testing.T) {
 	if _, err := slow.Read(200, 500, nil); err != nil {
 		t.Fatal(err)
 	}
-	entered, release := d.fs.Hold(faultfs.OpRead, nil)
+	var reads atomic.Int32 // only the reader's call is held, because a trim also reads the end of each segment
+	entered, release := d.fs.Hold(faultfs.OpRead, func(string) bool { return reads.Add(1) == 1 })
 	type result struct {
 		page Page
 		err  error

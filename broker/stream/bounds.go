@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
@@ -54,12 +55,26 @@ func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
 	return b, nil
 }
 
-// RemovedOnlyControl reports whether the offsets from offset up to oldest are known to have held only control records.
-// The shard remembers those that end with its newest trim.
+// RemovedOnlyControl reports whether a reader at offset can continue at oldest, because the offsets between them are
+// known to have held only control records. It may read the disk.
 func (s *Shard) RemovedOnlyControl(offset, oldest uint64) bool {
-	state := s.Tables()
-	run, _ := state.Get(shardstate.TableShard, shardstate.KeyControlRun)
-	return offset < oldest && oldest <= run.Version && state.RewindControl(run.Version) <= offset
+	if offset >= oldest {
+		return false
+	}
+	from, state := s.store.logStats().Skips.Rewind(oldest), s.Tables()
+	if run, _ := state.Get(shardstate.TableShard, shardstate.KeyControlRun); from <= run.Version { // the state also reaches new replicas
+		from = min(from, state.RewindControl(run.Version))
+	}
+	// A reader inside a gap has read records that were lost, and must learn of that.
+	return offset == from || offset > from && !seglog.MayHaveGap(offset, oldest)
+}
+
+// skipRemovedControl returns the oldest offset if a reader at offset can continue there, and otherwise offset.
+func (s *Shard) skipRemovedControl(offset uint64) uint64 {
+	if oldest := s.Oldest(); s.RemovedOnlyControl(offset, oldest) {
+		return oldest
+	}
+	return offset
 }
 
 // ringEndsWithEvent reports whether the tail ring has or had an event at the offset before mark, which is above 0. All

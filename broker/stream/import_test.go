@@ -70,4 +70,17 @@ func TestImportLeavesGapThatSurvivesRestart(t *testing.T) {
 		check(s)
 	})
 	session(check)
+
+	session(func(s *Shard) {
+		log := s.store.(*durableShard).log.(segments).Log
+		log.DiscardBefore(resume)
+		log.SetRetention(seglog.Retention{MaxBytes: 1})
+		_, err := log.Trim()
+		testkit.Must(t, err)
+		for from, readable := range map[uint64]bool{3: false, 4: true, 5: false} {
+			if records, _, err := s.Read(t.Context(), ReadOptions{From: from}); (len(records) == 1) != readable || (err == nil) != readable {
+				t.Errorf("read from %d after the gap was removed: %d records, %v", from, len(records), err)
+			}
+		}
+	})
 }

@@ -40,6 +40,10 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		o.Offsets, o.Lagged = true, true
 	}
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
+	if from := o.Start.Offset; o.Start.Kind == wire.StartOffset {
+		o.Start.Offset = s.skipRemovedControl(from)
+		sub.unreportedSkips = o.Start.Offset - from
+	}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if s.subs.end != 0 {
@@ -70,7 +74,10 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		}
 		live = max(start, end)
 	}
-	sub.startOffset, sub.liveOffset, sub.idleMark = start, live, mark
+	sub.startOffset, sub.liveOffset, sub.idleMark = start-sub.unreportedSkips, live, mark
+	if live == start { // no event follows the removed control records
+		sub.liveOffset = sub.startOffset
+	}
 	sub.next.Store(start)
 	if s.subs.byID == nil {
 		s.subs.byID = make(map[uint64]*Subscription)

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -8,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestCaughtUpFetchSurvivesTheExpiryOfATrimRecord(t *testing.T) {
@@ -38,4 +41,51 @@ func fetchAfterExpiredTrim(t *testing.T, nodes ...string) {
 			wantCode(t, c.fetch("t", next-1).ErrorCode, kerr.OffsetOutOfRange)
 		}
 	})
+}
+
+func TestCaughtUpReadersSurviveTheRemovalOfAGenerationStart(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		restartAll := func() {
+			for _, n := range f.Members() {
+				n.Stop()
+				n.Start()
+				f.AwaitInSync()
+			}
+		}
+		f.createStream("t", 1)
+		next := f.login("n1", f.Token).produce("t", one("old"), nil) + 1
+		restartAll()
+		producer := f.login("n1", f.Token)
+		equal(t, "offset after the generation-start record", producer.produce("t", one("new"), nil), next+1)
+		call[*kmsg.DeleteRecordsResponse](producer, &kmsg.DeleteRecordsRequest{Version: 2, Topics: []kmsg.DeleteRecordsRequestTopic{
+			{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: next + 1}}},
+		}})
+		restartAll()
+		equal(t, "oldest offset", f.login("n1", f.Token).listOffset("t", -2).Offset, next+1)
+		f.AddRelay("relay", f.Nodes(), withKafka).Start()
+		for _, n := range f.Nodes() {
+			c := f.login(n.Name, f.Token)
+			equal(t, n.Name+": records", valuesOf(t, c.fetch("t", next)), "new")
+			wantCode(t, c.fetch("t", next-1).ErrorCode, kerr.OffsetOutOfRange)
+			wantNativeResume(t, n.Client(), uint64(next))
+		}
+	})
+}
+
+func wantNativeResume(t *testing.T, c *client.Client, next uint64) {
+	t.Helper()
+	name := client.Stream{Namespace: "default", Name: "t"}
+	sub, err := c.Subscribe(t.Context(), name, client.SubscribeConfig{Start: client.At(next)})
+	testkit.Must(t, err)
+	defer sub.Close()
+	e, err := sub.Next(t.Context())
+	if err != nil || string(e.Payload) != "new" || e.Gap != 0 {
+		t.Errorf("subscribed at %d: %+v, %v", next, e, err)
+	}
+	if page, _, err := c.Read(t.Context(), name, client.ReadConfig{From: next}); err != nil || len(page) != 1 {
+		t.Errorf("read from %d: %+v, %v", next, page, err)
+	}
+	if _, err := c.Subscribe(t.Context(), name, client.SubscribeConfig{Start: client.At(next - 1)}); !errors.Is(err, client.ErrTooOld) {
+		t.Errorf("subscribed at a removed event: %v", err)
+	}
 }
