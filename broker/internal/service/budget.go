@@ -25,7 +25,10 @@ type Budget struct {
 	// failFast is set for a resource that can stall, such as a shard. After one wait has timed out, further requests
 	// fail without waiting until the next Release.
 	failFast bool
-	shared   *sharedMemory // nil unless the budget is broker-wide
+	// rarelyIdle is set if long polls keep the budget in use. A request of any size then succeeds while at most half of the
+	// budget is used.
+	rarelyIdle bool
+	shared     *sharedMemory // nil unless the budget is broker-wide
 
 	mu      sync.Mutex
 	used    int64
@@ -71,7 +74,13 @@ func (b *Budget) tryLocked(n int64) bool {
 	return true
 }
 
-func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.currentLimit() }
+func (b *Budget) fits(n int64) bool {
+	if b.used == 0 {
+		return true
+	}
+	limit := b.currentLimit()
+	return b.used+n <= limit || b.rarelyIdle && b.used <= limit/2
+}
 
 func (b *Budget) currentLimit() int64 {
 	if b.shared != nil && b.shared.budget.Exhausted() {

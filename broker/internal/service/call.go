@@ -25,7 +25,7 @@ const (
 type RequestBudgets struct{ InFlight, Unread Budget }
 
 func newRequestBudgets(limit int64) RequestBudgets {
-	return RequestBudgets{InFlight: Budget{limit: limit, failFast: true}, Unread: Budget{limit: limit}}
+	return RequestBudgets{InFlight: Budget{limit: limit, failFast: true, rarelyIdle: true}, Unread: Budget{limit: limit}}
 }
 
 // Call is one shard request. The protocol calls Admit, and then Run or ServeBatch.
