@@ -131,6 +131,12 @@ func TestMovedShardsStayPinned(t *testing.T) {
 		if warning := steering.DrainWarning(owner); !strings.Contains(warning, "1 Memory shard of "+memory.Stream.String()) {
 			t.Errorf("the warning of a drain is %q", warning)
 		}
+		for factor, want := range map[int]bool{len(st.Brokers) - 1: false, len(st.Brokers): true} {
+			st.Replicas, owner.Replicas = factor, 1
+			if warning := steering.ReplicationWarning(st, owner.Node); (warning != "") != want {
+				t.Errorf("with %d replicas, the warning is %q", factor, warning)
+			}
+		}
 
 		testkit.Must(t, errors.Join(memory.Remove(ctx, a.Admin()), a.Admin().DeleteStream(ctx, durable.Stream)))
 		if pins := steering.Pins(steeredStatus(t, a)); len(pins) > 0 {

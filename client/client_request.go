@@ -152,3 +152,10 @@ func (rs *requestRoutes) forget(t *wire.Target) {
 	o := rs.byName[objectOf(t)]
 	delete(o.byShard, t.ShardOf(o.Count, o.Routing))
 }
+
+// callerRetriesOverload reports whether an overloaded response is returned without a retry. A forwarding broker would
+// otherwise outlast its client's timeout, and Consume would not report why its first poll, which claims nothing, fails.
+func (r *shardRequest) callerRetriesOverload() bool {
+	poll, isPoll := r.frame.Message.(*wire.GroupPoll)
+	return r.frame.Origin != nil || isPoll && poll.MaxRecords == 0
+}

@@ -106,7 +106,7 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 		if ctx.Err() == nil && (shouldFailOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
 			r.failOver(err)
 		}
-		if ctx.Err() != nil || !resendable(err) {
+		if ctx.Err() != nil || !resendable(err) || codeOf(err) == wire.CodeOverloaded && r.callerRetriesOverload() {
 			return nil, err
 		}
 		pause, left := max(delay/2+rand.N(delay/2), retryAfterOf(err)), time.Until(r.deadline) //nolint:gosec // jitter

@@ -131,6 +131,8 @@ type BrokerUsage struct {
 	DiskTotal int64 `json:"disk_total,omitempty"`
 	// Free bytes on the data volume.
 	DiskFree int64 `json:"disk_free,omitempty"`
+	// Whether shards use at least 95% of the memory allowed for them. Writes that add state may then fail.
+	MemoryFull bool `json:"memory_full,omitempty"`
 }
 
 // PinnedShard is an unreplicated shard that rebalancing does not move.

@@ -124,7 +124,12 @@ func (c *capacity) hasSpace(node string) bool {
 // hasMemory reports whether the state of a broker's shards can grow.
 func (c *capacity) hasMemory(node string) bool {
 	b := c.load.Brokers[node]
-	return b.StateLimit == 0 || b.StateFree-c.pending[node].StateBytes > b.StateLimit/fullMemoryDivisor
+	return b.HasMemory(c.pending[node].StateBytes)
+}
+
+// HasMemory reports whether the state of the broker's shards can still grow after it has gained the pending bytes.
+func (b *BrokerLoad) HasMemory(pending int64) bool {
+	return b.StateLimit == 0 || b.StateFree-pending > b.StateLimit/fullMemoryDivisor
 }
 
 // outgrown reports whether a unit that is being copied to a broker no longer fits beside that broker's other state. It

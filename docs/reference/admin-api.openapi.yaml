@@ -2438,6 +2438,9 @@ components:
           description: Free bytes on the data volume.
           type: integer
           format: int64
+        memory_full:
+          description: Whether shards use at least 95% of the memory allowed for them. Writes that add state may then fail.
+          type: boolean
     PinnedShard:
       description: An unreplicated shard that rebalancing does not move.
       type: object

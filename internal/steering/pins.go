@@ -135,6 +135,22 @@ func DrainWarning(b *admin.ClusterBroker) string {
 	return usertext.Escape(fmt.Sprintf("warning: draining %s discards the records in %s of %s", b.Node, shards, streams))
 }
 
+// ReplicationWarning returns a warning if draining a broker leaves too few brokers for the replication factor, or "".
+func ReplicationWarning(st *admin.ClusterStatus, node string) string {
+	remaining, hasReplicas := 0, false
+	for i := range st.Brokers {
+		if b := &st.Brokers[i]; b.Node == node {
+			hasReplicas = b.Replicas > 0
+		} else if !b.Draining {
+			remaining++
+		}
+	}
+	if !hasReplicas || remaining == 0 || remaining >= st.Replicas {
+		return ""
+	}
+	return usertext.Escape(fmt.Sprintf("warning: draining %s leaves each Raft group with %d of %d replicas, so it tolerates fewer failures", node, remaining, st.Replicas))
+}
+
 // IsYes reports whether a line of input confirms a question.
 func IsYes(answer string) bool {
 	answer = strings.ToLower(strings.TrimSpace(answer))

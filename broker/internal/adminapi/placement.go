@@ -94,7 +94,10 @@ func usageOf(l *placement.BrokerLoad) *admin.BrokerUsage {
 	if !l.Measured {
 		return nil
 	}
-	return &admin.BrokerUsage{IngressRate: l.In, EgressRate: l.Out, Steady: l.Steady, StoredBytes: l.Bytes, DiskTotal: l.DiskTotal, DiskFree: l.DiskFree}
+	return &admin.BrokerUsage{
+		IngressRate: l.In, EgressRate: l.Out, Steady: l.Steady, StoredBytes: l.Bytes, DiskTotal: l.DiskTotal, DiskFree: l.DiskFree,
+		MemoryFull: !l.HasMemory(0),
+	}
 }
 
 // addPlacement adds the state of rebalancing, the pins and each broker's Memory shards to a status.

@@ -66,6 +66,9 @@ func (a *app) confirmDrain(ctx context.Context, q adminClient, node string, yes 
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", node, err)
 	}
+	if warning := steering.ReplicationWarning(&st, node); warning != "" {
+		fmt.Fprintln(a.env.Stderr, warning)
+	}
 	warning := steering.DrainWarning(findBroker(&st, node))
 	if warning == "" {
 		return nil

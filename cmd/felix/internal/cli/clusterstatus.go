@@ -106,6 +106,9 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 		if reason == "" {
 			reason = strings.Join(slices.Concat(b.DrainBlocked, b.Because), "; ")
 		}
+		if b.Usage != nil && b.Usage.MemoryFull {
+			reason = strings.TrimSuffix("memory for shard state is full; "+reason, "; ")
+		}
 		if b.ClockProblem != "" {
 			reason = strings.TrimSuffix(b.ClockProblem+"; "+reason, "; ")
 		}

@@ -117,6 +117,9 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	if err != nil {
 		return err
 	}
+	if warning := steering.ReplicationWarning(v.cluster, m.Node); warning != "" {
+		fmt.Fprintln(a.env.Stderr, warning)
+	}
 	if err := a.confirmDrain(ctx, m, yes); err != nil {
 		return err
 	}

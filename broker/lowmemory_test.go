@@ -1,0 +1,61 @@
+package broker_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestGroupDeliversRecordAboveTheRequestBudget(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newCluster(t).AddStandalone("core", withMemory(64<<20)).Start()
+		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Durable"})
+		createStream(t, n, admin.StreamSpec{Name: named("idle"), Durability: "Durable"})
+		c := n.Client()
+		_, err := c.Publish(t.Context(), streamOf("s"), client.Message{Payload: make([]byte, 3<<20)})
+		testkit.Must(t, err)
+		var idle sync.WaitGroup
+		defer idle.Wait()
+		idle.Go(func() {
+			_, _ = c.Group(streamOf("idle"), "g").Poll(t.Context(), 0, client.PollOptions{Wait: 20 * time.Second})
+		})
+		time.Sleep(time.Second)
+		if deliveries, err := c.Group(streamOf("s"), "g").Poll(t.Context(), 0, client.PollOptions{}); len(deliveries) != 1 {
+			t.Errorf("%d deliveries: %v", len(deliveries), err)
+		}
+	})
+}
+
+func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, a, _, z := startOneGroup(t, lowMemory)
+		createStream(t, a, cacheSpec("c", "Quorum", 1))
+		createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
+		relayed := c.AddRelay("relay", c.Members()).Start().Client()
+		fillCache(t, relayed.Cache("default", "c"), "z")
+		testkit.Eventually(t, "only z is reported as full", func() bool {
+			return !slices.ContainsFunc(steeredStatus(t, a).Brokers, func(b admin.ClusterBroker) bool {
+				return b.Usage == nil || b.Usage.MemoryFull != (b.Node == "z")
+			})
+		})
+
+		z.Broker().Env().Memory.Charge(memory.State, 1<<20) // leaves no free byte
+		time.Sleep(5 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		var reported error
+		cfg := client.ConsumeConfig{OnError: func(err error) { reported = err }}
+		testkit.Must(t, relayed.Consume(ctx, streamOf("s"), "g", cfg, func(context.Context, client.Delivery) error { return nil }))
+		expectReason(t, reported, stream.ReasonMemoryFull)
+	})
+}
