@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -27,6 +28,9 @@ type encodedBatch struct {
 	shard      shardKey
 	from, next uint64
 	data       []byte
+
+	fetches  atomic.Int64                 // by plaintext connections
+	position atomic.Pointer[filePosition] // nil unless the batch was copied into a file
 }
 
 func (b *encodedBatch) cost() int64 { return int64(cap(b.data)) + batchOverhead }
@@ -40,6 +44,7 @@ type position struct {
 type batchCache struct {
 	budget *memory.Budget
 	limit  int64
+	files  *batchFiles
 
 	mu      sync.Mutex
 	byShard map[shardKey][]*encodedBatch // ordered by offset, without overlaps
@@ -51,7 +56,7 @@ type batchCache struct {
 
 func newBatchCache(budget *memory.Budget) *batchCache {
 	c := &batchCache{
-		budget: budget, limit: budget.Scale(batchCacheBytes, 16),
+		budget: budget, limit: budget.Scale(batchCacheBytes, 16), files: newBatchFiles(budget),
 		byShard: make(map[shardKey][]*encodedBatch), loading: make(map[position]chan struct{}),
 	}
 	budget.Track(memory.Derived, c)
@@ -61,6 +66,7 @@ func newBatchCache(budget *memory.Budget) *batchCache {
 func (c *batchCache) close() {
 	c.budget.Untrack(memory.Derived, c)
 	c.Shrink(0, true)
+	c.files.close()
 }
 
 // search returns the index of the first batch that ends after offset.

@@ -344,16 +344,10 @@ func (c *conn) write(frame []byte) error {
 	return err
 }
 
-// writeParts sets the size of a frame that consists of several slices, and writes it to an authenticated connection.
-func (c *conn) writeParts(frame net.Buffers) error {
-	size := 0
-	for _, part := range frame {
-		size += len(part)
-	}
-	binary.BigEndian.PutUint32(frame[0], uint32(size-4))
+// writeVectored writes a frame to an authenticated connection.
+func (c *conn) writeVectored(frame *vectoredFrame) error {
 	if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
 		return err
 	}
-	_, err := frame.WriteTo(c.socket)
-	return err
+	return frame.writeTo(c.socket)
 }

@@ -232,7 +232,8 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		out = kbin.AppendInt32(kbin.AppendInt16(out, 0), 0) // error code and session ID
 	}
 	out = appendLen(out, len(req.Topics))
-	var parts net.Buffers // the response before out
+	var frame vectoredFrame // the response before out
+	_, plainTCP := f.c.socket.(*net.TCPConn)
 	rest := f.partitions
 	for _, topic := range req.Topics {
 		out = appendLen(appendString(out, topic.Topic), len(topic.Partitions))
@@ -251,10 +252,14 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 			if out = appendLen(out, 0); v >= 11 { // aborted transactions
 				out = kbin.AppendInt32(out, -1) // preferred read replica
 			}
-			out = appendLen(out, p.bytes)
+			if out = appendLen(out, p.bytes); plainTCP {
+				f.c.srv.batches.files.noteFetch(p.batches)
+			}
 			for _, b := range p.batches {
 				if f.vectored(b) {
-					parts, out = append(parts, out, b.data), out[len(out):]
+					frame.addBytes(out)
+					frame.addBatch(b)
+					out = out[len(out):]
 				} else {
 					out = append(out, b.data...)
 				}
@@ -264,8 +269,9 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		out, rest = append(out, noTags...), rest[len(topic.Partitions):]
 	}
 	f.c.svc.Metrics.Kafka.FetchedBytes.Add(float64(f.bytes))
-	if out = append(out, noTags...); parts == nil {
+	if out = append(out, noTags...); frame.size == 0 {
 		return f.c.write(setSize(out))
 	}
-	return f.c.writeParts(append(parts, out))
+	frame.addBytes(out)
+	return f.c.writeVectored(&frame)
 }

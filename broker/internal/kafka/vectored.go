@@ -1,0 +1,68 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"net"
+)
+
+// vectoredFrame is a response that refers to cached batches instead of containing copies.
+type vectoredFrame struct {
+	parts net.Buffers
+	spans []fileSpan
+	size  int
+}
+
+// fileSpan describes the parts [first, end) of a frame, which are also consecutive in a file.
+type fileSpan struct {
+	filePosition
+
+	first, end, size int
+}
+
+func (v *vectoredFrame) addBytes(b []byte) {
+	if len(b) > 0 {
+		v.parts, v.size = append(v.parts, b), v.size+len(b)
+	}
+}
+
+func (v *vectoredFrame) addBatch(b *encodedBatch) {
+	i, at := len(v.parts), b.position.Load()
+	if v.addBytes(b.data); at == nil {
+		return
+	}
+	if n := len(v.spans); n > 0 {
+		if last := &v.spans[n-1]; last.end == i && *at == (filePosition{last.file, last.offset + int64(last.size)}) {
+			last.end, last.size = i+1, last.size+len(b.data)
+			return
+		}
+	}
+	v.spans = append(v.spans, fileSpan{*at, i, i + 1, len(b.data)})
+}
+
+// writeTo sets the frame's size and writes the frame. It sends from the parts whatever it cannot send from a file.
+func (v *vectoredFrame) writeTo(socket net.Conn) error {
+	binary.BigEndian.PutUint32(v.parts[0], uint32(v.size-4))
+	next := 0 // the first part with unsent bytes
+	if tcp, ok := socket.(*net.TCPConn); ok && len(v.spans) > 0 {
+		raw, err := tcp.SyscallConn()
+		if err != nil {
+			return err
+		}
+		setCork(raw, 1)
+		defer setCork(raw, 0)
+		for _, span := range v.spans {
+			if _, err := new(v.parts[next:span.first]).WriteTo(socket); err != nil {
+				return err
+			}
+			sent := sendFile(raw, span.file.File, span.offset, span.size)
+			for next = span.first; sent > 0; {
+				n := min(sent, len(v.parts[next]))
+				if v.parts[next], sent = v.parts[next][n:], sent-n; len(v.parts[next]) == 0 {
+					next++
+				}
+			}
+		}
+	}
+	_, err := new(v.parts[next:]).WriteTo(socket)
+	return err
+}

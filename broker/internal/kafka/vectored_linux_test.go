@@ -1,0 +1,66 @@
+package kafka
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"net"
+	"testing"
+	"time"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+// The small send buffer makes sendfile return early, so that files are also closed in the middle of a span.
+func TestVectoredFrameIsIntactWhenFilesAreClosed(t *testing.T) {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testkit.Must(t, err)
+	defer listener.Close()
+	client, err := net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr))
+	testkit.Must(t, err)
+	defer client.Close()
+	server, err := listener.AcceptTCP()
+	testkit.Must(t, err)
+	defer server.Close()
+	testkit.Must(t, server.SetWriteBuffer(128<<10))
+	testkit.Must(t, client.SetReadBuffer(128<<10))
+	testkit.Must(t, client.SetDeadline(time.Now().Add(2*time.Minute)))
+
+	source := rand.NewChaCha8([32]byte{byte(testkit.Seed(t))})
+	rng, files := rand.New(source), newBatchFiles(nil)
+	defer files.close()
+	for range 20 {
+		batches := make([]*encodedBatch, 24)
+		for i := range batches {
+			batches[i] = &encodedBatch{data: make([]byte, 32<<10+rng.IntN(64<<10))}
+			_, _ = source.Read(batches[i].data)
+		}
+		for range popularFetches {
+			files.noteFetch(batches[2:10])
+			files.noteFetch(batches[10:22])
+		}
+		var frame vectoredFrame
+		frame.addBytes(make([]byte, 4))
+		for _, b := range batches {
+			if rng.IntN(10) == 0 {
+				frame.addBytes([]byte("header"))
+			}
+			if rng.IntN(10) > 0 {
+				frame.addBatch(b)
+			}
+		}
+		want := setSize(bytes.Join(frame.parts, nil))
+		written := make(chan error, 1)
+		go func() { written <- frame.writeTo(server) }()
+		got, closeAt := make([]byte, len(want)), rng.IntN(len(want))
+		_, err := io.ReadFull(client, got[:closeAt])
+		testkit.Must(t, err)
+		files.Shrink(0, true)
+		_, err = io.ReadFull(client, got[closeAt:])
+		testkit.Must(t, err)
+		testkit.Must(t, <-written)
+		if len(frame.spans) < 2 || !bytes.Equal(got, want) {
+			t.Fatalf("the frame with %d spans differs after its files were closed at byte %d", len(frame.spans), closeAt)
+		}
+	}
+}
