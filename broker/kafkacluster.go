@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"sync"
@@ -8,6 +9,9 @@ import (
 	"time"
 
 	"golang.org/x/sync/singleflight"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/kafkagroups"
 )
 
 const (
@@ -72,4 +76,14 @@ func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 		}
 	}
 	return result
+}
+
+func (m *member) kafkaStore() *kafkagroups.Store {
+	return &kafkagroups.Store{
+		State: m.cluster.State, Sync: m.cluster.Sync, DiskFull: m.b.reserve.Full,
+		Write: func(ctx context.Context, term uint64, cmd catalog.StoreKafkaGroups) error {
+			r, err := m.cluster.ProposeInTerm(ctx, term, cmd)
+			return cmp.Or(err, r.Err)
+		},
+	}
 }

@@ -281,6 +281,7 @@ func (m *member) brokers() []wire.Broker {
 func (m *member) configureServer(cfg *server.Config) {
 	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
 	cfg.Forward, cfg.KafkaCoordinator = m.mirrors.Forward, m.kafkaCoordinator
+	cfg.KafkaStore = m.kafkaStore()
 }
 
 // kafkaCoordinator implements server.Config.KafkaCoordinator. The metadata leader coordinates all Kafka groups.

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/filecache"
+	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/internal/metadata"
 	"felix.dev/felix/broker/internal/nodeinfo"
 	"felix.dev/felix/broker/internal/notify"
@@ -46,7 +47,7 @@ func (b *Broker) chooseMode() {
 		b.mode = b.relay
 		return
 	default:
-		b.mode = standalone{b}
+		b.mode = &standalone{b: b}
 	}
 	b.capabilities = capability.NewGate(capability.Supported(b.cfg.Version))
 }
@@ -81,14 +82,18 @@ func (b *Broker) openRegistry(cfg registry.Config) {
 }
 
 // standalone is the mode of a broker that stores its catalog in a file.
-type standalone struct{ b *Broker }
+type standalone struct {
+	b     *Broker
+	store *metadata.File
+}
 
-func (s standalone) open(ctx context.Context) error {
+func (s *standalone) open(ctx context.Context) error {
 	b := s.b
 	store, err := metadata.OpenFile(b.cfg.Volume, b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.capabilities, b.log)
 	if err != nil {
 		return err
 	}
+	s.store = store
 	// Create the inventory of logs, unless the data is at the baseline version and that version could not be stored.
 	// The next start would then infer a later format version from the inventory's existence.
 	if stored := b.restoreVersion(store); b.cfg.DataDir != "" && (stored || b.standaloneVersion != capability.Baseline) {
@@ -107,9 +112,17 @@ func (s standalone) open(ctx context.Context) error {
 	return b.streams.Start(ctx)
 }
 
-func (standalone) start(context.Context) error    { return nil }
-func (standalone) configureServer(*server.Config) {}
-func (standalone) clusterAPI() admin.Cluster      { return nil }
-func (standalone) checks() []admin.Check          { return nil }
-func (standalone) drain(context.Context) error    { return nil }
-func (standalone) close(context.Context) error    { return nil }
+func (s *standalone) configureServer(cfg *server.Config) {
+	cfg.KafkaStore = &kafkagroups.Store{
+		State: s.store.State, DiskFull: s.b.reserve.Full,
+		Write: func(_ context.Context, _ uint64, cmd catalog.StoreKafkaGroups) error {
+			return s.store.StoreKafkaGroups(cmd)
+		},
+	}
+}
+
+func (*standalone) start(context.Context) error { return nil }
+func (*standalone) clusterAPI() admin.Cluster   { return nil }
+func (*standalone) checks() []admin.Check       { return nil }
+func (*standalone) drain(context.Context) error { return nil }
+func (*standalone) close(context.Context) error { return nil }

@@ -33,6 +33,7 @@ func (c RecoverCluster) apply(t *transition) error {
 		return fmt.Errorf("catalog: recover cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxTextBytes)
 	}
 	t.next.cluster, t.next.rebalancing = c.Cluster, t.old.rebalancing.ended(t.at, true)
+	t.next.kafkaGroups = kafkaGroupIndex{} // the survivor may still list members that were fenced
 	for _, b := range t.old.Brokers() {
 		if b.NodeID != c.Survivor {
 			t.markRemoved(b.NodeID, b.Instance)

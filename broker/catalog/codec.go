@@ -89,6 +89,7 @@ var commandDecoders = indexDecoders(
 	decodeAs[StartRebalance],
 	decodeAs[FinishRebalance],
 	decodeAs[CancelRebalance],
+	decodeAs[StoreKafkaGroups],
 )
 
 func decodeAs[C Command](raw json.RawMessage) (Command, error) {

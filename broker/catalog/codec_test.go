@@ -58,6 +58,7 @@ func TestCommandsGolden(t *testing.T) {
 	maps.Copy(seen, golden(t, "testdata/commands-recover-v1.jsonl", 1, []Command{RecoverCluster{Cluster: "c1-r1-00", Survivor: "n2", Resume: 9}}))
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v1.jsonl", 1, []Command{Finalize{Version: 7}}))
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
+	maps.Copy(seen, golden(t, "testdata/commands-kafka-v1.jsonl", 1, []Command{StoreKafkaGroups{[]KafkaGroup{kafkaGroup("t", 1, 3), kafkaGroup("t", 2, 0)}}}))
 	if len(seen) != len(commandDecoders) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commandDecoders))
 	}

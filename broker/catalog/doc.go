@@ -1,6 +1,7 @@
 // Package catalog stores stream metadata: settings, the current incarnation of each name,
 // and the offsets that must not be reused. In a cluster it also stores the brokers, the
-// replicas of each Raft group and the shard assignments.
+// replicas of each Raft group and the shard assignments. It also stores the members of Kafka
+// groups, which it does not interpret.
 //
 // A [State] and its commands form a deterministic state machine: brokers that apply the
 // same commands in the same order reach the same state. A [Catalog] is the State of a

@@ -34,7 +34,8 @@ type fileBody struct {
 	Tombstones []fileTombstone `json:"graves"`            // oldest first
 	Cluster    *fileCluster    `json:"cluster,omitempty"` // added in file version 2
 
-	Finalized int `json:"finalized,omitempty"` // added in file version 8
+	Finalized   int          `json:"finalized,omitempty"`    // added in file version 8
+	KafkaGroups []KafkaGroup `json:"kafka_groups,omitempty"` // added in file version 8
 }
 
 // encode encodes a state deterministically. It uses the lowest file version that can represent the state (see
@@ -59,7 +60,7 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 	for _, g := range s.tombstones.list() {
 		body.Tombstones = append(body.Tombstones, tombstoneToFile(&g))
 	}
-	body.Cluster = clusterToFile(s)
+	body.Cluster, body.KafkaGroups = clusterToFile(s), s.kafkaGroups.changes(kafkaGroupIndex{})
 	version := versionOf(s, body.Cluster != nil)
 	raw, err := json.Marshal(body)
 	return fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw}, err
@@ -69,7 +70,7 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
-	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins, rebalancing and shard histories require a Finalize
+	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins, rebalancing, shard histories and Kafka groups require a Finalize
 		return 8
 	case s.anyEntry((*Entry).isCacheOrCompressed):
 		return 7
@@ -154,6 +155,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	}
 	st := New()
 	st.floor, st.finalized = body.Floor, body.Finalized
+	st.kafkaGroups = st.kafkaGroups.with(body.KafkaGroups...)
 	for _, f := range body.Streams {
 		e, err := entryFromFile(f)
 		if err != nil {

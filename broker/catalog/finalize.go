@@ -76,6 +76,8 @@ func Requires(cmd Command) capability.Capability {
 		return capability.ShardHistory
 	case usesRebalancing(cmd):
 		return capability.Rebalancing
+	case usesKafkaGroups(cmd):
+		return capability.KafkaMembers
 	case usesCompact(cmd):
 		return capability.CompactPolicy
 	case create.Spec.Compression != CompressionNone, update.Change.Compression != nil:

@@ -44,6 +44,7 @@ type journalChange struct {
 	RemovedStreams    []fileName      `json:"removed_streams,omitempty"`
 	Tombstones        []fileTombstone `json:"tombstones,omitempty"`
 	RemovedTombstones []fileName      `json:"removed_tombstones,omitempty"`
+	KafkaGroups       []KafkaGroup    `json:"kafka_groups,omitempty"`
 }
 
 // encodeJournaled encodes a state as a file with an empty journal. The journal area is at least as large as the
@@ -71,7 +72,7 @@ func padding(n int) []byte { return bytes.Repeat([]byte(journalPadding), n) }
 
 // encodeRecord returns the journal record that describes the change from state old to state next.
 func encodeRecord(seq uint64, old, next *State) ([]byte, error) {
-	change := journalChange{Seq: seq, Floor: next.floor}
+	change := journalChange{Seq: seq, Floor: next.floor, KafkaGroups: next.kafkaGroups.changes(old.kafkaGroups)}
 	for c := range next.Changes(old) {
 		if c.New == nil {
 			change.RemovedStreams = append(change.RemovedStreams, fileName(c.Name))
@@ -174,7 +175,7 @@ func replayRecord(s *State, line []byte, seq uint64) error {
 	if change.Seq != seq {
 		return fmt.Errorf("unexpected sequence number %d", change.Seq)
 	}
-	s.floor = change.Floor
+	s.floor, s.kafkaGroups = change.Floor, s.kafkaGroups.with(change.KafkaGroups...)
 	for _, n := range change.RemovedStreams {
 		s.streams.set(n.name(), nil)
 	}

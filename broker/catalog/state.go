@@ -17,7 +17,8 @@ type State struct {
 	// least that tombstone's offsets, so they are never reused.
 	floor uint64
 	// finalized is the format version set by the latest Finalize command.
-	finalized int
+	finalized   int
+	kafkaGroups kafkaGroupIndex
 
 	// The remaining fields are zero on a standalone broker.
 
@@ -61,7 +62,8 @@ func (s *State) Settings() Settings { return s.settings }
 // Index returns the log index of the last applied command, including a rejected command.
 func (s *State) Index() uint64 { return s.index }
 
-// Version returns the log index of the last command that changed the state.
+// Version returns the log index of the last command that changed the state. It ignores StoreKafkaGroups, so that
+// rebalances wake no reconciler.
 func (s *State) Version() uint64 { return s.version }
 
 // Broker returns the broker that is registered under a node id, or false if there is none.

@@ -32,7 +32,7 @@ func (s *State) applyWithLimits(index uint64, cmd Command, at time.Time, limits 
 			return s, t.result
 		}
 		next = *s // discard any partial changes of a rejected command
-	} else {
+	} else if !usesKafkaGroups(cmd) {
 		next.version = index
 	}
 	next.index = index
@@ -57,7 +57,7 @@ func (t *transition) checkAllowed(cmd Command) error {
 		}
 	}
 	switch cmd.(type) {
-	case CreateStream, UpdateStream, DeleteStream, ReserveOffsets, Finalize:
+	case CreateStream, UpdateStream, DeleteStream, ReserveOffsets, Finalize, StoreKafkaGroups:
 		return nil
 	}
 	if t.old.cluster == "" {

@@ -22,10 +22,17 @@ const proposeRetryDelay = 150 * time.Millisecond
 // Propose retries until ctx ends, or for Timings.Propose if ctx has no deadline. A command that reaches the
 // log more than once is applied once.
 func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
+	return c.ProposeInTerm(ctx, 0, cmd)
+}
+
+// ProposeInTerm is like Propose, but the result has catalog.ErrStale unless the metadata leader of the given term appends
+// the command. Term 0 matches any leader. Other terms are only for commands that require format version 7, because
+// earlier releases ignore the condition.
+func (c *Cluster) ProposeInTerm(ctx context.Context, term uint64, cmd catalog.Command) (catalog.Result, error) {
 	if err := c.cfg.Capabilities.Require(catalog.Requires(cmd)); err != nil {
 		return catalog.Result{}, err
 	}
-	id, data, err := newEntry(cmd, c.cfg.Now())
+	id, data, err := newEntry(cmd, term, c.cfg.Now())
 	if err != nil {
 		return catalog.Result{}, err
 	}

@@ -28,6 +28,8 @@ type logEntry struct {
 	Version int             `json:"v"`
 	ID      string          `json:"id"`      // random id that deduplicates a retried proposal
 	Command json.RawMessage `json:"command"` // encoded by catalog.EncodeCommand
+	// Term, if not 0, is the only Raft term in which the entry takes effect.
+	Term uint64 `json:"term,omitempty"`
 }
 
 // manifest is a snapshot of the metadata group.
@@ -69,7 +71,7 @@ func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMach
 }
 
 // newEntry encodes a command and its timestamp as a log entry. Pass the returned id to addWaiter to receive the result.
-func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err error) {
+func newEntry(cmd catalog.Command, term uint64, at time.Time) (id string, data []byte, err error) {
 	command, err := catalog.EncodeCommand(cmd, at)
 	if err != nil {
 		return "", nil, fmt.Errorf("cluster: encode command: %w", err)
@@ -77,7 +79,7 @@ func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err er
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	id = hex.EncodeToString(b[:])
-	data, err = json.Marshal(logEntry{Version: entryVersion, ID: id, Command: command})
+	data, err = json.Marshal(logEntry{Version: entryVersion, ID: id, Command: command, Term: term})
 	return id, data, err
 }
 
@@ -109,7 +111,7 @@ func (m *stateMachine) loadManifest(data []byte) error {
 
 // Apply applies a log entry. An entry that cannot be decoded comes from a later release. Skipping such an entry would
 // make this broker's catalog diverge, so the state machine stops applying entries.
-func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
+func (m *stateMachine) Apply(index, term uint64, data []byte) any {
 	st := m.state.Load()
 	if m.failure != nil {
 		return applyResult{index: index, result: catalog.Result{Err: m.failure}}
@@ -124,6 +126,11 @@ func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	if slices.Contains(m.recentIDs, e.ID) {
 		m.advance(st, index, "", catalog.Result{})
 		return applyResult{index: index}
+	}
+	if e.Term != 0 && e.Term != term {
+		stale := catalog.Result{Err: catalog.ErrStale}
+		m.advance(st, index, e.ID, stale)
+		return applyResult{index: index, result: stale}
 	}
 	next, result, err := st.ApplyEncoded(index, e.Command)
 	if err != nil {

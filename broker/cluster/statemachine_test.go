@@ -33,7 +33,7 @@ func newMachineFixture(t *testing.T) *machineFixture {
 
 func (tp *machineFixture) entry(cmd catalog.Command) (id string, data []byte) {
 	tp.t.Helper()
-	id, data, err := newEntry(cmd, noon)
+	id, data, err := newEntry(cmd, 0, noon)
 	if err != nil {
 		tp.t.Fatal(err)
 	}
@@ -244,5 +244,20 @@ func TestGoldenEntries(t *testing.T) {
 	two, _ := again.m.state.Load().Encode()
 	if diff := cmp.Diff(string(one), string(two)); diff != "" || tp.m.state.Load().Cluster() != "c1" {
 		t.Errorf("(-entries +manifest):\n%s", diff)
+	}
+}
+
+func TestEntryOfADeposedLeaderHasNoEffect(t *testing.T) {
+	m := newMachine(func(*catalog.State) {}, func(err error) { t.Error(err) })
+	for i, want := range []error{catalog.ErrStale, nil} {
+		id, data, err := newEntry(catalog.Finalize{Version: 7}, uint64(1+i), noon)
+		if err != nil {
+			t.Fatal(err)
+		}
+		outcome, _ := m.addWaiter(id)
+		m.Apply(uint64(1+i), 2, data)
+		if got := (<-outcome).result.Err; !errors.Is(got, want) || (m.state.Load().Finalized() == 7) != (want == nil) {
+			t.Errorf("an entry for term %d, appended in term 2: got %v, want %v", 1+i, got, want)
+		}
 	}
 }

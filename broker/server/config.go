@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
@@ -102,6 +103,8 @@ type Config struct {
 	// KafkaCoordinator returns the broker that coordinates Kafka groups, or nil if this broker does, and the term of its
 	// leadership. If KafkaCoordinator is nil, this broker is always the coordinator.
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
+	// KafkaStore stores the members of Kafka groups. If it is nil, they must rejoin when the coordinator changes.
+	KafkaStore *kafkagroups.Store
 
 	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits those
 	// of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections. Further connections are rejected.
@@ -303,7 +306,7 @@ func (c *Config) serviceConfig() *service.Config {
 		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,
 		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
-		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry, KafkaCoordinator: c.KafkaCoordinator,
+		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry, KafkaCoordinator: c.KafkaCoordinator, KafkaStore: c.KafkaStore,
 		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.forTenant(tenant)) },
 	}
 	if c.Describe != nil {

@@ -35,6 +35,7 @@ const (
 	RecordMetadata
 	Rebalancing
 	KafkaOffsets
+	KafkaMembers
 	GroupPolicies
 	CommitConditions
 	CounterRemoval
@@ -63,6 +64,7 @@ var table = [...]struct {
 	RecordMetadata:   {"record keys, headers and publishers", 6},
 	Rebalancing:      {"rebalancing, pins and added groups", 7},
 	KafkaOffsets:     {"offsets of Kafka groups", 7},
+	KafkaMembers:     {"stored members of Kafka groups", 7},
 	CommitConditions: {"commits with conditions on keys", 7},
 	CounterRemoval:   {"deleting and expiring counters", 7},
 	MessageIDs:       {"message IDs", 7},

@@ -196,7 +196,7 @@ func TestInvalidCommitsStoreNothing(t *testing.T) {
 		f.Node("n1").Kill()
 		f.Node("n1").Start()
 		member.rawConn = f.login("n1", f.Token)
-		wantCode(t, member.heartbeat(), kerr.UnknownMemberID)
+		wantCode(t, member.heartbeat(), kerr.IllegalGeneration)
 		member.wantOffset("orders", 0, 3)
 		testkit.Must(t, f.Node("n1").Admin().DeleteStream(t.Context(), topicName("orders")))
 		f.createStream("orders", 1)

@@ -18,7 +18,6 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // orderShards is the number of shards of the topic "orders".
@@ -53,20 +52,6 @@ func (f *fixture) awaitNoLag() {
 			f.t.Fatalf("the group still lags: %+v, %v", list, err)
 		}
 	}
-}
-
-// leaderOf returns the leader of a shard of the topic "orders", or the coordinator for shard -1.
-func (f *fixture) leaderOf(shard int) *simcluster.Node {
-	f.t.Helper()
-	api := f.Node("n1").Admin()
-	if shard < 0 {
-		status, err := api.ClusterStatus(f.t.Context())
-		testkit.Must(f.t, err)
-		return f.Node(status.Groups[0].Leader)
-	}
-	st, err := api.Stream(f.t.Context(), topicName("orders"))
-	testkit.Must(f.t, err)
-	return f.Node(st.Shards[shard].Leader)
 }
 
 func TestFranzGroupMissesNoRecordAcrossRebalancesAndLeaderKills(t *testing.T) {

@@ -3,11 +3,13 @@ package kafkagroups
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/notify"
 	"felix.dev/felix/broker/wire"
@@ -18,10 +20,11 @@ const (
 	maxBytes = 256 << 20
 	// groupOverhead estimates the memory of a group without members.
 	groupOverhead = 2 << 10
-	// rejoinWindow is how long a cluster's new coordinator delays rebalances. It is the default heartbeat interval of
-	// most clients. Without it, the first member to rejoin would receive partitions that the others are still reading.
+	// rejoinWindow is how long a cluster's new coordinator delays the rebalances of groups that were not stored. It is the
+	// default heartbeat interval of most clients. Without it, the first member to rejoin would receive partitions that
+	// the others are still reading.
 	rejoinWindow = 3 * time.Second
-	// termCheckInterval is how often a waiting request checks that this broker is still the coordinator.
+	// termCheckInterval is how often Run and a waiting request check whether this broker is the coordinator.
 	termCheckInterval = time.Second
 )
 
@@ -48,10 +51,16 @@ type entry struct {
 
 // Coordinator serves the membership of Kafka groups. It is safe for concurrent use.
 type Coordinator struct {
-	memory *memory.Budget
-	leads  func() (term uint64, ok bool)
+	memory   *memory.Budget
+	leads    func() (term uint64, ok bool)
+	store    *Store
+	log      *slog.Logger
+	work     chan struct{} // wakes Run
+	progress notify.Signal // groups were loaded, stored or forgotten
 
 	mu        sync.Mutex
+	backlog   *backlog // nil until the term's groups are loaded
+	wanted    bool     // whether a request has waited for the load
 	groups    map[groupKey]*entry
 	term      uint64
 	notBefore time.Time // end of the term's rejoinWindow
@@ -60,10 +69,16 @@ type Coordinator struct {
 	tenants   map[string]int64 // bytes by tenant
 }
 
-// NewCoordinator returns a coordinator that serves groups while leads reports true, and forgets them when the term
-// changes. The term of a standalone broker is 0. The leads function must not block.
-func NewCoordinator(budget *memory.Budget, leads func() (term uint64, ok bool)) *Coordinator {
-	c := &Coordinator{memory: budget, leads: leads, groups: make(map[groupKey]*entry), tenants: make(map[string]int64)}
+// NewCoordinator returns a coordinator that serves groups while leads reports true and Run is running. The term of a
+// standalone broker is 0. The leads function must not block. If store is nil, groups end with the term.
+func NewCoordinator(budget *memory.Budget, store *Store, log *slog.Logger, leads func() (term uint64, ok bool)) *Coordinator {
+	if store == nil {
+		store = &Store{State: catalog.New} // a catalog that is not finalized receives no writes
+	}
+	c := &Coordinator{
+		memory: budget, leads: leads, store: store, log: log, work: make(chan struct{}, 1),
+		groups: make(map[groupKey]*entry), tenants: make(map[string]int64),
+	}
 	c.nextEpoch(time.Now())
 	return c
 }
@@ -80,7 +95,7 @@ func (c *Coordinator) Close() {
 func (c *Coordinator) Serve(ctx context.Context, request *wire.KafkaGroup) *wire.KafkaGroupResult {
 	m, end := *request, time.Now().Add(wire.KafkaWait)
 	for {
-		r, changed := c.step(&m)
+		r, changed := c.step(ctx, &m)
 		if !r.Pending || !time.Now().Before(end) {
 			return &r
 		}
@@ -95,16 +110,45 @@ func (c *Coordinator) Serve(ctx context.Context, request *wire.KafkaGroup) *wire
 }
 
 // step executes a request once. If the result is pending, the channel is closed when the request is worth repeating.
-func (c *Coordinator) step(m *wire.KafkaGroup) (r result, changed <-chan struct{}) {
-	term, leads := c.leads()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	if !c.enterTerm(term, leads, now) {
-		return result{Code: codeNotCoordinator}, nil
-	}
+func (c *Coordinator) step(ctx context.Context, m *wire.KafkaGroup) (r result, changed <-chan struct{}) {
 	key := groupKey{Namespace{m.TenantID, m.Namespace}, m.Group}
-	e := c.groups[key]
+	var b *backlog
+	var ticket uint64
+	code := c.whenLoaded(ctx, func() {
+		r, changed = c.execute(key, m)
+		b, ticket = c.backlog, c.backlog.tickets[key]
+	})
+	if ticket != 0 && revealsChange(m, &r) {
+		stored := false
+		code = c.await(ctx, func() bool {
+			stored = b.stored >= ticket
+			return stored || c.backlog != b
+		})
+		if code == 0 && !stored {
+			code = codeNotCoordinator
+		}
+	}
+	if code != 0 {
+		return result{Code: code}, nil
+	}
+	return r, changed
+}
+
+// revealsChange reports whether a result must wait until the group is stored, so that no later coordinator contradicts
+// it. The members of the current generation heartbeat and commit without waiting.
+func revealsChange(m *wire.KafkaGroup, r *result) bool {
+	if m.Op == wire.KafkaHeartbeat || m.Op == wire.KafkaCommit {
+		return m.Generation < 0 || r.Code != 0 && r.Code != codeRebalanceInProgress
+	}
+	return m.Op != wire.KafkaDescribe
+}
+
+// execute is the part of step that holds mu.
+func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, changed <-chan struct{}) {
+	e, now := c.groups[key], time.Now()
+	if e == nil && m.Op == wire.KafkaJoin && len(c.backlog.keys) >= maxBacklog {
+		return result{Code: codeCoordinatorNotAvailable}, nil
+	}
 	if e == nil {
 		e = &entry{group: newGroup(c.notBefore), key: key, epoch: c.epoch}
 		c.groups[key] = e
@@ -164,16 +208,18 @@ func (g *group) apply(m *wire.KafkaGroup, in input) result {
 	}
 }
 
-// enterTerm forgets the groups of an earlier term, and reports whether this broker is the coordinator in the given one.
-func (c *Coordinator) enterTerm(term uint64, leads bool, now time.Time) bool {
+// lock acquires mu, forgets the groups of an earlier term, and reports whether this broker is the coordinator.
+func (c *Coordinator) lock() bool {
+	term, leads := c.leads()
+	c.mu.Lock()
 	switch {
-	case term < c.term: // the caller read the term before it waited for the lock
+	case term < c.term: // the term changed during the wait for the lock
 		return false
 	case !leads:
 		c.dropAll()
 	case term > c.term:
 		c.dropAll()
-		c.term, c.notBefore = term, now.Add(rejoinWindow)
+		c.term, c.notBefore = term, time.Now().Add(rejoinWindow)
 	}
 	return leads
 }
@@ -194,20 +240,23 @@ func (c *Coordinator) free(e *entry) int64 {
 	return free
 }
 
-// update applies a group's timeouts and then calls change. It then brings the epoch, waiters, memory and timer up to date.
+// update applies a group's timeouts and then calls change. It then brings the backlog, epoch, waiters, memory and
+// timer up to date.
 func (c *Coordinator) update(e *entry, now time.Time, change func()) {
 	generation, changes := e.generation, e.changes
 	e.tick(now)
 	change()
+	if e.changes != changes {
+		e.changed.Notify()
+		c.backlog.add(e.key)
+		c.wakeWorker()
+	}
 	if e.unused() {
 		c.drop(e)
 		return
 	}
 	if e.generation != generation {
 		e.epoch = c.nextEpoch(now)
-	}
-	if e.changes != changes {
-		e.changed.Notify()
 	}
 	c.charge(e, groupOverhead+e.bytes)
 	switch {
@@ -221,7 +270,7 @@ func (c *Coordinator) update(e *entry, now time.Time, change func()) {
 }
 
 func (c *Coordinator) wake(e *entry) {
-	c.mu.Lock()
+	c.lock()
 	defer c.mu.Unlock()
 	if c.groups[e.key] == e {
 		e.timerAt = time.Time{}
@@ -251,22 +300,21 @@ func (c *Coordinator) drop(e *entry) {
 }
 
 func (c *Coordinator) dropAll() {
+	c.backlog = nil
+	c.progress.Notify()
 	for _, e := range c.groups {
 		c.drop(e)
 	}
 }
 
-// Active returns the groups of a namespace that have members, by name and without their members.
-func (c *Coordinator) Active(ns Namespace) map[string]wire.KafkaGroupInfo {
-	term, leads := c.leads()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.enterTerm(term, leads, time.Now())
+// Active returns the groups of a namespace that have members, by name and without their members, or a Kafka error code.
+func (c *Coordinator) Active(ctx context.Context, ns Namespace) (map[string]wire.KafkaGroupInfo, int16) {
 	active := make(map[string]wire.KafkaGroupInfo)
-	for key, e := range c.groups {
-		if key.Namespace == ns && len(e.members) > 0 {
-			active[key.name] = e.summary(key.name)
+	return active, c.whenLoaded(ctx, func() {
+		for key, e := range c.groups {
+			if key.Namespace == ns && len(e.members) > 0 {
+				active[key.name] = e.summary(key.name)
+			}
 		}
-	}
-	return active
+	})
 }

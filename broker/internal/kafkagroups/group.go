@@ -50,7 +50,7 @@ type group struct {
 	deadline time.Time
 	// due is zero or a time at which tick must be called. No timeout ends before it.
 	due time.Time
-	// changes counts the events after which a pending request may have another result.
+	// changes counts the events after which the group must be stored, and a pending request may have another result.
 	changes uint64
 }
 

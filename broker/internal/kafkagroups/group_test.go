@@ -2,8 +2,8 @@ package kafkagroups
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -196,6 +196,13 @@ func TestGroupConvergesAfterRandomRebalances(t *testing.T) {
 				c.next = wire.KafkaJoin
 			case 3, 4:
 				g.pass(time.Duration(random.IntN(8000)) * time.Millisecond)
+			case 5: // the coordinator changes
+				if len(g.members) > 0 {
+					text, err := json.Marshal(g.snapshot())
+					testkit.Must(t, err)
+					g.group, err = restoreGroup(deflated(text), g.now)
+					testkit.Must(t, err)
+				}
 			default:
 				c.step(g)
 			}
@@ -221,9 +228,8 @@ func TestGroupConvergesAfterRandomRebalances(t *testing.T) {
 
 func TestCoordinatorGathersMembersAndReleasesMemory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		budget, term := memory.New(64<<20, slog.New(slog.DiscardHandler)), uint64(1)
-		c := NewCoordinator(budget, func() (uint64, bool) { return term, true })
-		defer c.Close()
+		c, term := startCoordinator(t, nil)
+		budget := c.memory
 		serve := func(m *wire.KafkaGroup) *result { return c.Serve(context.Background(), m) }
 		var members sync.WaitGroup
 		joined := make([]*result, 8)
@@ -247,7 +253,7 @@ func TestCoordinatorGathersMembersAndReleasesMemory(t *testing.T) {
 		if r := serve(large); r.Code != codeCoordinatorNotAvailable || budget.Used(memory.Subscriptions) == 0 {
 			t.Errorf("a join above the tenant's memory received code %d", r.Code)
 		}
-		term++
+		term.Add(1)
 		if r := serve(memberRequest(wire.KafkaHeartbeat, joined[0])); r.Code != codeUnknownMemberID {
 			t.Errorf("a heartbeat in the next term received code %d", r.Code)
 		}

@@ -201,6 +201,11 @@ func (f *File) ReserveOffsets(name catalog.Name, shard uint32, upTo uint64) (uin
 	return f.catalog.Reserve(name, shard, upTo)
 }
 
+// StoreKafkaGroups stores the members of Kafka groups.
+func (f *File) StoreKafkaGroups(cmd catalog.StoreKafkaGroups) error {
+	return f.catalog.StoreKafkaGroups(cmd)
+}
+
 // NotFound returns the error for a stream that does not exist.
 func NotFound(name catalog.Name) error {
 	return fmt.Errorf("broker: %s: %w", name.Describe(), catalog.ErrNotFound)

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -46,6 +47,7 @@ type Config struct {
 	Log             *slog.Logger
 
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
+	KafkaStore       *kafkagroups.Store
 
 	NodeID, Advertise, RelayID                                                 string
 	Cluster, RecordPublishers, KeepExpiredSessions                             bool

@@ -18,11 +18,12 @@ var _ = handle(TypedHandler[*wire.KafkaGroup]{Serve: serveKafkaGroup, locate: lo
 var coordinatorRoute = stream.NewStream(stream.Name{}, "", 0, wire.RoutingJump, make([]stream.Place, 1))
 
 func (s *Service) startKafkaGroups(ctx context.Context) {
-	s.kafkaGroups = kafkagroups.NewCoordinator(s.Memory, func() (uint64, bool) {
+	s.kafkaGroups = kafkagroups.NewCoordinator(s.Memory, s.KafkaStore, s.Log, func() (uint64, bool) {
 		other, term := s.LocateKafkaCoordinator()
-		return term, other == nil
+		return term, other == nil && !s.Draining() // a shutdown rejects heartbeats, so it must not expire sessions
 	})
 	if !s.isRelay() {
+		s.tasks.Go(func() { s.kafkaGroups.Run(ctx) })
 		s.runPeriodically(ctx, kafkagroups.SweepInterval, s.kafkaSweeper(ctx))
 	}
 }
@@ -120,7 +121,10 @@ func (s *Service) listKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (wire
 	if err != nil {
 		return nil, err
 	}
-	all := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
+	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
+	if code != 0 {
+		return &wire.KafkaGroupResult{Code: code}, nil
+	}
 	for name, shards := range stored {
 		info, active := all[name]
 		if !active {
@@ -153,9 +157,12 @@ func (s *Service) deleteKafkaGroup(ctx context.Context, m *wire.KafkaGroup) (wir
 	if err != nil {
 		return nil, err
 	}
-	info, active := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})[m.Group]
+	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
+	info, active := all[m.Group]
 	shards := stored[m.Group]
 	switch need := kafkagroups.Need(m, withStreamsOf(info.Streams, shards)); {
+	case code != 0:
+		return &wire.KafkaGroupResult{Code: code}, nil
 	case need != nil:
 		return &wire.KafkaGroupResult{Need: need}, nil
 	case active:

@@ -169,8 +169,8 @@ func (s *Service) expireKafkaOffsets(ctx context.Context, k shardRef, term uint6
 	if len(offsets) == 0 {
 		return err
 	}
-	active := s.kafkaGroups.Active(kafkagroups.Namespace{Tenant: k.TenantID, Namespace: k.Namespace})
-	if other, current := s.LocateKafkaCoordinator(); other != nil || current != term {
+	active, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: k.TenantID, Namespace: k.Namespace})
+	if other, current := s.LocateKafkaCoordinator(); code != 0 || other != nil || current != term {
 		return nil // this broker no longer knows which groups are active
 	}
 	m.Expire = true

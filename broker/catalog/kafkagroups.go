@@ -1,0 +1,111 @@
+package catalog
+
+import (
+	"errors"
+	"iter"
+
+	"felix.dev/felix/broker/internal/capability"
+)
+
+const (
+	// MaxKafkaGroupBytes limits the Size of a stored Kafka group.
+	MaxKafkaGroupBytes = 256 << 10
+	// maxKafkaBytes limits the Size of all stored Kafka groups. A tenant can use half of it.
+	maxKafkaBytes      = 8 << 20
+	kafkaGroupOverhead = 64
+)
+
+// KafkaGroup is the stored membership of a Kafka consumer group.
+type KafkaGroup struct {
+	Tenant string `json:"tenant"`
+	// Key identifies the group in its tenant. The catalog interprets neither Key nor Data.
+	Key  []byte `json:"key"`
+	Data []byte `json:"data,omitempty"`
+}
+
+func (g *KafkaGroup) id() string { return g.Tenant + "/" + string(g.Key) }
+
+// Size returns the bytes that count against the limits. It is 0 for a nil group.
+func (g *KafkaGroup) Size() int {
+	if g == nil {
+		return 0
+	}
+	return kafkaGroupOverhead + len(g.Tenant) + len(g.Key) + len(g.Data)
+}
+
+// kafkaGroupIndex is an immutable set of Kafka groups.
+type kafkaGroupIndex struct {
+	byID        tree[string, *KafkaGroup]
+	tenantBytes tree[string, int]
+	bytes       int
+}
+
+// with returns the index after the changes that StoreKafkaGroups describes, without checking the limits.
+func (x kafkaGroupIndex) with(groups ...KafkaGroup) kafkaGroupIndex {
+	for _, g := range groups {
+		next := &g
+		if len(g.Data) == 0 {
+			next = nil
+		}
+		growth := next.Size() - x.byID.get(g.id()).Size()
+		x = kafkaGroupIndex{x.byID.with(g.id(), next), x.tenantBytes.with(g.Tenant, x.tenantBytes.get(g.Tenant)+growth), x.bytes + growth}
+	}
+	return x
+}
+
+// changes returns the arguments of with that turn an earlier index into x.
+func (x kafkaGroupIndex) changes(since kafkaGroupIndex) (groups []KafkaGroup) {
+	for old, next := range x.byID.diff(since.byID) {
+		if next == nil {
+			next = &KafkaGroup{Tenant: old.Tenant, Key: old.Key}
+		}
+		groups = append(groups, *next)
+	}
+	return groups
+}
+
+// StoreKafkaGroups replaces Kafka groups, and deletes those without Data. It also deletes a group that would exceed a
+// limit, because its outdated membership would readmit fenced members.
+type StoreKafkaGroups struct {
+	Groups []KafkaGroup `json:"groups"`
+}
+
+func (StoreKafkaGroups) kind() Kind { return "store_kafka_groups" }
+
+func (c StoreKafkaGroups) apply(t *transition) error {
+	if !t.old.StoresKafkaGroups() {
+		return errors.New("catalog: store Kafka groups: format version 7 is not finalized")
+	}
+	for _, g := range c.Groups {
+		x := t.next.kafkaGroups.with(g)
+		if g.Size() > MaxKafkaGroupBytes || x.bytes > maxKafkaBytes || x.tenantBytes.get(g.Tenant) > maxKafkaBytes/2 {
+			x = x.with(KafkaGroup{Tenant: g.Tenant, Key: g.Key})
+		}
+		t.next.kafkaGroups, t.result.Changed = x, true
+	}
+	return nil
+}
+
+func usesKafkaGroups(cmd Command) bool {
+	_, ok := cmd.(StoreKafkaGroups)
+	return ok
+}
+
+// StoresKafkaGroups reports whether the finalized format version allows StoreKafkaGroups.
+func (s *State) StoresKafkaGroups() bool {
+	return s.finalized >= int(capability.KafkaMembers.Version())
+}
+
+// KafkaGroups returns the stored Kafka groups, which must not be modified.
+func (s *State) KafkaGroups() iter.Seq[*KafkaGroup] { return s.kafkaGroups.byID.values() }
+
+// HasKafkaGroup reports whether a group with the tenant and key of g is stored.
+func (s *State) HasKafkaGroup(g KafkaGroup) bool { return s.kafkaGroups.byID.get(g.id()) != nil }
+
+// StoreKafkaGroups applies the command durably.
+func (c *Catalog) StoreKafkaGroups(cmd StoreKafkaGroups) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, err := c.applyAndCommit(cmd)
+	return err
+}
