@@ -124,6 +124,10 @@ type KafkaGroupResult struct {
 	Assignment []byte           `json:"assignment,omitempty"`
 	Fence      KafkaFence       `json:"fence,omitzero"`
 	Groups     []KafkaGroupInfo `json:"groups,omitempty"`
+	// Unread lists the shards, by stream, that the list of one group could not read.
+	Unread map[string][]uint32 `json:"unread,omitempty"`
+	// Partial is set if a list could not read every shard, even if the sender may not see them in Unread.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // MessageType returns "kafka_group_result".

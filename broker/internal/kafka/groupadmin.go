@@ -37,9 +37,12 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	return resp
 }
 
-// findGroup returns a group's entry in the result of a list, or an error code. A group that is not listed is dead.
+// findGroup returns a group's entry in the result of a list, or an error code. A group that a complete list omits is dead.
 func findGroup(r *wire.KafkaGroupResult, group string) (wire.KafkaGroupInfo, int16) {
 	i, found := slices.BinarySearchFunc(r.Groups, group, func(g wire.KafkaGroupInfo, name string) int { return strings.Compare(g.Group, name) })
+	if !found && r.Partial {
+		return wire.KafkaGroupInfo{}, kerr.CoordinatorLoadInProgress.Code
+	}
 	if !found {
 		return wire.KafkaGroupInfo{State: kafkagroups.StateDead}, r.Code
 	}

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"testing"
@@ -13,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// leaderOf returns the leader of a shard of the topic "orders", or the coordinator for shard -1.
+// leaderOf returns the leader or owner of a shard of the topic "orders", or the coordinator for shard -1.
 func (f *fixture) leaderOf(shard int) *simcluster.Node {
 	f.t.Helper()
 	api := f.Node("n1").Admin()
@@ -24,7 +25,7 @@ func (f *fixture) leaderOf(shard int) *simcluster.Node {
 	}
 	st, err := api.Stream(f.t.Context(), topicName("orders"))
 	testkit.Must(f.t, err)
-	return f.Node(st.Shards[shard].Leader)
+	return f.Node(cmp.Or(st.Shards[shard].Leader, st.Shards[shard].Owner))
 }
 
 // coordinator returns the metadata leader and another broker.

@@ -42,24 +42,55 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 }
 
 func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
-	resp, topics, all := kmsg.NewPtrOffsetFetchResponse(), req.Topics, req.Topics == nil && req.Version >= 2
+	resp := kmsg.NewPtrOffsetFetchResponse()
 	if !kafkagroups.ValidName(req.Group) {
 		resp.ErrorCode = kerr.InvalidGroupID.Code
-	} else if all {
-		topics, resp.ErrorCode = c.topicsOfGroup(req.Group)
+	} else if req.Topics == nil && req.Version >= 2 {
+		resp.Topics, resp.ErrorCode = c.allOffsets(req.Group)
+		return resp
 	}
-	resp.Topics = c.fetchOffsets(req.Group, topics, resp.ErrorCode)
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		for _, p := range t.Partitions { // clients retry only the error of the whole response
-			resp.ErrorCode = cmp.Or(resp.ErrorCode, p.ErrorCode)
-		}
-		if all {
-			t.Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.OffsetFetchResponseTopicPartition) bool { return p.Offset == -1 })
+	resp.Topics = c.fetchOffsets(req.Group, req.Topics, resp.ErrorCode)
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			// The only error of a partition that consumers retry is the one that RequireStable allows.
+			if req.RequireStable && p.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
+				t.Partitions[i].ErrorCode = kerr.UnstableOffsetCommit.Code
+			} else {
+				resp.ErrorCode = cmp.Or(resp.ErrorCode, p.ErrorCode)
+			}
 		}
 	}
-	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool { return all && len(t.Partitions) == 0 })
 	return resp
+}
+
+// allOffsets returns a group's committed offsets, and an entry with an error for each partition that cannot be read. It
+// fails as a whole only if the group is known to use the topic of such a partition.
+func (c *conn) allOffsets(group string) (all []kmsg.OffsetFetchResponseTopic, code int16) {
+	list := c.coordinate(c.groupRequest(wire.KafkaList, group))
+	topics, code := c.topicsOfGroup(list, group)
+	if code != 0 {
+		return nil, code
+	}
+	for _, t := range c.fetchOffsets(group, topics, 0) {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return nil, p.ErrorCode
+			}
+		}
+		t.Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.OffsetFetchResponseTopicPartition) bool { return p.Offset == -1 })
+		if len(t.Partitions) > 0 {
+			all = append(all, t)
+		}
+	}
+	var unread []kmsg.OffsetFetchRequestTopic
+	for topic, shards := range list.Unread {
+		t := kmsg.OffsetFetchRequestTopic{Topic: topic}
+		for _, shard := range shards {
+			t.Partitions = append(t.Partitions, int32(shard))
+		}
+		unread = append(unread, t)
+	}
+	return append(all, c.fetchOffsets(group, unread, kerr.CoordinatorLoadInProgress.Code)...), 0
 }
 
 // fetchOffsets returns an entry for each partition, with offset -1 if it has no commit or does not exist. If failure is
@@ -92,9 +123,12 @@ func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic,
 }
 
 // topicsOfGroup returns all partitions of the topics on which a group may have offsets, or an error code.
-func (c *conn) topicsOfGroup(group string) (topics []kmsg.OffsetFetchRequestTopic, code int16) {
-	info, code := findGroup(c.coordinate(c.groupRequest(wire.KafkaList, group)), group)
+func (c *conn) topicsOfGroup(list *wire.KafkaGroupResult, group string) (topics []kmsg.OffsetFetchRequestTopic, code int16) {
+	info, code := findGroup(list, group)
 	for _, topic := range info.Streams {
+		if len(list.Unread[topic]) > 0 {
+			return nil, kerr.CoordinatorLoadInProgress.Code
+		}
 		name, err := c.streamName(topic)
 		if err != nil { // wire.KafkaAnyStream
 			continue

@@ -24,9 +24,10 @@ const (
 	codeGroupMaxSizeReached     int16 = 81
 	codeFencedInstanceID        int16 = 82
 
-	// CodeNonEmptyGroup and CodeGroupNotFound reject the deletion of a group.
-	CodeNonEmptyGroup int16 = 68
-	CodeGroupNotFound int16 = 69
+	// CodeLoadInProgress, CodeNonEmptyGroup and CodeGroupNotFound reject the deletion of a group.
+	CodeLoadInProgress int16 = 14
+	CodeNonEmptyGroup  int16 = 68
+	CodeGroupNotFound  int16 = 69
 )
 
 const (

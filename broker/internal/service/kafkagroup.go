@@ -93,6 +93,7 @@ func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err
 	if m, ok := c.request.(*wire.KafkaGroup); ok && slices.ContainsFunc(r.Need, hidden(m.Group)) && err == nil {
 		return Errorf(wire.CodeForbidden, "the Kafka group has a stream on which the token has no permission for the group")
 	}
+	maps.DeleteFunc(r.Unread, func(name string, _ []uint32) bool { return hidden(c.Target.Group)(name) })
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		g.Streams = slices.DeleteFunc(g.Streams, hidden(g.Group))
@@ -115,12 +116,9 @@ func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Mes
 	}
 }
 
-// listKafkaGroups returns the groups that have members or offsets.
+// listKafkaGroups returns the groups that have members, or offsets on an available shard.
 func (s *Service) listKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
-	stored, err := s.storedKafkaGroups(ctx, m)
-	if err != nil {
-		return nil, err
-	}
+	stored, unread := s.storedKafkaGroups(ctx, m)
 	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
 	if code != 0 {
 		return &wire.KafkaGroupResult{Code: code}, nil
@@ -133,7 +131,10 @@ func (s *Service) listKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (wire
 		info.Streams = withStreamsOf(info.Streams, shards)
 		all[name] = info
 	}
-	r := &wire.KafkaGroupResult{}
+	r := &wire.KafkaGroupResult{Partial: len(unread) > 0}
+	if m.Group != "" {
+		r.Unread = unread
+	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if m.Group == "" || m.Group == name {
 			r.Groups = append(r.Groups, all[name])
@@ -153,10 +154,7 @@ func withStreamsOf(streams []string, shards []shardRef) []string {
 
 // deleteKafkaGroup deletes all offsets of a group without members.
 func (s *Service) deleteKafkaGroup(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
-	stored, err := s.storedKafkaGroups(ctx, m)
-	if err != nil {
-		return nil, err
-	}
+	stored, unread := s.storedKafkaGroups(ctx, m)
 	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
 	info, active := all[m.Group]
 	shards := stored[m.Group]
@@ -167,6 +165,8 @@ func (s *Service) deleteKafkaGroup(ctx context.Context, m *wire.KafkaGroup) (wir
 		return &wire.KafkaGroupResult{Need: need}, nil
 	case active:
 		return &wire.KafkaGroupResult{Code: kafkagroups.CodeNonEmptyGroup}, nil
+	case len(unread) > 0: // an offset that remained would bring the group back
+		return &wire.KafkaGroupResult{Code: kafkagroups.CodeLoadInProgress}, nil
 	case len(shards) == 0:
 		return &wire.KafkaGroupResult{Code: kafkagroups.CodeGroupNotFound}, nil
 	}

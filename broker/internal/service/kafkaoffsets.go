@@ -20,6 +20,9 @@ import (
 // shardFanOut limits the concurrent requests of an operation on many shards.
 const shardFanOut = 32
 
+// offsetSearchTimeout is how long a search for groups waits for a shard. It is below the timeouts of admin clients.
+const offsetSearchTimeout = 3 * time.Second
+
 var (
 	_ = handle(TypedHandler[*wire.KafkaOffsetCommit]{Action: auth.GroupConsume, needsLog: true, validate: validateKafkaCommit, Serve: commitKafkaOffset})
 	_ = handle(TypedHandler[*wire.KafkaOffsetFetch]{
@@ -70,6 +73,13 @@ type shardRef struct {
 	wire.StreamRef
 
 	index uint32
+	host  shardHost
+}
+
+// shardHost is the broker that served a shard when it was listed. It is zero if the shard had no leader.
+type shardHost struct {
+	local bool
+	node  string
 }
 
 func (k shardRef) group(name string) wire.GroupRef {
@@ -89,8 +99,11 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 			continue
 		}
 		for i, place := range st.Places() {
-			if _, leader := place.Here(); leader == nil || !leader.Lost {
-				shards = append(shards, shardRef{st.Name.Ref(), uint32(i)})
+			switch _, leader := place.Here(); {
+			case leader == nil:
+				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{local: true}})
+			case !leader.Lost:
+				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{node: leader.NodeID}})
 			}
 		}
 	}
@@ -126,12 +139,13 @@ func (s *Service) requestKafkaOffsets(ctx context.Context, m wire.ShardRequest) 
 }
 
 // storedKafkaGroups returns the shards that store an offset of each group in m's namespace, or only of m.Group if it is
-// set. It asks every shard of the namespace.
-func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (map[string][]shardRef, error) {
+// set. It asks every shard of the namespace, and also returns those that it could not read, by stream.
+func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (stored map[string][]shardRef, unread map[string][]uint32) {
+	ctx, cancel := context.WithTimeout(ctx, offsetSearchTimeout)
+	defer cancel()
 	var mu sync.Mutex
-	stored := make(map[string][]shardRef)
-	shards := s.kafkaOffsetShards(func(n stream.Name) bool { return n.Tenant == m.TenantID && n.Namespace == m.Namespace })
-	return stored, eachShard(shards, func(k shardRef) error {
+	stored, unread = make(map[string][]shardRef), make(map[string][]uint32)
+	read := func(k shardRef) error {
 		var request wire.ShardRequest = &wire.KafkaOffsetSweep{StreamRef: k.StreamRef, Shard: k.index}
 		if m.Group != "" {
 			request = &wire.KafkaOffsetFetch{GroupRef: k.group(m.Group)}
@@ -142,8 +156,21 @@ func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (ma
 		for _, o := range offsets {
 			stored[o.Group] = append(stored[o.Group], k)
 		}
+		if ignoreNotFound(err) != nil {
+			unread[k.Stream] = append(unread[k.Stream], k.index)
+		}
 		return err
-	})
+	}
+	byHost := make(map[shardHost][]shardRef) // the shards of a broker that is down must not delay the others
+	for _, k := range s.kafkaOffsetShards(func(n stream.Name) bool { return n.Tenant == m.TenantID && n.Namespace == m.Namespace }) {
+		byHost[k.host] = append(byHost[k.host], k)
+	}
+	var hosts sync.WaitGroup
+	for _, shards := range byHost {
+		hosts.Go(func() { _ = eachShard(shards, read) }) // unread has the failures
+	}
+	hosts.Wait()
+	return stored, unread
 }
 
 // kafkaSweeper returns the periodic task that expires offsets. It acts only on a broker that has been the coordinator

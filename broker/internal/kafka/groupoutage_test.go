@@ -1,0 +1,53 @@
+package kafka_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 3, func(s *admin.StreamSpec) { s.Durability = "Durable" })
+		f.createStream("healthy", 1)
+		coordinator, _ := f.coordinator()
+		down := int32(0)
+		for f.leaderOf(int(down)) == coordinator {
+			down++
+		}
+		m := f.groupMember(coordinator.Name, f.Token)
+		wantCode(t, m.commit("healthy", 0, 7, ""), nil)
+		f.leaderOf(int(down)).Kill()
+		m.wantOffset("healthy", 0, 7)
+
+		equal(t, "listed groups", len(m.list()), 1)
+		groups := call[*kmsg.DescribeGroupsResponse](m.rawConn, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"billing", "unknown"}}).Groups
+		equal(t, "state", groups[0].State, "Empty")
+		wantCode(t, groups[1].ErrorCode, kerr.CoordinatorLoadInProgress)
+		wantCode(t, m.deleteGroup(), kerr.CoordinatorLoadInProgress)
+
+		wantPartial := func(resp *kmsg.OffsetFetchResponse, whole, partition *kerr.Error) {
+			t.Helper()
+			wantCode(t, resp.ErrorCode, whole)
+			equal(t, "healthy offset", resp.Topics[0].Partitions[0].Offset, 7)
+			equal(t, "failed partition", resp.Topics[1].Partitions[0].Partition, down)
+			wantCode(t, resp.Topics[1].Partitions[0].ErrorCode, partition)
+		}
+		wantPartial(m.offsets(""), nil, kerr.CoordinatorLoadInProgress)
+		req := &kmsg.OffsetFetchRequest{Version: 7, Group: "billing", Topics: []kmsg.OffsetFetchRequestTopic{
+			{Topic: "healthy", Partitions: []int32{0}}, {Topic: "orders", Partitions: []int32{down}},
+		}}
+		wantPartial(call[*kmsg.OffsetFetchResponse](m.rawConn, req), kerr.CoordinatorLoadInProgress, kerr.CoordinatorLoadInProgress)
+		req.RequireStable = true
+		wantPartial(call[*kmsg.OffsetFetchResponse](m.rawConn, req), nil, kerr.UnstableOffsetCommit)
+
+		limited := f.groupMember(coordinator.Name, f.Mint("stream.subscribe:stream:"+simcluster.Tenant+"/default/healthy"))
+		equal(t, "topics revealed to a limited token", len(limited.offsets("").Topics), 1)
+		wantCode(t, m.commit("orders", (down+1)%3, 1, ""), nil)
+		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
+	})
+}
