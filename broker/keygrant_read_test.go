@@ -62,6 +62,9 @@ func wantNativeReadsOnlyAnn(t *testing.T, c *client.Client) {
 		}
 	}
 	for name := range service.Handlers {
+		if name == "kafka_topic_list" { // any token may send it, and the response is filtered
+			continue
+		}
 		request, ok := wire.NewMessage(name).(wire.ShardRequest)
 		if !ok {
 			t.Fatalf("%s is not a shard request", name)

@@ -85,6 +85,9 @@ func TestKeyGrantAllowsNoOtherRequest(t *testing.T) {
 	token := n.tokenWith(publishAnn)
 	c := dialWithToken(t, n.broker.Addr().String(), n.broker.CAFile(), token)
 	for name := range service.Handlers {
+		if name == "kafka_topic_list" { // any token may send it, and the response is filtered
+			continue
+		}
 		request, ok := wire.NewMessage(name).(wire.ShardRequest)
 		if !ok {
 			t.Fatalf("%s is not a shard request", name)

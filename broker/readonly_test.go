@@ -136,7 +136,7 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 	}
 	groupRequests := 0
 	for name := range service.Handlers {
-		if name == "stream_read" || name == "offset_for_time" || name == "state_get" || name == "shard_bounds" {
+		if name == "stream_read" || name == "offset_for_time" || name == "state_get" || name == "shard_bounds" || name == "kafka_topic_list" {
 			continue
 		}
 		request, ok := wire.NewMessage(name).(wire.ShardRequest)

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Brokers and relays use these messages to forward the group requests of Kafka clients. They have no feature bit: an
+// Brokers and relays use these messages to forward the requests of Kafka clients. They have no feature bit: an
 // older broker responds with Unsupported.
 var _ = register(
 	func() Message { return new(KafkaGroup) },
@@ -12,6 +12,8 @@ var _ = register(
 	func() Message { return new(KafkaOffsetDelete) },
 	func() Message { return new(KafkaOffsetSweep) },
 	func() Message { return new(KafkaOffsets) },
+	func() Message { return new(KafkaTopicList) },
+	func() Message { return new(KafkaTopics) },
 )
 
 // KafkaOp is the operation of a KafkaGroup request.
@@ -205,3 +207,31 @@ type KafkaOffsets struct {
 
 // MessageType returns "kafka_offsets".
 func (*KafkaOffsets) MessageType() string { return "kafka_offsets" }
+
+// KafkaTopicList lists the streams of a namespace that the sender may read, publish to or manage. The response is KafkaTopics.
+type KafkaTopicList struct {
+	TenantID  string `json:"tenant_id"`
+	Namespace string `json:"namespace"`
+}
+
+// MessageType returns "kafka_topic_list".
+func (*KafkaTopicList) MessageType() string { return "kafka_topic_list" }
+
+// Target implements ShardRequest. It names no stream, because any broker serves the request.
+func (m *KafkaTopicList) Target() Target {
+	return Target{Tenant: m.TenantID, Namespace: m.Namespace, Repeatable: true}
+}
+
+// KafkaTopic is a stream in KafkaTopics.
+type KafkaTopic struct {
+	Name   string `json:"name"`
+	Shards uint32 `json:"shards"`
+}
+
+// KafkaTopics is the response to KafkaTopicList, ordered by name.
+type KafkaTopics struct {
+	Topics []KafkaTopic `json:"topics,omitempty"`
+}
+
+// MessageType returns "kafka_topics".
+func (*KafkaTopics) MessageType() string { return "kafka_topics" }

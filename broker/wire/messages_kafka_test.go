@@ -8,4 +8,6 @@ var _ = examples(
 	&KafkaOffsetDelete{exampleGroup},
 	&KafkaOffsetSweep{StreamRef: exampleGroup.StreamRef, Expire: true, Active: []string{"g"}},
 	&KafkaOffsets{Offsets: []KafkaOffset{{Group: "g"}}},
+	&KafkaTopicList{TenantID: "t", Namespace: "n"},
+	&KafkaTopics{Topics: []KafkaTopic{{"s", 2}}},
 )

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -19,17 +18,6 @@ type Topics struct {
 }
 
 var errRelayTopics = &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Message: "a relay cannot manage topics; connect to its upstream"}
-
-// List returns the streams of a namespace in order, without caches.
-func (t Topics) List(tenant, namespace string) (names []string) {
-	for s := range t.API.Registry.All() {
-		if n := s.Entry.Spec.Name; n.Tenant == tenant && n.Namespace == namespace && !n.IsCache() {
-			names = append(names, n.Stream)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
 
 // Get returns a stream's entry, or nil if the stream does not exist.
 func (t Topics) Get(ctx context.Context, name catalog.Name) (*catalog.Entry, error) {

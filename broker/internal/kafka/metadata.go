@@ -4,15 +4,17 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/broker/wire"
 )
+
+// relayRefreshTime is how long a request on a relay waits for upstream to report added partitions.
+const relayRefreshTime = 500 * time.Millisecond
 
 var _ = handle(0, 12, (*conn).metadata)
 
@@ -32,16 +34,13 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		resp.ClusterID = new(cluster.ID())
 	}
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
-		for _, topic := range c.srv.cfg.Topics.List(c.session.Principal().Tenant, c.namespace) {
-			if c.hidesTopic(topic) {
-				continue
-			}
-			if t := c.topicMetadata(ctx, topic, false, view); t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
-				resp.Topics = append(resp.Topics, t)
-			}
+		var err error
+		if resp.Topics, err = c.allTopics(ctx, view); err != nil {
+			return nil // the response has no error code, and an empty list would end pattern subscriptions
 		}
 		return resp
 	}
+	refreshUntil := time.Now().Add(relayRefreshTime)
 	create := c.createsTopics() && (req.AllowAutoTopicCreation || req.Version < 4)
 	seen := make(map[string]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Topics {
@@ -52,25 +51,48 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 			resp.Topics = append(resp.Topics, t)
 		case !seen[*wanted.Topic]:
 			seen[*wanted.Topic] = true
+			c.refreshTopic(*wanted.Topic, time.Now().Before(refreshUntil))
 			resp.Topics = append(resp.Topics, c.topicMetadata(ctx, *wanted.Topic, create, view))
 		}
 	}
 	return resp
 }
 
-// hidesTopic reports whether the list of all topics omits one that the session has no permission for. A pattern
-// subscription that matched the topic would fail as a whole.
-func (c *conn) hidesTopic(topic string) bool {
-	name, err := c.streamName(topic)
-	if err != nil {
-		return true
-	}
-	for _, action := range []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage} {
-		if _, e := c.session.Authorize(action, service.StreamTarget(name)); e == nil || e.Code != wire.CodeForbidden {
-			return false
+// allTopics describes the topics that the session has a permission for. A relay does not open them.
+func (c *conn) allTopics(ctx context.Context, view brokerView) (all []kmsg.MetadataResponseTopic, _ error) {
+	topics, err := c.session.KafkaTopics(ctx, c.namespace)
+	for _, topic := range topics {
+		t := kmsg.NewMetadataResponseTopic()
+		if c.isRelay() {
+			c.refreshTopic(topic.Name, false)
+			t.Topic = &topic.Name
+			for i := range int(min(topic.Shards, catalog.MaxShards)) {
+				t.Partitions = append(t.Partitions, partitionMetadata(i, view.self.id))
+			}
+		} else {
+			t = c.topicMetadata(ctx, topic.Name, false, view)
+		}
+		if t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code {
+			all = append(all, t)
 		}
 	}
-	return c.session.Principal().GrantedKeys(auth.StreamPublish, auth.Stream{Tenant: name.Tenant, Namespace: name.Namespace, Name: topic}) == nil
+	return all, err
+}
+
+// refreshTopic makes a relay check its upstream for added partitions, and optionally waits briefly for the result.
+func (c *conn) refreshTopic(topic string, wait bool) {
+	switch name, err := c.streamName(topic); {
+	case err != nil || !c.isRelay():
+	case wait:
+		_, _ = c.session.Describe(name, nil) // findTopic reports the same errors
+	default:
+		c.svc.RefreshShards(name)
+	}
+}
+
+func partitionMetadata(index int, leader int32) kmsg.MetadataResponseTopicPartition {
+	ids := []int32{leader}
+	return kmsg.MetadataResponseTopicPartition{Partition: int32(index), Leader: leader, LeaderEpoch: -1, Replicas: ids, ISR: ids}
 }
 
 // findTopic returns the stream of a topic that the session may describe.
@@ -109,8 +131,7 @@ func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, vie
 		if _, remote := place.Here(); remote != nil {
 			leader = view.serving(remote.NodeID)
 		}
-		ids := []int32{leader.id}
-		t.Partitions[i] = kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader.id, LeaderEpoch: -1, Replicas: ids, ISR: ids}
+		t.Partitions[i] = partitionMetadata(i, leader.id)
 	}
 	return t
 }

@@ -12,8 +12,6 @@ import (
 // Topics is the broker's catalog. It does not check permissions. An error is a *stream.Error or an error of package
 // catalog.
 type Topics interface {
-	// List returns the streams of a namespace in order, without caches.
-	List(tenant, namespace string) []string
 	// Get returns a stream's entry, or nil if the stream does not exist.
 	Get(ctx context.Context, name catalog.Name) (*catalog.Entry, error)
 	Create(ctx context.Context, spec catalog.StreamSpec) (e *catalog.Entry, created bool, err error)

@@ -64,6 +64,10 @@ func (c *Call) authorize() (e *stream.Error) {
 		e = c.session.authorizeAnyKey(&c.Target)
 	case *wire.KafkaGroup:
 		e = c.session.authorizeKafkaGroup(m)
+	case *wire.KafkaTopicList: // the handler filters the response
+		if m.TenantID != c.principal.Tenant {
+			e = forbiddenTenant()
+		}
 	default:
 		_, e = c.session.Authorize(c.handler.Action, c.Target)
 	}

@@ -88,13 +88,10 @@ func (k shardRef) group(name string) wire.GroupRef {
 
 // kafkaOffsetShards returns the shards that can store offsets of Kafka groups, in the streams that match.
 func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shardRef) {
-	directory, ok := s.Directory.(interface {
-		Serving(func(*stream.Stream) bool)
-	})
-	if !ok || !s.Capabilities.Enabled(capability.KafkaOffsets) {
+	if !s.Capabilities.Enabled(capability.KafkaOffsets) {
 		return nil
 	}
-	for st := range directory.Serving {
+	for st := range s.servingStreams {
 		if st.Durability == stream.Memory || st.Durability == stream.Postgres || !match(st.Name) {
 			continue
 		}

@@ -1,0 +1,102 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// upstreamListTimeout is how long a relay waits for its upstream's topics. It is below kcat's metadata timeout.
+const upstreamListTimeout = 3 * time.Second
+
+var _ = handle(TypedHandler[*wire.KafkaTopicList]{
+	locate: func(*Call) error { return nil }, // every broker has the catalog
+	Serve: func(_ context.Context, c *Call, m *wire.KafkaTopicList) (wire.Message, error) {
+		return &wire.KafkaTopics{Topics: c.svc.localTopics(m)}, nil
+	},
+	filter: func(ctx context.Context, c *Call, response wire.Message) (err error) {
+		if r, ok := response.(*wire.KafkaTopics); ok {
+			r.Topics, err = permittedTopics(ctx, c.principal, c.Target.Namespace, r.Topics)
+		}
+		return err
+	},
+})
+
+// KafkaTopics returns the streams of a namespace that the session may read, publish to or manage, ordered by name. A
+// relay whose upstream cannot list them returns the streams in use, so that their consumers continue.
+func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.KafkaTopic, error) {
+	m := &wire.KafkaTopicList{TenantID: s.principal.Tenant, Namespace: namespace}
+	if s.svc.isRelay() {
+		ctx, cancel := context.WithTimeout(ctx, upstreamListTimeout)
+		defer cancel()
+		response, _ := s.Request(ctx, m) // after an error, the response is nil
+		if r, ok := response.(*wire.KafkaTopics); ok {
+			return r.Topics, nil
+		}
+	}
+	if e := s.requireCredentials(); e != nil {
+		return nil, e
+	}
+	return permittedTopics(ctx, s.principal, namespace, s.svc.localTopics(m))
+}
+
+// servingStreams yields the streams that clients can use, without caches. On a relay these are the streams in use.
+func (s *Service) servingStreams(yield func(*stream.Stream) bool) {
+	if directory, ok := s.Directory.(interface {
+		Serving(func(*stream.Stream) bool)
+	}); ok {
+		directory.Serving(yield)
+	}
+}
+
+func (s *Service) localTopics(m *wire.KafkaTopicList) (topics []wire.KafkaTopic) {
+	for st := range s.servingStreams {
+		if st.Name.Tenant == m.TenantID && st.Name.Namespace == m.Namespace {
+			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places()))})
+		}
+	}
+	slices.SortFunc(topics, func(a, b wire.KafkaTopic) int { return strings.Compare(a.Name, b.Name) })
+	return topics
+}
+
+// permittedTopics removes the topics that p has no permission for. A pattern subscription that matched such a topic would
+// fail as a whole.
+func permittedTopics(ctx context.Context, p *auth.Principal, namespace string, topics []wire.KafkaTopic) ([]wire.KafkaTopic, error) {
+	permitted, rest := make(map[string]bool), make([]auth.Stream, len(topics))
+	for i, t := range topics {
+		rest[i] = auth.Stream{Tenant: p.Tenant, Namespace: namespace, Name: t.Name}
+		permitted[t.Name] = p.GrantedKeys(auth.StreamPublish, rest[i]) != nil
+	}
+	for _, action := range []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage} {
+		if rest = slices.DeleteFunc(rest, func(s auth.Stream) bool { return permitted[s.Name] }); len(rest) == 0 {
+			break
+		}
+		allowed, err := decideInBatches(ctx, p, action, rest)
+		if err != nil {
+			return nil, undecidedError()
+		}
+		for i, s := range rest {
+			permitted[s.Name] = allowed[i]
+		}
+	}
+	return slices.DeleteFunc(topics, func(t wire.KafkaTopic) bool { return !permitted[t.Name] }), nil
+}
+
+// decideInBatches is like DecideEach, but halves a list that is too long for the authorizer.
+func decideInBatches(ctx context.Context, p *auth.Principal, action auth.Action, all []auth.Stream) ([]bool, error) {
+	allowed, err := p.DecideEach(ctx, action, all)
+	if !errors.Is(err, auth.ErrTooManyStreams) || len(all) < 2 {
+		return allowed, err
+	}
+	if allowed, err = decideInBatches(ctx, p, action, all[:len(all)/2]); err != nil {
+		return nil, err
+	}
+	rest, err := decideInBatches(ctx, p, action, all[len(all)/2:])
+	return append(allowed, rest...), err
+}
