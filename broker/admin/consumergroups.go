@@ -40,6 +40,8 @@ type ConsumerGroup struct {
 	DeadLetters uint64               `json:"dead_letters"`
 	Lost        uint64               `json:"lost,omitempty"`
 	Shards      []ConsumerGroupShard `json:"shards"`
+	// KafkaGroup is the name that Kafka clients use for the group. It is empty for a native group.
+	KafkaGroup string `json:"kafka_group,omitempty"`
 }
 
 // ConsumerGroupShard is a group's progress on one shard. If the group has not polled the shard yet, the lag is measured

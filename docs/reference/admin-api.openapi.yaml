@@ -1540,7 +1540,10 @@ components:
           description: Stream name.
           type: string
         group:
-          description: Group name. The name of a Kafka consumer group has the prefix `kafka:`.
+          description: Group name. The name of a Kafka consumer group has the prefix `kafka:`, repeated if another group has that name.
+          type: string
+        kafka_group:
+          description: The name that Kafka clients use for the group. Omitted for a native group.
           type: string
         lag:
           description: Unfinished records, including those in flight.

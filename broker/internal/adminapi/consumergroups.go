@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/internal/registry"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/route"
@@ -30,6 +31,8 @@ type shardGroups struct {
 	Groups map[string]admin.ConsumerGroupShard `json:"groups,omitempty"`
 	// New is the progress of a group that has not polled the shard yet.
 	New admin.ConsumerGroupShard `json:"new"`
+	// Kafka has the Kafka groups. It is nil in the report of an earlier release.
+	Kafka *shardGroups `json:"kafka,omitempty"`
 }
 
 func (s *Peers) registerGroups(streams *registry.Registry) {
@@ -49,7 +52,7 @@ func reportGroups(ctx context.Context, streams *registry.Registry, node string, 
 		key := keys[len(out)]
 		report := reportShard(ctx, streams.Status(key).Route.Local, admin.ConsumerGroupShard{Shard: key.Shard, Broker: node})
 		if out = append(out, report); report != nil {
-			rows += len(report.Groups)
+			rows += len(report.Groups) + 1 + len(report.Kafka.Groups)
 		}
 	}
 	return out
@@ -65,8 +68,8 @@ func reportShard(ctx context.Context, shard *stream.Shard, row admin.ConsumerGro
 	}
 	row.Committed, row.Tail = shard.Oldest(), shard.Mark()
 	row.Lag = shard.Between(row.Committed, row.Tail)
-	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row}
-	for name, i := range withKafkaGroups(infos, shard) {
+	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row, Kafka: reportKafkaGroups(shard, row)}
+	for name, i := range infos {
 		row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters = *i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters
 		row.Lost = i.Lost
 		report.Groups[name] = row
@@ -116,6 +119,7 @@ func (a Streams) ConsumerGroups(ctx context.Context, allowed admin.StreamFilter)
 			}
 		}
 		list.Groups = append(list.Groups, mergeGroups(name, shards)...)
+		list.Groups = append(list.Groups, mergeKafkaGroups(name, shards)...)
 	}
 	return list, nil
 }
@@ -181,7 +185,14 @@ func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
 	for _, s := range a.Registry.List() {
 		for shard, k := range s.LocalShards() {
 			infos, _ := groups.ListRecent(k.Shard) // an error means that this is a follower or relay, which has no groups to report
-			for name, i := range withKafkaGroups(infos, k.Shard) {
+			if infos == nil {
+				continue
+			}
+			kafka := kafkagroups.ListProgress(k.Shard)
+			for name, listed := range listedKafkaNames(kafka, infos) {
+				out = append(out, metrics.ConsumerGroupState{Stream: s.Entry.Spec.Name.String(), Group: listed, Shard: shard, Lag: kafka[name].Lag})
+			}
+			for name, i := range infos {
 				out = append(out, metrics.ConsumerGroupState{
 					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters, Lost: i.Lost,
 				})

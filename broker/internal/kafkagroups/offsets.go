@@ -123,13 +123,25 @@ func ListProgress(shard *stream.Shard) map[string]Progress {
 	if view.Len(table) == 0 {
 		return nil
 	}
-	// Kafka clients commit the offset after the last event, so the control records at the end are no lag.
-	tail, oldest := view.RewindControl(max(view.Next, shard.Mark())), shard.Oldest()
 	all := make(map[string]Progress, view.Len(table))
 	for name, entry := range view.From(table, "") {
 		if int64(entry.Version) >= 0 {
-			all[name] = Progress{Committed: entry.Version, Tail: tail, Lag: shard.Between(min(max(entry.Version, oldest), tail), tail)}
+			all[name] = progressAt(shard, view, entry.Version)
 		}
 	}
 	return all
+}
+
+// InitialProgress returns the progress of a group that has no offset on a shard.
+func InitialProgress(shard *stream.Shard) Progress {
+	return progressAt(shard, recentState(shard), shard.Oldest())
+}
+
+// progressAt does not count the control records that end with the newest trim. The state does not list others.
+func progressAt(shard *stream.Shard, view shardstate.View, committed uint64) Progress {
+	tail := view.RewindControl(max(view.Next, shard.Mark()))
+	from := min(max(committed, shard.Oldest()), tail)
+	run, _ := view.Get(shardstate.TableShard, shardstate.KeyControlRun)
+	before, after := min(max(view.RewindControl(run.Version), from), tail), min(max(run.Version, from), tail)
+	return Progress{Committed: committed, Tail: tail, Lag: shard.Between(from, before) + shard.Between(after, tail)}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
@@ -21,24 +20,25 @@ func (g selectedGroup) describeKafkaGroup(ctx context.Context, format string, fa
 	defer cancel()
 	var list admin.ConsumerGroupList
 	err := g.app.withAdmin(ctx, func(ctx context.Context, q adminClient) (err error) {
-		list, err = q.ConsumerGroups(ctx, admin.ConsumerGroupQuery{
-			Tenant: q.tenant, Namespace: g.stream.Namespace, Stream: g.stream.Name,
-			Group: admin.KafkaGroupPrefix + strings.TrimPrefix(g.name, admin.KafkaGroupPrefix),
-		})
+		list, err = q.ConsumerGroups(ctx, admin.ConsumerGroupQuery{Tenant: q.tenant, Namespace: g.stream.Namespace, Stream: g.stream.Name})
 		return err
 	})
-	if err != nil || len(list.Groups) == 0 {
+	found := slices.IndexFunc(list.Groups, func(k admin.ConsumerGroup) bool { return k.Group == g.name })
+	if found < 0 {
+		found = slices.IndexFunc(list.Groups, func(k admin.ConsumerGroup) bool { return k.KafkaGroup == g.name })
+	}
+	if err != nil || found < 0 || list.Groups[found].KafkaGroup == "" {
 		return failure
 	}
 	rows, t := []groupShard{}, term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG")
 	for _, shard := range g.shards {
-		i := slices.IndexFunc(list.Groups[0].Shards, func(k admin.ConsumerGroupShard) bool { return k.Shard == shard })
+		i := slices.IndexFunc(list.Groups[found].Shards, func(k admin.ConsumerGroupShard) bool { return k.Shard == shard })
 		if i < 0 {
 			t.Row(shard, "-", "-", "-")
 			err = errors.New("the description omits shards that are unavailable")
 			continue
 		}
-		k := list.Groups[0].Shards[i]
+		k := list.Groups[found].Shards[i]
 		rows = append(rows, groupShard{Shard: shard, Committed: k.Committed, Tail: k.Tail, Lag: k.Lag})
 		t.Row(shard, k.Committed, k.Tail, k.Lag)
 	}
