@@ -25,10 +25,12 @@ var (
 
 const configCleanup, configRetentionTime, configRetentionBytes = "cleanup.policy", "retention.ms", "retention.bytes"
 
+const configMaxMessage = "max.message.bytes"
+
 // ignoredConfigs tune Kafka's storage and have no equivalent. They are accepted, because applications commonly set them.
 var ignoredConfigs = []string{
 	"compression.type", "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes",
-	"max.compaction.lag.ms", "max.message.bytes", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "min.insync.replicas",
+	"max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "min.insync.replicas",
 	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
 }
 
@@ -37,7 +39,7 @@ func totalBytes(perShard int64, shards uint32) int64 {
 }
 
 // applyConfigs returns the retention of spec with Kafka's settings applied. A nil value restores the default.
-func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalog.Retention, error) {
+func (c *conn) applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalog.Retention, error) {
 	r := spec.Retention
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value := settings[name]
@@ -64,6 +66,10 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			} else if r.MaxAge = 0; limit <= math.MaxInt64/int64(time.Millisecond) { // a longer time means no limit
 				r.MaxAge = time.Duration(limit) * time.Millisecond
 			}
+		case name == configMaxMessage:
+			if n, err := strconv.Atoi(orEmpty(value)); value != nil && (err != nil || n < 0 || n > c.svc.MaxBatchBytes) {
+				return r, errorf(kerr.InvalidConfig, "%s %q: must be a number up to the broker's limits.max_batch_bytes of %d", name, *value, c.svc.MaxBatchBytes)
+			}
 		case name == "message.timestamp.type" && (value == nil || *value == "CreateTime"):
 		case !slices.Contains(ignoredConfigs, name):
 			return r, errorf(kerr.InvalidConfig, "the topic setting %q, or its value, is not supported", name)
@@ -78,6 +84,19 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 		return r, errorf(kerr.InvalidConfig, "%v", err)
 	}
 	return r, nil
+}
+
+// checkLimitsApply returns an error if valid settings name a limit that a topic with the given retention does not enforce.
+func (c *conn) checkLimitsApply(r catalog.Retention, settings map[string]*string) error {
+	for _, name := range []string{configRetentionTime, configRetentionBytes} {
+		if value := settings[name]; r.Compact && value != nil && *value != "-1" {
+			return errorf(kerr.InvalidConfig, "%s has no effect with cleanup.policy=compact; set the policy to delete or compact,delete", name)
+		}
+	}
+	if value := settings[configMaxMessage]; value != nil && *value != strconv.Itoa(c.svc.MaxBatchBytes) {
+		return errorf(kerr.InvalidConfig, "%s has no effect on one topic; the broker's limits.max_batch_bytes of %d applies", configMaxMessage, c.svc.MaxBatchBytes)
+	}
+	return nil
 }
 
 type config = kmsg.DescribeConfigsResponseResourceConfig
@@ -110,7 +129,7 @@ func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
 		topicConfig(configCleanup, policy, "delete", kmsg.ConfigTypeList),
 		topicConfig(configRetentionTime, formatLimit(r.MaxAge.Milliseconds()), "-1", kmsg.ConfigTypeLong),
 		topicConfig(configRetentionBytes, formatLimit(r.MaxBytes/int64(spec.Shards)), "-1", kmsg.ConfigTypeLong),
-		fixedConfig("max.message.bytes", strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
+		fixedConfig(configMaxMessage, strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
 		fixedConfig("message.timestamp.type", "CreateTime", kmsg.ConfigTypeString),
 		fixedConfig("felix.durability", string(spec.Durability), kmsg.ConfigTypeString),
 	}
@@ -196,7 +215,10 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 			return errorf(kerr.InvalidConfig, "%s can only be set or deleted", config.Name)
 		}
 	}
-	retention, err := applyConfigs(&e.Spec, settings)
+	retention, err := c.applyConfigs(&e.Spec, settings)
+	if err == nil {
+		err = c.checkLimitsApply(retention, settings)
+	}
 	if err != nil || retention == e.Spec.Retention {
 		return err
 	}

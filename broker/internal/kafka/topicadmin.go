@@ -147,8 +147,14 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	for _, config := range t.Configs {
 		settings[config.Name] = config.Value
 	}
-	spec.Retention, err = applyConfigs(&spec, settings)
-	return spec, err
+	if spec.Retention, err = c.applyConfigs(&spec, settings); err != nil {
+		return spec, err
+	}
+	// Applications create their topics with fixed settings, and would not start after an error.
+	if ignored := c.checkLimitsApply(spec.Retention, settings); ignored != nil {
+		c.svc.Log.Warn("ignored a setting of a new topic", slog.String("stream", name.String()), slog.Any("reason", ignored))
+	}
+	return spec, nil
 }
 
 func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool, result *kmsg.CreateTopicsResponseTopic) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 )
@@ -102,5 +103,34 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 
 		f.AddRelay("relay", f.Nodes(), withKafka).Start()
 		wantCode(t, f.login("relay", f.Token).deleteTopic("managed"), kerr.PolicyViolation)
+	})
+}
+
+func TestLimitsThatWouldNotApplyAreRefused(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		create := func(maxBytes string) int16 {
+			return c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", Configs: []kmsg.CreateTopicsRequestTopicConfig{
+				{Name: "cleanup.policy", Value: new("compact")}, {Name: "retention.ms", Value: new("5000")}, {Name: "max.message.bytes", Value: &maxBytes},
+			}})
+		}
+		wantCode(t, create("2001"), kerr.InvalidConfig)
+		wantCode(t, create("large"), kerr.InvalidConfig)
+		wantCode(t, create("1000"), nil)
+		for name, effective := range map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "max.message.bytes": "2000"} {
+			wantCode(t, c.setConfig("t", name, "1500"), kerr.InvalidConfig)
+			wantCode(t, c.setConfig("t", name, effective), nil)
+		}
+	}, func(cfg *broker.Config) { cfg.Limits.MaxBatchBytes = 2000 })
+}
+
+func TestFullStreamFailsProducersWithoutRetries(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Retention = admin.Retention{MaxBytes: 128 << 10, OnFull: "RejectNew"} })
+		c, code := f.login("n1", f.Token), int16(0)
+		for i := 0; i < 10 && code == 0; i++ {
+			code = call[*kmsg.ProduceResponse](c, produceRequest("t", one(string(make([]byte, 50<<10))))).Topics[0].Partitions[0].ErrorCode
+		}
+		wantCode(t, code, kerr.PolicyViolation)
 	})
 }
