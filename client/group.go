@@ -109,9 +109,11 @@ type GroupInfo struct {
 	Lost uint64
 	// Waiting counts the records that an ordered group has read and that wait for an earlier record of their key.
 	Waiting uint64
-	// Held reports that an ordered group delivers no new records from this shard until earlier records are finished,
+	// Held reports that an ordered group delays records of this shard until earlier records are finished,
 	// because shards were added or the group has just become ordered.
 	Held bool
+	// AddingShards reports that the shard is held because an addition of shards is in progress or was interrupted.
+	AddingShards bool
 	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
 	DeadLetterBytes uint64
 }
@@ -244,7 +246,7 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	}
 	info := GroupInfo{
 		Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters,
-		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, DeadLetterBytes: r.DeadLetterBytes,
+		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, AddingShards: r.AddingShards, DeadLetterBytes: r.DeadLetterBytes,
 	}
 	if r.Policy != nil {
 		info.Settings = GroupSettings{Policy: groupPolicyOf(r.Policy), Ordered: r.Ordered}

@@ -380,8 +380,10 @@ type GroupInfo struct {
 	Lost uint64 `json:"lost,omitempty"`
 	// Waiting counts the records of an ordered group that were read and wait for an earlier record of their key.
 	Waiting uint64 `json:"waiting,omitempty"`
-	// Held reports that an ordered group delivers no new records from this shard until earlier records are finished.
+	// Held reports that an ordered group delays records of this shard until earlier records are finished.
 	Held bool `json:"held,omitempty"`
+	// AddingShards reports that the shard is held because an addition of shards is in progress or was interrupted.
+	AddingShards bool `json:"adding_shards,omitempty"`
 	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
 	DeadLetterBytes uint64 `json:"dead_letter_bytes,omitempty"`
 }

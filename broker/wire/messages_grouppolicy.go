@@ -197,6 +197,7 @@ func (*GroupResolved) MessageType() string { return "group_resolved" }
 // the settings from shard 0, and creates the group at Start if it is missing. The response is GroupSettings.
 type GroupSync struct {
 	GroupRef
+	Frontier  bool   `json:"frontier,omitempty"`
 	Pull      bool   `json:"pull,omitempty"`
 	Start     *Start `json:"start,omitempty"`
 	RequestID uint64 `json:"request_id"`
@@ -217,10 +218,22 @@ type GroupSettings struct {
 	Ordered  bool        `json:"ordered,omitempty"`
 	// CreatedShards is the stream's shard count when the group was created.
 	CreatedShards uint32 `json:"created_shards,omitempty"`
-	// An ordered group has finished this shard's records from before the stream had DrainedShards shards.
-	DrainedShards uint32 `json:"drained_shards,omitempty"`
-	RequestID     uint64 `json:"request_id"`
+	// Frontier is set if the request asked for it.
+	Frontier  *GroupFrontier `json:"frontier,omitempty"`
+	RequestID uint64         `json:"request_id"`
 }
 
 // MessageType returns "group_settings".
 func (*GroupSettings) MessageType() string { return "group_settings" }
+
+// GroupFrontier describes the records that an ordered group has not finished on a shard. The zero value promises nothing.
+type GroupFrontier struct {
+	// Heads has, by the hash of a key, the rank of the key's first unfinished record, if it is below Unlisted.
+	Heads map[uint64]Rank `json:"heads,omitempty"`
+	// Unlisted is a lower limit for the ranks of the stored, unfinished records of other keys.
+	Unlisted Rank `json:"unlisted,omitempty"`
+	// Settled is a lower limit for the ranks of all unfinished records, including future ones.
+	Settled Rank `json:"settled,omitempty"`
+	// Fenced is the count of the latest addition of shards whose records from within AdoptionGrace the group has read.
+	Fenced uint32 `json:"fenced,omitempty"`
+}

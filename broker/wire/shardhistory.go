@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// AdoptionGrace is the time that publishers have to adopt a new shard count. Until it ends, a key's previous shard
-	// can still receive the key's records.
+	// AdoptionGrace is how long an ordered group delays a key that the stream's routing moved, because the key's previous
+	// shard can still receive records that were in flight.
 	AdoptionGrace = 10 * time.Second
 	// AdditionMargin is how long after an addition's time a shard can still have stored records that were routed with
 	// the previous count. It adds a tolerance for clocks and lagging brokers to AdoptionGrace.
@@ -73,32 +73,6 @@ func (h ShardHistory) After(shards uint32) (ShardAddition, bool) {
 		}
 	}
 	return ShardAddition{}, false
-}
-
-// Moves returns the shard counts that moved a record's key to the record's shard and then away from it. Each is 0 if no
-// addition did. The key's records with a lower arrived are older. Within a shard, it never decreases with the offset.
-//
-// The record's offset matters only for a key that left the shard and returned, which modulo routing allows.
-func (h ShardHistory) Moves(key []byte, routing Routing, shard uint32, offset uint64) (arrived, left uint32) {
-	if len(h) == 0 {
-		return 0, 0
-	}
-	hash := keyHash(key)
-	wasHere := shardOfHash(hash, h[0].From, routing) == shard
-	for _, a := range h {
-		isHere := shardOfHash(hash, a.To, routing) == shard
-		switch {
-		case wasHere && !isHere:
-			left = a.To
-		case !wasHere && isHere:
-			if left != 0 && offset < a.Tail(shard) {
-				return arrived, left
-			}
-			arrived, left = a.To, 0
-		}
-		wasHere = isHere
-	}
-	return arrived, left
 }
 
 // ReadOrder returns the indexes of a stream's shards in the order in which to read the stored records that match a

@@ -95,23 +95,13 @@ func (d *decoder) reclaims() (reclaims []owner) {
 	return reclaims
 }
 
-func (d *decoder) scans() (scans []scan) {
-	for range d.readAtMost(uint64(len(d.rest))) {
-		scans = append(scans, scan{d.uint32(), d.uint64()})
-	}
-	return scans
-}
-
 // encode returns the stored header. The cursor is stored for backups, which do not decode pages.
 func (h *header) encode(cursor uint64) []byte {
 	p, o := &h.policy, &h.handover
 	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
-		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.drained), o.fence, uint64(o.released), o.checkAt, o.staleSince, o.stopwatch,
-		uint64(len(o.scans)))
-	for _, s := range o.scans {
-		b = appendUvarints(b, uint64(s.addition), s.next)
-	}
+		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.fenced), o.fence, uint64(o.settled), o.checkAt, o.checkDelay, o.rewinds,
+		o.staleSince, o.stopwatch)
 	return appendReclaims(b, h.reclaims)
 }
 
@@ -129,8 +119,8 @@ func decodeHeader(b []byte) (header, error) {
 		},
 		draining: d.bool(),
 		handover: handover{
-			known: d.uint32(), noticedAt: d.uint64(), drained: d.uint32(), fence: d.uint64(), released: d.uint32(), checkAt: d.uint64(),
-			staleSince: d.uint64(), stopwatch: d.uint64(), scans: d.scans(),
+			known: d.uint32(), noticedAt: d.uint64(), fenced: d.uint32(), fence: d.uint64(), settled: wire.Rank(d.uint64()), checkAt: d.uint64(),
+			checkDelay: d.readAtMost(handoverCheckMS), rewinds: d.uint64(), staleSince: d.uint64(), stopwatch: d.uint64(),
 		},
 		reclaims: d.reclaims(),
 	}
@@ -154,7 +144,10 @@ func appendPage(b []byte, p *page) []byte {
 		b = appendUvarints(b, e.offset-end, uint64(n), state, uint64(e.attempts), uint64(e.failures), uint64(e.expiries), uint64(e.limit),
 			e.deadline, e.skipped, e.owner.member, e.owner.connection)
 		if e.isBlocked() {
-			b = appendUvarints(b, uint64(e.movedAt))
+			b = appendUvarints(b, uint64(e.awaits))
+		}
+		if e.key != 0 {
+			b = appendUvarints(b, uint64(e.rank))
 		}
 		for i := 0; i < n && e.key != 0; i++ {
 			b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, rest[i].key), uint64(rest[i].followers))
@@ -193,10 +186,14 @@ func decodePage(entries []entry, first uint64, b []byte) ([]entry, error) {
 		if e.status >= finished {
 			d.fail()
 		} else if e.isBlocked() {
-			e.movedAt = d.uint32()
+			e.awaits = d.uint32()
+		}
+		keyed := state>>statusBits&1 != 0
+		if keyed {
+			e.rank = wire.Rank(d.uint64())
 		}
 		for i := range n {
-			if e.offset = first + start + i; state>>statusBits&1 != 0 {
+			if e.offset = first + start + i; keyed {
 				if e.key, e.followers = d.fixed64(), d.uint32(); e.key == 0 {
 					d.fail()
 				}

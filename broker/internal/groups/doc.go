@@ -10,7 +10,7 @@
 //   - Every offset below group.next is either open or finished: acknowledged, dead-lettered, or without a record.
 //   - In an ordered group, each key with open records has exactly one that is not waiting, the key's head.
 //   - A record's copy exists while the record is a dead letter, or was redriven and is still open.
-//   - A revoked claim is the head of its key. Only such a claim, or a record within a scan, is open at or above group.next.
+//   - A revoked claim is the head of its key. Only such a claim is open at or above group.next.
 //   - A response is sent only after the state that it depends on is committed.
 //   - The methods of group are deterministic. They receive the time and the log in a shardView.
 //

@@ -1,5 +1,7 @@
 package groups
 
+import "felix.dev/felix/broker/wire"
+
 // status is the state of an open record, which is one that the group has read but not finished. The values are part of
 // the stored format.
 type status uint8
@@ -10,7 +12,7 @@ const (
 	delayed                 // failed, and unavailable until the deadline
 	reserved                // claimed by a consumer that reconnected; redelivered on its new connection
 	waiting                 // behind another record of its key
-	parked                  // the head of a key that moved here from another shard; see handover
+	parked                  // the head of a key that may have older records in another shard; see handover
 	finished                // about to be removed from its page; never stored
 )
 
@@ -39,10 +41,11 @@ type delivery struct {
 	expiries uint8  // claims that expired without counting as failures
 	attempts uint32 // deliveries; identifies the current claim
 	failures uint32
-	movedAt  uint32 // the addition of shards that a blocked record must wait for, or 0; see handover
-	limit    uint32 // the limit on failures that a poll set; 0 selects the group's policy
-	deadline uint64 // end of the claim or delay in Unix milliseconds; otherwise 0
-	skipped  uint64 // number of offsets just before this record that were passed over without delivery
+	awaits   uint32    // 0 unless the record waits for other shards; then the addition whose fence they must reach, or noFence
+	rank     wire.Rank // 0 for a redriven record, or one without a key; see handover
+	limit    uint32    // the limit on failures that a poll set; 0 selects the group's policy
+	deadline uint64    // end of the claim or delay in Unix milliseconds; otherwise 0
+	skipped  uint64    // number of offsets just before this record that were passed over without delivery
 	owner    owner
 }
 

@@ -207,7 +207,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	for _, e := range kept {
 		g.enqueue(e)
 	}
-	if offset < g.readEnd() {
+	if offset < g.next {
 		g.rewindHandover()
 	}
 	g.next, g.skipped = offset, 0
@@ -233,17 +233,16 @@ func (g *group) describe() *wire.GroupInfo {
 	}
 	if g.exists && !g.legacy {
 		info.Policy, info.Ordered, info.Lost = new(g.effectivePolicy()), g.ordered, g.lost
-		info.Waiting, info.Held, info.DeadLetterBytes = uint64(g.blocked), g.draining || g.hasParked(), g.copyBytes
+		info.Waiting, info.Held, info.DeadLetterBytes = uint64(g.blocked), g.draining || g.hasParked() || g.historyLags(), g.copyBytes
+		info.AddingShards = g.historyLags()
 	}
 	return info
 }
 
 // room returns the number of new records that the group may read.
-func (g *group) room() int { return g.roomBelow(maxOrderedOpen) }
-
-func (g *group) roomBelow(limit int) int {
+func (g *group) room() int {
 	if g.draining || g.historyLags() {
 		return 0
 	}
-	return min(maxOpen-(g.open-g.blocked), limit-g.open)
+	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)
 }

@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"slices"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -11,8 +10,12 @@ import (
 const (
 	handoverGraceMS  = uint64(wire.AdoptionGrace / time.Millisecond)
 	handoverMarginMS = uint64(wire.AdditionMargin / time.Millisecond)
-	// handoverCheckMS is the interval at which a shard with parked keys asks whether the other shards are drained.
+	// A shard with parked keys checks the other shards. While that releases no key, the interval doubles from minCheckMS
+	// to handoverCheckMS.
+	minCheckMS      = 10
 	handoverCheckMS = 1000
+	// noFence is the value of delivery.awaits for a record that waits for no fence. No addition leads to one shard.
+	noFence = 1
 	// minFenceSpan is the number of offsets after an addition that a fence covers whatever the times of their records.
 	minFenceSpan = 10_000
 	// seekDelayMS is how long a shard that seeks backwards gives the other shards to do the same.
@@ -22,24 +25,28 @@ const (
 // handover keeps the order of the keys that moved when shards were added to the stream of an ordered group. The
 // additions in the stream's history are identified by the shard count that they led to.
 //
-// A shard parks a record whose key an addition moved here, until the shards that existed before are drained for that
-// addition. A shard is drained once it has finished its records up to a fence, except those that this addition or a
-// later one moved. The oldest unfinished addition therefore never waits for a parked record, which rules out a deadlock.
+// Each keyed record has a [wire.Rank]. A shard parks a record until a check finds that no other shard has an unfinished
+// record of the same key with a lower rank. The head with the lowest rank never waits for another, which rules out a
+// deadlock. Checks end when the other shards have finished their records from within wire.AdoptionWindow.
+//
+// If the stream's routing moved the key, the record also waits until the other shards have read up to a fence, because
+// a publisher's earlier records can be appended after its later ones.
 //
 // Brokers' wall clocks differ and can step, so the times are readings of the leader's stopwatch.
 //
-// The zero value is correct at any position, because it assumes nothing to be drained.
+// The zero value is correct at any position, because it assumes nothing to be finished.
 type handover struct {
-	known     uint32 // the latest addition that the shard has noticed
-	noticedAt uint64
-	drained   uint32 // the latest addition for which this shard is drained
-	fence     uint64 // 1 plus the fence of the addition after drained; 0 until it is set
-	released  uint32 // the latest addition for which the other shards are drained
-	checkAt   uint64 // the earliest time of the next check of the other shards
+	known      uint32 // the latest addition that the shard has noticed
+	noticedAt  uint64
+	fenced     uint32    // the latest addition whose fence this shard has read up to
+	fence      uint64    // 1 plus the fence of the addition after fenced; 0 until it is set
+	settled    wire.Rank // records up to this rank need no check
+	checkAt    uint64    // the earliest time of the next check of the other shards
+	checkDelay uint64    // the interval before that check
+	rewinds    uint64    // counts the events that invalidate a running check
 	// staleSince is when the stream's history was first found to end before known, or 0.
 	staleSince uint64
 	stopwatch  uint64 // the ID of the stopwatch that the times are from
-	scans      []scan // ordered by addition
 }
 
 // stopwatch is a reading of a monotonic clock. Only readings with the same ID are comparable.
@@ -58,7 +65,7 @@ func (h *handover) useStopwatch(s stopwatch) {
 	}
 }
 
-// advanceHandover notices added shards, and the additions for which this shard has become drained.
+// advanceHandover notices added shards, and the additions whose fences this shard has reached.
 func (g *group) advanceHandover() {
 	h, latest := &g.handover, g.at.history.Latest()
 	if !g.ordered || max(latest, h.known) == 0 {
@@ -70,13 +77,15 @@ func (g *group) advanceHandover() {
 	if h.staleSince = 0; latest > h.known {
 		h.known, h.noticedAt = latest, g.at.stopwatch.ms
 	}
-	h.scans = slices.DeleteFunc(h.scans, func(s scan) bool { return s.next <= g.next })
-	for h.drained < latest {
-		a, _ := g.at.history.After(h.drained)
-		if g.at.index < a.From && (!g.setFence(a) || !g.finishedFence(a)) {
+	if g.at.index == 0 && len(g.at.history) == 1 && g.at.history[0].From == 1 { // no other shard has older records
+		h.settled = wire.LastRank(latest)
+	}
+	for h.fenced < latest {
+		a, _ := g.at.history.After(h.fenced)
+		if g.at.index < a.From && (!g.setFence(a) || g.next < h.fence-1) {
 			return
 		}
-		h.drained, h.fence = a.To, 0
+		h.fenced, h.fence = a.To, 0
 	}
 }
 
@@ -97,12 +106,11 @@ func (g *group) forgetLostAdditions() bool {
 
 // restartHandover discards the handover's progress. latest is the last addition in the stream's history.
 func (g *group) restartHandover(latest uint32) {
-	g.forgetScans()
+	g.handover = handover{stopwatch: g.at.stopwatch.id, rewinds: g.handover.rewinds + 1}
 	for e := range g.entries(nil) {
-		e.movedAt = min(e.movedAt, latest)
+		e.rank, e.awaits = min(e.rank, wire.LastRank(latest)), min(e.awaits, max(latest, noFence))
 	}
-	g.handover = handover{stopwatch: g.at.stopwatch.id}
-	g.releaseParked()
+	g.release(func(*entry) bool { return latest == 0 })
 }
 
 // setFence sets the offset above all records that were routed with the count before a, and reports whether it is set.
@@ -124,43 +132,32 @@ func (g *group) setFence(a wire.ShardAddition) bool {
 	return true
 }
 
-// finishedFence reports whether the records below the fence are finished, except those that wait for a or later additions.
-func (g *group) finishedFence(a wire.ShardAddition) bool {
-	h := &g.handover
-	fence := h.fence - 1
-	if max(g.next, h.scanned(a.To)) < fence {
-		return false
-	}
-	for e := range g.entries(func(s *summary) bool { return s.due != never || s.parked > 0 && h.released < h.drained }) {
-		if e.offset >= fence {
-			break
-		}
-		if e.status != waiting && e.movedAt < a.To {
-			return false
-		}
-	}
-	return true
-}
-
 // rewindHandover starts the handover again after a seek backwards.
 func (g *group) rewindHandover() {
 	if h := &g.handover; h.known != 0 {
-		h.drained, h.fence, h.released, h.scans, h.checkAt = 0, 0, 0, nil, g.at.stopwatch.ms+seekDelayMS
+		h.fenced, h.fence, h.settled, h.checkAt = 0, 0, 0, g.at.stopwatch.ms+seekDelayMS
+		h.rewinds++
 	}
 }
 
-// awaitedAddition returns the addition that moved a record's key here, or 0 if the record need not wait for one.
-func (g *group) awaitedAddition(r *stream.Record) uint32 {
-	if h := &g.handover; h.released < h.known && r.Keyed {
-		if shards, _ := g.at.history.Moves(r.Key, g.at.routing, g.at.index, r.Offset); shards > h.released {
-			return shards
-		}
+// rankRecord sets the rank of a new keyed record, and parks it if another shard may have older records of its key.
+func (g *group) rankRecord(e *entry, r *stream.Record) {
+	h := &g.handover
+	if e.rank = g.at.history.RankAt(g.at.index, r.Offset, r.TimeMicros); e.rank == 0 {
+		return
 	}
-	return 0
+	rank, arrived := g.at.history.Rank(g.at.routing, g.at.index, r.Offset, &r.Attributes)
+	// Past the window and the fence, all records have the same rank, so that the other shards become settled.
+	if shards := rank.Shards(); e.rank < wire.LastRank(shards) || h.fenced < shards {
+		e.rank = rank
+	}
+	if e.rank > h.settled {
+		e.status, e.awaits = parked, max(arrived, noFence)
+	}
 }
 
 func (g *group) hasParked() bool {
-	for i := 0; g.handover.released < g.handover.known && i < len(g.pages); i++ {
+	for i := 0; g.handover.known != 0 && g.handover.settled < wire.LastRank(g.handover.known) && i < len(g.pages); i++ {
 		if g.pages[i].summary().parked > 0 {
 			return true
 		}
@@ -171,35 +168,4 @@ func (g *group) hasParked() bool {
 // historyLags reports whether the log can have records that were routed with a count which this broker does not know.
 func (g *group) historyLags() bool {
 	return g.handover.staleSince != 0 || g.ordered && g.at.pendingShards > g.at.shards
-}
-
-// awaitsHandover reports whether records can become available without a change to this shard.
-func (g *group) awaitsHandover() bool { return g.historyLags() || g.hasParked() }
-
-// startCheck returns the addition for which a poll must now check the other shards, and whether there is one.
-func (g *group) startCheck() (wire.ShardAddition, bool) {
-	h := &g.handover
-	if h.checkAt > g.at.stopwatch.ms || !g.hasParked() {
-		return wire.ShardAddition{}, false
-	}
-	h.checkAt = g.at.stopwatch.ms + handoverCheckMS
-	return g.at.history.After(h.released)
-}
-
-// completeHandover releases the keys that an addition moved, after the other shards have reported that they are drained.
-func (g *group) completeHandover(a wire.ShardAddition) {
-	h := &g.handover
-	if next, _ := g.at.history.After(h.released); next.To == a.To && a.To <= h.known {
-		h.released, h.checkAt = a.To, 0
-		g.releaseParked()
-	}
-}
-
-func (g *group) releaseParked() {
-	g.keys.heads = nil
-	for e := range g.entries(func(s *summary) bool { return s.parked > 0 }) {
-		if e.status == parked && e.movedAt <= g.handover.released {
-			g.unblock(e)
-		}
-	}
 }

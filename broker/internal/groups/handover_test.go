@@ -2,6 +2,7 @@ package groups
 
 import (
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -18,6 +19,9 @@ type shardedGroup struct {
 	now     uint64
 	shards  []*groupShard
 	ordered bool
+	// partition, if set, replaces the stream's routing. With kafka, the records have a producer time.
+	partition func(key string, count uint32) uint32
+	kafka     bool
 	// published and finished count each key's records. A record's number is its position among them.
 	published, finished map[string]int
 }
@@ -58,6 +62,7 @@ func (s *shardedGroup) grow(by uint32) {
 			page, err := k.readLog(from, end, maxRecords, maxBytes)
 			for i := range page.records {
 				page.records[i].TimeMicros = k.log[page.records[i].Offset].micros
+				page.records[i].HasProducerTime = s.kafka
 			}
 			return page, err
 		}
@@ -79,6 +84,9 @@ func (s *shardedGroup) shard(i int) *groupShard {
 
 func (s *shardedGroup) publish(key string, count uint32) {
 	k := s.shards[wire.ShardOf([]byte(key), true, count, s.routing)]
+	if s.partition != nil {
+		k = s.shards[s.partition(key, count)]
+	}
 	s.published[key]++
 	micros := (int64(s.now) + k.skew) * 1000
 	if n := len(k.log); n > 0 {
@@ -116,17 +124,24 @@ func (s *shardedGroup) poll(i, n int) {
 		}
 		k.claimed = append(k.claimed, r.Offset)
 	}
-	var a wire.ShardAddition
-	var drained bool
-	k.change(func(g *group) { a, drained = g.startCheck() })
-	for other := 0; drained && other < int(a.From); other++ {
+	if c := s.check(i); c != nil {
+		k.change(func(g *group) { g.completeCheck(c) })
+	}
+}
+
+// check starts a check of shard i if one is due, and adds the frontiers of the other shards.
+func (s *shardedGroup) check(i int) (c *check) {
+	s.shard(i).change(func(g *group) { c = g.startCheck() })
+	for other := 0; c != nil && other < int(c.shards); other++ {
 		if other != i {
-			s.shard(other).change(func(g *group) { drained = g.report().DrainedShards >= a.To })
+			s.shard(other).change(func(g *group) {
+				f, err := g.frontier()
+				testkit.Must(s.t, err)
+				c.add(f)
+			})
 		}
 	}
-	if drained {
-		k.change(func(g *group) { g.completeHandover(a) })
-	}
+	return c
 }
 
 func (s *shardedGroup) ack(i, n int) {
@@ -311,5 +326,83 @@ func TestOrderedGroupWaitsForAnAdditionInProgress(t *testing.T) {
 	k := s.shard(0)
 	k.history, k.shards, k.pendingShards = nil, 2, 3 // the record arrived before the catalog's change
 	expectOffsets(t, k.poll(1))
+	k.change(func(g *group) {
+		if info := g.describe(); !info.Held || !info.AddingShards {
+			t.Error("the paused shard is not reported as held")
+		}
+	})
+	s.drain()
+}
+
+func crcPartition(key string, count uint32) uint32 { return crc32.ChecksumIEEE([]byte(key)) % count }
+
+// publishKeys publishes a record of each of 30 keys, and lets a millisecond pass.
+func (s *shardedGroup) publishKeys(count uint32) {
+	for key := range 30 {
+		s.publish(fmt.Sprint("key", key), count)
+	}
+	s.now++
+}
+
+func TestChosenShardsKeepKeyOrderWhateverTheClocks(t *testing.T) {
+	for _, kafka := range []bool{true, false} {
+		s := newShardedGroup(t, wire.RoutingModulo, 2)
+		s.partition, s.kafka = crcPartition, kafka
+		s.configure(true)
+		for count := uint32(2); count < 6; count++ {
+			s.shards[count-1].skew = -int64(count) * 200_000
+			s.publishKeys(count)
+			s.publishKeys(count)
+			s.grow(1)
+		}
+		s.drain()
+		s.replay()
+		s.drain()
+	}
+}
+
+func TestPublishersThatAdoptACountLateKeepKeyOrder(t *testing.T) {
+	seed := testkit.Seed(t)
+	for run := range testkit.Cases[uint64](20, 2000) {
+		rng := rand.New(rand.NewPCG(seed, run))
+		s, count := newShardedGroup(t, wire.RoutingModulo, 2), uint32(2)
+		if s.kafka = run%2 == 0; s.kafka {
+			s.partition = crcPartition
+		}
+		s.configure(true)
+		for step := range 400 { // at most 400 s
+			s.now += 1 + rng.Uint64N(1000)
+			switch n, shards := rng.IntN(100), len(s.shards); {
+			case n < 2 && (s.kafka || int(count) == shards):
+				s.grow(1)
+			case n < 4:
+				count = uint32(shards)
+			case n < 70:
+				s.publish(fmt.Sprint("key", step/20+rng.IntN(6)), count) // some keys begin after an addition
+			default:
+				s.poll(rng.IntN(shards), 1+rng.IntN(5))
+				s.ack(rng.IntN(shards), rng.IntN(4))
+			}
+		}
+		s.drain()
+		s.replay()
+		s.drain()
+	}
+}
+
+func TestUnfinishedKeyBlocksOnlyItselfAcrossAnAddition(t *testing.T) {
+	s := newShardedGroup(t, wire.RoutingModulo, 2)
+	s.configure(true)
+	s.publish(returningKey, 2)
+	s.poll(1, 1)
+	stuck := s.shards[1].claimed
+	s.shards[1].claimed = nil
+	s.publishKeys(2)
+	s.grow(1)
+	s.publish(returningKey, 3)
+	s.publishKeys(3)
+	s.published[returningKey] = 0
+	s.drain()
+	s.published[returningKey], s.shards[1].claimed = 2, stuck
 	s.drain()
 }

@@ -20,8 +20,8 @@ const (
 	maxOpen        = 10_000
 	maxOrderedOpen = 100_000
 	maxReclaims    = 256
-	// maxScanOpen replaces maxOrderedOpen for a scan. Redriven dead letters cannot use up the difference.
-	maxScanOpen = maxOrderedOpen + maxDeadLetters + maxOpen
+	// maxFrontierHeads limits the keys that a shard lists for another. It exceeds maxOpen, so failing keys cannot fill it.
+	maxFrontierHeads = 16_384
 
 	// Per group: at maxDeadLetters, or at maxCopyBytes of record copies, failed records are redelivered instead. A record
 	// larger than maxCopySize becomes a dead letter without a copy.

@@ -75,8 +75,7 @@ type pollRequest struct {
 
 // attempt polls once. recheck is how long to wait before polling again if the queue is not woken.
 func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords, recheck time.Duration, err error) {
-	var awaited wire.ShardAddition
-	var checkDue bool
+	var due *check
 	err = r.run(ctx, pollOperation, func(g *group) error {
 		if !g.exists {
 			if r.needsParent(g) {
@@ -102,7 +101,7 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 				response.Deadline = g.at.now + p.visibilityMS
 			}
 		}
-		awaited, checkDue = g.startCheck()
+		due = g.startCheck()
 		if recheck = 0; len(p.records) == 0 && !p.unfinished {
 			recheck = r.recheckAfter(g)
 		}
@@ -111,8 +110,8 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 	if err != nil {
 		return nil, 0, err
 	}
-	if checkDue && r.completeHandover(ctx, awaited, len(response.Records) > 0) {
-		recheck = 0
+	if due != nil {
+		recheck = min(recheck, r.runCheck(ctx, due, len(response.Records) > 0))
 	}
 	slices.SortFunc(response.Records, func(a, b wire.GroupRecord) int { return cmp.Compare(a.Offset, b.Offset) })
 	slices.Sort(response.Suspects)
@@ -132,8 +131,11 @@ func (r *pollRequest) recheckAfter(g *group) time.Duration {
 		// Align the deadline to the interval, so that concurrent polls wake together and share a transaction.
 		recheck = max(time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)), time.Millisecond)
 	}
-	if g.awaitsHandover() {
+	if g.historyLags() {
 		recheck = min(recheck, handoverCheckMS*time.Millisecond)
+	} else if g.hasParked() {
+		now := g.at.stopwatch.ms
+		recheck = min(recheck, time.Duration(max(g.handover.checkAt, now+1)-now)*time.Millisecond)
 	}
 	if due := g.nextDue(); due > g.at.now {
 		recheck = min(recheck, time.Duration(clampMillis(due-g.at.now))*time.Millisecond)

@@ -144,7 +144,7 @@ func (g *group) promote() {
 			}
 			if v := sought[e.key]; v != nil {
 				delete(sought, e.key)
-				if e.followers, e.status = v.followers-1, parked; e.movedAt <= g.handover.released {
+				if e.followers, e.status = v.followers-1, parked; e.awaits == 0 {
 					g.unblock(e)
 				}
 			}
@@ -153,7 +153,7 @@ func (g *group) promote() {
 }
 
 func (g *group) unblock(e *entry) {
-	e.status, e.movedAt = available, 0
+	e.status, e.awaits = available, 0
 	g.blocked--
 }
 
@@ -161,14 +161,13 @@ func (g *group) setOrdered(ordered bool) {
 	if ordered == g.ordered {
 		return
 	}
-	g.forgetScans()
 	g.ordered, g.draining = ordered, ordered && g.open > 0
-	g.handover, g.keys = handover{}, keyIndex{}
+	g.handover, g.keys = handover{rewinds: g.handover.rewinds + 1}, keyIndex{}
 	for e := range g.entries(nil) {
 		if e.isBlocked() {
 			g.unblock(e)
 		}
-		if e.key, e.followers, e.flags = 0, 0, e.flags&^rescan; e.has(revoked) {
+		if e.key, e.rank, e.followers, e.flags = 0, 0, 0, e.flags&^rescan; e.has(revoked) {
 			g.finish(e)
 		}
 	}

@@ -181,6 +181,5 @@ func (g *group) pull(parent *wire.GroupSettings, start *wire.Start) error {
 func (g *group) report() *wire.GroupSettings {
 	return &wire.GroupSettings{
 		Exists: g.exists, Revision: g.revision, Policy: g.policy, Ordered: g.ordered, CreatedShards: g.createdShards,
-		DrainedShards: g.handover.drained,
 	}
 }

@@ -65,9 +65,6 @@ func (g *group) poll(p *poll) error {
 	if err == nil && !p.unfinished { // new records must not overtake the open ones that the next attempt finds
 		err = g.deliverNew(p)
 	}
-	if err == nil && !p.full {
-		err = g.scanToFence(p)
-	}
 	if len(p.records) == 1 && !p.prefetch && !g.legacy {
 		g.find(p.records[0].Offset).flags |= expiryCounts
 	}
@@ -240,12 +237,8 @@ func (g *group) openNew(p *poll, r *stream.Record) (bool, error) {
 	if head != nil && head.has(revoked) {
 		return false, nil
 	}
-	if g.openedAhead(r) {
-		g.next = r.Offset + 1
-		return true, nil
-	}
-	if e.movedAt = g.awaitedAddition(r); e.movedAt != 0 {
-		e.status = parked
+	if e.key != 0 {
+		g.rankRecord(&e, r)
 	}
 	if e.status == parked || head != nil {
 		g.enqueue(e)

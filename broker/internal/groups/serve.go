@@ -210,5 +210,9 @@ func (r *request) sync(g *group, m *wire.GroupSync) (*wire.GroupSettings, error)
 	}
 	response := g.report()
 	response.RequestID = m.RequestID
-	return response, nil
+	var err error
+	if m.Frontier {
+		response.Frontier, err = g.frontier()
+	}
+	return response, err
 }

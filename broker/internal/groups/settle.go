@@ -11,10 +11,10 @@ import (
 )
 
 // findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,
-// and an error if the record was never delivered. A record that a scan passed over also returns nil, and is delivered later.
+// and an error if the record was never delivered.
 func (g *group) findDelivered(offset uint64) (*entry, error) {
 	switch {
-	case offset < g.readEnd():
+	case offset < g.next:
 		if e := g.find(offset); e == nil || !e.isBlocked() && !e.has(revoked) && (e.key == 0 || e.attempts > 0) {
 			return e, nil
 		}

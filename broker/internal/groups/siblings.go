@@ -1,9 +1,11 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -119,23 +121,31 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	return response, r.pushSettings(ctx, pull)
 }
 
-// completeHandover releases the keys that an addition moved if the shards before it are drained, and reports whether
-// it did. A failure needs no report, because a later poll checks again.
-func (r *request) completeHandover(ctx context.Context, a wire.ShardAddition, busy bool) bool {
+// runCheck fetches the other shards' frontiers, releases the records that they clear, and returns the time until the
+// poll should try again. A failure needs no report, because a later poll checks again.
+func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Duration {
 	timeout := checkTimeout
 	if busy {
 		timeout = busyCheckTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := r.syncSiblings(ctx, a.From, wire.GroupSync{}, func(s *wire.GroupSettings) error {
-		if s.DrainedShards < a.To {
-			return errors.New("groups: a shard is not drained")
-		}
+	var mu sync.Mutex
+	err := r.syncSiblings(ctx, c.shards, wire.GroupSync{Frontier: true}, func(s *wire.GroupSettings) error {
+		mu.Lock()
+		defer mu.Unlock()
+		c.add(cmp.Or(s.Frontier, new(wire.GroupFrontier)))
 		return nil
 	})
-	return err == nil && r.run(ctx, writeOperation, func(g *group) error {
-		g.completeHandover(a)
-		return nil
-	}) == nil
+	var delayMS uint64
+	if err == nil {
+		err = r.run(ctx, writeOperation, func(g *group) error {
+			delayMS = g.completeCheck(c)
+			return nil
+		})
+	}
+	if err != nil {
+		delayMS = handoverCheckMS
+	}
+	return time.Duration(delayMS) * time.Millisecond
 }

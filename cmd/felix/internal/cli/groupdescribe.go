@@ -14,23 +14,24 @@ import (
 
 // groupShard is an element of the list that `felix group describe` prints. It extends admin.ConsumerGroupShard.
 type groupShard struct {
-	Shard       uint32            `json:"shard"`
-	Committed   uint64            `json:"committed"`
-	Tail        uint64            `json:"tail"`
-	Lag         uint64            `json:"lag"`
-	InFlight    uint64            `json:"in_flight"`
-	DeadLetters uint64            `json:"dead_letters"`
-	Lost        uint64            `json:"lost"`
-	Policy      *wire.GroupPolicy `json:"policy,omitempty"`
-	Ordered     bool              `json:"ordered,omitempty"`
-	Waiting     uint64            `json:"waiting,omitempty"`
-	Held        bool              `json:"held,omitempty"`
+	Shard        uint32            `json:"shard"`
+	Committed    uint64            `json:"committed"`
+	Tail         uint64            `json:"tail"`
+	Lag          uint64            `json:"lag"`
+	InFlight     uint64            `json:"in_flight"`
+	DeadLetters  uint64            `json:"dead_letters"`
+	Lost         uint64            `json:"lost"`
+	Policy       *wire.GroupPolicy `json:"policy,omitempty"`
+	Ordered      bool              `json:"ordered,omitempty"`
+	Waiting      uint64            `json:"waiting,omitempty"`
+	Held         bool              `json:"held,omitempty"`
+	AddingShards bool              `json:"adding_shards,omitempty"`
 }
 
 func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
 	row := groupShard{
 		Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
-		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held,
+		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held, AddingShards: i.AddingShards,
 	}
 	if !i.Exists { // the group will start at the shard's oldest record
 		row.Committed = i.Tail - min(i.Lag, i.Tail)
@@ -51,6 +52,8 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 		return "not polled yet"
 	case i.Settings.Policy != (client.GroupPolicy{}) && i.Settings != first:
 		return "has other settings (" + formatGroupSettings(i.Settings) + ") until it is polled, or you repeat 'felix group update'"
+	case i.AddingShards:
+		return "paused while shards are added; an interrupted addition expires within a minute"
 	case i.Held:
 		return "held until earlier records are finished"
 	case i.Waiting > 0:

@@ -1,0 +1,125 @@
+package groups
+
+import (
+	"maps"
+	"slices"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// frontier describes the shard's unfinished records to the other shards of an ordered group.
+func (g *group) frontier() (*wire.GroupFrontier, error) {
+	if !g.ordered || g.draining { // the keys of the unfinished records are unknown
+		return new(wire.GroupFrontier), nil
+	}
+	unread, err := g.unreadRank()
+	if err != nil {
+		return nil, err
+	}
+	f := &wire.GroupFrontier{Unlisted: unread, Fenced: g.handover.fenced, Heads: make(map[uint64]wire.Rank)}
+	future := g.at.history.RankAt(g.at.index, g.at.tail, int64(g.at.now)*1000-1)
+	f.Settled = min(unread, future, wire.LastRank(f.Fenced))
+	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
+		if e.key != 0 && e.status != waiting && e.rank < unread {
+			f.Heads[e.key], f.Settled = e.rank, min(f.Settled, e.rank)
+		}
+	}
+	if len(f.Heads) > maxFrontierHeads {
+		f.Unlisted = slices.Sorted(maps.Values(f.Heads))[maxFrontierHeads]
+		maps.DeleteFunc(f.Heads, func(_ uint64, rank wire.Rank) bool { return rank >= f.Unlisted })
+	}
+	// A shard that is full of blocked records cannot read up to its fence, and may be waiting for the shard that asks.
+	// Append times then order its unread records.
+	if g.blocked == g.open && g.open >= maxOrderedOpen {
+		f.Fenced = g.handover.known
+	}
+	return f, nil
+}
+
+// unreadRank returns the rank at the first unread record, or wire.MaxRank if there is none.
+func (g *group) unreadRank() (wire.Rank, error) {
+	for from := g.next; from < g.at.tail; {
+		page, err := g.at.read(from, g.at.tail, 1, 1)
+		if err != nil || page.next <= from {
+			return 0, err
+		}
+		if from = page.next; len(page.records) > 0 {
+			return g.at.history.RankAt(g.at.index, page.records[0].Offset, page.records[0].TimeMicros), nil
+		}
+	}
+	return wire.MaxRank, nil
+}
+
+// check compares the records that await other shards with the frontiers of those shards.
+type check struct {
+	shards  uint32 // the shards to ask are those below this count
+	end     uint64 // records from this offset on were read after the check began, so a frontier may predate them
+	rewinds uint64
+	// others combines the frontiers. Its heads are limited to the keys of the awaiting records.
+	others wire.GroupFrontier
+}
+
+// startCheck returns the check that a poll must now run, or nil if none is due.
+func (g *group) startCheck() *check {
+	h := &g.handover
+	if h.checkAt > g.at.stopwatch.ms || !g.hasParked() || g.at.history.Latest() != h.known {
+		return nil
+	}
+	h.checkAt = g.at.stopwatch.ms + handoverCheckMS
+	c := &check{
+		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds,
+		others: wire.GroupFrontier{Unlisted: wire.MaxRank, Settled: wire.LastRank(h.known), Fenced: h.known, Heads: make(map[uint64]wire.Rank)},
+	}
+	for e := range g.entries(hasBlocked) {
+		if e.awaits != 0 {
+			c.others.Heads[e.key] = wire.MaxRank
+		}
+	}
+	return c
+}
+
+func hasBlocked(s *summary) bool { return s.parked+s.waiting > 0 }
+
+func (c *check) add(f *wire.GroupFrontier) {
+	o := &c.others
+	o.Unlisted, o.Settled, o.Fenced = min(o.Unlisted, f.Unlisted), min(o.Settled, f.Settled), min(o.Fenced, f.Fenced)
+	for key, rank := range f.Heads {
+		if rank < o.Heads[key] {
+			o.Heads[key] = rank
+		}
+	}
+}
+
+// clears reports whether no other shard has an older unfinished record of e's key.
+func (c *check) clears(e *entry) bool {
+	o := &c.others
+	return e.offset < c.end && e.awaits <= max(o.Fenced, noFence) && e.rank <= min(o.Unlisted, o.Heads[e.key])
+}
+
+// completeCheck releases the records that c clears. It returns the delay before the next check, which is 0 if a record
+// became available.
+func (g *group) completeCheck(c *check) (delayMS uint64) {
+	h, blocked := &g.handover, g.blocked
+	if c.rewinds != h.rewinds || h.known == 0 {
+		return handoverCheckMS
+	}
+	h.settled = max(h.settled, c.others.Settled)
+	g.release(c.clears)
+	if h.checkDelay = min(max(2*h.checkDelay, minCheckMS), handoverCheckMS); g.blocked < blocked {
+		h.checkDelay = 0
+	}
+	h.checkAt = g.at.stopwatch.ms + h.checkDelay
+	return h.checkDelay
+}
+
+// release ends the wait for other shards of the settled records, and of those for which isClear returns true.
+func (g *group) release(isClear func(*entry) bool) {
+	g.keys.heads = nil
+	for e := range g.entries(hasBlocked) {
+		if e.awaits != 0 && (e.rank <= g.handover.settled || isClear(e)) {
+			if e.awaits = 0; e.status == parked {
+				g.unblock(e)
+			}
+		}
+	}
+}
