@@ -70,18 +70,19 @@ func (s *Shard) PendingShards() uint32 { return s.fence.count() }
 
 // FenceCommits prepares the shard for its stream to grow to count shards. It reports whether the state map has keys or
 // is being changed. If the map is empty, the shard rejects state changes from commits that were routed with a lower
-// shard count. The fence ends after the given time limit, or when UnfenceCommits is called.
-func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Duration) (hasState bool, err error) {
+// shard count. The fence ends after the given time limit, or when UnfenceCommits is called. next is the
+// shard's next offset, read linearizably after the fence was set.
+func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Duration) (hasState bool, next uint64, err error) {
 	if s.Tables().Len(shardstate.TableCommits) > 0 {
-		return true, nil
+		return true, 0, nil
 	}
 	s.fence.set(requiredShards{count, time.Now().Add(limit)})
 	changing := s.fence.inFlight.Load() > 0
 	view, err := s.ReadState(ctx)
 	if err != nil {
-		return false, err
+		return false, 0, err
 	}
-	return changing || view.Len(shardstate.TableCommits) > 0, nil
+	return changing || view.Len(shardstate.TableCommits) > 0, view.Next, nil
 }
 
 // UnfenceCommits ends the fence for count shards, if there is one.

@@ -72,10 +72,7 @@ func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog
 	if change.If.Incarnation == "" {
 		change.If.Incarnation = e.Incarnation
 	}
-	if err = a.fenceAll(ctx, e, addition.To); err == nil && record {
-		addition.Tails, err = a.readTails(ctx, e)
-	}
-	if err == nil {
+	if addition.Tails, err = a.fenceAll(ctx, e, addition.To); err == nil {
 		if s, err = commit(); err == nil || outcomeUnknown(ctx, err) {
 			return s, err
 		}
@@ -87,23 +84,6 @@ func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog
 	}
 	a.unfenceAll(ctx, e, addition.To)
 	return nil, err
-}
-
-// readTails returns the next offset of each shard, or 0 for a lost shard.
-func (a Streams) readTails(ctx context.Context, e *catalog.Entry) ([]uint64, error) {
-	tails := make([]uint64, e.Spec.Shards)
-	return tails, a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
-		shard.Op = opTail
-		for {
-			resp, err := Backups{a}.dispatch(ctx, shard)
-			if tails[shard.Shard] = resp.Next; err == nil {
-				return nil
-			}
-			if !awaitRetry(ctx) {
-				return unavailableError("cannot add shards to stream %s until shard %d has reported its next offset: %v", e.Spec.Name, shard.Shard, err)
-			}
-		}
-	})
 }
 
 // awaitRetry waits for fenceRetryInterval. It reports false if ctx ends first.
@@ -140,16 +120,18 @@ func (a Streams) mayHaveCommits(e *catalog.Entry) bool {
 }
 
 // fenceAll makes every shard reject state changes that were routed with fewer than count shards. It fails if a shard
-// already has commit state.
-func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) error {
-	return a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
+// already has commit state. It returns the next offset of each shard, or 0 for a lost shard.
+func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) ([]uint64, error) {
+	tails := make([]uint64, e.Spec.Shards)
+	return tails, a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
 		for {
-			hasState, err := a.fence(ctx, fenceRequest{logRequest: shard, Count: count})
+			resp, err := a.fence(ctx, fenceRequest{logRequest: shard, Count: count})
 			switch {
-			case err == nil && hasState:
+			case err == nil && resp.HasState:
 				return fatalError(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
 					"delete its state keys first, or create another stream", e.Spec.Name, shard.Shard)
 			case err == nil:
+				tails[shard.Shard] = resp.Next
 				return nil
 			case !awaitRetry(ctx):
 				return unavailableError("cannot add shards to stream %s until shard %d has been checked for commit state: %v", e.Spec.Name, shard.Shard, err)
@@ -189,15 +171,21 @@ type fenceRequest struct {
 	Release bool   `json:"release,omitempty"`
 }
 
-func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (hasState bool, err error) {
+type fenceResponse struct {
+	HasState bool   `json:"has_state,omitempty"`
+	Next     uint64 `json:"next,omitempty"`
+}
+
+func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (resp fenceResponse, err error) {
 	switch _, st := req.findShard(streams); {
 	case st.Route.Local == nil:
-		return false, errors.New("the shard has no available leader or owner")
+		return resp, errors.New("the shard has no available leader or owner")
 	case req.Release:
 		st.Route.Local.UnfenceCommits(req.Count)
-		return false, nil
+		return resp, nil
 	default:
-		return st.Route.Local.FenceCommits(ctx, req.Count, fenceDuration)
+		resp.HasState, resp.Next, err = st.Route.Local.FenceCommits(ctx, req.Count, fenceDuration)
+		return resp, err
 	}
 }
 
@@ -212,16 +200,16 @@ func (s *Peers) registerFences(streams *registry.Registry) {
 }
 
 // fence runs a request here or on the broker that serves the shard.
-func (a Streams) fence(ctx context.Context, req fenceRequest) (hasState bool, err error) {
+func (a Streams) fence(ctx context.Context, req fenceRequest) (resp fenceResponse, err error) {
 	_, st := req.findShard(a.Registry)
 	if a.Peers == nil || st.Route.Node == "" {
 		return req.run(ctx, a.Registry)
 	}
-	err = a.Peers.Transport.Call(ctx, st.Route.Node, methodFence, req, &hasState)
+	err = a.Peers.Transport.Call(ctx, st.Route.Node, methodFence, req, &resp)
 	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod && !req.Release {
-		return a.hasCommitState(ctx, req.logRequest)
+		resp.HasState, err = a.hasCommitState(ctx, req.logRequest)
 	}
-	return hasState, err
+	return resp, err
 }
 
 // hasCommitState reports whether a shard has commit state, for brokers whose release cannot fence commits. It reads

@@ -19,7 +19,6 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
 )
 
 const (
@@ -36,7 +35,6 @@ const (
 	opRead   logOp = "read"   // read records from Offset
 	opImport logOp = "import" // append Records
 	opFinish logOp = "finish" // check that the shard has reached Offset, and finish its restore
-	opTail   logOp = "tail"   // read the next offset, linearizably; requires capability.ShardHistory
 
 	opReadState   logOp = "read_state"   // read the page of state at Cursor
 	opImportState logOp = "import_state" // load the state entries in Records
@@ -135,10 +133,6 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		err = unavailableError("the restore of the stream is incomplete")
 	case req.Op == opRead:
 		resp, err = readLog(st.Shard, req.Offset)
-	case req.Op == opTail:
-		var view shardstate.View
-		view, err = st.Shard.ReadState(ctx)
-		resp.Next = view.Next
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)
 	case req.Op == opImportState:
