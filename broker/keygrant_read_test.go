@@ -149,6 +149,7 @@ func TestKeyGrantReadsOnlyItsKeyOnEveryHTTPRoute(t *testing.T) {
 			wantSocketEvent(t, events, "", "mine")
 		}),
 		"publish":       forbidden("POST demo/records?key=ann"),
+		"countShards":   forbidden("GET demo/shards"),
 		"readToken":     forbidden("POST other/read-token"),
 		"getValue":      forbidden("GET" + cache + "value?key=ann"),
 		"putValue":      forbidden("PUT" + cache + "value?key=ann"),

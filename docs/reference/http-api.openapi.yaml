@@ -20,6 +20,10 @@ paths:
           in: query
           description: Selects the shard of all records in the body. Without it, they go to shard 0.
           schema: {type: string, maxLength: 65535}
+        - name: shards
+          in: query
+          description: Shard count with which to route the key. Defaults to the current count. Repeat it in a retry, so that the same shard deduplicates it.
+          schema: {type: integer, minimum: 1, maximum: 256}
         - name: Felix-Headers
           in: header
           description: Headers of all records in the body, as comma-separated NAME=VALUE pairs that are percent-encoded.
@@ -52,7 +56,7 @@ paths:
         - $ref: "#/components/parameters/Stream"
         - name: shard
           in: query
-          description: Defaults to 0, or to the shard of the only key of the filter.
+          description: Defaults to 0. It is required with a key filter if the stream has several shards.
           schema: {type: integer, minimum: 0, maximum: 255}
         - name: from
           in: query
@@ -74,6 +78,23 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Page"}
+        default:
+          $ref: "#/components/responses/Error"
+  /v1/streams/{tenant}/{namespace}/{stream}/shards:
+    get:
+      operationId: countShards
+      summary: Get the shard count to pin in a publish
+      security: [{bearer: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+      responses:
+        "200":
+          description: The stream's current shard count.
+          content:
+            application/json:
+              schema: {type: object, required: [shards], properties: {shards: {type: integer}}}
         default:
           $ref: "#/components/responses/Error"
   /v1/streams/{tenant}/{namespace}/{stream}/events:

@@ -121,3 +121,26 @@ test("reconnections back off to between 2.5 and 10 s, with jitter", async (t) =>
   assert.ok(delays.every((delay) => delay >= 2500 && delay <= 10_500), String(delays));
   assert.ok(new Set(delays).size > 5);
 });
+
+test("a keyed publish keeps its shard count after a lost response, and later publishes adopt the new one", async (t) => {
+  let shards = 2;
+  const pins = [];
+  const { client, run } = setUp(t, ({ op, id, path }, socket) => {
+    if (op === "POST" && pins.push(/shards=(\d+)/.exec(path)?.[1]) === 1) {
+      shards = 3;
+      return setTimeout(() => socket.onclose(), 2000);
+    }
+    if (op === "POST" && pins.at(-1) > shards) {
+      return socket.data(id, '{"status":503,"error":{"code":"shard_unavailable","retry":"retry","message":"mismatch"}}', 2);
+    }
+    socket.data(id, op === "GET" ? `{"shards":${shards}}` : '{"shard":0,"offset":1}');
+    socket.end(id);
+  });
+  const publish = () => run(client.stream("s").publish("x", { key: "k" }));
+  await publish();
+  await publish();
+  assert.deepEqual(pins, ["2", "2", "3"]);
+  shards = 1; // the stream was recreated
+  await publish();
+  assert.equal(pins.at(-1), "1");
+});

@@ -712,6 +712,30 @@ var Connection = class {
   }
 };
 
+// src/shards.ts
+var MAX_AGE_MS = 1e3;
+var ShardCounts = class {
+  #lookUp;
+  #counts = /* @__PURE__ */ new Map();
+  #clearedAt = 0;
+  constructor(lookUp) {
+    this.#lookUp = lookUp;
+  }
+  get(stream) {
+    if (Math.abs(Date.now() - this.#clearedAt) >= MAX_AGE_MS) {
+      this.#counts.clear();
+      this.#clearedAt = Date.now();
+    }
+    let count = this.#counts.get(stream);
+    if (!count) {
+      count = this.#lookUp(stream);
+      this.#counts.set(stream, count);
+      count.catch(() => this.#counts.delete(stream));
+    }
+    return count;
+  }
+};
+
 // src/requests.ts
 var MAX_PENDING_BYTES = 32 << 20;
 var REQUEST_BYTES = 512;
@@ -720,6 +744,11 @@ var Requester = class {
   #timeoutMs;
   /** For each key with pending requests, a promise that resolves when all have finished. */
   #tails = /* @__PURE__ */ new Map();
+  #shardCounts = new ShardCounts(async (stream) => {
+    const controller = new AbortController();
+    const { body } = await this.#connection.run(controller, () => this.#retry({ op: "GET", path: `${stream}/shards` }, true, Promise.resolve(), controller));
+    return JSON.parse(toText(body)).shards;
+  });
   #pendingBytes = 0;
   constructor(connection, timeoutMs) {
     this.#connection = connection;
@@ -743,8 +772,9 @@ var Requester = class {
       this.#pendingBytes -= size;
     }
   }
-  async #retry(request, idempotent, previous, controller) {
+  async #retry({ pin, ...request }, idempotent, previous, controller) {
     const { signal } = controller;
+    const { path } = request;
     let lastError;
     let possiblyApplied = false;
     const timer = setTimeout(() => {
@@ -754,6 +784,10 @@ var Requester = class {
     try {
       await until(previous, signal);
       for (let failures = 0; ; failures++) {
+        if (pin && !possiblyApplied) {
+          await this.#connection.socket(signal);
+          request.path = `${path}&shards=${await until(this.#shardCounts.get(pin), signal)}`;
+        }
         const socket = await this.#connection.socket(signal);
         const chunks = [];
         const call = socket.start(request, (chunk) => chunks.push(chunk));
@@ -816,7 +850,7 @@ var Stream = class {
   }
   /**
    * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
-   * Retries store no duplicate, unless added shards move the key between two attempts.
+   * Retries store no duplicate.
    */
   async publish(payload, options = {}) {
     checkOptions(options, "key headers id");
@@ -827,7 +861,8 @@ var Stream = class {
     const path = `${this.#path}/records${query({ key })}`;
     const pairs = (Array.isArray(headers) ? headers : Object.entries(headers)).map((pair) => pair.map(percentEncode).join("="));
     const fields = { "Idempotency-Key": id === null ? void 0 : `"${id}"`, "Felix-Headers": pairs.join(",") || void 0 };
-    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload) }, path, id !== null);
+    const pin = key === void 0 || id === null ? void 0 : this.#path;
+    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload), pin }, path, id !== null);
     const { shard, offset, duplicate = false } = parseExact(toText(body));
     return { shard, offset, duplicate };
   }

@@ -34,8 +34,11 @@ type operation struct {
 
 var routes = map[string]map[string]operation{
 	streamPath + "/records": {
-		http.MethodPost: {(*handler).publish, []string{"key"}},
+		http.MethodPost: {(*handler).publish, []string{"key", "shards"}},
 		http.MethodGet:  {(*handler).readPage, selectionParams("limit", tokenParam)},
+	},
+	streamPath + "/shards": {
+		http.MethodGet: {(*handler).shards, nil},
 	},
 	streamPath + "/read-token": {
 		http.MethodPost: {(*handler).readToken, []string{"ttl"}},

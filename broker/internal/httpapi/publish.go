@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -28,6 +30,7 @@ type upload struct {
 	format    bodyFormat
 	headers   wire.Headers // the headers of every record
 	messageID []byte
+	shards    uint32 // the shard count with which to route the key; 0 selects the current one
 }
 
 // receipt is the position of a committed batch.
@@ -73,6 +76,10 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	if len(key) > maxKeyBytes {
 		return invalid("the key exceeds the limit of %d bytes", maxKeyBytes)
 	}
+	shards, err := intParam(query, "shards", 0, 1, catalog.MaxShards)
+	if err != nil {
+		return err
+	}
 	id, err := idempotencyKey(r.Header)
 	if err != nil {
 		return err
@@ -85,7 +92,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	}
 	defer req.close()
 	req.Interrupt = interrupt
-	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id}, key)
+	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id, shards: uint32(shards)}, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
@@ -101,7 +108,7 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	if err != nil {
 		return result, err
 	}
-	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}}
+	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}, Pin: service.Pin{Shards: u.shards}}
 	var place stream.Place
 	var received time.Time
 	err = req.Receive(uint32(size), func() (err error) {
@@ -143,7 +150,10 @@ func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, 
 		return nil, service.AsError(err)
 	}
 	// Pin the shard count. Otherwise a relay's upstream could write to a different shard than the response reports.
-	p.Pin = service.Pin{Shards: uint32(len(st.Places())), Routing: st.Routing}
+	p.Pin = service.Pin{Shards: cmp.Or(p.Pin.Shards, uint32(len(st.Places()))), Routing: st.Routing}
+	if !p.Pin.Fits(st) { // the client may have learned of added shards from another broker
+		h.svc.RefreshShards(req.name)
+	}
 	place, e := req.Admit(p, []byte(req.name.Tenant), []byte(req.name.Namespace), []byte(req.name.Stream))
 	if e != nil {
 		return nil, e

@@ -1,12 +1,18 @@
 import type { Connection } from "./connection.js";
-import { concat } from "./encoding.js";
+import { concat, toText } from "./encoding.js";
 import { asError, clientError, FelixError, isTransient } from "./errors.js";
+import { ShardCounts } from "./shards.js";
 import type { End, Request } from "./socket.js";
 import { backoff, sleep, until } from "./wait.js";
 
 /** @internal */
 export interface Response extends End {
   body: Uint8Array;
+}
+
+interface PinnedRequest extends Request {
+  /** The path of a stream. If set, the request gets its shard count, and keeps it once an attempt may have been applied. */
+  pin?: string | undefined;
 }
 
 const MAX_PENDING_BYTES = 32 << 20;
@@ -19,6 +25,11 @@ export class Requester {
   readonly #timeoutMs: number;
   /** For each key with pending requests, a promise that resolves when all have finished. */
   readonly #tails = new Map<string, Promise<unknown>>();
+  readonly #shardCounts = new ShardCounts(async (stream) => {
+    const controller = new AbortController();
+    const { body } = await this.#connection.run(controller, () => this.#retry({ op: "GET", path: `${stream}/shards` }, true, Promise.resolve(), controller));
+    return (JSON.parse(toText(body)) as { shards: number }).shards;
+  });
   #pendingBytes = 0;
 
   constructor(connection: Connection, timeoutMs: number) {
@@ -27,7 +38,7 @@ export class Requester {
   }
 
   /** Requests with the same orderKey run one at a time, so that a retry cannot reorder them. */
-  async send(request: Request, orderKey: string, idempotent: boolean): Promise<Response> {
+  async send(request: PinnedRequest, orderKey: string, idempotent: boolean): Promise<Response> {
     const size = REQUEST_BYTES + (request.body?.length ?? 0);
     if (this.#pendingBytes > 0 && this.#pendingBytes + size > MAX_PENDING_BYTES) {
       throw clientError("overloaded", "retry", "the client has 32 MiB of pending requests; await some before sending more");
@@ -45,8 +56,9 @@ export class Requester {
     }
   }
 
-  async #retry(request: Request, idempotent: boolean, previous: Promise<unknown>, controller: AbortController): Promise<Response> {
+  async #retry({ pin, ...request }: PinnedRequest, idempotent: boolean, previous: Promise<unknown>, controller: AbortController): Promise<Response> {
     const { signal } = controller;
+    const { path } = request;
     let lastError: FelixError | undefined;
     let possiblyApplied = false;
     const timer = setTimeout(() => {
@@ -56,6 +68,10 @@ export class Requester {
     try {
       await until(previous, signal);
       for (let failures = 0; ; failures++) {
+        if (pin && !possiblyApplied) {
+          await this.#connection.socket(signal); // so that the count does not age during an outage
+          request.path = `${path}&shards=${await until(this.#shardCounts.get(pin), signal)}`;
+        }
         const socket = await this.#connection.socket(signal);
         const chunks: Uint8Array[] = [];
         const call = socket.start(request, (chunk) => chunks.push(chunk));

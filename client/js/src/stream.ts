@@ -110,7 +110,7 @@ export class Stream {
 
   /**
    * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
-   * Retries store no duplicate, unless added shards move the key between two attempts.
+   * Retries store no duplicate.
    */
   async publish(payload: Bytes, options: PublishOptions = {}): Promise<Receipt> {
     checkOptions(options, "key headers id");
@@ -122,7 +122,8 @@ export class Stream {
     const pairs = (Array.isArray(headers) ? headers : Object.entries(headers)).map((pair) => pair.map(percentEncode).join("="));
     // The broker removes one pair of quotes, so these preserve any that the ID has.
     const fields = { "Idempotency-Key": id === null ? undefined : `"${id}"`, "Felix-Headers": pairs.join(",") || undefined };
-    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload) }, path, id !== null);
+    const pin = key === undefined || id === null ? undefined : this.#path;
+    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload), pin }, path, id !== null);
     const { shard, offset, duplicate = false } = parseExact(toText(body)) as Omit<Receipt, "duplicate"> & Partial<Receipt>;
     return { shard, offset, duplicate };
   }

@@ -55,7 +55,7 @@ export declare class Stream {
     #private;
     /**
      * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
-     * Retries store no duplicate, unless added shards move the key between two attempts.
+     * Retries store no duplicate.
      */
     publish(payload: Bytes, options?: PublishOptions): Promise<Receipt>;
     /** Starts a subscription that delivers each matching record once, or reports a gap. */
