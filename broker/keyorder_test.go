@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
 )
@@ -32,9 +33,6 @@ func TestKeyHistoryStaysInOrderWhenModuloMovesItToALowerShard(t *testing.T) {
 			wantPayloads(t, subscribeAll(t, c, keyedFrom(client.Earliest(), key)), history[key]...)
 			if got, _ := s.follow("key="+key+"&from", "earliest", 2); got != strings.Join(history[key], "") {
 				t.Errorf("over HTTP, %s has the history %q", key, got)
-			}
-			if order, err := c.ReadOrder(t.Context(), streamOf("s"), client.Keys(key)); err != nil || !slices.Equal(order, []uint32{1, 0, 2}) {
-				t.Errorf("the read order of %s is %v: %v", key, order, err)
 			}
 		}
 		if movedDown == 0 {
@@ -81,5 +79,59 @@ func TestKeyHistoryOverHTTPStaysInOrderWhenItsBrokerLosesTheShard(t *testing.T) 
 				next++
 			}
 		}
+	})
+}
+
+func TestKeyHistoryStaysInOrderWhenTheProducerChoosesTheShard(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 2)
+		var want []string
+		produce := func(shard uint32) {
+			want = append(want, fmt.Sprint(len(want)))
+			fieldtest.Produce(t, s.core.Client(), streamOf("s"), shard, "k", want[len(want)-1])
+			time.Sleep(time.Millisecond)
+		}
+		// The producer adopts each count late. The key moves down, returns, and then moves to an added shard.
+		path := []uint32{1, 0, 1, 4}
+		produce(path[0])
+		for i := range uint32(3) {
+			_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(3 + i)})
+			testkit.Must(t, err)
+			produce(path[i])
+			produce(path[i+1])
+		}
+		wantPayloads(t, subscribeAll(t, s.at.Client(), keyedFrom(client.Earliest(), "k")), want...)
+		if got, _ := s.follow("key_prefix=k&from", "earliest", len(want)); got != strings.Join(want, "") {
+			t.Errorf("over HTTP, the history is %q", got)
+		}
+	})
+}
+
+func TestFilteredPageOfAShardedStreamRequiresAShard(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 2)
+		other := 1 - (client.Shards{Count: 2}).ShardOf([]byte("k"))
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), other, "k", "chosen")
+		for _, filter := range []string{"key=k", "key_prefix=k"} {
+			s.check("GET "+streamURL+"records?"+filter, "", 400, "shard_required")
+			s.check(fmt.Sprint("GET ", streamURL, "records?", filter, "&shard=", other), "", 200, "chosen")
+		}
+	})
+}
+
+func TestPinnedHTTPPublishIsDeduplicatedAfterShardsAreAdded(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		const publish = "POST " + streamURL + "records?key=b/10&shards=" // the key moves to shard 1
+		s.create("Durable", 1)
+		s.check("GET "+streamURL+"shards", "", 200, `{"shards":1}`)
+		s.check(publish+"1", "x", 200, `"shard":0`, "Idempotency-Key:a")
+		s.check(publish+"2", "x", 503, "shards_mismatch")
+		s.check(publish+"0", "x", 400, "shards")
+		_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		time.Sleep(2 * time.Second)
+		s.check("GET "+streamURL+"shards", "", 200, `{"shards":2}`)
+		s.check(publish+"1", "x", 200, `"duplicate":true`, "Idempotency-Key:a")
+		s.check(publish+"2", "x", 200, `"shard":1`)
 	})
 }

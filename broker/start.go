@@ -236,7 +236,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(),
 		}
 		if len(st.History) > 0 {
-			out.Details.ShardHistory = new(st.History.WithoutTails())
+			out.Details.ShardHistory = new(st.History)
 		}
 		out.Details.ObjectNamespace, out.Details.Object, err = b.streamObject(context.Background(), name.Tenant, name.Namespace, name.Stream)
 	}

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
@@ -22,13 +21,6 @@ func KeyPrefixes(prefixes ...string) KeyFilter { return KeysAndPrefixes(nil, pre
 func KeysAndPrefixes(keys, prefixes []string) KeyFilter {
 	f, _ := wire.NewKeyFilter(keys, prefixes) // f.Validate returns the error
 	return f.Required()
-}
-
-// ReadOrder returns the indexes of a stream's shards, starting with those that the filter's keys left when shards were
-// added. Read the stored records in that order to receive a key's older records first, as SubscribeAll does.
-func (c *Client) ReadOrder(ctx context.Context, s Stream, keys KeyFilter) ([]uint32, error) {
-	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true})
-	return d.Details.History().ReadOrder(keys, d.Routing, d.Count), err
 }
 
 var errNoKeyFilters = &UnsupportedError{What: "key filters or starting at the last records"}

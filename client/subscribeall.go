@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,23 +38,16 @@ type StreamSubscription struct {
 	lifetime context.Context // its cause is the error that ended the subscription
 	end      context.CancelCauseFunc
 	tasks    sync.WaitGroup
+	metadata bool // whether the caller asked for Event.Metadata
 
-	mu     sync.Mutex
-	shards []*shardProgress
-	open   int // number of shards that have not reported the stream's deletion
-}
-
-// shardProgress is the state of one shard of a StreamSubscription. StreamSubscription.mu guards it.
-type shardProgress struct {
-	position, live uint64
-	// historyRead is closed when this shard and those that are read before it have reached their live offsets.
-	historyRead chan struct{}
-	hasTurn     bool // whether the earlier shards have reached their live offsets, and this one has not
+	mu        sync.Mutex
+	positions []uint64
+	open      int // number of shards that have not reported the stream's deletion
 }
 
 // SubscribeAll subscribes to every shard of a stream. Use it with SubscribeConfig.Keys to receive all records of a key,
-// which can be in several shards. With a key filter, the stored records are delivered shard by shard, starting with the
-// shards that the keys have left; see ReadOrder. New records are ordered only within a shard.
+// which can be in several shards. With a key filter, each key's stored records are delivered oldest first; see
+// MergeHistory. New records are ordered only within a shard.
 func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
 	if cfg.Start.kind == startAt {
 		return nil, errors.New("felix: SubscribeAll cannot start at one offset, because each shard has its own; set Positions")
@@ -61,7 +56,8 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 	if err != nil {
 		return nil, err
 	}
-	all := &StreamSubscription{events: make(chan ShardEvent)}
+	all := &StreamSubscription{events: make(chan ShardEvent), metadata: cfg.Metadata}
+	cfg.Metadata = cfg.Metadata || len(shards.Details.History()) > 0 // the merge needs keys and times
 	all.lifetime, all.end = context.WithCancelCause(context.Background())
 	var subs []*Subscription
 	for shard := range max(shards.Count, uint32(len(cfg.Positions)), 1) {
@@ -81,17 +77,16 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 		}
 		subs = append(subs, sub)
 	}
-	var previous <-chan struct{}
 	for _, sub := range subs {
 		all.add(sub)
 	}
-	for _, shard := range shards.Details.History().ReadOrder(cfg.Keys, shards.Routing, uint32(len(subs))) {
-		turn := all.start(subs[shard], previous)
-		if !cfg.Keys.IsZero() {
-			previous = turn
-		}
-	}
 	all.tasks.Go(func() {
+		if !cfg.Keys.IsZero() && len(subs) > 1 {
+			all.readHistory(mergeHistory(all.lifetime, shards.Details.History(), shards.Routing, subs))
+		}
+		for _, sub := range subs {
+			all.start(sub)
+		}
 		config := func(shard uint32) SubscribeConfig { return all.shardConfig(&cfg, shard) }
 		for sub, err := range c.FollowShards(all.lifetime, s, uint32(len(subs)), config) {
 			if err != nil {
@@ -99,7 +94,7 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 				return
 			}
 			all.add(sub)
-			all.start(sub, previous)
+			all.start(sub)
 		}
 	})
 	return all, nil
@@ -137,30 +132,31 @@ func (a *StreamSubscription) subscribe(ctx context.Context, c *Client, s Stream,
 
 // add registers the shard with the next index.
 func (a *StreamSubscription) add(sub *Subscription) {
-	p := &shardProgress{position: sub.Position(), live: sub.LiveOffset(), historyRead: make(chan struct{})}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.shards = append(a.shards, p)
+	a.positions = append(a.positions, sub.Position())
 	a.open++
 }
 
-// start reads an added shard once previous, which may be nil, is closed. It returns the shard's historyRead.
-func (a *StreamSubscription) start(sub *Subscription, previous <-chan struct{}) <-chan struct{} {
-	a.mu.Lock()
-	p := a.shards[sub.Shard()]
-	a.mu.Unlock()
+// readHistory delivers the stored records. An error ends the subscription.
+func (a *StreamSubscription) readHistory(batches iter.Seq2[ShardBatch, error]) {
+	for batch, err := range batches {
+		for i := 0; err == nil && i < len(batch.Events); i++ {
+			e := batch.Events[i]
+			e.Payload = append([]byte{}, e.Payload...)
+			err = a.deliver(e, batch.Shard)
+		}
+		if err != nil {
+			a.end(fmt.Errorf("shard %d: %w", batch.Shard, err))
+			return
+		}
+	}
+}
+
+// start reads a registered shard until it ends, and then closes it.
+func (a *StreamSubscription) start(sub *Subscription) {
 	a.tasks.Go(func() {
 		defer func() { _ = sub.Close() }() // Subscription.Close always returns nil
-		if previous != nil {
-			select {
-			case <-previous:
-			case <-a.lifetime.Done():
-			}
-		}
-		a.mu.Lock()
-		p.hasTurn = true
-		a.mu.Unlock()
-		a.advance(sub.Shard(), sub.Position())
 		err := a.read(sub)
 		if err != io.EOF { //nolint:errorlint // a wrapped EOF is not the clean end
 			a.end(fmt.Errorf("shard %d: %w", sub.Shard(), err))
@@ -168,19 +164,11 @@ func (a *StreamSubscription) start(sub *Subscription, previous <-chan struct{}) 
 		}
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if p.endTurn(); a.open == 1 {
+		if a.open == 1 {
 			a.end(io.EOF)
 		}
 		a.open--
 	})
-	return p.historyRead
-}
-
-func (p *shardProgress) endTurn() {
-	if p.hasTurn {
-		p.hasTurn = false
-		close(p.historyRead)
-	}
 }
 
 func (a *StreamSubscription) read(sub *Subscription) error {
@@ -189,21 +177,28 @@ func (a *StreamSubscription) read(sub *Subscription) error {
 		if err != nil {
 			return err
 		}
-		select {
-		case a.events <- ShardEvent{e, sub.Shard()}:
-		case <-a.lifetime.Done():
-			return a.lifetime.Err()
+		if err := a.deliver(e, sub.Shard()); err != nil {
+			return err
 		}
+	}
+}
+
+func (a *StreamSubscription) deliver(e Event, shard uint32) error {
+	if !a.metadata {
+		e.Metadata = nil
+	}
+	select {
+	case a.events <- ShardEvent{e, shard}:
+		return nil
+	case <-a.lifetime.Done():
+		return a.lifetime.Err()
 	}
 }
 
 func (a *StreamSubscription) advance(shard uint32, position uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p := a.shards[shard]
-	if p.position = max(p.position, position); p.position >= p.live {
-		p.endTurn()
-	}
+	a.positions[shard] = max(a.positions[shard], position)
 }
 
 // Next blocks until an event is available and returns it. Its errors are those of Subscription.Next. An error of one
@@ -224,11 +219,7 @@ func (a *StreamSubscription) Next(ctx context.Context) (ShardEvent, error) {
 func (a *StreamSubscription) Positions() []uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	positions := make([]uint64, 0, len(a.shards))
-	for _, p := range a.shards {
-		positions = append(positions, p.position)
-	}
-	return positions
+	return slices.Clone(a.positions)
 }
 
 // Close unsubscribes from all shards and always returns nil. A concurrent Next returns ErrClosed. Do not call Close from

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -102,6 +103,11 @@ func (s *Subscription) advancePosition(last *Event) {
 
 // awaitEvents blocks until events[cursor] exists. It resumes the subscription if necessary.
 func (s *Subscription) awaitEvents(ctx context.Context) error {
+	return s.awaitEventsUntil(ctx, math.MaxUint64)
+}
+
+// awaitEventsUntil is like awaitEvents, but returns errReached instead of waiting at or above the given position.
+func (s *Subscription) awaitEventsUntil(ctx context.Context, position uint64) error {
 	if s.cursor < len(s.events) {
 		return s.checkOpen(ctx)
 	}
@@ -131,6 +137,8 @@ func (s *Subscription) awaitEvents(ctx context.Context) error {
 			return s.finish(err)
 		case end != nil:
 			s.handleEnd(end)
+		case s.Position() >= position:
+			return errReached
 		default:
 			if err := s.fill(ctx); err != nil {
 				return err

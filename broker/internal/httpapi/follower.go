@@ -38,7 +38,7 @@ type follower struct {
 	recreated     bool           // whether the requested position is in an earlier stream with the same name
 	holdsLog      bool           // whether this broker's log is the only one, so that no event id can be ahead of it
 	initialShards int            // shard count when the response began
-	order         []uint32       // the order of the shards' histories; nil if turns is nil
+	merge         *wire.Merge    // replaces turns if the stream has gained shards
 	turns         []*historyTurn // by shard; nil unless the response is filtered and began with several shards
 	unwatch       func()         // stops watching for added shards; nil if there is no watch
 	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
@@ -56,6 +56,9 @@ func (s *subscription) Cancel() {
 	s.watch.Release()
 	s.Subscription.Cancel()
 }
+
+// hasBacklog reports whether the subscription, which may be nil, starts before the end of its shard.
+func (s *subscription) hasBacklog() bool { return s != nil && s.StartOffset() < s.LiveOffset() }
 
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
@@ -95,7 +98,10 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 		}
 	}
 	if shards > 1 && !f.request.keys.IsZero() {
-		f.order, f.turns = f.request.readOrder(st), make([]*historyTurn, shards)
+		f.turns = make([]*historyTurn, shards)
+		if history := f.request.shardHistory(st); len(history) > 0 {
+			f.merge = wire.NewMerge(history, st.Routing, uint32(shards))
+		}
 	}
 	subs, errs := make([]*subscription, shards), make([]error, shards)
 	for i, from := range f.from[:shards] {
@@ -207,8 +213,25 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		head = appendNotice(head, "start", started, at)
 	}
 	f.out.open(to, head, at, keepAlive)
+	if f.merge != nil && slices.ContainsFunc(subs, (*subscription).hasBacklog) {
+		f.startMerge(subs)
+	} else {
+		f.startFeeders(subs)
+	}
+	if f.shard != allShards || f.keys != nil { // a cache has a fixed number of shards
+		return
+	}
+	if watch := f.svc.Watch; watch != nil {
+		f.unwatch = watch(f.request.name, f.addShards)
+	}
+	if st, err := f.request.source.Stream(); err == nil {
+		f.addShards(st) // shards may have been added before the watch began
+	}
+}
+
+func (f *follower) startFeeders(subs []*subscription) {
 	var previous *historyTurn
-	for _, i := range f.order {
+	for i := range f.turns {
 		if subs[i] != nil {
 			previous = &historyTurn{previous: previous, live: subs[i].LiveOffset(), done: make(chan struct{})}
 			f.turns[i] = previous
@@ -220,15 +243,6 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		} else {
 			f.startFeeder(i, f.from[i], sub)
 		}
-	}
-	if f.shard != allShards || f.keys != nil { // a cache has a fixed number of shards
-		return
-	}
-	if watch := f.svc.Watch; watch != nil {
-		f.unwatch = watch(f.request.name, f.addShards)
-	}
-	if st, err := f.request.source.Stream(); err == nil {
-		f.addShards(st) // shards may have been added before the watch began
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/internal/service"
-	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -57,32 +56,7 @@ func parseLast(query url.Values, fallback wire.Start) (wire.Start, error) {
 	return wire.StartAtLast(uint32(n)), nil
 }
 
-// defaultShard returns the shard of a page request that names none: that of the filter's only key, or else 0.
-func (r *request) defaultShard() (int, error) {
-	st, err := r.source.Stream()
-	if err != nil {
-		return 0, err
-	}
-	for t := range r.source.Keys().Terms() {
-		if !t.Prefix && r.source.Keys().Len() == 1 {
-			return int(wire.ShardOf([]byte(t.Text), true, uint32(len(st.Places())), st.Routing)), nil
-		}
-	}
-	return 0, nil
-}
-
-// readOrder returns the order in which to send the histories of a stream's shards.
-func (r *request) readOrder(st *stream.Stream) []uint32 {
-	history := st.History
-	if st.FirstOffsets == nil { // a relay has the history only in the stream's description
-		if d, e := r.Describe(r.name, nil); e == nil {
-			history = d.Details.History()
-		}
-	}
-	return history.ReadOrder(r.keys, st.Routing, uint32(len(st.Places())))
-}
-
-// historyTurn makes the history of a filtered response's shard follow those of the shards before it in the read order.
+// historyTurn makes the history of a filtered response's shard follow those of the lower shards.
 // A turn outlasts its subscription if the shard's leader moves.
 type historyTurn struct {
 	previous *historyTurn // nil for the first shard

@@ -17,6 +17,8 @@ import (
 
 const defaultLimit, maxLimit = 100, 1000
 
+const reasonShardRequired = "shard_required"
+
 type pageBody struct {
 	Records []*record `json:"records"`
 	Next    uint64    `json:"next"`
@@ -44,11 +46,12 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	defer req.close()
 	shards, err := req.shardCount()
-	if err == nil && !query.Has("shard") {
-		shard, err = req.defaultShard()
-	}
 	if err != nil {
 		return err
+	}
+	if shards > 1 && !query.Has("shard") && !req.keys.IsZero() {
+		return newError(wire.CodeInvalidRequest, reasonShardRequired,
+			"a page is from one shard, but a key can have records in any of the stream's %d; set shard, or use /events to read all shards", shards)
 	}
 	if shard >= shards {
 		return noSuchShard(shard, shards)

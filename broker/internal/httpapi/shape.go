@@ -25,16 +25,20 @@ func (s textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 		return appendID(dst, f.Base, s.tag), nil
 	}
 	for r := range f.All() {
-		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // SSE clients would convert CR to LF, so it needs base64
-			for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
-				dst = append(append(append(dst, "data: "...), line...), '\n')
-			}
-		} else {
-			dst = append(base64.StdEncoding.AppendEncode(append(dst, "event: base64\ndata: "...), r.Payload), '\n')
-		}
-		dst = appendID(dst, r.Offset+1, s.tag)
+		dst = s.appendEvent(dst, &r)
 	}
 	return dst, nil
+}
+
+func (s textShape) appendEvent(dst []byte, r *stream.Record) []byte {
+	if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // SSE clients would convert CR to LF, so it needs base64
+		for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
+			dst = append(append(append(dst, "data: "...), line...), '\n')
+		}
+	} else {
+		dst = append(base64.StdEncoding.AppendEncode(append(dst, "event: base64\ndata: "...), r.Payload), '\n')
+	}
+	return appendID(dst, r.Offset+1, s.tag)
 }
 
 func (textShape) EncodedSize(r stream.Record) int {
@@ -52,13 +56,20 @@ func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 		return appendID(dst, f.Base, s.tag), nil
 	}
 	for r := range f.All() {
-		data, err := appendRecord(append(dst, "data: "...), s.shard, &r)
-		if err != nil {
+		var err error
+		if dst, err = s.appendEvent(dst, &r); err != nil {
 			return nil, err
 		}
-		dst = appendID(data, r.Offset+1, s.tag)
 	}
 	return dst, nil
+}
+
+func (s jsonShape) appendEvent(dst []byte, r *stream.Record) ([]byte, error) {
+	dst, err := appendRecord(append(dst, "data: "...), s.shard, r)
+	if err != nil {
+		return nil, err
+	}
+	return appendID(dst, r.Offset+1, s.tag), nil
 }
 
 func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }

@@ -140,3 +140,17 @@ func (p *Producer) WantEnd(t *testing.T, c *client.Client, tenant string) (mark 
 	}
 	return b.Mark
 }
+
+// Produce stores a keyed record in a chosen shard, as a Kafka producer does.
+func Produce(t *testing.T, c *client.Client, s client.Stream, shard uint32, key, payload string) {
+	t.Helper()
+	f, err := c.NewForwarder(s)
+	testkit.Must(t, err)
+	defer f.Close()
+	var b wire.MetadataBuilder
+	b.Add(&wire.Attributes{Keyed: true, Key: []byte(key), HasProducerTime: true, ProducerTime: firstTime})
+	r, done := wire.RecordsOf([]byte(payload)), make(chan error, 1)
+	r.Meta = b.Metadata()
+	f.Send(&client.Forward{Shard: &shard, Records: r, Done: func(_ uint64, err error) { done <- err }})
+	testkit.Must(t, <-done)
+}

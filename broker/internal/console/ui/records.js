@@ -139,11 +139,22 @@ export class RecordView {
   async #seek(start, filter) {
     const signal = this.#restart(false);
     this.#filter = filter;
-    // Offsets are per shard. Without a shard, the broker reads the one that an exact key is published to.
+    // Offsets are per shard. Without a shard, a search for an exact key selects the first shard that may have it.
     this.#shard.value ||= filter.key ? "" : "0";
-    const selection = { ...filter, ...(this.#shard.value && { shard: this.#shard.value }) };
+    let shard = Number(this.#shard.value);
+    const last = this.#shard.value ? shard : (this.#stream?.shards.length ?? 1) - 1;
+    const read = () => readPage(this.#path, { ...filter, shard: String(shard) }, start, signal);
     try {
-      const page = await readPage(this.#path, selection, start, signal);
+      let page = await read();
+      for (; shard < last && page.records.length === 0 && page.next >= page.end; page = await read()) {
+        shard++;
+      }
+      if (shard < last) {
+        this.#warning = `These results are from shard ${shard}. Higher shards can also have records of this key.`;
+      }
+      if (page.next < page.end) {
+        this.#shard.value = String(shard); // the next page's offset applies to this shard
+      }
       this.#records = page.records.map(preview);
       this.#nextOffset = page.next < page.end ? String(page.next) : "";
       this.#setState("history");

@@ -40,8 +40,8 @@ func (a *app) subCommand() *cobra.Command {
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
 shards, including any that are added while it runs. Records are ordered only within a shard.
 
-With --key or --key-prefix, the broker sends only the records that match. Stored records are then printed shard by shard,
-starting with the shards that the keys left when shards were added.
+With --key or --key-prefix, the broker sends only the records that match. Each key's stored records are then printed
+oldest first, even if added shards moved the key.
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never

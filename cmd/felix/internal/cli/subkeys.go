@@ -3,8 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/base64"
-	"errors"
-	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -39,42 +37,15 @@ func addKeyFilterFlags(f *pflag.FlagSet) func() (client.KeyFilter, error) {
 	}
 }
 
-// readHistory prints the records of a filtered subscription up to its live offset. The last of them may be far below that
-// offset, so a position notice can also end the read.
-func (r *subRun) readHistory(ctx context.Context, s *client.Subscription) error {
-	historyCtx, stop := context.WithCancel(ctx)
-	defer stop()
-	r.mu.Lock()
-	r.onPosition = func(shard uint32, position uint64) {
-		if shard == s.Shard() && position >= s.LiveOffset() {
-			stop()
+// readHistory prints the stored records of filtered subscriptions, each key's oldest first.
+func (r *subRun) readHistory(ctx context.Context, c *client.Client, subs []*client.Subscription) error {
+	for batch, err := range c.MergeHistory(ctx, r.stream, subs) {
+		if err != nil {
+			return r.explainReadError(err, batch.Shard)
+		}
+		if err := r.printBatch(subs[batch.Shard-subs[0].Shard()], batch.Shard, batch.Events); err != nil {
+			return err
 		}
 	}
-	r.mu.Unlock()
-	err := r.readRecords(historyCtx, s, s.Shard(), true)
-	if ctx.Err() == nil && errors.Is(err, context.Canceled) {
-		return nil
-	}
-	return err
-}
-
-func (r *subRun) notePosition(shard uint32, position uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.onPosition != nil {
-		r.onPosition(shard, position)
-	}
-}
-
-// readOrder returns the order in which to read the stored records of the subscriptions, as indexes.
-func (r *subRun) readOrder(ctx context.Context, c *client.Client, subscriptions int) (order []uint32, err error) {
-	if subscriptions > 1 && !r.opts.keys.IsZero() {
-		order, err = c.ReadOrder(ctx, r.stream, r.opts.keys)
-	}
-	// The response can have more or fewer shards than the command subscribed to.
-	order = slices.DeleteFunc(order, func(shard uint32) bool { return int(shard) >= subscriptions })
-	for len(order) < subscriptions {
-		order = append(order, uint32(len(order)))
-	}
-	return order, err
+	return nil
 }

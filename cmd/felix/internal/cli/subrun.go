@@ -62,10 +62,9 @@ type subRun struct {
 	bytes            uint64
 	// next is the offset after the last printed record, by shard.
 	next        map[uint32]uint64
-	reading     map[uint32]*client.Subscription     // the subscription of each shard that has been read
-	onPosition  func(shard uint32, position uint64) // set by readHistory
-	idleTimer   *time.Timer                         // nil without a timeout
-	lastRetried error                               // the last transient error, or nil if there was none
+	reading     map[uint32]*client.Subscription // the subscription of each shard that has been read
+	idleTimer   *time.Timer                     // nil without a timeout
+	lastRetried error                           // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
@@ -122,19 +121,13 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 		r.reading[s.Shard()] = s
 	}
 	r.mu.Unlock()
-	order, err := r.readOrder(ctx, c, len(subs))
-	if err != nil {
-		return r.classifyEnd(ctx, err)
+	if !r.opts.keys.IsZero() {
+		if err := r.readHistory(ctx, c, subs); err != nil {
+			return r.withShardPositions(r.classifyEnd(ctx, err))
+		}
 	}
 	group, groupCtx := errgroup.WithContext(ctx)
-	for _, i := range order {
-		s := subs[i]
-		if !r.opts.keys.IsZero() {
-			if err := r.readHistory(groupCtx, s); err != nil {
-				group.Go(func() error { return err })
-				break
-			}
-		}
+	for i, s := range subs {
 		group.Go(func() error { return r.readShard(groupCtx, s, shards[i]) })
 	}
 	if r.opts.shard < 0 && !r.opts.toEnd {
@@ -243,8 +236,8 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		return fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
-		Keys: r.opts.keys, OnPosition: func(position uint64) { r.notePosition(shard, position) },
-		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost, Metadata: r.opts.output == "json",
+		Keys: r.opts.keys, Metadata: r.opts.output == "json" || !r.opts.keys.IsZero(),
+		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost,
 		ResumeTimeout: r.opts.resumeTimeout, OnResumeError: r.retries.failed,
 		OnRetry: func(err error) {
 			r.setLastRetried(err)
@@ -295,26 +288,14 @@ func (r *subRun) startProgress(subs []*client.Subscription) {
 }
 
 func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard uint32) error {
-	return r.readRecords(ctx, s, shard, r.opts.toEnd)
-}
-
-// readRecords prints the records of s. If toLive is set, it returns once it has reached the live offset.
-func (r *subRun) readRecords(ctx context.Context, s *client.Subscription, shard uint32, toLive bool) error {
 	r.mu.Lock()
 	r.reading[shard] = s
 	r.mu.Unlock()
 	live := s.LiveOffset()
-	for !toLive || s.HasOffsets() && s.Position() < live {
+	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
-		if cursor, ok := errors.AsType[*client.CursorError](err); ok && !cursor.Recreated {
-			e := resumeCursorError{error: err}
-			if r.sharded.Load() || shard > 0 {
-				e.shardFlag = fmt.Sprintf(" --shard %d", shard)
-			}
-			return e
-		}
 		if err != nil {
-			return err
+			return r.explainReadError(err, shard)
 		}
 		if r.opts.toEnd {
 			events = eventsBefore(events, live)
@@ -324,6 +305,18 @@ func (r *subRun) readRecords(ctx context.Context, s *client.Subscription, shard 
 		}
 	}
 	return nil
+}
+
+// explainReadError adds the flags that continue after a position that the shard no longer has.
+func (r *subRun) explainReadError(err error, shard uint32) error {
+	if cursor, ok := errors.AsType[*client.CursorError](err); !ok || cursor.Recreated {
+		return err
+	}
+	e := resumeCursorError{error: err}
+	if r.sharded.Load() || shard > 0 {
+		e.shardFlag = fmt.Sprintf(" --shard %d", shard)
+	}
+	return e
 }
 
 func eventsBefore(events []client.Event, end uint64) []client.Event {

@@ -1,0 +1,138 @@
+package httpapi
+
+import (
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// mergeBytes limits the events that a merge buffers for all shards. Each shard can exceed its share by one event.
+const mergeBytes = 1 << 20
+
+// shardHistory returns the additions of shards to a stream.
+func (r *request) shardHistory(st *stream.Stream) wire.ShardHistory {
+	if st.FirstOffsets == nil { // a relay has the history only in the stream's description
+		if d, e := r.Describe(r.name, nil); e == nil {
+			return d.Details.History()
+		}
+	}
+	return st.History
+}
+
+// backlog is the part of a shard's stored records that a merge has not sent.
+type backlog struct {
+	shardWriter
+	next, live uint64 // the unread range
+	limit      int    // the records to request with the next page
+	encoded    []byte
+	events     []rankedEvent // the events in encoded
+}
+
+type rankedEvent struct {
+	rank wire.Rank
+	size int
+}
+
+// startMerge sends the stored records of a filtered response in the order of f.merge, and then subscribes again to
+// follow the shards. It reads pages, because a feeder cannot pause between two records.
+func (f *follower) startMerge(subs []*subscription) {
+	backlogs := make([]backlog, len(subs))
+	for i, sub := range subs {
+		if sub != nil {
+			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
+			sub.Cancel()
+			f.reportGap(i, f.from[i], backlogs[i].next)
+		}
+	}
+	f.tasks.Go(func() {
+		if err := f.sendMerged(backlogs); err != nil {
+			f.out.sendEnd(err)
+			return
+		}
+		for i, sub := range subs {
+			if sub == nil {
+				f.resumeShard(i, f.from[i])
+			} else {
+				f.resumeShard(i, wire.StartAt(backlogs[i].next))
+			}
+		}
+	})
+}
+
+func (f *follower) sendMerged(backlogs []backlog) (err error) {
+	for i, ok := f.merge.Next(); ok && err == nil; i, ok = f.merge.Next() {
+		switch b := &backlogs[i]; {
+		case f.out.ctx.Err() != nil:
+			err = f.out.ctx.Err()
+		case len(b.events) > 0:
+			err = b.sendAdmitted(f.merge)
+		case b.next < b.live:
+			err = f.fill(b, mergeBytes/len(backlogs))
+		default:
+			f.merge.Finish()
+		}
+	}
+	return err
+}
+
+func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
+	size := 0
+	for ; len(b.events) > 0 && m.Admit(b.events[0].rank); b.events = b.events[1:] {
+		size += b.events[0].size
+	}
+	if size > 0 {
+		_, err = b.Write(b.encoded[:size])
+		b.encoded = b.encoded[size:]
+	}
+	return err
+}
+
+// fill reads the next page into an empty backlog, or reports a gap. It retries for up to resumeWait.
+func (f *follower) fill(b *backlog, maxBytes int) error {
+	deadline := time.Now().Add(resumeWait)
+	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
+		from := wire.StartAt(b.next)
+		var encodeErr error
+		err := f.request.source.Read(uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
+		cursor, outside := errors.AsType[*stream.CursorError](err)
+		switch {
+		case f.replaced():
+			return f.recreatedError()
+		case encodeErr != nil || b.next > from.Offset:
+			return encodeErr
+		case outside && cursor.Available > b.next:
+			b.next = cursor.Available
+			f.reportGap(b.index, from, b.next)
+			return nil
+		case outside || err == nil:
+			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "this broker does not have offset %d yet", b.next)
+		}
+		if !retryable(err) || time.Now().After(deadline) || !f.sleep(delay) {
+			return nameShard(err, uint32(b.index))
+		}
+	}
+}
+
+func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err error) {
+	b.next, b.encoded = min(p.Next, b.live), nil
+	for i := range p.Records {
+		r, size := &p.Records[i], len(b.encoded)
+		if r.Offset >= b.live || size >= maxBytes {
+			b.next = min(r.Offset, b.live)
+			break
+		}
+		if !f.asJSON {
+			b.encoded = textShape{f.tag}.appendEvent(b.encoded, r)
+		} else if b.encoded, err = (jsonShape{uint32(b.index), f.tag}).appendEvent(b.encoded, r); err != nil {
+			return err
+		}
+		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), len(b.encoded) - size})
+	}
+	if len(b.events) > 0 {
+		b.limit = min(2*len(b.events), maxLimit)
+	}
+	return nil
+}

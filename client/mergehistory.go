@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// ShardBatch contains consecutive events of one shard.
+type ShardBatch struct {
+	Shard uint32
+	// Events and their payloads are valid until the iteration continues.
+	Events []Event
+}
+
+// MergeHistory reads subscriptions up to their live offsets, and yields each key's older records first even if added
+// shards moved the key. Pass a filtered subscription with SubscribeConfig.Metadata for each shard, in the order of the
+// shards, or only one. They remain usable for the later records. An error ends the iteration, and its batch names the shard.
+//
+// SubscribeAll does this automatically.
+func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscription) iter.Seq2[ShardBatch, error] {
+	if len(subs) < 2 {
+		return mergeHistory(ctx, nil, wire.RoutingModulo, subs)
+	}
+	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true})
+	if err != nil {
+		return func(yield func(ShardBatch, error) bool) { yield(ShardBatch{}, err) }
+	}
+	return mergeHistory(ctx, d.Details.History(), d.Routing, subs)
+}
+
+func mergeHistory(ctx context.Context, history wire.ShardHistory, routing wire.Routing, subs []*Subscription) iter.Seq2[ShardBatch, error] {
+	return func(yield func(ShardBatch, error) bool) {
+		m := wire.NewMerge(history, routing, uint32(len(subs)))
+		for i, ok := m.Next(); ok; i, ok = m.Next() {
+			events, err := subs[i].nextMerged(ctx, m)
+			if err == nil && len(events) == 0 {
+				continue
+			}
+			if !yield(ShardBatch{subs[i].Shard(), events}, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// errReached reports that a subscription's position has reached the limit of a read.
+var errReached = errors.New("felix: the subscription has reached the offset")
+
+// nextMerged returns the next stored events that m admits, or finishes the shard if it has no more.
+func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, error) {
+	if !s.busy.CompareAndSwap(false, true) {
+		return nil, errBusy
+	}
+	defer s.busy.Store(false)
+	switch err := s.awaitEventsUntil(ctx, s.liveOffset); {
+	case err == io.EOF, errors.Is(err, errReached): //nolint:errorlint // a wrapped EOF is not the clean end
+		m.Finish() // the next read returns the EOF again
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	first := s.cursor
+	for ; s.cursor < len(s.events); s.cursor++ {
+		e := &s.events[s.cursor]
+		if e.Offset >= s.liveOffset {
+			m.Finish()
+			break
+		}
+		var a wire.Attributes
+		if meta := e.Metadata; meta != nil {
+			a = wire.Attributes{Key: meta.Key, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
+		}
+		if !m.Admit(m.Rank(e.Offset, &a)) {
+			break
+		}
+		s.advancePosition(e)
+	}
+	return s.events[first:s.cursor], nil
+}
