@@ -17,6 +17,9 @@ type Env struct {
 	Sources        settings.Sources
 	Version        string
 	Program        string // the name used to invoke the program, for suggested commands; defaults to "felix"
+
+	// holdSIGPIPE, if set, makes writes to a closed pipe fail instead of ending the process, until release is called.
+	holdSIGPIPE func() (release func())
 }
 
 // Main runs the command line of this process and returns its exit status.
@@ -28,9 +31,15 @@ func Main(version string) int {
 	context.AfterFunc(ctx, stop)
 	env := Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
-		Sources: settings.SystemSources(), Version: version, Program: os.Args[0],
+		Sources: settings.SystemSources(), Version: version, Program: os.Args[0], holdSIGPIPE: holdSIGPIPE,
 	}
 	return Run(ctx, env, os.Args[1:])
+}
+
+func holdSIGPIPE() (release func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGPIPE)
+	return func() { signal.Stop(signals) }
 }
 
 // Run runs one command line and returns its exit status. Cancelling ctx stops the command gracefully.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 )
@@ -34,6 +35,7 @@ lines are stored. If that line is not stored, neither is any later line for the 
 With --id, repeating the command does not store its records twice. The first record has the given message ID, and the
 following ones ID#2, ID#3 and so on, so the same input resumes after an interruption. A shard remembers an ID for 15
 minutes, up to 500,000 IDs, and its newest 10,000 for 24 hours. Payloads are not compared: use a new ID for different input.
+A record is stored again if added shards have moved its key since.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
@@ -113,12 +115,23 @@ func (o *pubOptions) validate() error {
 // closeTimeout is how long `felix pub` waits for outstanding acknowledgements after its input ends before it fails.
 const closeTimeout = 30 * time.Second
 
+// isMissing reports whether a broker responds promptly that a stream does not exist.
+func isMissing(ctx context.Context, c *client.Client, stream client.Stream) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	shards, err := c.Shards(ctx, stream)
+	return err == nil && shards.Count == 0 || errors.Is(err, client.ErrNotFound)
+}
+
 func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) error {
 	c, err := a.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // the publishers are closed first and report their own errors
+	if o.id != "" && isMissing(ctx, c, stream) { // the publisher would retry until its timeout
+		return fmt.Errorf("publish to %s: %w", stream, &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "the stream does not exist"})
+	}
 	var probe *client.Publisher
 	if !o.publisher.Idempotent {
 		if probe, err = c.NewPublisher(stream, client.PublisherConfig{}); err != nil {

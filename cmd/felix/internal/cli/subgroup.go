@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -67,6 +68,14 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.retries.recovered("resumed")
 	}
 	var stopped error
+	if hold := r.app.env.holdSIGPIPE; hold != nil { // so that Consume can release its claims
+		release := hold()
+		defer func() {
+			if release(); errors.Is(stopped, syscall.EPIPE) {
+				fmt.Fprintln(r.app.env.Stdout) // raises the signal that a shell expects
+			}
+		}()
+	}
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
 		r.reportRemoved(ctx, c, &d)
 		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
