@@ -35,6 +35,9 @@ func TestOpenAPIMatchesTheCode(t *testing.T) {
 	}
 	for route, methods := range doc.Paths {
 		for method, op := range methods {
+			if routes[route] != nil { // an operation can have no parameters
+				documented[method+route] = nil
+			}
 			for _, p := range op.Parameters {
 				if p.Ref != "" {
 					p = doc.Components.Parameters[path.Base(p.Ref)]
