@@ -129,6 +129,9 @@ func (r *request) pushSettings(ctx context.Context, pull wire.GroupSync) error {
 		}
 	}
 	out.Message = fmt.Sprintf("the group's settings are stored on all shards except %s: %s", listShards(shards), cause)
+	if pull.Start != nil {
+		out.Message += "; repeat the request before consumers poll, or the group starts at the oldest record there"
+	}
 	return out
 }
 

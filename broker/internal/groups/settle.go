@@ -183,6 +183,8 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 		if limit, ok := errors.AsType[*stream.Error](err); ok && limit.Reason != "" {
 			out.DeferredReason = limit.Reason
 		}
+		e.failures++
+		g.storeLastError(offset, fmt.Sprintf("cannot become a dead letter (%s): %s", out.DeferredReason, cmp.Or(r.Reason, reasonGaveUp)))
 	default:
 	}
 	return nil
