@@ -61,6 +61,10 @@ func TestShardThatMissedAnUpdateAdoptsIt(t *testing.T) {
 		if _, err = g.Update(ctx, client.GroupUpdate{Ordered: new(true)}); err == nil || !strings.Contains(err.Error(), "all shards except shard 1:") {
 			t.Errorf("the update: %v", err)
 		}
+		_, err = owner(0).Client().Group(jobs, "new").Configure(ctx, client.GroupConfig{Start: new(client.Latest())})
+		if err == nil || !strings.Contains(err.Error(), "starts at the oldest record there") {
+			t.Errorf("the creation: %v", err)
+		}
 		owner(1).Start()
 		time.Sleep(10 * time.Second)
 		_, err = g.Poll(ctx, 1, client.PollOptions{})
@@ -106,6 +110,21 @@ func TestRemovedControlRecordIsNoLoss(t *testing.T) {
 		}
 		if got, err := e.group.Poll(e.Context(), 0, client.PollOptions{MaxRecords: 9}); err != nil || len(got) != 2 || e.total().Lost != 0 {
 			e.Errorf("got %+v, %v and %+v", got, err, e.total())
+		}
+	})
+}
+
+func TestLossOmitsControlRecordsBetweenLostRecords(t *testing.T) {
+	simulate(t, true, 1, func(e *env) {
+		_, _, err := e.group.Create(e.Context(), 0, client.Earliest())
+		testkit.Must(e, err)
+		for _, before := range []uint64{1, 2, 3, 15} { // the control records have offsets 3, 7, 11 and 15
+			e.publish(0, 3)
+			_, err := e.client.Trim(e.Context(), jobs, client.Trim{Before: before})
+			testkit.Must(e, err)
+		}
+		if got := e.total(); got.Lost != 12 || got.Lag != 0 {
+			e.Errorf("got %+v, want 12 lost records", got)
 		}
 	})
 }

@@ -17,6 +17,7 @@ type header struct {
 	// draining is set while a group that became ordered has open records from before, whose keys it does not know.
 	draining bool
 	handover handover
+	controls []span  // unread offsets that are known to have no record, in order
 	reclaims []owner // for each named consumer, the last connection that took over its claims; oldest first
 }
 
@@ -46,8 +47,9 @@ type shardView struct {
 	stopwatch    stopwatch
 	oldest, tail uint64
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
-	between func(from, to uint64) uint64
-	read    readFunc
+	between    func(from, to uint64) uint64
+	controlRun span // the control records that end with the newest trim
+	read       readFunc
 	// offsetAt returns the offset of the first record at or after a time in Unix microseconds, or the tail.
 	offsetAt func(micros int64) (uint64, error)
 
@@ -119,6 +121,9 @@ func (g *group) advance() {
 	g.tidy()
 	g.skipped += skipped
 	g.skipRemoved(g.at.oldest)
+	for len(g.controls) > 0 && g.controls[0].to <= g.next {
+		g.controls = g.controls[1:]
+	}
 	g.advanceHandover()
 }
 
@@ -131,7 +136,7 @@ func (g *group) countLoss(records uint64) {
 // skipRemoved passes over the unread records below offset, which retention has removed.
 func (g *group) skipRemoved(offset uint64) {
 	if offset > g.next {
-		g.countLoss(g.at.between(g.next, offset))
+		g.countLoss(g.recordsBetween(g.next, offset))
 		g.skipTo(offset)
 	}
 }
@@ -216,7 +221,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 
 func (g *group) describe() *wire.GroupInfo {
 	info := &wire.GroupInfo{Tail: g.at.tail, DeadLetters: g.deadLetters}
-	info.Lag = uint64(g.open) + g.at.between(max(g.next, g.at.oldest), g.at.tail)
+	info.Lag = uint64(g.open) + g.recordsBetween(max(g.next, g.at.oldest), g.at.tail)
 	info.InFlight = uint64(g.open - g.blocked)
 	for e := range g.entries(func(s *summary) bool { return s.due <= g.at.now }) {
 		if e.status != available {

@@ -20,8 +20,12 @@ const (
 	maxOpen        = 10_000
 	maxOrderedOpen = 100_000
 	maxReclaims    = 256
+	// maxControlSpans limits group.controls. Further control records count as lost if they are removed unread.
+	maxControlSpans = 256
 	// maxFrontierHeads limits the keys that a shard lists for another. It exceeds maxOpen, so failing keys cannot fill it.
 	maxFrontierHeads = 16_384
+	// maxFrontierReadBytes limits the unread records that a shard reads for that list.
+	maxFrontierReadBytes = 256 << 10
 
 	// Per group: at maxDeadLetters, or at maxCopyBytes of record copies, failed records are redelivered instead. A record
 	// larger than maxCopySize becomes a dead letter without a copy.

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"strconv"
+	"slices"
+	"strings"
 	"testing"
 
 	"felix.dev/felix/broker/stream"
@@ -132,6 +134,11 @@ func TestRedriveAllAtBothLimits(t *testing.T) {
 	r := f.poll(maxOpen)[0]
 	f.expectResponse(&wire.GroupSettle{Ranges: []wire.GroupRange{{Action: wire.GroupActionGiveUp, Offset: r.Offset, Count: 1, Attempts: 1}}},
 		&wire.GroupSettled{Deferred: []uint64{r.Offset}, DeferredReason: wire.ReasonTooManyDeadLetters})
+	page, err := f.serve(&wire.GroupRetryRead{})
+	testkit.Must(t, err)
+	if got := page.(*wire.GroupRetryPage).Retries; len(got) != 1 || !strings.Contains(got[0].Reason, wire.ReasonTooManyDeadLetters) {
+		t.Errorf("the deferred record is listed as %+v", got)
+	}
 	f.expectResponse(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, &wire.GroupResolved{Count: maxDeadLetters})
 	if n := len(f.poll(2 * maxOpen)); n != maxDeadLetters {
 		t.Errorf("%d records were redelivered", n)
@@ -361,5 +368,18 @@ func TestRetriesNameTheBlockedKey(t *testing.T) {
 	})
 	if f.expect(&wire.GroupAck{}, success); f.state.Len(shardstate.TableDeadLetters) != 0 {
 		t.Error("the last error outlived its record")
+	}
+}
+
+func TestLossOmitsNotedControlRecords(t *testing.T) {
+	f := newGroup(t, 20, wire.GroupPolicy{}, false)
+	f.records = slices.DeleteFunc(f.records, func(offset uint64) bool { return offset%5 == 4 })
+	f.controlRun = span{14, 15}
+	for _, before := range []uint64{5, 10} { // the first trim fails
+		f.change(func(g *group) { testkit.Must(t, g.noteControlRecords(before)) })
+	}
+	f.oldest = 17 // retention removes more than the trim
+	if got := f.info().Lost; got != 14 {
+		t.Errorf("%d records are lost, want 14", got)
 	}
 }

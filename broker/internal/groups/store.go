@@ -13,13 +13,16 @@ import (
 
 // newShardView returns the part of a shardView that listing groups needs.
 func newShardView(shard *stream.Shard, view shardstate.View, now time.Time) shardView {
+	trim, _ := view.Get(shardstate.TableShard, shardstate.KeyControlRun)
+	run := span{view.RewindControl(trim.Version), trim.Version}
 	return shardView{
-		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, shared: sharedStore(shard) != nil,
+		controlRun: run,
+		now:        uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, shared: sharedStore(shard) != nil,
 		between: func(from, to uint64) uint64 {
 			// Exclude the control records that end with the newest trim. The state does not list earlier ones.
-			if run, ok := view.Get(shardstate.TableShard, shardstate.KeyControlRun); ok && from < run.Version && from < to {
-				first := max(from, min(view.RewindControl(run.Version), to))
-				return shard.Between(from, first) + shard.Between(min(run.Version, to), to)
+			if from < run.to && from < to {
+				first := max(from, min(run.from, to))
+				return shard.Between(from, first) + shard.Between(min(run.to, to), to)
 			}
 			return shard.Between(from, to)
 		},

@@ -154,7 +154,7 @@ func servePublishIf(ctx context.Context, c *Call, m *wire.PublishIf) (wire.Messa
 }
 
 func serveTrim(ctx context.Context, c *Call, m *wire.TrimBefore) (wire.Message, error) {
-	c.svc.groups.PrepareTrim(ctx, c.svc.groupSite(c.Location))
+	c.svc.groups.PrepareTrim(ctx, c.svc.groupSite(c.Location), m.Before)
 	trimmed, err := c.Shard.Trim(ctx, stream.Trim{Before: m.Before, Expected: m.ExpectedOffset, Unconditional: m.Unconditional, Headers: m.Headers})
 	if err != nil {
 		return conditionalFailure(m.RequestID, err)
