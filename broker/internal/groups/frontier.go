@@ -12,22 +12,27 @@ func (g *group) frontier() (*wire.GroupFrontier, error) {
 	if !g.ordered || g.draining { // the keys of the unfinished records are unknown
 		return new(wire.GroupFrontier), nil
 	}
-	unread, err := g.unreadRank()
-	if err != nil {
-		return nil, err
-	}
-	f := &wire.GroupFrontier{Unlisted: unread, Fenced: g.handover.fenced, Heads: make(map[uint64]wire.Rank)}
-	future := g.at.history.RankAt(g.at.index, g.at.tail, int64(g.at.now)*1000-1)
-	f.Settled = min(unread, future, wire.LastRank(f.Fenced))
-	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
-		if e.key != 0 && e.status != waiting && e.rank < unread {
-			f.Heads[e.key], f.Settled = e.rank, min(f.Settled, e.rank)
+	f := &wire.GroupFrontier{Fenced: g.handover.fenced, Heads: make(map[uint64]wire.Rank)}
+	f.Settled = min(wire.LastRank(f.Fenced), g.at.history.RankAt(g.at.index, g.at.tail, int64(g.at.now)*1000-1))
+	list := func(key uint64, rank wire.Rank) {
+		if listed, ok := f.Heads[key]; key != 0 && (!ok || rank < listed) {
+			f.Heads[key], f.Settled = rank, min(f.Settled, rank)
 		}
 	}
-	if len(f.Heads) > maxFrontierHeads {
-		f.Unlisted = slices.Sorted(maps.Values(f.Heads))[maxFrontierHeads]
-		maps.DeleteFunc(f.Heads, func(_ uint64, rank wire.Rank) bool { return rank >= f.Unlisted })
+	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
+		if e.status != waiting {
+			list(e.key, e.rank)
+		}
 	}
+	var err error
+	if f.Unlisted, err = g.listUnread(list); err != nil {
+		return nil, err
+	}
+	f.Settled = min(f.Settled, f.Unlisted)
+	if len(f.Heads) > maxFrontierHeads {
+		f.Unlisted = min(f.Unlisted, slices.Sorted(maps.Values(f.Heads))[maxFrontierHeads])
+	}
+	maps.DeleteFunc(f.Heads, func(_ uint64, rank wire.Rank) bool { return rank >= f.Unlisted })
 	// A shard that is full of blocked records cannot read up to its fence, and may be waiting for the shard that asks.
 	// Append times then order its unread records.
 	if g.blocked == g.open && g.open >= maxOrderedOpen {
@@ -36,16 +41,23 @@ func (g *group) frontier() (*wire.GroupFrontier, error) {
 	return f, nil
 }
 
-// unreadRank returns the rank at the first unread record, or wire.MaxRank if there is none.
-func (g *group) unreadRank() (wire.Rank, error) {
-	for from := g.next; from < g.at.tail; {
-		page, err := g.at.read(from, g.at.tail, 1, 1)
+// listUnread lists the first unread records, so that other shards need not wait for this one's next poll. It returns a
+// lower limit for the ranks of the rest. It ranks by position, because a full shard can only read in that order.
+func (g *group) listUnread(list func(key uint64, rank wire.Rank)) (rest wire.Rank, err error) {
+	for from, found := g.next, false; from < g.at.tail; {
+		if found {
+			return rest, nil
+		}
+		page, err := g.at.read(from, g.at.tail, minScanRecords, maxFrontierReadBytes)
 		if err != nil || page.next <= from {
 			return 0, err
 		}
-		if from = page.next; len(page.records) > 0 {
-			return g.at.history.RankAt(g.at.index, page.records[0].Offset, page.records[0].TimeMicros), nil
+		for i := range page.records {
+			r := &page.records[i]
+			rest = g.at.history.RankAt(g.at.index, r.Offset, r.TimeMicros)
+			list(keyHash(r), rest)
 		}
+		from, found = page.next, len(page.records) > 0
 	}
 	return wire.MaxRank, nil
 }
