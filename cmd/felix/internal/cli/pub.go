@@ -128,7 +128,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the publishers are closed first and report their own errors
+	defer func() { _ = c.Close() }()             // the publishers are closed first and report their own errors
 	if o.id != "" && isMissing(ctx, c, stream) { // the publisher would retry until its timeout
 		return fmt.Errorf("publish to %s: %w", stream, &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "the stream does not exist"})
 	}
