@@ -136,7 +136,7 @@ func TestRedriveAllAtBothLimits(t *testing.T) {
 		&wire.GroupSettled{Deferred: []uint64{r.Offset}, DeferredReason: wire.ReasonTooManyDeadLetters})
 	page, err := f.serve(&wire.GroupRetryRead{})
 	testkit.Must(t, err)
-	if got := page.(*wire.GroupRetryPage).Retries; len(got) != 1 || !strings.Contains(got[0].Reason, wire.ReasonTooManyDeadLetters) {
+	if got, ok := page.(*wire.GroupRetryPage); !ok || len(got.Retries) != 1 || !strings.Contains(got.Retries[0].Reason, wire.ReasonTooManyDeadLetters) {
 		t.Errorf("the deferred record is listed as %+v", got)
 	}
 	f.expectResponse(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, &wire.GroupResolved{Count: maxDeadLetters})
