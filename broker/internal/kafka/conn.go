@@ -45,7 +45,7 @@ type conn struct {
 	svc    *service.Service
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
-	raw    net.Conn
+	raw    *rawSocket
 	socket net.Conn // raw, or the TLS connection on it
 	in     *bufio.Reader
 
@@ -71,7 +71,8 @@ type requestHeader struct {
 	clientID      string
 }
 
-func newConn(s *Server, raw net.Conn) *conn {
+func newConn(s *Server, accepted net.Conn) *conn {
+	raw := newRawSocket(accepted)
 	c := &conn{srv: s, svc: s.svc, raw: raw, socket: raw, checkEnded: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if s.cfg.TLS != nil {
@@ -344,10 +345,10 @@ func (c *conn) write(frame []byte) error {
 	return err
 }
 
-// writeVectored writes a frame to an authenticated connection.
+// writeVectored writes a frame to an authenticated plaintext connection.
 func (c *conn) writeVectored(frame *vectoredFrame) error {
 	if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
 		return err
 	}
-	return frame.writeTo(c.socket)
+	return frame.writeTo(c.raw)
 }

@@ -233,7 +233,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 	}
 	out = appendLen(out, len(req.Topics))
 	var frame vectoredFrame // the response before out
-	_, plainTCP := f.c.socket.(*net.TCPConn)
+	_, isTCP := f.c.raw.Conn.(*net.TCPConn)
 	rest := f.partitions
 	for _, topic := range req.Topics {
 		out = appendLen(appendString(out, topic.Topic), len(topic.Partitions))
@@ -252,7 +252,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 			if out = appendLen(out, 0); v >= 11 { // aborted transactions
 				out = kbin.AppendInt32(out, -1) // preferred read replica
 			}
-			if out = appendLen(out, p.bytes); plainTCP {
+			if out = appendLen(out, p.bytes); isTCP && f.c.srv.cfg.TLS == nil {
 				f.c.srv.batches.files.noteFetch(p.batches)
 			}
 			for _, b := range p.batches {

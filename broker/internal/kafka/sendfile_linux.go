@@ -1,9 +1,9 @@
 package kafka
 
 import (
-	"errors"
 	"os"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,9 +17,13 @@ func createMemoryFile() (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
+// The calls below do not block, so they bypass the Go scheduler, as package rawio does.
+
 // setCork makes a socket hold back partial segments (1), or sends them (0). It fails only on a closed socket.
-func setCork(socket syscall.RawConn, value int) {
-	_ = socket.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, value) })
+func setCork(socket syscall.RawConn, value int32) {
+	_ = socket.Control(func(fd uintptr) {
+		_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_CORK, uintptr(unsafe.Pointer(&value)), unsafe.Sizeof(value), 0) //nolint:gosec // system call argument
+	})
 }
 
 // sendFile sends part of a file until the socket's write deadline, and returns the bytes sent before any error. Unlike
@@ -30,13 +34,14 @@ func sendFile(socket syscall.RawConn, file *os.File, offset int64, size int) (se
 		return 0
 	}
 	_ = socket.Write(func(to uintptr) (done bool) {
-		var err error
+		var errno syscall.Errno
 		_ = source.Control(func(from uintptr) {
-			for n := 1; n > 0 && sent < size; sent += max(n, 0) {
-				n, err = unix.Sendfile(int(to), int(from), &offset, size-sent)
+			for n := uintptr(1); int(n) > 0 && sent < size; sent += max(int(n), 0) {
+				at := int(offset) + sent
+				n, _, errno = unix.RawSyscall6(unix.SYS_SENDFILE, to, from, uintptr(unsafe.Pointer(&at)), uintptr(size-sent), 0, 0) //nolint:gosec // system call argument
 			}
 		})
-		return !errors.Is(err, unix.EAGAIN)
+		return errno != unix.EAGAIN
 	})
 	return sent
 }

@@ -10,6 +10,6 @@ import (
 
 func createMemoryFile() (*os.File, error) { return nil, errors.ErrUnsupported }
 
-func setCork(syscall.RawConn, int) {}
+func setCork(syscall.RawConn, int32) {}
 
 func sendFile(syscall.RawConn, *os.File, int64, int) int { return 0 }

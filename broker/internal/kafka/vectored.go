@@ -40,10 +40,10 @@ func (v *vectoredFrame) addBatch(b *encodedBatch) {
 }
 
 // writeTo sets the frame's size and writes the frame. It sends from the parts whatever it cannot send from a file.
-func (v *vectoredFrame) writeTo(socket net.Conn) error {
+func (v *vectoredFrame) writeTo(socket *rawSocket) error {
 	binary.BigEndian.PutUint32(v.parts[0], uint32(v.size-4))
 	next := 0 // the first part with unsent bytes
-	if tcp, ok := socket.(*net.TCPConn); ok && len(v.spans) > 0 {
+	if tcp, ok := socket.Conn.(*net.TCPConn); ok && len(v.spans) > 0 {
 		raw, err := tcp.SyscallConn()
 		if err != nil {
 			return err
@@ -51,7 +51,7 @@ func (v *vectoredFrame) writeTo(socket net.Conn) error {
 		setCork(raw, 1)
 		defer setCork(raw, 0)
 		for _, span := range v.spans {
-			if _, err := new(v.parts[next:span.first]).WriteTo(socket); err != nil {
+			if err := socket.writeParts(v.parts[next:span.first]); err != nil {
 				return err
 			}
 			sent := sendFile(raw, span.file.File, span.offset, span.size)
@@ -63,6 +63,5 @@ func (v *vectoredFrame) writeTo(socket net.Conn) error {
 			}
 		}
 	}
-	_, err := new(v.parts[next:]).WriteTo(socket)
-	return err
+	return socket.writeParts(v.parts[next:])
 }

@@ -51,7 +51,7 @@ func TestVectoredFrameIsIntactWhenFilesAreClosed(t *testing.T) {
 		}
 		want := setSize(bytes.Join(frame.parts, nil))
 		written := make(chan error, 1)
-		go func() { written <- frame.writeTo(server) }()
+		go func() { written <- frame.writeTo(newRawSocket(server)) }()
 		got, closeAt := make([]byte, len(want)), rng.IntN(len(want))
 		_, err := io.ReadFull(client, got[:closeAt])
 		testkit.Must(t, err)
