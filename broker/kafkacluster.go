@@ -80,7 +80,7 @@ func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 
 func (m *member) kafkaStore() *kafkagroups.Store {
 	return &kafkagroups.Store{
-		State: m.cluster.State, Sync: m.cluster.Sync, DiskFull: m.b.reserve.Full,
+		State: m.cluster.State, Sync: m.cluster.Barrier, DiskFull: m.b.reserve.Full,
 		Write: func(ctx context.Context, term uint64, cmd catalog.StoreKafkaGroups) error {
 			r, err := m.cluster.ProposeInTerm(ctx, term, cmd)
 			return cmp.Or(err, r.Err)

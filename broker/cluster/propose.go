@@ -71,6 +71,19 @@ func (c *Cluster) ProposeInTerm(ctx context.Context, term uint64, cmd catalog.Co
 	}
 }
 
+// Barrier waits until this broker, as the metadata leader, has applied the entries of earlier terms and every entry that
+// it has submitted. Unlike Sync, it also waits for proposals that timed out.
+func (c *Cluster) Barrier(ctx context.Context) error {
+	meta := c.meta.Load()
+	if meta == nil {
+		return retryableError(CodeNoLeader, "this broker has not joined yet")
+	}
+	if err := meta.Ready(ctx); err != nil {
+		return retryableError(CodeNoLeader, "broker %s cannot commit a barrier in the metadata group: %v", c.cfg.Self.Node, err)
+	}
+	return nil
+}
+
 // awaitApplied waits until a committed entry is applied locally, and returns its result.
 func (c *Cluster) awaitApplied(ctx context.Context, index uint64, outcome <-chan applyResult) (catalog.Result, error) {
 	for {

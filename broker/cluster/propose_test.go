@@ -177,3 +177,18 @@ func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
 		}
 	})
 }
+
+func TestBarrierWaitsForAnAbandonedProposal(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newTestCluster(t).bootstrap(1)[0].cluster
+		testkit.Must(t, c.Barrier(t.Context()))
+		_, data, err := newEntry(catalog.SetSettings{Settings: catalog.Settings{MaxStreams: 7}}, 0, noon)
+		testkit.Must(t, err)
+		c.meta.Load().Propose(data)
+		testkit.Must(t, c.Barrier(t.Context()))
+		if got := c.State().Settings().MaxStreams; got != 7 {
+			t.Errorf("the limit after the barrier is %d, want 7", got)
+		}
+	})
+}
