@@ -168,7 +168,7 @@ func (w *storeWorker) write(ctx context.Context, term uint64, b *backlog) (size 
 	var cmd catalog.StoreKafkaGroups
 	var stable []catalog.KafkaGroup
 	inBatch := make(map[groupKey]bool)
-	for size < batchBytes {
+	for discarded := 0; size+discarded < batchBytes; { // encoding discarded data also uses up the timeout
 		key, s, ok := c.takeSnapshot(b)
 		if !ok {
 			break
@@ -179,7 +179,7 @@ func (w *storeWorker) write(ctx context.Context, term uint64, b *backlog) (size 
 				stable = append(stable, record)
 			}
 			if record.Data = w.encoder.encode(s); record.Size() > catalog.MaxKafkaGroupBytes || c.store.DiskFull() {
-				record.Data = nil
+				discarded, record.Data = discarded+len(record.Data), nil
 			}
 		}
 		if size += record.Size(); record.Data != nil || inBatch[key] || st.HasKafkaGroup(record) {

@@ -132,6 +132,26 @@ func TestGroupThatCannotBeStoredLeavesNoOutdatedMembers(t *testing.T) {
 	})
 }
 
+// The time spent on encoding counts against the timeout of the write, even if the result is discarded.
+func TestOversizedGroupEndsItsBatch(t *testing.T) {
+	stored, err := catalog.Open(catalog.Config{InMemory: true})
+	testkit.Must(t, err)
+	testkit.Must(t, stored.Finalize(7))
+	store := &Store{State: stored.State, DiskFull: func() bool { return false }}
+	c := NewCoordinator(nil, store, slog.New(slog.DiscardHandler), func() (uint64, bool) { return 0, true })
+	defer c.Close()
+	c.load(0)
+	m := joinRequest("", "", "range")
+	m.Protocols[0].Data, m.SessionMS, m.RebalanceMS = make([]byte, catalog.MaxKafkaGroupBytes), 600_000, 600_000
+	_, _ = rand.Read(m.Protocols[0].Data)
+	for _, name := range []string{"a", "b", "c"} {
+		c.whenLoaded(t.Context(), func() { c.execute(groupKey{name: name}, m) })
+	}
+	if _, err := (&storeWorker{c: c}).write(t.Context(), 0, c.backlog); err != nil || c.backlog.stored != 1 {
+		t.Errorf("one write encoded %d oversized groups: %v", c.backlog.stored, err)
+	}
+}
+
 func TestRebalanceStormLeavesTheCatalogHalfIdle(t *testing.T) {
 	simulateStore(t, func(t *testing.T, f *storeFixture) {
 		time.Sleep(rejoinWindow)
