@@ -39,7 +39,7 @@ func totalBytes(perShard int64, shards uint32) int64 {
 }
 
 // applyConfigs returns the retention of spec with Kafka's settings applied. A nil value restores the default.
-func (c *conn) applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalog.Retention, error) {
+func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalog.Retention, error) {
 	r := spec.Retention
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value := settings[name]
@@ -67,8 +67,8 @@ func (c *conn) applyConfigs(spec *catalog.StreamSpec, settings map[string]*strin
 				r.MaxAge = time.Duration(limit) * time.Millisecond
 			}
 		case name == configMaxMessage:
-			if n, err := strconv.Atoi(orEmpty(value)); value != nil && (err != nil || n < 0 || n > c.svc.MaxBatchBytes) {
-				return r, errorf(kerr.InvalidConfig, "%s %q: must be a number up to the broker's limits.max_batch_bytes of %d", name, *value, c.svc.MaxBatchBytes)
+			if n, err := strconv.Atoi(orEmpty(value)); value != nil && (err != nil || n < 0) {
+				return r, errorf(kerr.InvalidConfig, "%s %q: must be a number of bytes", name, *value)
 			}
 		case name == "message.timestamp.type" && (value == nil || *value == "CreateTime"):
 		case !slices.Contains(ignoredConfigs, name):
@@ -215,7 +215,7 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 			return errorf(kerr.InvalidConfig, "%s can only be set or deleted", config.Name)
 		}
 	}
-	retention, err := c.applyConfigs(&e.Spec, settings)
+	retention, err := applyConfigs(&e.Spec, settings)
 	if err == nil {
 		err = c.checkLimitsApply(retention, settings)
 	}

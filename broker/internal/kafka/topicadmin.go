@@ -147,7 +147,7 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	for _, config := range t.Configs {
 		settings[config.Name] = config.Value
 	}
-	if spec.Retention, err = c.applyConfigs(&spec, settings); err != nil {
+	if spec.Retention, err = applyConfigs(&spec, settings); err != nil {
 		return spec, err
 	}
 	// Applications create their topics with fixed settings, and would not start after an error.

@@ -114,7 +114,9 @@ func TestLimitsThatWouldNotApplyAreRefused(t *testing.T) {
 				{Name: "cleanup.policy", Value: new("compact")}, {Name: "retention.ms", Value: new("5000")}, {Name: "max.message.bytes", Value: &maxBytes},
 			}})
 		}
-		wantCode(t, create("2001"), kerr.InvalidConfig)
+		wantCode(t, create("2001"), nil)
+		wantCode(t, c.setConfig("t", "max.message.bytes", "2001"), kerr.InvalidConfig)
+		wantCode(t, c.deleteTopic("t"), nil)
 		wantCode(t, create("large"), kerr.InvalidConfig)
 		wantCode(t, create("1000"), nil)
 		for name, effective := range map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "max.message.bytes": "2000"} {
