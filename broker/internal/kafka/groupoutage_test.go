@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -49,5 +50,20 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		equal(t, "topics revealed to a limited token", len(limited.offsets("").Topics), 1)
 		wantCode(t, m.commit("orders", (down+1)%3, 1, ""), nil)
 		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
+	})
+}
+
+func TestStreamThatRejectsClientsIsNotReportedAsMissing(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		_, err := f.Node("n1").Admin().BeginRestore(t.Context(), admin.RestoreRequest{
+			Spec: admin.StreamSpec{Name: topicName("orders"), Shards: 1}, Source: "backup", FirstOffsets: []uint64{0},
+		})
+		testkit.Must(t, err)
+		m := f.groupMember("n1", f.Token)
+		if topics := m.metadata().Topics; len(topics) != 1 || topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
+			t.Errorf("the list of all topics is %+v", topics)
+		}
+		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
+		wantCode(t, m.deleteGroup(), kerr.CoordinatorLoadInProgress)
 	})
 }

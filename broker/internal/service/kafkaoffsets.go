@@ -91,11 +91,15 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 	if !s.Capabilities.Enabled(capability.KafkaOffsets) {
 		return nil
 	}
-	for st := range s.servingStreams {
+	for st := range s.existingStreams {
 		if st.Durability == stream.Memory || st.Durability == stream.Postgres || !match(st.Name) {
 			continue
 		}
 		for i, place := range st.Places() {
+			if place == nil {
+				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{}})
+				continue
+			}
 			switch _, leader := place.Here(); {
 			case leader == nil:
 				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{local: true}})

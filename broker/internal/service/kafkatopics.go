@@ -46,17 +46,18 @@ func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.Kaf
 	return permittedTopics(ctx, s.principal, namespace, s.svc.localTopics(m))
 }
 
-// servingStreams yields the streams that clients can use, without caches. On a relay these are the streams in use.
-func (s *Service) servingStreams(yield func(*stream.Stream) bool) {
+// existingStreams yields the streams, without caches. On a relay these are the streams in use. A stream that rejects
+// clients has nil shard handles.
+func (s *Service) existingStreams(yield func(*stream.Stream) bool) {
 	if directory, ok := s.Directory.(interface {
-		Serving(func(*stream.Stream) bool)
+		Existing(func(*stream.Stream) bool)
 	}); ok {
-		directory.Serving(yield)
+		directory.Existing(yield)
 	}
 }
 
 func (s *Service) localTopics(m *wire.KafkaTopicList) (topics []wire.KafkaTopic) {
-	for st := range s.servingStreams {
+	for st := range s.existingStreams {
 		if st.Name.Tenant == m.TenantID && st.Name.Namespace == m.Namespace {
 			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places()))})
 		}

@@ -1,0 +1,20 @@
+package registry
+
+import "felix.dev/felix/broker/stream"
+
+// Existing yields the streams in no particular order, without caches and streams that are being deleted. A stream that is
+// being restored or failed to open has nil shard handles.
+func (r *Registry) Existing(yield func(*stream.Stream) bool) {
+	for s := range r.All() {
+		st, spec := s.serving, &s.Entry.Spec
+		if s.Entry.Deleting || spec.Name.IsCache() {
+			continue
+		}
+		if st == nil {
+			st = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, make([]stream.Place, spec.Shards))
+		}
+		if !yield(st) {
+			return
+		}
+	}
+}
