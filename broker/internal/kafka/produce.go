@@ -276,8 +276,6 @@ func produceError(err error) *codedError {
 	case !ok:
 	case e.Retry == wire.RetryOutcomeUnknown:
 		return errorf(kerr.RequestTimedOut, "%s", e.Message)
-	case e.Reason == stream.ReasonStreamFull: // clients hide a retriable error behind their delivery timeout
-		return errorf(kerr.PolicyViolation, "%s", e.Message)
 	case e.Reason == wire.ReasonTooLarge:
 		return errorf(kerr.MessageTooLarge, "%s", e.Message)
 	case e.Retry == wire.RetryFatal && (e.Code == wire.CodeInvalidRequest || e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled):

@@ -126,13 +126,13 @@ func TestLimitsThatWouldNotApplyAreRefused(t *testing.T) {
 	}, func(cfg *broker.Config) { cfg.Limits.MaxBatchBytes = 2000 })
 }
 
-func TestFullStreamFailsProducersWithoutRetries(t *testing.T) {
+func TestFullStreamAsksProducersToRetry(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Retention = admin.Retention{MaxBytes: 128 << 10, OnFull: "RejectNew"} })
 		c, code := f.login("n1", f.Token), int16(0)
 		for i := 0; i < 10 && code == 0; i++ {
 			code = call[*kmsg.ProduceResponse](c, produceRequest("t", one(string(make([]byte, 50<<10))))).Topics[0].Partitions[0].ErrorCode
 		}
-		wantCode(t, code, kerr.PolicyViolation)
+		wantCode(t, code, kerr.NotEnoughReplicas)
 	})
 }
