@@ -84,7 +84,9 @@ func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
 		size += b.events[0].size
 	}
 	if size > 0 {
-		_, err = b.Write(b.encoded[:size])
+		if _, err = b.Write(b.encoded[:size]); err != nil {
+			_ = b.Close() // releases the write lock if the write failed inside an event; never fails
+		}
 		b.encoded = b.encoded[size:]
 	}
 	return err

@@ -1,0 +1,27 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"testing"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+func TestMergeReleasesTheWriteLockAfterADisconnectInsideAnEvent(t *testing.T) {
+	out := &eventWriter{sink: brokenSink{}, writeLock: make(chan struct{}, 1), eventID: eventID{cursor: cursor{earliest, earliest}}}
+	out.ctx, out.abort = context.WithCancel(t.Context())
+	event := textShape{}.appendEvent(nil, &stream.Record{Payload: bytes.Repeat([]byte("x"), spliceBytes)})
+	b := backlog{shardWriter: shardWriter{out: out}, encoded: event, events: []rankedEvent{{size: len(event)}}}
+	if err := b.sendAdmitted(wire.NewMerge(nil, wire.RoutingModulo, 2)); err == nil {
+		t.Fatal("the write succeeded")
+	}
+	if !out.tryLock() {
+		t.Error("the write lock is still held, so the response can never be closed")
+	}
+}
+
+type brokenSink struct{ sink }
+
+func (brokenSink) write(context.Context, []byte) error { return context.Canceled }
