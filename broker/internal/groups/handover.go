@@ -77,8 +77,10 @@ func (g *group) advanceHandover() {
 	if h.staleSince = 0; latest > h.known {
 		h.known, h.noticedAt = latest, g.at.stopwatch.ms
 	}
-	if g.at.index == 0 && len(g.at.history) == 1 && g.at.history[0].From == 1 { // no other shard has older records
+	if g.at.index == 0 && len(g.at.history) == 1 && g.at.history[0].From == 1 && h.settled < wire.LastRank(latest) {
+		// No other shard has older records. Records can still be parked for a later addition that was lost.
 		h.settled = wire.LastRank(latest)
+		g.release(func(*entry) bool { return false })
 	}
 	for h.fenced < latest {
 		a, _ := g.at.history.After(h.fenced)

@@ -406,3 +406,15 @@ func TestUnfinishedKeyBlocksOnlyItselfAcrossAnAddition(t *testing.T) {
 	s.published[returningKey], s.shards[1].claimed = 2, stuck
 	s.drain()
 }
+
+func TestFirstShardResumesAfterASecondAdditionIsLost(t *testing.T) {
+	s := newShardedGroup(t, wire.RoutingModulo, 1)
+	s.configure(true)
+	s.grow(1)
+	s.grow(1)
+	s.partition = func(string, uint32) uint32 { return 0 }
+	s.publishKeys(3)
+	s.poll(0, 1) // parks the records
+	s.history, s.shards = s.history[:1], s.shards[:2]
+	s.drain()
+}
