@@ -135,3 +135,24 @@ func TestPinnedHTTPPublishIsDeduplicatedAfterShardsAreAdded(t *testing.T) {
 		s.check(publish+"2", "x", 200, `"shard":1`)
 	})
 }
+
+func TestMergedHistoryOverHTTPReportsThePositionAfterOtherKeys(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 1)
+		s.publish("abc")
+		_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 1, "k", "stored")
+		events := ssetest.NewReader(httpRequest(t, s.c, s.at, "GET", "events?key=k&from=earliest", "", ""))
+		time.Sleep(6 * time.Second)
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 1, "k", "live")
+		var e ssetest.Event
+		for e.Data != "live" {
+			e, err = events.Next()
+			testkit.Must(t, err)
+		}
+		if !strings.HasPrefix(e.ID, "3,2") {
+			t.Errorf("the event id is %q, want the end of both shards", e.ID)
+		}
+	})
+}

@@ -119,6 +119,7 @@ func (f *follower) fill(b *backlog, maxBytes int) error {
 }
 
 func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err error) {
+	reported := b.next
 	b.next, b.encoded = min(p.Next, b.live), nil
 	for i := range p.Records {
 		r, size := &p.Records[i], len(b.encoded)
@@ -132,9 +133,14 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 			return err
 		}
 		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), len(b.encoded) - size})
+		reported = r.Offset + 1
 	}
 	if len(b.events) > 0 {
 		b.limit = min(2*len(b.events), maxLimit)
+	}
+	if size := len(b.encoded); b.next > reported { // move the event id past the records of other keys
+		b.encoded = appendID(b.encoded, b.next, f.tag)
+		b.events = append(b.events, rankedEvent{size: len(b.encoded) - size})
 	}
 	return nil
 }
