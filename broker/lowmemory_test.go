@@ -2,7 +2,9 @@ package broker_test
 
 import (
 	"context"
+	"io"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
 )
 
 func TestGroupDeliversRecordAboveTheRequestBudget(t *testing.T) {
@@ -57,5 +60,33 @@ func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
 		cfg := client.ConsumeConfig{OnError: func(err error) { reported = err }}
 		testkit.Must(t, relayed.Consume(ctx, streamOf("s"), "g", cfg, func(context.Context, client.Delivery) error { return nil }))
 		expectReason(t, reported, stream.ReasonMemoryFull)
+	})
+}
+
+func TestMergedHistoryOverHTTPStaysWithinTheMemoryBudget(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const shards, size = 16, 512 << 10
+		c := newCluster(t)
+		n := c.AddStandalone("core", withHTTP, withMemory(64<<20)).Start()
+		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Durable"})
+		_, err := n.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(shards))})
+		testkit.Must(t, err)
+		for shard := range uint32(shards) {
+			fieldtest.Produce(t, n.Client(), streamOf("s"), shard, "k", strings.Repeat("x", size))
+		}
+		budget := n.Broker().Env().Memory
+		var stalled []io.Closer
+		for budget.Refusals(memory.Egress) == 0 && len(stalled) < 10 {
+			stalled = append(stalled, httpGet(t, c, n, "events?key=k&from=earliest").Body) //nolint:bodyclose // closed below
+			time.Sleep(100 * time.Millisecond)
+		}
+		if budget.Refusals(memory.Egress) == 0 {
+			t.Errorf("%d stalled responses were all served with %d reserved bytes", len(stalled), budget.Used(memory.Egress))
+		}
+		for _, body := range stalled {
+			testkit.Must(t, body.Close())
+		}
+		testkit.Eventually(t, "the memory is released", func() bool { return budget.Used(memory.Egress) < size })
 	})
 }

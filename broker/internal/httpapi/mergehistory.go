@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -29,6 +30,22 @@ type backlog struct {
 	limit      int    // the records to request with the next page
 	encoded    []byte
 	events     []rankedEvent // the events in encoded
+	reserved   int64         // the memory that is reserved for encoded
+}
+
+// reserve charges the encoded events to the budget until discard is called.
+func (b *backlog) reserve(budget *memory.Budget) error {
+	size := int64(cap(b.encoded))
+	if err := budget.Reserve(memory.Egress, size); err != nil {
+		return stream.NoMemory(err)
+	}
+	b.reserved = size
+	return nil
+}
+
+func (b *backlog) discard(budget *memory.Budget) {
+	budget.Release(memory.Egress, b.reserved)
+	b.encoded, b.events, b.reserved = nil, nil, 0
 }
 
 type rankedEvent struct {
@@ -63,14 +80,23 @@ func (f *follower) startMerge(subs []*subscription) {
 }
 
 func (f *follower) sendMerged(backlogs []backlog) (err error) {
+	defer func() {
+		for i := range backlogs {
+			backlogs[i].discard(f.svc.Memory)
+		}
+	}()
 	for i, ok := f.merge.Next(); ok && err == nil; i, ok = f.merge.Next() {
 		switch b := &backlogs[i]; {
 		case f.out.ctx.Err() != nil:
 			err = f.out.ctx.Err()
 		case len(b.events) > 0:
-			err = b.sendAdmitted(f.merge)
+			if err = b.sendAdmitted(f.merge); len(b.events) == 0 {
+				b.discard(f.svc.Memory)
+			}
 		case b.next < b.live:
-			err = f.fill(b, mergeBytes/len(backlogs))
+			if err = f.fill(b, mergeBytes/len(backlogs)); err == nil {
+				err = b.reserve(f.svc.Memory)
+			}
 		default:
 			f.merge.Finish()
 		}
