@@ -20,9 +20,11 @@ func importedRecord(base uint64) seglog.Record {
 
 func TestImportLeavesGapThatSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
+	var log *seglog.Log
 	session := func(use func(*Shard)) {
 		s, err := Open(Config{}, func(h Hooks) (Log, error) {
 			l, _, err := seglog.Open(seglog.Config{Dir: dir, SegmentBytes: 200, Committed: h.Committed})
+			log = l
 			return Segments(l), err
 		})
 		testkit.Must(t, err)
@@ -72,7 +74,6 @@ func TestImportLeavesGapThatSurvivesRestart(t *testing.T) {
 	session(check)
 
 	session(func(s *Shard) {
-		log := s.store.(*durableShard).log.(segments).Log
 		log.DiscardBefore(resume)
 		log.SetRetention(seglog.Retention{MaxBytes: 1})
 		_, err := log.Trim()
