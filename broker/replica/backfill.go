@@ -27,7 +27,7 @@ type backfill struct {
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
 	rebuild bool   // whether the log is corrupt and must be replaced
-	peers   []string
+	sender  string // see Group.sources
 	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
 	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If the field
 	// is 0, run uses this broker's current index.
@@ -50,8 +50,9 @@ func (f *backfill) run(ctx context.Context) error {
 		return nil
 	}
 	err := errNoRecords
-	for _, node := range f.peers {
+	for _, node := range f.s.g.sources(f.sender) {
 		if err = f.fetchFrom(ctx, node); err == nil {
+			f.s.g.preferSource(node)
 			return nil
 		}
 		err = fmt.Errorf("from %s: %w", node, err)

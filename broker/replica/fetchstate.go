@@ -93,10 +93,11 @@ func LoadOwnedState(ctx context.Context, c net.Conn, key ShardKey, memory shards
 
 // fetchCheckpoint fetches the shard's checkpoint from the first peer that can supply it. The result is at least as
 // recent as the checkpoint in the least parameter.
-func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
+func (s *shard) fetchCheckpoint(ctx context.Context, sender string, least checkpoint) (c checkpoint, err error) {
 	err = errStateLost
-	for _, node := range peers {
+	for _, node := range s.g.sources(sender) {
 		if c, err = s.checkpointFrom(ctx, node, least); err == nil {
+			s.g.preferSource(node)
 			return c, nil
 		}
 		s.StateMemory().CancelLoad()
@@ -137,7 +138,7 @@ func (s *shard) repairState(ctx context.Context) error {
 	if err := s.StateMemory().CheckRetry(s.fetchErr); err != nil {
 		return err
 	}
-	c, err := s.fetchCheckpoint(ctx, s.g.cfg.Peers(), least)
+	c, err := s.fetchCheckpoint(ctx, "", least)
 	if s.fetchErr = err; err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func (s *shard) repairState(ctx context.Context) error {
 }
 
 // checkpointToInstall returns the checkpoint to install for manifest entry e. The checkpoint may be newer than e.
-func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
+func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, sender string) (checkpoint, error) {
 	s.positionMu.Lock()
 	own := checkpoint{s.State(), s.applied.Load()}
 	revision, unloaded := own.Tables.Revision(), s.notLoaded() != nil && own.Tables == nil
@@ -157,7 +158,7 @@ func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, peers
 	s.staysUnloaded = unloaded && !fetch
 	switch {
 	case fetch:
-		return s.fetchCheckpoint(ctx, peers, e.checkpoint(nil))
+		return s.fetchCheckpoint(ctx, sender, e.checkpoint(nil))
 	case revision == e.revision:
 		return e.checkpoint(own.Tables), nil
 	}

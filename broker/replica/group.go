@@ -33,6 +33,8 @@ type Group struct {
 
 	installing     atomic.Bool // Restore is running
 	refusedInstall refusedInstall
+	// preferredSource is the broker that last sent a snapshot or completed a fetch; nil if there is none.
+	preferredSource atomic.Pointer[string]
 
 	// The shards include every Raft entry up to appliedIndex, and may include entries up to begunIndex. Apply and
 	// Restore advance both indexes. 0 means unknown.

@@ -95,7 +95,7 @@ func (s *shard) repair(ctx context.Context) error {
 	// Fetch up to the log's end, which includes the records after any corruption, or up to the committed mark
 	// if the log is shorter.
 	_, damaged := errors.AsType[*seglog.CorruptionError](err)
-	f := backfill{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged, peers: s.g.cfg.Peers()}
+	f := backfill{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged}
 	if err := f.run(ctx); err != nil {
 		return err
 	}

@@ -108,6 +108,7 @@ func (g *Group) restore(index uint64, b []byte, from quorum.Server) error {
 	}
 	began := time.Now()
 	g.cfg.Log.Info("catching up from another broker", "from", from.Node, "entry", index, "shards", len(m.shards))
+	g.preferSource(from.Node)
 	shards := make([]*shard, len(m.shards))
 	var fresh []*shard
 	for i := range m.shards {
@@ -148,8 +149,7 @@ func (g *Group) restore(index uint64, b []byte, from quorum.Server) error {
 func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, from string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	peers := append([]string{from}, s.g.cfg.Peers()...) // try the leader first, and the other peers if the leader cannot read its log
-	st, err := s.checkpointToInstall(ctx, e, peers)
+	st, err := s.checkpointToInstall(ctx, e, from)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	e.state, e.applied = st.ReplicaState, st.applied
 	// The install clears the shard's need for repair, so a log that is known to be corrupt must be fetched again now.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.repairCause())
-	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
+	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, sender: from, applied: index}
 	if err = f.run(ctx); err == nil {
 		err = s.sync(st.Next)
 	}

@@ -25,7 +25,8 @@ const fixedSeeds = 12
 
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
 var failedSeeds = append([]uint64{
-	9300065, // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
+	9300065,            // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
+	83400111, 83400457, // a follower that installs a snapshot waits for the unreachable sender once per shard, and cannot vote
 }, seedsWithoutSteering...)
 
 // seedsWithoutSteering are failed seeds whose schedules rebalances, pins, memory pressure or feeds would change.
