@@ -94,3 +94,60 @@ func TestOrderedGroupKeepsKeyOrderAcrossAddedShards(t *testing.T) {
 		}
 	})
 }
+
+func TestRedrivenRecordAndItsMovedKeyTakeTurns(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, n := t.Context(), simcluster.Start(t, 3).Members()[0]
+		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Routing: "modulo"})
+		testkit.Retry(t, "the group is created", 20*time.Millisecond, func(ctx context.Context) error {
+			_, err := n.Admin().ApplyGroup(ctx, named("s"), "g", admin.GroupConfig{Ordered: new(true)})
+			return err
+		})
+		g := n.Client().Group(streamOf("s"), "g")
+		publish := func(payload string) {
+			_, err := n.Client().Publish(ctx, streamOf("s"), client.Message{Key: []byte("b/10"), Payload: []byte(payload)})
+			testkit.Must(t, err)
+		}
+		poll := func(shard uint32, want string) (d client.Delivery) {
+			t.Helper()
+			got, err := g.Poll(ctx, shard, client.PollOptions{MaxRecords: 10, Visibility: time.Hour, Wait: 15 * time.Second})
+			if len(got) > 0 {
+				d = got[0]
+			}
+			if err != nil || len(got) > 1 || string(d.Payload) != want {
+				t.Errorf("shard %d delivered %+v, want %q; error %v", shard, got, want, err)
+			}
+			return d
+		}
+		// during runs f while a poll is waiting.
+		during := func(shard uint32, want string, f func()) client.Delivery {
+			polled := make(chan client.Delivery)
+			go func() { polled <- poll(shard, want) }()
+			time.Sleep(time.Second)
+			f()
+			return <-polled
+		}
+		for _, payload := range []string{"dead 1", "dead 2"} {
+			publish(payload)
+			testkit.Must(t, g.DeadLetter(ctx, poll(0, payload)))
+		}
+		dead, err := g.DeadLetters(ctx, 0)
+		testkit.Must(t, err)
+		_, err = n.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		poll(0, "")
+		poll(0, "")
+		time.Sleep(wire.AdoptionWindow)
+		publish("running")
+		publish("next")
+		running := poll(1, "running")
+
+		testkit.Must(t, g.Redrive(ctx, 0, dead[0]))
+		poll(0, "")
+		during(1, "", func() { testkit.Must(t, g.Ack(ctx, running)) })
+		redriven := poll(0, "dead 1")
+		testkit.Must(t, g.Ack(ctx, during(1, "next", func() { testkit.Must(t, g.Ack(ctx, redriven)) })))
+		during(0, "dead 2", func() { testkit.Must(t, g.Redrive(ctx, 0, dead[1])) })
+	})
+}

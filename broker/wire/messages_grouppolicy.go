@@ -197,10 +197,22 @@ func (*GroupResolved) MessageType() string { return "group_resolved" }
 // the settings from shard 0, and creates the group at Start if it is missing. The response is GroupSettings.
 type GroupSync struct {
 	GroupRef
-	Frontier  bool   `json:"frontier,omitempty"`
-	Pull      bool   `json:"pull,omitempty"`
-	Start     *Start `json:"start,omitempty"`
-	RequestID uint64 `json:"request_id"`
+	Frontier  bool           `json:"frontier,omitempty"`
+	Pull      bool           `json:"pull,omitempty"`
+	Start     *Start         `json:"start,omitempty"`
+	Check     *GroupKeyCheck `json:"check,omitempty"`
+	RequestID uint64         `json:"request_id"`
+}
+
+// GroupKeyCheck asks which keys an ordered group has in progress on a shard, before another shard delivers their
+// redriven records.
+type GroupKeyCheck struct {
+	// Shard is the shard that has the redriven records.
+	Shard uint32 `json:"shard"`
+	// Keys has the hashes of at most MaxGroupBatch keys.
+	Keys []uint64 `json:"keys"`
+	// Hold makes the keys' records that have not started wait for the redriven ones.
+	Hold bool `json:"hold,omitempty"`
 }
 
 // MessageType returns "group_sync".
@@ -219,8 +231,10 @@ type GroupSettings struct {
 	// CreatedShards is the stream's shard count when the group was created.
 	CreatedShards uint32 `json:"created_shards,omitempty"`
 	// Frontier is set if the request asked for it.
-	Frontier  *GroupFrontier `json:"frontier,omitempty"`
-	RequestID uint64         `json:"request_id"`
+	Frontier *GroupFrontier `json:"frontier,omitempty"`
+	// Busy has the keys of the request's Check that are in progress.
+	Busy      []uint64 `json:"busy,omitempty"`
+	RequestID uint64   `json:"request_id"`
 }
 
 // MessageType returns "group_settings".

@@ -108,7 +108,7 @@ func (h *header) encode(cursor uint64) []byte {
 	b := appendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
 		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.fenced), o.fence, uint64(o.settled), o.checkAt, o.checkDelay, o.rewinds,
-		o.staleSince, o.stopwatch, uint64(len(h.controls)))
+		o.holds, o.staleSince, o.stopwatch, uint64(len(h.controls)))
 	for _, s := range h.controls {
 		b = appendUvarints(b, s.from, s.to)
 	}
@@ -130,7 +130,7 @@ func decodeHeader(b []byte) (header, error) {
 		draining: d.bool(),
 		handover: handover{
 			known: d.uint32(), noticedAt: d.uint64(), fenced: d.uint32(), fence: d.uint64(), settled: wire.Rank(d.uint64()), checkAt: d.uint64(),
-			checkDelay: d.readAtMost(handoverCheckMS), rewinds: d.uint64(), staleSince: d.uint64(), stopwatch: d.uint64(),
+			checkDelay: d.readAtMost(handoverCheckMS), rewinds: d.uint64(), holds: d.uint64(), staleSince: d.uint64(), stopwatch: d.uint64(),
 		},
 		controls: d.spans(), reclaims: d.reclaims(),
 	}

@@ -206,7 +206,7 @@ func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time
 	if err := g.load(view.State, c.name, at, enabled); err != nil {
 		return nil, err
 	}
-	lost, due, writes := g.storedLost, g.storedDue, false
+	lost, due, hadParked, writes := g.storedLost, g.storedDue, g.hasParked(), false
 	for _, op := range c.batch {
 		op.err = op.apply(g)
 		g.tidy()
@@ -226,7 +226,7 @@ func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time
 		return nil, notReadyError("the group requires a format version that is not finalized at this broker; run 'felix cluster finalize'")
 	}
 	next := g.nextDue()
-	c.wake = g.exists && g.next < at.tail && g.room() > 0 || next <= at.now || next < due
+	c.wake = g.exists && g.next < at.tail && g.room() > 0 || next <= at.now || next < due || !hadParked && g.hasParked()
 	c.lost = g.lost - min(lost, g.lost)
 	return command, nil
 }

@@ -168,7 +168,7 @@ func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, 
 			if g.ordered {
 				e.key = letter.key
 			}
-			g.enqueue(e)
+			g.enqueueRedriven(e)
 		}
 		g.releaseCopy(offset)
 	}

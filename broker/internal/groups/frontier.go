@@ -64,11 +64,12 @@ func (g *group) listUnread(list func(key uint64, rank wire.Rank)) (rest wire.Ran
 
 // check compares the records that await other shards with the frontiers of those shards.
 type check struct {
-	shards  uint32 // the shards to ask are those below this count
-	end     uint64 // records from this offset on were read after the check began, so a frontier may predate them
-	rewinds uint64
+	shards         uint32 // the shards to ask are those below this count
+	end            uint64 // records from this offset on were read after the check began, so a frontier may predate them
+	rewinds, holds uint64
 	// others combines the frontiers. Its heads are limited to the keys of the awaiting records.
-	others wire.GroupFrontier
+	others   wire.GroupFrontier
+	redriven *redriveCheck // nil if no redriven record is parked
 }
 
 // startCheck returns the check that a poll must now run, or nil if none is due.
@@ -79,7 +80,7 @@ func (g *group) startCheck() *check {
 	}
 	h.checkAt = g.at.stopwatch.ms + handoverCheckMS
 	c := &check{
-		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds,
+		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds, holds: h.holds, redriven: g.startRedriveCheck(),
 		others: wire.GroupFrontier{Unlisted: wire.MaxRank, Settled: wire.LastRank(h.known), Fenced: h.known, Heads: make(map[uint64]wire.Rank)},
 	}
 	for e := range g.entries(hasBlocked) {
@@ -105,14 +106,14 @@ func (c *check) add(f *wire.GroupFrontier) {
 // clears reports whether no other shard has an older unfinished record of e's key.
 func (c *check) clears(e *entry) bool {
 	o := &c.others
-	return e.offset < c.end && e.awaits <= max(o.Fenced, noFence) && e.rank <= min(o.Unlisted, o.Heads[e.key])
+	return !e.has(redriven) && e.offset < c.end && e.awaits <= max(o.Fenced, noFence) && e.rank <= min(o.Unlisted, o.Heads[e.key])
 }
 
 // completeCheck releases the records that c clears. It returns the delay before the next check, which is 0 if a record
 // became available.
 func (g *group) completeCheck(c *check) (delayMS uint64) {
 	h, blocked := &g.handover, g.blocked
-	if c.rewinds != h.rewinds || h.known == 0 {
+	if c.rewinds != h.rewinds || c.holds != h.holds || h.known == 0 {
 		return handoverCheckMS
 	}
 	h.settled = max(h.settled, c.others.Settled)
@@ -128,7 +129,7 @@ func (g *group) completeCheck(c *check) (delayMS uint64) {
 func (g *group) release(isClear func(*entry) bool) {
 	g.keys.heads = nil
 	for e := range g.entries(hasBlocked) {
-		if e.awaits != 0 && (e.rank <= g.handover.settled || isClear(e)) {
+		if e.awaits != 0 && (e.rank <= g.handover.settled && !e.has(redriven) || isClear(e)) {
 			if e.awaits = 0; e.status == parked {
 				g.unblock(e)
 			}

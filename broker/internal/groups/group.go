@@ -210,7 +210,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	g.tidy()
 	g.keys = keyIndex{}
 	for _, e := range kept {
-		g.enqueue(e)
+		g.enqueueRedriven(e)
 	}
 	if offset < g.next {
 		g.rewindHandover()

@@ -44,6 +44,7 @@ type handover struct {
 	checkAt    uint64    // the earliest time of the next check of the other shards
 	checkDelay uint64    // the interval before that check
 	rewinds    uint64    // counts the events that invalidate a running check
+	holds      uint64    // counts the holds of other shards, which invalidate a check but not its redriveCheck
 	// staleSince is when the stream's history was first found to end before known, or 0.
 	staleSince uint64
 	stopwatch  uint64 // the ID of the stopwatch that the times are from
@@ -111,6 +112,9 @@ func (g *group) restartHandover(latest uint32) {
 	g.handover = handover{stopwatch: g.at.stopwatch.id, rewinds: g.handover.rewinds + 1}
 	for e := range g.entries(nil) {
 		e.rank, e.awaits = min(e.rank, wire.LastRank(latest)), min(e.awaits, max(latest, noFence))
+		if e.has(redriven) { // the other shards restart too, and forget their holds
+			e.awaits = min(e.awaits, noFence)
+		}
 	}
 	g.release(func(*entry) bool { return latest == 0 })
 }
@@ -159,7 +163,7 @@ func (g *group) rankRecord(e *entry, r *stream.Record) {
 }
 
 func (g *group) hasParked() bool {
-	for i := 0; g.handover.known != 0 && g.handover.settled < wire.LastRank(g.handover.known) && i < len(g.pages); i++ {
+	for i := 0; g.handover.known != 0 && i < len(g.pages); i++ {
 		if g.pages[i].summary().parked > 0 {
 			return true
 		}

@@ -126,6 +126,10 @@ func (s *shardedGroup) poll(i, n int) {
 	}
 	if c := s.check(i); c != nil {
 		k.change(func(g *group) { g.completeCheck(c) })
+		if c.redriven != nil {
+			s.askAboutKeys(i, c.redriven)
+			k.change(func(g *group) { g.completeRedriveCheck(c.redriven) })
+		}
 	}
 }
 

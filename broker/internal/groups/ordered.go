@@ -98,10 +98,11 @@ func (g *group) learnKey(e *entry, r *stream.Record) bool {
 		return false
 	}
 	g.promote() // the key's head may have been finished by the same poll
-	if g.joinKey(e, keyHash(r)); e.status != waiting {
+	g.joinKey(e, keyHash(r))
+	if g.parkRedriven(e, r); !e.isBlocked() {
 		return false
 	}
-	e.set(waiting, 0)
+	e.set(e.status, 0)
 	g.blocked++
 	return true
 }

@@ -200,6 +200,9 @@ func (r *request) seek(g *group, m *wire.GroupSeek) (*wire.GroupPosition, error)
 }
 
 func (r *request) sync(g *group, m *wire.GroupSync) (*wire.GroupSettings, error) {
+	if m.Check != nil && len(m.Check.Keys) > wire.MaxGroupBatch {
+		return nil, limitError("batch_too_large", "the request has %d keys, the limit is %d", len(m.Check.Keys), wire.MaxGroupBatch)
+	}
 	if m.Pull && g.at.index > 0 {
 		if r.parent == nil {
 			return nil, errNeedParent
@@ -210,6 +213,9 @@ func (r *request) sync(g *group, m *wire.GroupSync) (*wire.GroupSettings, error)
 	}
 	response := g.report()
 	response.RequestID = m.RequestID
+	if m.Check != nil {
+		response.Busy = g.busyKeys(m.Check)
+	}
 	var err error
 	if m.Frontier {
 		response.Frontier, err = g.frontier()

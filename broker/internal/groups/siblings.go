@@ -144,8 +144,11 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 			return nil
 		})
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		delayMS = handoverCheckMS
+	case c.redriven != nil && r.runRedriveCheck(ctx, c.redriven):
+		delayMS = 0
 	}
 	return time.Duration(delayMS) * time.Millisecond
 }
