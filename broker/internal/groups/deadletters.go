@@ -144,6 +144,9 @@ func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, 
 	if action == wire.GroupResolveRedrive && g.legacy && g.open+len(offsets) > maxOpen { // format version 1 cannot hold more
 		return 0, limitError("too_many_unacknowledged", "the group would have more than %d unacknowledged records; consume some first", maxOpen)
 	}
+	if action == wire.GroupResolveRedrive && g.historyLags() { // an unknown shard may be running the records' keys
+		return 0, notReadyError("an ordered group cannot redrive while shards are added")
+	}
 	for _, offset := range offsets {
 		if _, listed := g.dead.get(offset); !listed {
 			return 0, invalidError("offset %d is not a dead letter", offset)

@@ -41,7 +41,7 @@ type delivery struct {
 	expiries uint8  // claims that expired without counting as failures
 	attempts uint32 // deliveries; identifies the current claim
 	failures uint32
-	awaits   uint32    // 0 unless the record waits for other shards; then the addition whose fence they must reach, or see noFence and heldElsewhere
+	awaits   uint32    // 0 unless the record waits for other shards; then the addition whose fence they must reach, noFence or heldElsewhere
 	rank     wire.Rank // 0 for a redriven record, or one without a key; see handover
 	limit    uint32    // the limit on failures that a poll set; 0 selects the group's policy
 	deadline uint64    // end of the claim or delay in Unix milliseconds; otherwise 0

@@ -67,6 +67,7 @@ type check struct {
 	shards         uint32 // the shards to ask are those below this count
 	end            uint64 // records from this offset on were read after the check began, so a frontier may predate them
 	rewinds, holds uint64
+	nextAt         uint64 // the value of handover.checkAt that the check set
 	// others combines the frontiers. Its heads are limited to the keys of the awaiting records.
 	others   wire.GroupFrontier
 	redriven *redriveCheck // nil if no redriven record is parked
@@ -80,7 +81,7 @@ func (g *group) startCheck() *check {
 	}
 	h.checkAt = g.at.stopwatch.ms + handoverCheckMS
 	c := &check{
-		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds, holds: h.holds, redriven: g.startRedriveCheck(),
+		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds, holds: h.holds, nextAt: h.checkAt, redriven: g.startRedriveCheck(),
 		others: wire.GroupFrontier{Unlisted: wire.MaxRank, Settled: wire.LastRank(h.known), Fenced: h.known, Heads: make(map[uint64]wire.Rank)},
 	}
 	for e := range g.entries(hasBlocked) {
@@ -114,7 +115,11 @@ func (c *check) clears(e *entry) bool {
 func (g *group) completeCheck(c *check) (delayMS uint64) {
 	h, blocked := &g.handover, g.blocked
 	if c.rewinds != h.rewinds || c.holds != h.holds || h.known == 0 {
-		return handoverCheckMS
+		if h.checkAt != c.nextAt { // a seek or a later check has set the time
+			return handoverCheckMS
+		}
+		h.checkAt = g.at.stopwatch.ms + minCheckMS
+		return minCheckMS
 	}
 	h.settled = max(h.settled, c.others.Settled)
 	g.release(c.clears)

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -162,9 +163,11 @@ func (g *group) rankRecord(e *entry, r *stream.Record) {
 	}
 }
 
+func isParked(e entry) bool { return e.status == parked }
+
 func (g *group) hasParked() bool {
-	for i := 0; g.handover.known != 0 && i < len(g.pages); i++ {
-		if g.pages[i].summary().parked > 0 {
+	for i := 0; g.handover.known != 0 && g.blocked > 0 && i < len(g.pages); i++ {
+		if p := &g.pages[i]; !p.decoded && p.atLoad.parked > 0 || p.decoded && slices.ContainsFunc(p.entries, isParked) {
 			return true
 		}
 	}

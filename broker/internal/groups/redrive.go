@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -18,6 +19,7 @@ import (
 //  2. The record is released once no shard has a record of the key in progress.
 //
 // heldElsewhere is the value of delivery.awaits between these steps. Before the first step, it is noFence.
+// Only the redriven flag distinguishes it from a shard count.
 const heldElsewhere = 2
 
 // parkRedriven makes a redriven record wait for the other shards if they can have records of its key. r is nil if the
@@ -27,7 +29,7 @@ func (g *group) parkRedriven(e *entry, r *stream.Record) {
 	if e.key == 0 || h.known == 0 {
 		return
 	}
-	// The key of a record from after the last addition's window has not moved, unless another shard's redrive holds it.
+	// No addition moved the key of a record from after the last addition's window. A hold resets h.settled.
 	if last := wire.LastRank(h.known); r != nil && h.settled >= last && g.at.history.RankAt(g.at.index, r.Offset, r.TimeMicros) >= last {
 		return
 	}
@@ -53,10 +55,10 @@ func (g *group) busyKeys(m *wire.GroupKeyCheck) (busy []uint64) {
 	if !g.exists { // a new group checks the other shards anyway
 		return nil
 	}
-	if !g.ordered || g.draining || g.handover.known == 0 {
+	if !g.ordered || g.handover.known == 0 {
 		return m.Keys
 	}
-	// Of two shards that redrive the same key, the lower goes first, and the higher cannot interrupt its check.
+	// If two shards redrive the same key, the lower shard goes first, and no hold invalidates its redriveCheck.
 	goesFirst := g.at.index < m.Shard
 	if h := &g.handover; m.Hold {
 		h.settled, h.holds, h.rewinds = 0, h.holds+1, h.rewinds+bit(!goesFirst)
@@ -65,8 +67,12 @@ func (g *group) busyKeys(m *wire.GroupKeyCheck) (busy []uint64) {
 	for _, key := range m.Keys {
 		requested[key] = true
 	}
-	for e := range g.entries(nil) {
+	// No hold stops the unread records from before the first addition.
+	allBusy := g.next < g.at.tail && g.room() > 0 && g.at.history.RankAt(g.at.index, g.next, 0) == 0
+	for e := range g.entries(func(s *summary) bool { return m.Hold || s.open > s.waiting }) {
 		switch {
+		case e.key == 0 && g.draining: // the record's key is unknown
+			allBusy = true
 		case !requested[e.key]:
 		case e.status == waiting:
 			if m.Hold {
@@ -75,6 +81,9 @@ func (g *group) busyKeys(m *wire.GroupKeyCheck) (busy []uint64) {
 		case e.status != parked || e.has(redriven) && goesFirst:
 			busy = append(busy, e.key)
 		}
+	}
+	if allBusy {
+		return m.Keys
 	}
 	return busy
 }
@@ -113,8 +122,8 @@ func (c *redriveCheck) add(busy []uint64) {
 
 // completeRedriveCheck releases the records whose keys are idle on all other shards, and reports whether there were any.
 func (g *group) completeRedriveCheck(c *redriveCheck) bool {
-	blocked := g.blocked
-	if c.rewinds != g.handover.rewinds {
+	h, blocked := &g.handover, g.blocked
+	if c.rewinds != h.rewinds {
 		return false
 	}
 	g.release(func(e *entry) bool {
@@ -125,12 +134,18 @@ func (g *group) completeRedriveCheck(c *redriveCheck) bool {
 		e.awaits = heldElsewhere
 		return idle
 	})
-	return g.blocked < blocked
+	if g.blocked == blocked {
+		return false
+	}
+	h.checkDelay, h.checkAt = 0, g.at.stopwatch.ms // the key's next redriven record needs another check
+	return true
 }
 
 // runRedriveCheck sends a check to the other shards, and reports whether it released a record. A failure needs no
 // report, because a later poll checks again.
-func (r *request) runRedriveCheck(ctx context.Context, c *redriveCheck) (released bool) {
+func (r *request) runRedriveCheck(ctx context.Context, c *redriveCheck, timeout time.Duration) (released bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	var mu sync.Mutex
 	err := r.syncSiblings(ctx, c.shards, wire.GroupSync{Check: &c.request}, func(s *wire.GroupSettings) error {
 		mu.Lock()

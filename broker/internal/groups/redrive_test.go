@@ -22,10 +22,12 @@ func (s *shardedGroup) askAboutKeys(i int, c *redriveCheck) {
 // redriveRun is a sharded group whose records become dead letters and are redriven. The steps of its checks interleave.
 type redriveRun struct {
 	*shardedGroup
-	running map[string]bool
+	running map[string]int
 	dead    map[int][]uint64
 	steps   map[int][]func() // the rest of each shard's check
 	acked   int
+	// draining is set while a shard has records from when the group was unordered, which can run together.
+	draining bool
 }
 
 func (r *redriveRun) poll(i, n int) {
@@ -35,12 +37,19 @@ func (r *redriveRun) poll(i, n int) {
 			g.create(parent)
 		}
 	})
+	if r.draining {
+		r.draining = false
+		for other := range r.shards {
+			r.shard(other).change(func(g *group) { r.draining = r.draining || g.draining })
+		}
+	}
 	for _, record := range k.pollWith(poll{maxRecords: n, visibilityMS: maxDelayMS}).records {
 		got := k.log[record.Offset]
-		if r.running[got.key] {
+		if r.running[got.key] > 0 && !r.draining {
 			r.t.Fatalf("shard %d delivered %+v while its key was in progress; history %v", i, got, r.history)
 		}
-		r.running[got.key], k.claimed = true, append(k.claimed, record.Offset)
+		r.running[got.key]++
+		k.claimed = append(k.claimed, record.Offset)
 	}
 }
 
@@ -74,7 +83,8 @@ func (r *redriveRun) settle(i int, giveUp bool) {
 		return
 	}
 	offset := k.claimed[0]
-	k.claimed, r.running[k.log[offset].key] = k.claimed[1:], false
+	k.claimed = k.claimed[1:]
+	r.running[k.log[offset].key]--
 	if giveUp {
 		k.expect(&wire.GroupDeadLetter{Offset: offset}, success)
 		r.dead[i] = append(r.dead[i], offset)
@@ -91,6 +101,21 @@ func (r *redriveRun) redrive(i int) {
 	}
 }
 
+// toggleOrder redrives a dead letter of each shard while the group is unordered, so that the shards drain afterwards.
+func (r *redriveRun) toggleOrder() {
+	for i, k := range r.shards {
+		for len(k.claimed) > 0 {
+			r.settle(i, true)
+		}
+	}
+	r.configure(false)
+	for i := range r.shards {
+		r.redrive(i)
+	}
+	r.configure(true)
+	r.draining = true
+}
+
 func TestRedrivenRecordsNeverRunBesideTheirKey(t *testing.T) {
 	seed := testkit.Seed(t)
 	for run := range testkit.Cases[uint64](30, 3000) {
@@ -98,7 +123,7 @@ func TestRedrivenRecordsNeverRunBesideTheirKey(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, run))
 			r := redriveRun{
 				shardedGroup: newShardedGroup(t, []wire.Routing{wire.RoutingModulo, wire.RoutingJump}[rng.IntN(2)], 1+rng.Uint32N(2)),
-				running:      map[string]bool{}, dead: map[int][]uint64{}, steps: map[int][]func(){},
+				running:      map[string]int{}, dead: map[int][]uint64{}, steps: map[int][]func(){},
 			}
 			r.configure(true)
 			published := 0
@@ -107,6 +132,8 @@ func TestRedrivenRecordsNeverRunBesideTheirKey(t *testing.T) {
 				switch n, shard := rng.IntN(100), rng.IntN(len(r.shards)); {
 				case step == 150 || step == 600 && run%2 == 0:
 					r.grow(1)
+				case step%500 == 450 && run%3 == 0:
+					r.toggleOrder()
 				case step%400 == 300:
 					r.now += uint64(wire.AdoptionWindow.Milliseconds())
 				case n < 8:
@@ -192,7 +219,11 @@ func TestCheckFromBeforeARedriveReleasesNothing(t *testing.T) {
 		c, complete := s.redrive(from)
 		s.askAboutKeys(from, c)
 		complete()
-		s.shard(to).change(func(g *group) { g.completeCheck(stale) })
+		s.shard(to).change(func(g *group) {
+			if delay := g.completeCheck(stale); delay != minCheckMS {
+				t.Errorf("the next check is in %d ms", delay)
+			}
+		})
 		expectOffsets(t, s.shard(from).poll(1), 0)
 		expectOffsets(t, s.shard(to).poll(1))
 	}
@@ -217,4 +248,44 @@ func TestLowerShardWinsConcurrentRedrivesOfAKey(t *testing.T) {
 		expectOffsets(t, s.shard(0).poll(1), 0)
 		expectOffsets(t, s.shard(1).poll(1))
 	}
+}
+
+func TestRedrivesOfOneKeyNeedNoPause(t *testing.T) {
+	const records = 5
+	s := newShardedGroup(t, wire.RoutingModulo, 1)
+	s.configure(true)
+	k := s.shard(0)
+	for offset := range uint64(records) {
+		s.publish(returningKey, 1)
+		k.poll(1)
+		k.expect(&wire.GroupDeadLetter{Offset: offset}, success)
+	}
+	s.grow(1)
+	s.shard(0).expect(&wire.GroupResolve{Action: wire.GroupResolveRedrive, All: true}, success)
+	for range 2 * records { // no time passes
+		s.poll(0, 1)
+		s.ack(0, 1)
+	}
+	if got := s.finished[returningKey]; got != records {
+		t.Errorf("finished %d of %d records", got, records)
+	}
+}
+
+func TestRedriveWaitsForReplayedRecordsOfItsKey(t *testing.T) {
+	s := newMovedDeadLetter(t, 0)
+	s.poll(1, 1)
+	expectOffsets(t, s.shard(1).poll(1), 0)
+	s.shard(1).expect(&wire.GroupDeadLetter{}, success)
+	s.shard(0).expect(&wire.GroupSeek{Start: wire.Start{Kind: wire.StartEarliest}}, success)
+	c, complete := s.redrive(1)
+	s.askAboutKeys(1, c)
+	complete()
+	expectOffsets(t, s.shard(0).poll(1), 0)
+	expectOffsets(t, s.shard(1).poll(1))
+}
+
+func TestRedriveIsRetriedWhileShardsAreAdded(t *testing.T) {
+	k := newMovedDeadLetter(t, 0).shard(0)
+	k.pendingShards = 3
+	k.expect(&wire.GroupRedrive{}, "shard_unavailable/retry")
 }

@@ -128,10 +128,10 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 	if busy {
 		timeout = busyCheckTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	checkCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
-	err := r.syncSiblings(ctx, c.shards, wire.GroupSync{Frontier: true}, func(s *wire.GroupSettings) error {
+	err := r.syncSiblings(checkCtx, c.shards, wire.GroupSync{Frontier: true}, func(s *wire.GroupSettings) error {
 		mu.Lock()
 		defer mu.Unlock()
 		c.add(cmp.Or(s.Frontier, new(wire.GroupFrontier)))
@@ -139,7 +139,7 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 	})
 	var delayMS uint64
 	if err == nil {
-		err = r.run(ctx, writeOperation, func(g *group) error {
+		err = r.run(checkCtx, writeOperation, func(g *group) error {
 			delayMS = g.completeCheck(c)
 			return nil
 		})
@@ -147,7 +147,7 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 	switch {
 	case err != nil:
 		delayMS = handoverCheckMS
-	case c.redriven != nil && r.runRedriveCheck(ctx, c.redriven):
+	case c.redriven != nil && r.runRedriveCheck(ctx, c.redriven, timeout):
 		delayMS = 0
 	}
 	return time.Duration(delayMS) * time.Millisecond
