@@ -38,3 +38,37 @@ func TestRelaysDoNotServeTrimmedRecords(t *testing.T) {
 		}
 	})
 }
+
+func TestRelayStartsAtTheLastRecordsOfAShardThatEndsWithTrims(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		writer, early := core.Client(), c.AddRelay("early", []*simcluster.Node{core}).Start().Client()
+		live, err := early.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		testkit.Must(t, err)
+		publishNumbers(t, writer, "s", 0, 5)
+		expectNumbers(t, live, 0, 5)
+		for _, before := range []uint64{5, 6} { // the second trim removes the control record of the first
+			_, err = writer.Trim(ctx, streamOf("s"), client.Trim{Before: before})
+			testkit.Must(t, err)
+		}
+		late := c.AddRelay("late", []*simcluster.Node{core}).Start().Client()
+		var subs []*client.Subscription
+		for _, relay := range []*client.Client{early, late} {
+			for _, start := range []client.Start{client.At(5), client.Earliest(), client.At(7), client.Last(1)} {
+				sub, err := relay.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: start, NoReconnect: true})
+				testkit.Must(t, err)
+				if sub.LiveOffset() != sub.StartOffset() {
+					t.Errorf("a subscription at %v expects records from %d to %d", start, sub.StartOffset(), sub.LiveOffset())
+				}
+				subs = append(subs, sub)
+			}
+		}
+		publishNumbers(t, writer, "s", 7, 1)
+		for i, sub := range subs {
+			if e, err := sub.Next(ctx); err != nil || e.Offset != 7 || e.Gap != 0 {
+				t.Errorf("subscription %d received %+v, %v", i, e, err)
+			}
+		}
+	})
+}

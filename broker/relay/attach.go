@@ -127,9 +127,17 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 			return nil, err
 		}
 	}
+	if !hasHistory(sub) && sh.mirror.Mark() < end { // no event will move the mirror to end
+		from = max(from, end)
+		sh.refreshOldest(ctx)
+	}
 	sh.advanceMirror(from)
 	return sub, nil
 }
+
+// hasHistory reports whether an event precedes a new subscription's live offset. Otherwise that offset can follow control
+// records, which a mirror passes only with the next event.
+func hasHistory(sub *client.Subscription) bool { return sub.LiveOffset() > sub.StartOffset() }
 
 // attachAhead subscribes upstream at the mirror's committed mark when upstream's committed mark (the end parameter) is
 // lower. That is normal if upstream is a lagging relay. If upstream rejects the offset, upstream has lost records.

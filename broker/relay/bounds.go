@@ -10,7 +10,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-var _ stream.BoundedHistory = (*shard)(nil)
+var (
+	_ stream.BoundedHistory = (*shard)(nil)
+	_ stream.RemoteOldest   = (*shard)(nil)
+)
 
 // Bounds implements stream.BoundedHistory. For an upstream that cannot report its last event, the end is the mark.
 func (sh *shard) Bounds(ctx context.Context) (stream.Bounds, error) {

@@ -13,6 +13,9 @@ import (
 // oldestTimeout limits a subscriber's wait for upstream's oldest offset. After it, the last known offset is used.
 const oldestTimeout = 2 * time.Second
 
+// KnownOldest implements stream.RemoteOldest.
+func (sh *shard) KnownOldest() uint64 { return sh.oldest.Load() }
+
 // refreshOldest fetches upstream's oldest offset into sh.oldest, because upstream does not announce trims. The request
 // starts after the call, so it reflects every acknowledged trim. Concurrent calls share a request.
 func (sh *shard) refreshOldest(ctx context.Context) {
@@ -58,8 +61,12 @@ func (sh *shard) readOldest() uint64 {
 	ctx, cancel := context.WithTimeout(r.ctx, oldestTimeout)
 	defer cancel()
 	c, err := r.client(ctx, sh.stream.Name.Tenant)
-	if err == nil {
-		_, _, err = c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1})
+	if err != nil {
+		return 0
+	}
+	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1})
+	if err == nil && next > 1 { // only control records were removed
+		return next
 	}
 	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Reason == wire.CursorTooOld {
 		return e.Available

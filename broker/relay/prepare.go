@@ -50,8 +50,10 @@ func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (strea
 	if err != nil {
 		return stream.Prepared{}, clientError(err)
 	}
-	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: max(sh.knownMark(), h.sub.LiveOffset())}
-	sh.observeMark(h.sub.LiveOffset())
+	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: max(sh.knownMark(), h.sub.LiveOffset()), NoHistory: !hasHistory(h.sub)}
+	if !at.NoHistory {
+		sh.observeMark(h.sub.LiveOffset())
+	}
 	if sh.mirror.Holds(at.Offset) {
 		h.close()
 		return at, nil

@@ -26,6 +26,22 @@ type BoundedHistory interface {
 	Bounds(ctx context.Context) (Bounds, error)
 }
 
+// RemoteOldest is a History whose Oldest returns 0, because its source validates the offsets.
+type RemoteOldest interface {
+	// KnownOldest returns the last oldest offset that the source reported. It must not block.
+	KnownOldest() uint64
+}
+
+// searchFloor returns the offset at which a backward search ends. Below it, a read of removed control records would wait
+// for the source's next event.
+func (s *Shard) searchFloor() uint64 {
+	history, _ := s.store.history()
+	if h, ok := history.(RemoteOldest); ok {
+		return max(s.Oldest(), h.KnownOldest())
+	}
+	return s.Oldest()
+}
+
 // Bounds returns the shard's bounds. It reads the history only if the last offset is not an event in the tail ring, and
 // then only once for each committed mark.
 func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {

@@ -217,7 +217,7 @@ func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n i
 		return hasRecords, nil
 	}
 	for end, window := mark, uint64(minScanWindow); found < n; {
-		oldest := s.Oldest()
+		oldest := s.searchFloor()
 		if oldest >= end {
 			break
 		}

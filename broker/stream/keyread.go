@@ -41,8 +41,8 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 	}
 	offset := mark
 	// Each window has as many offsets as records are missing, and doubles only to cross offsets without records.
-	for end, window := mark, uint64(n); n > 0 && end > s.Oldest(); {
-		from := max(s.Oldest(), end-min(window, end))
+	for end, window := mark, uint64(n); n > 0 && end > s.searchFloor(); {
+		from := max(s.searchFloor(), end-min(window, end))
 		var found []uint64
 		for at := from; at < end; {
 			records, next, err := s.read(ctx, ReadOptions{From: at, End: end, MaxBytes: readPageBytes}, mark)

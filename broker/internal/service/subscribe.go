@@ -208,7 +208,9 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 	defer cancel()
 	at, err := p.Prepare(ctx, o.Start)
-	o.Start, o.Live = wire.StartAt(at.Offset), at.Live
+	if o.Start, o.Live = wire.StartAt(at.Offset), at.Live; at.NoHistory {
+		o.HistoryEnd = new(at.Offset)
+	}
 	return err
 }
 
