@@ -127,6 +127,9 @@ func TestClusterStatus(t *testing.T) {
 	}
 }
 
+// drainWarning is the warning about a drain of a healthyCluster.
+const drainWarning = "warning: draining c leaves each Raft group with 2 of 3 replicas, so it tolerates fewer failures\n"
+
 func TestClusterDrain(t *testing.T) {
 	one, two, done := healthyCluster(), healthyCluster(), healthyCluster()
 	one.Brokers[2].Leads, one.Brokers[2].Shards, one.Brokers[2].Voter = 1, 2, true
@@ -139,7 +142,7 @@ func TestClusterDrain(t *testing.T) {
 	if out != "drained c\n" {
 		t.Errorf("got %q", out)
 	}
-	const want = "c still has 1 replica, 1 leadership, 2 shards, a vote in the metadata group; group 1: d catches up: 90 entries to go\n" +
+	const want = drainWarning + "c still has 1 replica, 1 leadership, 2 shards, a vote in the metadata group; group 1: d catches up: 90 entries to go\n" +
 		"c still has 1 shard; shard 0 of t/n/s: no route\n"
 	if errs != want {
 		t.Errorf("got\n%s\nwant\n%s", errs, want)
@@ -151,7 +154,7 @@ func TestClusterDrain(t *testing.T) {
 	f = newFakeAdmin(t, one)
 	_, errs = f.run(t, 1, "cluster", "drain", "c", "--timeout", "3s") // time for an answer
 	wantContains(t, errs, "drain c is still in progress and continues in the background (c still has", "; follow it with 'felix cluster status'\n")
-	if out, errs = f.run(t, 0, "cluster", "drain", "c", "--no-wait"); out != "draining c\n" || errs != "" {
+	if out, errs = f.run(t, 0, "cluster", "drain", "c", "--no-wait"); out != "draining c\n" || errs != drainWarning {
 		t.Errorf("got %q, %q", out, errs)
 	}
 }

@@ -106,7 +106,7 @@ func TestDrainWarnsOfMemoryShardsAndBlockedMoves(t *testing.T) {
 	before.Brokers[2].DrainBlocked = []string{"group 1 is blocked: no space"}
 	drained.Brokers[2].Replicas = 0
 	_, errs := newFakeAdmin(t, before, before, drained).run(t, 0, "cluster", "drain", "c")
-	const want = "warning: draining c discards the records in 2 Memory shards of t/n/ticks\nc still has 1 replica; group 1 is blocked: no space\n"
+	const want = drainWarning + "warning: draining c discards the records in 2 Memory shards of t/n/ticks\nc still has 1 replica; group 1 is blocked: no space\n"
 	if errs != want {
 		t.Errorf("got\n%swant\n%s", errs, want)
 	}

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/internal/testkit"
 )
 
 func (c *command) wantStderr(t *testing.T, want string) {
@@ -35,7 +37,24 @@ func TestSubGroupClaimsNoLossInRestoreGap(t *testing.T) {
 	h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "3")
 	h.run(t, 0, "", "stream", "trim", "r", "--before", "1000")
 	h.run(t, 0, "", "pub", "r", "d")
-	sub := h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "1")
+	if got := h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "1").err.String(); strings.Count(got, "\n") != 1 {
+		t.Errorf("a group that missed no record got a notice:\n%s", got)
+	}
+}
+
+func TestSubGroupNamesSkippedOffsetsWhoseLossAnotherConsumerReceived(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.run(t, 0, "", "stream", "create", "orders")
+	h.run(t, 0, "", "group", "create", "orders", "h")
+	h.run(t, 0, "", "pub", "orders", "a", "b", "c")
+	h.run(t, 0, "", "stream", "trim", "orders", "--before", "3")
+	ctx, cancel := context.WithCancel(t.Context())
+	first := h.start(ctx, nil, nil, "sub", "orders", "--group", "h")
+	testkit.Eventually(t, "the loss is reported", func() bool { return strings.Contains(first.err.String(), "3 records") })
+	cancel()
+	<-first.ended
+	h.run(t, 0, "", "pub", "orders", "d")
+	sub := h.run(t, 0, "", "sub", "orders", "--group", "h", "-n", "1")
 	sub.wantStderr(t, "may or may not have contained records")
 	sub.wantStderr(t, "a trim, retention or a restore")
 }
