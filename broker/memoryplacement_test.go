@@ -128,3 +128,33 @@ func TestNewShardsNeedMemoryOnEveryBrokerThatOpensThem(t *testing.T) {
 		createStream(t, z, spec) // the full broker receives the request, but no shard
 	})
 }
+
+func TestRebalanceRelievesBrokerWithFullMemory(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, ctx := newCluster(t), t.Context()
+		a := addMember(c, "a", withMemory(lowMemory), oneReplicaOf(1)).Start()
+		c.AwaitInSync()
+		testkit.Must(t, a.Admin().SetCluster(ctx, admin.ClusterChange{AutoRebalance: new(false)}, ""))
+		createStream(t, a, cacheSpec("c", "Durable", 4))
+		cache := a.Client().Cache("default", "c")
+		keys := fillCache(t, cache, "a")
+		z := addMember(c, "z", withMemory(lowMemory), oneReplicaOf(1)).Start()
+		time.Sleep(time.Minute)
+		isFull := func(l admin.RebalanceLimit) bool { return l.Kind == admin.LimitMemoryFull && l.Broker == "a" }
+		if plan := currentPlan(t, z); !slices.ContainsFunc(plan.Limits, isFull) || !steeredStatus(t, z).Brokers[0].Usage.MemoryFull {
+			t.Errorf("the full broker is not reported: %+v", plan)
+		}
+		plan, err := z.Admin().Rebalance(ctx, true)
+		if err != nil || len(plan.Moves) != 1 || plan.Moves[0].Reason != "memory" || plan.Moves[0].From != "a" {
+			t.Fatalf("the dry run is %+v: %v", plan, err)
+		}
+		testkit.Must(t, z.Admin().StartRebalance(ctx, ""))
+		time.Sleep(time.Minute)
+		if plan := currentPlan(t, z); plan.Request.Active || slices.ContainsFunc(plan.Limits, isFull) || steeredStatus(t, z).Brokers[1].Shards != 1 {
+			t.Errorf("after the rebalance: %+v", plan)
+		}
+		putKeys(t, cache, keys, keys+4)
+		expectKeys(t, cache, keys+4)
+	})
+}

@@ -70,7 +70,7 @@ type RebalanceMove struct {
 	Traffic int64 `json:"traffic,omitempty"`
 	// Whether the move discards records, as it does for a Memory shard.
 	DropsRecords bool `json:"drops_records,omitempty"`
-	// Why the move is made. One of drain, repair, pin, count, traffic, storage, balance.
+	// Why the move is made. One of drain, repair, pin, count, traffic, storage, memory, balance.
 	Reason string `json:"reason"`
 	// One of running, waiting, blocked.
 	State string `json:"state"`
@@ -94,7 +94,7 @@ const (
 
 // RebalanceLimit is a reason why a cluster cannot be balanced further.
 type RebalanceLimit struct {
-	// One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
+	// One of hot_shard, groups, zones, pins, space, memory_full, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
 	Kind string `json:"kind"`
 	// Node id of the broker that the limit concerns, if there is one.
 	Broker string `json:"broker,omitempty"`
@@ -109,6 +109,7 @@ const (
 	LimitZones        = "zones"         // the zone spread forces replicas onto a broker
 	LimitPins         = "pins"          // pinned shards or leaders overload a broker
 	LimitSpace        = "space"         // the less loaded brokers lack disk space or memory
+	LimitMemoryFull   = "memory_full"   // a broker's memory for shard state is full, and no move relieves it
 	LimitMemoryShards = "memory_shards" // Memory shards overload a broker, and are not moved automatically
 	LimitShardSizes   = "shard_sizes"   // the shards are too few or too uneven to divide more equally
 	LimitCoolDown     = "cool_down"     // a useful move would reverse a recent one

@@ -10,8 +10,9 @@
 //  1. Cancel the moves that cannot finish or are no longer wanted.
 //  2. Drain and repair (groups.go, owners.go).
 //  3. Even out the numbers of replicas and of idle groups' leaders (counts.go).
-//  4. Even out client traffic, then storage (scales.go, equalize.go).
-//  5. Start as many moves as the limit on copies allows (schedule.go).
+//  4. Move state off the brokers whose memory is full (relieve.go).
+//  5. Even out client traffic, then storage (scales.go, equalize.go).
+//  6. Start as many moves as the limit on copies allows (schedule.go).
 //
 // # Invariants
 //

@@ -18,7 +18,7 @@ type groupPlan struct {
 	required, counted []string
 	// reason is the reason for the first change after required, and leaderReason for the last change of leader.
 	reason, leaderReason Reason
-	byLoad               bool // the group was changed for traffic or storage
+	byLoad               bool // the group was changed for memory, traffic or storage
 	// copying is true if the group's members differ from its target.
 	copying bool
 	// fixed is true if only drains and repairs may change the group.

@@ -46,6 +46,7 @@ func (p *planner) explainLimits(out *Rebalance) {
 		add(LimitGroups, "", "at most %d of the %d brokers can lead Quorum shards, because that is the number of groups: add groups", groups, len(p.nodes))
 	}
 	out.Limits = append(out.Limits, p.zoneLimits()...)
+	out.Limits = append(out.Limits, p.explainFullMemory()...)
 	out.Limits = append(out.Limits, p.explainMemory()...)
 	traffic := p.trafficScale()
 	if !p.busy || traffic.mean == 0 {

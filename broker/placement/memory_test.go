@@ -87,3 +87,117 @@ func TestRunningMoveIsBlockedWhileItsOwnerHasNotLoadedTheShard(t *testing.T) {
 		t.Errorf("blocked: %+v", blocked)
 	}
 }
+
+// measureMemory makes every broker report the state that it stores, out of the same limit.
+func (w *loadedEnv) measureMemory(limit int64) {
+	w.adjust = func(v *View) {
+		for node, b := range v.Load.Brokers {
+			b.StateLimit, b.StateBytes, b.States = limit, 0, map[Unit]int64{}
+			for unit := range b.Copies {
+				if _, incomplete := w.copied[copyKey{unit, node}]; !incomplete {
+					b.States[unit] = w.usage[unit].StateBytes
+					b.StateBytes += b.States[unit]
+				}
+			}
+			b.StateFree = max(limit-b.StateBytes, 0)
+			v.Load.Brokers[node] = b
+		}
+	}
+}
+
+// expectRelief checks that the cluster converges without a full broker, and that nothing moves again once the history
+// has been forgotten.
+func (w *loadedEnv) expectRelief() {
+	w.t.Helper()
+	if !slices.ContainsFunc(Explain(w.view()).Moves, func(m Move) bool { return m.Reason == ReasonMemory }) {
+		w.t.Fatalf("no move for memory: %+v", Explain(w.view()))
+	}
+	w.converge()
+	for node, b := range w.view().Load.Brokers {
+		if !b.HasMemory(0) {
+			w.t.Fatalf("%s is full: %+v", node, Explain(w.view()))
+		}
+	}
+	w.forget()
+	if w.converge(); len(w.changes) > 0 {
+		w.t.Fatalf("later moves: %v", w.changes)
+	}
+}
+
+func TestShardLeavesBrokerWithFullMemory(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
+	for range 4 {
+		w.addShard(catalog.Durable, 0, Usage{Bytes: 3 * gib, StateBytes: 25 * mib})
+		w.addShard(catalog.Durable, 1, Usage{Bytes: 3 * gib})
+	}
+	w.measureMemory(100 * mib)
+	w.step()
+	if moves := Explain(w.view()).Moves; len(moves) != 1 || moves[0].State != MoveRunning {
+		t.Fatalf("one move is enough, but the moves are %+v", moves)
+	}
+	w.converge()
+	w.forget()
+	w.addShard(catalog.Durable, 0, Usage{Bytes: mib, StateBytes: w.view().Load.Brokers["n1"].StateFree})
+	w.expectRelief()
+}
+
+func TestReplicaLeavesBrokerWithFullMemory(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "", "", "")
+	w.setGroups(func(uint32) Usage { return Usage{Bytes: mib, StateBytes: 10 * mib} })
+	shard := w.addShard(catalog.Durable, 0, Usage{StateBytes: 60 * mib})
+	w.measureMemory(100 * mib)
+	w.expectRelief()
+	if w.place(shard).Owner != "n1" {
+		t.Error("the shard moved to a broker that lacks the memory")
+	}
+}
+
+func TestPlanNamesFullBrokerThatNoMoveRelieves(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
+	w.addShard(catalog.Durable, 0, Usage{Bytes: mib, StateBytes: 97 * mib})
+	w.measureMemory(100 * mib)
+	expect := func(texts ...string) {
+		t.Helper()
+		if w.converge(); len(w.changes) > 0 {
+			t.Fatalf("moves: %v", w.changes)
+		}
+		for _, text := range append(texts, "broker n1", "raise that broker's memory limit") {
+			if l := w.limit(LimitMemoryFull); l.Broker != "n1" || !strings.Contains(l.Message, text) {
+				t.Errorf("%+v lacks %q", l, text)
+			}
+		}
+	}
+	expect("shard 0 of t/n/s1", "does not fit")
+
+	w.do(catalog.SetAutoRebalance{})
+	w.addShard(catalog.Durable, 0, Usage{Bytes: mib, StateBytes: 3 * mib})
+	expect()
+}
+
+// The history is forgotten between the rounds, so only the thresholds keep the stages from undoing each other.
+func TestMemoryReliefConvergesWithTheOtherStages(t *testing.T) {
+	for seed := range uint64(100) {
+		w := newLoadedEnv(t, seed, catalog.Settings{}, "", "", "", "", "")
+		random := func(state int64) Usage {
+			return Usage{Bytes: w.rand.Int64N(2 * gib), StateBytes: w.rand.Int64N(state), In: w.rand.Int64N(mib) * int64(seed%2)}
+		}
+		w.setGroups(func(uint32) Usage { return random(15 * mib) })
+		for range 12 {
+			w.addShard(catalog.Durable, w.rand.IntN(3), random(30*mib))
+		}
+		w.measureMemory(100 * mib)
+		before := w.view().Load.Brokers
+		for round := 0; round == 0 || len(w.changes) > 0; round++ {
+			if round > 5 {
+				t.Fatalf("seed %d: units keep moving: %v", seed, w.changes)
+			}
+			w.forget()
+			w.converge()
+		}
+		for node, b := range w.view().Load.Brokers {
+			if was := before[node]; was.HasMemory(0) && !b.HasMemory(0) {
+				t.Errorf("seed %d: moves filled the memory of %s", seed, node)
+			}
+		}
+	}
+}

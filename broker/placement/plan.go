@@ -20,7 +20,7 @@ type View struct {
 	Now     time.Time
 	// MaxCopies limits the Durable shards that are copied at a time, and separately the group replicas. 0 is no limit.
 	MaxCopies int
-	// Postpone keeps the moves for traffic and storage waiting, because the imbalance may be a short peak.
+	// Postpone keeps the moves for memory, traffic and storage waiting, because the imbalance may be a short peak.
 	Postpone bool
 	// Requested plans as if an administrator had just requested a rebalance.
 	Requested bool
@@ -40,7 +40,7 @@ type Changes struct {
 	// Measure lists the brokers whose measurements decide whether the copies fit. Obtain new measurements and plan again
 	// before applying the changes.
 	Measure []string
-	// Unbalanced is true if the plan has moves for traffic or storage, even if they are waiting.
+	// Unbalanced is true if the plan has moves for memory, traffic or storage, even if they are waiting.
 	Unbalanced bool
 	// Settled is the result of Rebalance.Settled.
 	Settled bool
@@ -124,6 +124,7 @@ func (p *planner) run() {
 		p.balanceLeaders()
 	}
 	if p.optional && p.v.Load != nil && p.paused == nil {
+		p.relieveMemory()
 		if p.busy {
 			p.equalize(p.trafficScale())
 		}

@@ -82,7 +82,8 @@ const (
 	ReasonCount   Reason = "count"   // evens out the number of replicas or leaders
 	ReasonTraffic Reason = "traffic" // evens out client traffic
 	ReasonStorage Reason = "storage" // evens out stored bytes and disk writes
-	ReasonBalance Reason = "balance" // a running move for count, traffic or storage; the catalog does not record which
+	ReasonMemory  Reason = "memory"  // the source's memory for shard state is full
+	ReasonBalance Reason = "balance" // a running move for count, traffic, storage or memory; the catalog does not record which
 )
 
 // Limit is a reason why the cluster cannot be balanced further.
@@ -102,6 +103,7 @@ const (
 	LimitZones        LimitKind = "zones"         // the zone spread forces replicas onto a broker
 	LimitPins         LimitKind = "pins"          // pinned shards or leaders overload a broker
 	LimitSpace        LimitKind = "space"         // the less loaded brokers lack disk space or memory
+	LimitMemoryFull   LimitKind = "memory_full"   // a broker's memory for shard state is full, and no move relieves it
 	LimitMemoryShards LimitKind = "memory_shards" // Memory shards overload a broker, and are not moved automatically
 	LimitShardSizes   LimitKind = "shard_sizes"   // the shards are too few or too uneven to divide more equally
 	LimitCoolDown     LimitKind = "cool_down"     // a useful move would reverse a recent one

@@ -2393,7 +2393,7 @@ components:
           description: Whether the move discards records, as it does for a Memory shard.
           type: boolean
         reason:
-          description: Why the move is made. One of drain, repair, pin, count, traffic, storage, balance.
+          description: Why the move is made. One of drain, repair, pin, count, traffic, storage, memory, balance.
           type: string
         state:
           description: One of running, waiting, blocked.
@@ -2406,7 +2406,7 @@ components:
       type: object
       properties:
         kind:
-          description: One of hot_shard, groups, zones, pins, space, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
+          description: One of hot_shard, groups, zones, pins, space, memory_full, memory_shards, shard_sizes, cool_down, paused, unfinalized, disabled.
           type: string
         broker:
           description: Node id of the broker that the limit concerns, if there is one.
