@@ -168,6 +168,18 @@ func State(r *admin.Rebalancing) string {
 	return line
 }
 
+// MemoryWarnings returns a line for each broker whose memory for shard state is full. command is the program and
+// subcommand that precede "rebalance".
+func MemoryWarnings(st *admin.ClusterStatus, command string) (lines []string) {
+	for i := range st.Brokers {
+		if b := &st.Brokers[i]; b.Usage != nil && b.Usage.MemoryFull {
+			lines = append(lines, usertext.Escape(fmt.Sprintf("the memory of broker %s for shard state is full, so it rejects new cache keys, consumer groups "+
+				"and message IDs; raise its memory limit, delete keys or caches, or see what can move with '%s rebalance --dry-run'", b.Node, command)))
+		}
+	}
+	return lines
+}
+
 // GroupsProgress describes the groups that are not ready yet, and reports whether the cluster has at least total data
 // groups that are all led and fully replicated.
 func GroupsProgress(st *admin.ClusterStatus, total uint32) (line string, done bool) {

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/cmd/felix/internal/term"
 )
 
 // fakeAdmin is the admin API of a cluster whose status changes with each request.
@@ -213,4 +214,14 @@ func TestClusterCommandErrors(t *testing.T) {
 	} {
 		f.run(t, 2, append([]string{"cluster"}, args...)...)
 	}
+}
+
+func TestStatusGivesTheRemedyForFullMemory(t *testing.T) {
+	st := healthyCluster()
+	st.Brokers[1].Usage = &admin.BrokerUsage{MemoryFull: true}
+	var out strings.Builder
+	if err := showCluster(&out, &st, term.Style{}); err != nil {
+		t.Fatal(err)
+	}
+	wantContains(t, out.String(), "memory of broker b for shard state is full", "memory limit", "rebalance --dry-run")
 }

@@ -70,6 +70,9 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	for _, name := range st.LostStreams {
 		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
 	}
+	for _, line := range steering.MemoryWarnings(st, "felix cluster") {
+		fmt.Fprintln(w, style.Bad(line))
+	}
 	if st.Problem != "" {
 		fmt.Fprintln(w, style.Bad(usertext.Escape(st.Problem)))
 	}

@@ -26,10 +26,13 @@ func Rebalance(w io.Writer, r *admin.Rebalance) {
 	}
 }
 
-// printPlacement prints the state of rebalancing, the pins and the blocked drains.
+// printPlacement prints the state of rebalancing, the brokers with full memory, the pins and the blocked drains.
 func printPlacement(w io.Writer, c *admin.ClusterStatus) {
 	if c.Rebalancing != nil {
 		fmt.Fprintln(w, steering.State(c.Rebalancing))
+	}
+	for _, line := range steering.MemoryWarnings(c, "kubectl felix") {
+		fmt.Fprintln(w, line)
 	}
 	for _, p := range steering.Pins(c) {
 		fmt.Fprintln(w, usertext.Escape(fmt.Sprintf("%s is pinned to %s", p, p.Node)))
