@@ -265,7 +265,7 @@ func (p *Publisher) Flush(ctx context.Context) error {
 }
 
 // Close flushes and stops the publisher, and returns the error from Flush. If ctx ends first, the pending publishes
-// fail. Those that were already sent fail with ErrOutcomeUnknown.
+// fail. Those that may have been stored fail with ErrOutcomeUnknown.
 func (p *Publisher) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true

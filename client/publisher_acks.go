@@ -25,6 +25,14 @@ type publishResponse struct {
 	newShards *Shards
 }
 
+// storedNothing reports whether a failure response proves that its attempt was not stored.
+func (a *publishResponse) storedNothing() bool {
+	if a.refused != nil {
+		return a.refused.Reason.Kind == wire.RefusedNotLeader
+	}
+	return a.failure.Code != 0 && a.failure.Retry != wire.RetryOutcomeUnknown
+}
+
 // decodePublishResponse decodes one frame of a transport stream. After an error, the transport stream is unusable.
 func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, error) {
 	if h.Flags != 0 {
@@ -93,7 +101,9 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		}
 		return nil
 	}
-	b.rejection = a.failure
+	if b.rejection = a.failure; a.storedNothing() {
+		b.unresolved--
+	}
 	q.p.checkMismatch(b, a.failure)
 	switch {
 	case q.p.cfg.Idempotent:

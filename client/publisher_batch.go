@@ -35,6 +35,8 @@ type batch struct {
 
 	// sendCount counts the writes of the batch to a transport stream. If it is not 0, the batch may have been stored.
 	sendCount int
+	// unresolved counts the writes for which no response has shown that nothing was stored.
+	unresolved int
 	// sequence is the batch's idempotent sequence number, if sequenced is set.
 	sequence  uint64
 	sequenced bool
@@ -148,4 +150,16 @@ func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 	}
 	m.lastRunCount++
 	m.encoded = m.encoded[:m.lastRunPos].Append(m.lastRunCount, *a)
+}
+
+// rejected reports whether a broker rejected every write of the batch, so that it is known not to be stored.
+func (b *batch) rejected() bool { return b.rejection != nil && b.unresolved == 0 }
+
+// outcome returns the error for a batch that was sent and is not retried again: its last rejection if it is known not to
+// be stored, and otherwise unknown.
+func (b *batch) outcome(unknown error) error {
+	if b.rejected() {
+		return b.rejection
+	}
+	return unknown
 }

@@ -193,12 +193,12 @@ func (q *publishQueue) abortDrain(cause error) {
 	q.resetProducer()
 }
 
-// abandonProducer fails all sent batches, whose outcome is unknown, and discards the producer ID. The caller holds
-// q.p.mu.
+// abandonProducer fails all sent batches and discards the producer ID. err is the error for those whose outcome is
+// unknown. The caller holds q.p.mu.
 func (q *publishQueue) abandonProducer(err error) error {
 	for _, b := range q.unfinished(len(q.batches)) {
 		if b.sendCount > 0 {
-			q.finish(b, err)
+			q.finish(b, b.outcome(err))
 		}
 	}
 	q.resetProducer()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/fakebroker"
@@ -39,6 +40,35 @@ func TestMessageIDLimits(t *testing.T) {
 		_, err := new(Publisher).Publish(t.Context(), m)
 		if e, ok := errors.AsType[*Error](err); !ok || e.Code != wire.CodeLimitExceeded {
 			t.Errorf("ID of %d bytes: %v", len(m.ID), err)
+		}
+	}
+}
+
+func TestTimeoutIsAnUnknownOutcomeOnlyIfAnAttemptMayBeStored(t *testing.T) {
+	for name, first := range map[string]func(*fakebroker.Publish){
+		"rejected":        nil,
+		"unknown outcome": func(p *fakebroker.Publish) { p.Fail(wire.CodeQuorumTimeout, wire.RetryOutcomeUnknown, "", 0) },
+		"lost response":   func(p *fakebroker.Publish) { p.CloseConn() },
+	} {
+		for _, mode := range []PublisherConfig{{Idempotent: true}, {AtLeastOnce: true}} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				cfg := configFor(startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
+					if n == 1 && first != nil {
+						first(p)
+					} else {
+						p.Fail(wire.CodeOverloaded, wire.RetryAfter, "memory_full", 60_000)
+					}
+					return true
+				})}))
+				cfg.PublishTimeout = 2 * time.Second
+				p := newPublisher(t, dial(t, cfg), demo, mode)
+				_, err := p.Publish(t.Context(), Message{})
+				testkit.Must(t, err)
+				if err = p.Flush(t.Context()); errors.Is(err, ErrOutcomeUnknown) != (first != nil) || !errors.Is(err, ErrOverloaded) {
+					t.Errorf("%+v: %v", mode, err)
+				}
+			})
 		}
 	}
 }

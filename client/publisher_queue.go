@@ -230,6 +230,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			Records: wire.Records{Count: b.count, Bytes: b.records, Meta: meta},
 		})
 		b.sendCount++
+		b.unresolved++
 		q.next++
 		q.inflight++
 		if !p.cfg.resends() && !b.sequenced && !q.retainsRecords() {
@@ -317,9 +318,12 @@ func (q *publishQueue) unfinished(n int) []*batch {
 	return batches
 }
 
-// failureFor returns the error for a batch that is abandoned because of cause. Only a batch that was never written is
-// known not to be stored.
+// failureFor returns the error for a batch that is abandoned because of cause. A batch is known not to be stored if it
+// was never written or always rejected.
 func (q *publishQueue) failureFor(b *batch, cause error) error {
+	if b.sendCount > 0 && b.rejected() {
+		return fmt.Errorf("%w; retries ended: %w", b.rejection, cause)
+	}
 	if b.sendCount > 0 {
 		return unknownOutcome(afterRejection(cause, b.rejection))
 	}
@@ -406,7 +410,8 @@ func (q *publishQueue) expire(since time.Time) {
 		case b.sendCount == 0:
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
 		case p.cfg.Idempotent:
-			// The outcome of this batch and of later batches is unknown, so the producer ID cannot be used again.
+			// This batch and later batches may have been stored, or leave a missing sequence number, so the producer ID
+			// cannot be used again.
 			if e := q.abandonProducer(unknownOutcome(afterRejection(q.withLastFailure(err), b.rejection))); q.stream != nil {
 				q.stream.fail(e)
 			}
@@ -414,7 +419,7 @@ func (q *publishQueue) expire(since time.Time) {
 			if q.queueIndex(b) < q.next {
 				q.lateResponses++
 			}
-			q.finish(b, unknownOutcome(afterRejection(err, b.rejection)))
+			q.finish(b, b.outcome(unknownOutcome(afterRejection(err, b.rejection))))
 		}
 	}
 }
