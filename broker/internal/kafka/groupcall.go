@@ -135,9 +135,9 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 		done(nil, kerr.UnknownTopicOrPartition.Code)
 		return
 	}
-	// Clients retry this code without looking for another coordinator.
-	fail := func(err error) { done(nil, c.groupErrorCode(o.group, err, kerr.CoordinatorLoadInProgress)) }
-	call, err := c.admitGroupCall(build(wire.GroupRef{StreamRef: name.Ref(), Shard: uint32(partition), Group: o.group}))
+	request := build(wire.GroupRef{StreamRef: name.Ref(), Shard: uint32(partition), Group: o.group})
+	fail := func(err error) { done(nil, o.errorCode(topic, request, err)) }
+	call, err := c.admitGroupCall(request)
 	if err != nil {
 		fail(err)
 		return
@@ -151,6 +151,20 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 			done(r.Offsets, 0)
 		}
 	})
+}
+
+// errorCode returns the code for a failed shard request. A commit that a broker lacks the memory or disk space for gets
+// the retriable code that Kafka uses when it cannot write its offsets topic. No code names that cause, so it is logged.
+func (o *offsetCalls) errorCode(topic string, request wire.ShardRequest, err error) int16 {
+	retry := kerr.CoordinatorLoadInProgress // clients retry this code without looking for another coordinator
+	if _, commit := request.(*wire.KafkaOffsetCommit); commit {
+		if e := service.AsError(err); e.Reason == stream.ReasonMemoryFull || e.Reason == stream.ReasonStateNotLoaded || e.Reason == "storage" {
+			retry = kerr.CoordinatorNotAvailable
+			o.c.svc.Log.Warn("rejected an offset commit of a Kafka group", slog.String("group", o.group), slog.String("topic", topic),
+				slog.String("remote", o.c.client.Remote), slog.String("error", e.Message))
+		}
+	}
+	return o.c.groupErrorCode(o.group, err, retry)
 }
 
 // wait returns when every done callback has returned.

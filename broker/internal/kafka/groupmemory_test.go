@@ -1,0 +1,47 @@
+package kafka_test
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	testkit.Must(t, err)
+	defer log.Close()
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		m, n, name := f.groupMember("n1", f.Token), f.Node("n1"), topicName("filler").CacheName()
+		_, _, err := n.Admin().CreateCache(t.Context(), admin.CacheSpec{CacheName: name}, "")
+		testkit.Must(t, err)
+		cache := n.Client().Cache("default", name.Cache)
+		for key, size := 0, 64<<10; size > 0; key++ {
+			if _, err := cache.Put(t.Context(), strconv.Itoa(key), make([]byte, size), 0); err != nil {
+				size /= 4
+			}
+		}
+		const commits = 50
+		for range commits {
+			wantCode(t, m.commit("orders", 0, 7, ""), kerr.CoordinatorNotAvailable)
+		}
+		text, err := os.ReadFile(log.Name())
+		if n := strings.Count(string(text), "group=billing"); err != nil || n == 0 || n >= commits || !strings.Contains(string(text), "has no memory") {
+			t.Errorf("%d lines for %d commits (%v):\n%s", n, commits, err, text)
+		}
+		_, _, err = cache.Delete(t.Context(), "0")
+		testkit.Must(t, err)
+		wantCode(t, m.commit("orders", 0, 7, ""), nil)
+	}, func(cfg *broker.Config) {
+		cfg.Log, cfg.Limits.MemoryBytes = slog.New(slog.NewTextHandler(log, nil)), 16<<20
+	})
+}
