@@ -43,3 +43,33 @@ func TestRetryingPublishersReportFullMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestDescribeNamesTheCauseOfADeferredDeadLetter(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n, ctx := newCluster(t).AddStandalone("core", withMemory(lowMemory)).Start(), t.Context()
+		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Durable"})
+		_, err := n.Client().Publish(ctx, streamOf("s"), client.Message{Payload: []byte("poison")})
+		testkit.Must(t, err)
+		group := n.Client().Group(streamOf("s"), "g")
+		poll := func() []client.Delivery {
+			deliveries, err := group.Poll(ctx, 0, client.PollOptions{})
+			testkit.Must(t, err)
+			return deliveries
+		}
+		expectCause := func(want string) {
+			t.Helper()
+			if info, err := group.Describe(ctx, 0); err != nil || info.DeferredReason != want {
+				t.Fatalf("got %+v, %v, want the cause %q", info, err, want)
+			}
+		}
+		delivery := poll()[0]
+		release := exhaustStateMemory(n)
+		expectCause("")
+		expectReason(t, group.DeadLetter(ctx, delivery), stream.ReasonMemoryFull)
+		expectCause(stream.ReasonMemoryFull)
+		release()
+		testkit.Must(t, group.DeadLetter(ctx, delivery))
+		expectCause("")
+	})
+}

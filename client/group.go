@@ -116,6 +116,9 @@ type GroupInfo struct {
 	AddingShards bool
 	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
 	DeadLetterBytes uint64
+	// DeferredReason is why an unfinished record could not become a dead letter on the last attempt to create one:
+	// "too_many_dead_letters", "dead_letter_bytes", "memory_full" or "storage". It is empty if there is no such record.
+	DeferredReason string
 }
 
 func (g *Group) ref(shard uint32) wire.GroupRef {
@@ -247,6 +250,7 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	info := GroupInfo{
 		Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters,
 		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, AddingShards: r.AddingShards, DeadLetterBytes: r.DeadLetterBytes,
+		DeferredReason: r.DeferredReason,
 	}
 	if r.Policy != nil {
 		info.Settings = GroupSettings{Policy: groupPolicyOf(r.Policy), Ordered: r.Ordered}

@@ -386,6 +386,8 @@ type GroupInfo struct {
 	AddingShards bool `json:"adding_shards,omitempty"`
 	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
 	DeadLetterBytes uint64 `json:"dead_letter_bytes,omitempty"`
+	// DeferredReason is why an unfinished record could not become a dead letter on the last attempt to create one.
+	DeferredReason string `json:"deferred_reason,omitempty"`
 }
 
 // MessageType returns "group_info".

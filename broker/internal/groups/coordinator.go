@@ -8,13 +8,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"weak"
 
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/shardstate"
 )
 
-const commitTimeout = 5 * time.Second
+const (
+	commitTimeout = 5 * time.Second
+	// maxDeferrals is the size at which Coordinator.deferrals is emptied. A deferral that persists is recorded again.
+	maxDeferrals = 4096
+)
 
 var groupPool sync.Pool
 
@@ -28,6 +33,14 @@ type Coordinator struct {
 	refreshes    map[refreshKey]chan struct{}
 	refreshesEnd time.Time
 	start        stopwatchStart // set by the first request
+	// deferrals has queue.deferral for the groups that have no queue.
+	deferrals map[deferralKey]deferral
+}
+
+// deferralKey identifies a group without keeping a closed shard in memory.
+type deferralKey struct {
+	shard weak.Pointer[stream.Shard]
+	name  string
 }
 
 type stopwatchStart struct {
@@ -50,6 +63,7 @@ type queue struct {
 	start     stopwatchStart
 	refs      int           // number of requests using the queue; guarded by Coordinator.mu
 	batchSlot chan struct{} // semaphore of capacity 1, held while a batch is committed
+	deferral  deferral      // guarded by batchSlot
 
 	mu      sync.Mutex
 	pending []*operation
@@ -83,6 +97,11 @@ func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 			c.start = stopwatchStart{id: rand.Uint64() | 1, at: time.Now()} //nolint:gosec // the ID need only be unique
 		}
 		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1)}
+		if len(c.deferrals) > 0 {
+			idle := deferralKey{weak.Make(shard), name}
+			q.deferral = c.deferrals[idle]
+			delete(c.deferrals, idle)
+		}
 		c.queues[key] = q
 		shard.Watch(q)
 	}
@@ -96,6 +115,12 @@ func (c *Coordinator) releaseQueue(q *queue) {
 	if q.refs--; q.refs == 0 {
 		delete(c.queues, q.queueKey)
 		q.shard.Unwatch(q)
+		if q.deferral.reason != "" {
+			if c.deferrals == nil || len(c.deferrals) == maxDeferrals {
+				c.deferrals = make(map[deferralKey]deferral)
+			}
+			c.deferrals[deferralKey{weak.Make(q.shard), q.name}] = q.deferral
+		}
 	}
 }
 
@@ -154,11 +179,18 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 		g.reset()
 		groupPool.Put(g)
 	}()
-	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g}
+	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g, deferral: q.deferral}
 	err := c.run(ctx)
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonMemoryFull {
 		c.noMemory = e // commit the rest of the batch without its dead letters
 		err = c.run(ctx)
+	}
+	if c.deferral.reason != "" && c.deferral.reason != q.deferral.reason {
+		site.Log.Warn("a consumer group cannot store dead letters, so it retries their records", slog.String("stream", site.Stream.Name.String()),
+			slog.Any("shard", site.Index), slog.String("group", q.name), slog.String("reason", c.deferral.reason), slog.Uint64("offset", c.deferral.offset))
+	}
+	if err == nil || c.deferral.reason != "" {
+		q.deferral = c.deferral
 	}
 	if err == nil && c.lost > 0 {
 		site.Log.Warn("records were removed before a consumer group finished them; raise the retention or add consumers",
@@ -183,6 +215,7 @@ type commit struct {
 	batch    []*operation
 	group    *group
 	noMemory *stream.Error
+	deferral deferral
 
 	wake bool   // waiting polls must try again
 	lost uint64 // the loss that the commit adds to the group's total
@@ -203,6 +236,7 @@ func (c *commit) run(ctx context.Context) error {
 func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
 	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
 	at.stopwatch, at.noMemory, c.wake, c.lost = c.start.read(), c.noMemory, false, 0
+	at.deferral = c.deferral
 	if err := g.load(view.State, c.name, at, enabled); err != nil {
 		return nil, err
 	}
@@ -212,6 +246,7 @@ func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time
 		g.tidy()
 		writes = writes || op.kind != readOperation
 	}
+	c.deferral = g.openDeferral()
 	if !writes && g.err == nil {
 		return nil, nil //nolint:nilnil // there is nothing to commit
 	}

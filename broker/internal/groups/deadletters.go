@@ -29,12 +29,38 @@ func isAtLimit(err error) bool {
 	return ok && (e.Code == wire.CodeLimitExceeded || e.Reason == stream.ReasonMemoryFull)
 }
 
+// deferral identifies a record that could not become a dead letter. The zero value means that there is none.
+type deferral struct {
+	offset uint64
+	reason string
+}
+
+func deferralReason(err error) string {
+	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason != "" {
+		return e.Reason
+	}
+	return wire.CodeStorage.String()
+}
+
+// openDeferral returns the last deferral, unless its record has been finished since.
+func (g *group) openDeferral() deferral {
+	if d := g.at.deferral; d.reason != "" && g.find(d.offset) != nil {
+		return d
+	}
+	return deferral{}
+}
+
 func truncateReason(reason string) string {
 	return strings.ToValidUTF8(reason[:min(len(reason), wire.MaxGroupReason)], "")
 }
 
-// moveToDeadLetters finishes a record and stores it as a dead letter. After an error nothing has changed.
-func (g *group) moveToDeadLetters(e *entry, reason string) error {
+// moveToDeadLetters finishes a record and stores it as a dead letter. After an error the stored state is unchanged.
+func (g *group) moveToDeadLetters(e *entry, reason string) (err error) {
+	defer func() {
+		if err != nil && !errors.Is(err, errCommitFull) {
+			g.at.deferral = deferral{offset: e.offset, reason: deferralReason(err)}
+		}
+	}()
 	_, listed := g.dead.get(e.offset) // possible after a backward seek
 	if !listed && g.deadLetters >= maxDeadLetters {
 		return limitError(wire.ReasonTooManyDeadLetters, "the group has %d dead letters; redrive or discard some first", maxDeadLetters)

@@ -64,6 +64,8 @@ type shardView struct {
 	shared bool
 	// noMemory, if set, is the error for storing another dead letter.
 	noMemory *stream.Error
+	// deferral is the last failure to create a dead letter. It is not stored, because the cause can be a lack of memory.
+	deferral deferral
 }
 
 // readFunc returns the committed records in a half-open offset range. The first record may exceed maxBytes.
@@ -239,7 +241,7 @@ func (g *group) describe() *wire.GroupInfo {
 	if g.exists && !g.legacy {
 		info.Policy, info.Ordered, info.Lost = new(g.effectivePolicy()), g.ordered, g.lost
 		info.Waiting, info.Held, info.DeadLetterBytes = uint64(g.blocked), g.draining || g.hasParked() || g.historyLags(), g.copyBytes
-		info.AddingShards = g.historyLags()
+		info.AddingShards, info.DeferredReason = g.historyLags(), g.openDeferral().reason
 	}
 	return info
 }

@@ -134,6 +134,9 @@ func TestRedriveAllAtBothLimits(t *testing.T) {
 	r := f.poll(maxOpen)[0]
 	f.expectResponse(&wire.GroupSettle{Ranges: []wire.GroupRange{{Action: wire.GroupActionGiveUp, Offset: r.Offset, Count: 1, Attempts: 1}}},
 		&wire.GroupSettled{Deferred: []uint64{r.Offset}, DeferredReason: wire.ReasonTooManyDeadLetters})
+	if got := f.group.describe().DeferredReason; got != wire.ReasonTooManyDeadLetters {
+		t.Errorf("the group reports the cause %q", got)
+	}
 	page, err := f.serve(&wire.GroupRetryRead{})
 	testkit.Must(t, err)
 	if got, ok := page.(*wire.GroupRetryPage); !ok || len(got.Retries) != 1 || !strings.Contains(got.Retries[0].Reason, wire.ReasonTooManyDeadLetters) {

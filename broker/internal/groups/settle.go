@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -179,10 +178,7 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 			return err
 		}
 		g.delay(e, g.effectivePolicy().MaxBackoffMS)
-		out.Deferred, out.DeferredReason = append(out.Deferred, offset), wire.CodeStorage.String()
-		if limit, ok := errors.AsType[*stream.Error](err); ok && limit.Reason != "" {
-			out.DeferredReason = limit.Reason
-		}
+		out.Deferred, out.DeferredReason = append(out.Deferred, offset), deferralReason(err)
 		e.failures++
 		g.storeLastError(offset, fmt.Sprintf("cannot become a dead letter (%s): %s", out.DeferredReason, cmp.Or(r.Reason, reasonGaveUp)))
 	default:

@@ -10,28 +10,31 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 // groupShard is an element of the list that `felix group describe` prints. It extends admin.ConsumerGroupShard.
 type groupShard struct {
-	Shard        uint32            `json:"shard"`
-	Committed    uint64            `json:"committed"`
-	Tail         uint64            `json:"tail"`
-	Lag          uint64            `json:"lag"`
-	InFlight     uint64            `json:"in_flight"`
-	DeadLetters  uint64            `json:"dead_letters"`
-	Lost         uint64            `json:"lost"`
-	Policy       *wire.GroupPolicy `json:"policy,omitempty"`
-	Ordered      bool              `json:"ordered,omitempty"`
-	Waiting      uint64            `json:"waiting,omitempty"`
-	Held         bool              `json:"held,omitempty"`
-	AddingShards bool              `json:"adding_shards,omitempty"`
+	Shard          uint32            `json:"shard"`
+	Committed      uint64            `json:"committed"`
+	Tail           uint64            `json:"tail"`
+	Lag            uint64            `json:"lag"`
+	InFlight       uint64            `json:"in_flight"`
+	DeadLetters    uint64            `json:"dead_letters"`
+	Lost           uint64            `json:"lost"`
+	Policy         *wire.GroupPolicy `json:"policy,omitempty"`
+	Ordered        bool              `json:"ordered,omitempty"`
+	Waiting        uint64            `json:"waiting,omitempty"`
+	Held           bool              `json:"held,omitempty"`
+	AddingShards   bool              `json:"adding_shards,omitempty"`
+	DeferredReason string            `json:"deferred_reason,omitempty"`
 }
 
 func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
 	row := groupShard{
 		Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
 		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held, AddingShards: i.AddingShards,
+		DeferredReason: i.DeferredReason,
 	}
 	if !i.Exists { // the group will start at the shard's oldest record
 		row.Committed = i.Tail - min(i.Lag, i.Tail)
@@ -50,6 +53,8 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 	switch {
 	case !i.Exists:
 		return "not polled yet"
+	case i.DeferredReason != "":
+		return "cannot store dead letters (" + usertext.Escape(i.DeferredReason) + "), so their records are retried; " + deferralRemedy(i.DeferredReason)
 	case i.Settings.Policy != (client.GroupPolicy{}) && i.Settings != first:
 		return "has other settings (" + formatGroupSettings(i.Settings) + ") until it is polled, or you repeat 'felix group update'"
 	case i.AddingShards:
@@ -60,6 +65,16 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key; see 'felix group retries'"
 	}
 	return ""
+}
+
+func deferralRemedy(reason string) string {
+	switch reason {
+	case wire.ReasonTooManyDeadLetters, wire.ReasonDeadLetterBytes:
+		return "redrive or discard some dead letters"
+	case "memory_full":
+		return "raise the broker's memory limit, or delete keys or caches"
+	}
+	return "see the broker's log"
 }
 
 func (a *app) groupDescribe() *cobra.Command {

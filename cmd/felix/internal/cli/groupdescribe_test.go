@@ -17,3 +17,12 @@ func TestDescribeFlagsAShardThatMissedAnUpdate(t *testing.T) {
 		t.Errorf("got %q for equal settings", got)
 	}
 }
+
+func TestDescribeExplainsDeferredDeadLetters(t *testing.T) {
+	for reason, remedy := range map[string]string{
+		"memory_full": "memory limit", "too_many_dead_letters": "redrive", "dead_letter_bytes": "redrive", "storage": "log",
+	} {
+		info := client.GroupInfo{Exists: true, Waiting: 3, DeferredReason: reason}
+		wantContains(t, groupShardNote(info, client.GroupSettings{}), reason, remedy)
+	}
+}
