@@ -135,6 +135,30 @@ func TestOldCopyIsKeptIfTheOwnerLostRecords(t *testing.T) {
 	}
 }
 
+func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(256 << 10)
+		var snapshot *faultfs.FS
+		m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
+		m.to.Stop()
+		f.restoreShard(m.to, snapshot)
+		m.to.Launch()
+		f.expectKept(m.from)
+		failCalls(m.to, "shard.verify")
+		back := f.beginTo(m.from)
+		expectRefusal := func(cause string) {
+			f.await("the move back is refused: "+cause, func() bool {
+				err := f.progress(back.to).Err
+				return err != nil && strings.Contains(err.Error(), "only intact one") && strings.Contains(err.Error(), cause)
+			})
+		}
+		expectRefusal("its log ends at")
+		clear(f.records)
+		f.fill(512 << 10)
+		expectRefusal("different record")
+	})
+}
+
 // restoreShard replaces the shard's files and the inventory of a stopped broker with those of a snapshot.
 func (f *moveFixture) restoreShard(n *simcluster.Node, snapshot *faultfs.FS) {
 	f.t.Helper()

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/route"
 )
@@ -72,18 +73,57 @@ func waitUntil(ctx context.Context, at time.Time, keepAlive func(context.Context
 	}
 }
 
-// confirmReplaceable returns nil if a move may overwrite or delete this broker's copy, which has the given extent. An
-// owner of an earlier release cannot verify its shard. Its moves proceed, so that upgrades can drain it.
+// confirmReplaceable returns nil if a move may overwrite or delete this broker's copy, which has the given extent.
 func (c *copier) confirmReplaceable(ctx context.Context, extent datadir.Extent) error {
 	err := c.verify(ctx, c.key, c.src.move.From, c.src.move.Epoch, extent, c.src.keepAlive)
+	if isUnknownMethod(err) {
+		err = c.verifyByReading(ctx, extent)
+	}
 	if _, refused := errors.AsType[*refusal](err); refused {
 		return fmt.Errorf("this broker's copy may be the only intact one: %w; move the shard to another broker, "+
 			"or save the copy with 'felix export' and remove its directory", err)
 	}
-	if isUnknownMethod(err) {
-		return nil
-	}
 	return err
+}
+
+// verifyByReading replaces verify for an owner of an earlier release, which cannot check its own shard. It fetches the
+// owner's records up to the extent's end. It does not compare the revision of the state.
+func (c *copier) verifyByReading(ctx context.Context, extent datadir.Extent) error {
+	behind := func(format string, args ...any) error {
+		return &refusal{verifyResponse{Refusal: local.ErrBehind.Error() + ": " + fmt.Sprintf(format, args...), Behind: true}}
+	}
+	c.Env.Memory.Charge(memory.Replication, maxPageBytes)
+	defer c.Env.Memory.Release(memory.Replication, maxPageBytes)
+	pace := throttle{bytesPerSecond: c.throttle.bytesPerSecond}
+	for from := uint64(0); from < extent.End; {
+		page, err := c.src.read(ctx, from, maxPageBytes)
+		switch {
+		case err != nil:
+			return err
+		case page.Next < extent.End:
+			return behind("its log ends at offset %d instead of %d", page.Next, extent.End)
+		case page.Oldest > from:
+			from = page.Oldest
+			continue
+		case len(page.Records) == 0 || page.Records[len(page.Records)-1].Next() <= from:
+			return fmt.Errorf("the owner returned no record for offset %d", from)
+		}
+		var size int64
+		for i := range page.Records {
+			r := &page.Records[i]
+			if from, size = r.Next(), size+int64(len(r.Frame)); from < extent.End {
+				continue
+			}
+			if extent.Last != 0 && local.Checksum(r) != extent.Last {
+				return behind("it has a different record at offset %d", extent.End-1)
+			}
+			return nil
+		}
+		if err := waitUntil(ctx, pace.charge(time.Now(), size), c.src.keepAlive); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func isUnknownMethod(err error) bool {

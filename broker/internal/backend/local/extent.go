@@ -18,8 +18,8 @@ import (
 // ErrBehind is wrapped by the error of Backend.Verify if the shard lacks data that another copy has.
 var ErrBehind = errors.New("the owner lacks data that the copy has")
 
-// checksum returns the value of datadir.Extent.Last for a record. It is never 0.
-func checksum(r *seglog.Record) uint64 {
+// Checksum returns the value of datadir.Extent.Last for a record. It is never 0.
+func Checksum(r *seglog.Record) uint64 {
 	header := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.Base), uint64(r.TimeMicros))
 	return 1<<32 | uint64(crc32.Update(crc32.ChecksumIEEE(header), crc32.IEEETable, r.Frame))
 }
@@ -29,7 +29,7 @@ func extentOf(log *seglog.Log, end uint64, state *shardstate.State) datadir.Exte
 	x := datadir.Extent{End: end, Revision: state.Revision()}
 	if end > log.Oldest() {
 		if last, _, err := log.Records(end-1, 1, nil); err == nil && len(last) > 0 {
-			x.Last = checksum(&last[0])
+			x.Last = Checksum(&last[0])
 		}
 	}
 	return x
@@ -47,7 +47,7 @@ func (b *Backend) measure(ctx context.Context, e *catalog.Entry, shard int) (x d
 		return *marker.Extent, nil
 	}
 	_, err = seglog.Scan(b.cfg.FS, dir, nil, func(r seglog.Record) error {
-		x.End, x.Last = r.Next(), checksum(&r)
+		x.End, x.Last = r.Next(), Checksum(&r)
 		return context.Cause(ctx)
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -113,7 +113,7 @@ func (k *Shard) contains(want datadir.Extent) error {
 		k.Health.ReadFailed(err)
 		return err
 	}
-	if len(last) == 0 || checksum(&last[0]) != want.Last {
+	if len(last) == 0 || Checksum(&last[0]) != want.Last {
 		return fmt.Errorf("%w: it has a different record at offset %d", ErrBehind, want.End-1)
 	}
 	return nil
