@@ -301,7 +301,8 @@ func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 				testkit.Eventually(t, "the cluster status counts the unloaded shard", func() bool {
 					status, err := a.Admin().ClusterStatus(t.Context())
 					return err == nil && !slices.ContainsFunc(status.Brokers, func(b admin.ClusterBroker) bool {
-						return b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unloaded != 1 || b.Facts.Shards.Unreadable != 0
+						return b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unloaded != 1 || b.Facts.Shards.Unreadable != 0 ||
+							!strings.HasPrefix(b.Facts.Shards.Problem, "cache ")
 					})
 				})
 				if err := snapshotCache(t, "large", a, b, z); (err == nil) != (snapshotAt == keys) {

@@ -32,7 +32,7 @@ func (c BeginMove) apply(t *transition) error {
 	case p.Moving != "":
 		return c.staleError(p)
 	case c.Cause == CauseRebalance && (p.Pinned || !t.old.rebalancing.Allows(t.at)):
-		return fmt.Errorf("catalog: move shard %d of stream %s: %w: the shard is pinned or rebalancing has stopped", c.Shard, c.Name, ErrStale)
+		return fmt.Errorf("catalog: move shard %d of %s: %w: the shard is pinned or rebalancing has stopped", c.Shard, c.Name.Describe(), ErrStale)
 	}
 	p.Moving, p.Cause, p.Pinned = c.To, c.Cause, p.Pinned || c.Cause == CauseManual
 	t.setAssignment(e, c.Shard, p)
@@ -85,9 +85,9 @@ func (m MoveShard) findShard(t *transition) (*Entry, ShardPlace, error) {
 	e := t.old.Lookup(m.Name)
 	switch {
 	case e == nil || e.Incarnation != m.Incarnation:
-		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of stream %s: %w", m.Shard, m.Name, ErrNotFound)
+		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of %s: %w", m.Shard, m.Name.Describe(), ErrNotFound)
 	case e.Deleting:
-		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of stream %s: %w", m.Shard, m.Name, ErrDeleting)
+		return nil, ShardPlace{}, fmt.Errorf("catalog: move shard %d of %s: %w", m.Shard, m.Name.Describe(), ErrDeleting)
 	case int(m.Shard) >= len(e.Places):
 		return nil, ShardPlace{}, &InvalidError{Name: m.Name, Err: fmt.Errorf("no shard %d: the stream has %d shards", m.Shard, len(e.Places))}
 	case e.Places[m.Shard].Group != 0:
@@ -97,7 +97,7 @@ func (m MoveShard) findShard(t *transition) (*Entry, ShardPlace, error) {
 }
 
 func (m MoveShard) staleError(p ShardPlace) error {
-	return fmt.Errorf("catalog: move shard %d of stream %s to %q: %w: the catalog has owner %q, epoch %d (expected %d) and destination %q",
+	return fmt.Errorf("catalog: move shard %d of %s to %q: %w: the catalog has owner %q, epoch %d (expected %d) and destination %q",
 		m.Shard, m.Name, m.To, ErrStale, p.Owner, p.Epoch, m.Epoch, p.Moving)
 }
 

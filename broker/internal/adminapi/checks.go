@@ -51,14 +51,14 @@ func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 			if p == nil {
 				continue
 			}
-			text := fmt.Sprintf("%s shard %d: %v", s.Entry.Spec.Name, i, p.Err)
+			text := fmt.Sprintf("%s shard %d: %v", s.Entry.Spec.Name.Display(), i, p.Err)
 			switch p.Kind {
 			case metrics.ProblemUnavailable, metrics.ProblemDamaged:
 				unreadable = append(unreadable, text)
 			case metrics.ProblemPoisoned:
 				poisoned = append(poisoned, text)
 			case metrics.ProblemMemory: // p.Err contains live figures, and the operator copies the text into a status
-				unloaded = append(unloaded, fmt.Sprintf("%s shard %d: its state does not fit in memory", s.Entry.Spec.Name, i))
+				unloaded = append(unloaded, fmt.Sprintf("%s shard %d: its state does not fit in memory", s.Entry.Spec.Name.Display(), i))
 			default: // write errors appear in the broker's disk status instead
 			}
 		}

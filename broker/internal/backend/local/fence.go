@@ -54,7 +54,7 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	defer s.mu.Unlock()
 	e, k := s.view.Load().entry, b.Shard(key)
 	if k == nil || e.Places[key.Shard].Moving != to {
-		return fmt.Errorf("broker: shard %d of %s is not being moved to %s", key.Shard, e.Spec.Name, to)
+		return fmt.Errorf("broker: shard %d of %s is not being moved to %s", key.Shard, e.Spec.Name.Display(), to)
 	}
 	k.beginHandover()
 	b.cfg.Routes.Notify()
@@ -65,7 +65,7 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	// An earlier Fence may have timed out with writes still in flight. They are harmless only if the log is poisoned,
 	// because a poisoned log never acknowledges them.
 	if k.Written() > k.Mark() && k.Info().Err == nil {
-		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
+		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name.Display())
 	}
 	extent := extentOf(k.Segments, k.Mark(), k.Tables())
 	return b.cfg.Reserve.Do(func() error { // a move is one way to relieve a full disk
