@@ -144,6 +144,9 @@ func explore(t *testing.T, seed uint64) {
 	r.load.finish()
 	steering.finish()
 	r.verifyReplicas()
+	if r.memoryLimit > 0 {
+		r.load.expectMemoryRefusal()
+	}
 }
 
 // step is a kind of fault or operation.

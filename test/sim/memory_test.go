@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +16,9 @@ import (
 // smallMemory is the lowest limit that a broker accepts.
 const smallMemory = 16 << 20
 
+// bulkyCache is the cache that fills the brokers' memory.
+const bulkyCache = "bulky"
+
 // drawMemoryLimit returns the brokers' memory limit, or 0 for the default. It changes no other draw.
 func drawMemoryLimit(seed uint64) int64 {
 	if rand.New(rand.NewPCG(seed, 4)).IntN(4) > 0 || slices.Contains(seedsWithoutSteering, seed) {
@@ -23,11 +27,28 @@ func drawMemoryLimit(seed uint64) int64 {
 	return smallMemory
 }
 
+// expectMemoryRefusal writes to the cache until a broker lacks the memory. The refused key must not be stored.
+func (w *workload) expectMemoryRefusal() {
+	t, cache, payload := w.r.t, w.client.Cache(namespace, bulkyCache), make([]byte, 256<<10)
+	for i := range smallMemory / len(payload) {
+		key := fmt.Sprint("last", i)
+		_, err := cache.Put(t.Context(), key, payload, time.Minute)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "memory_full" {
+			continue // a leader may still be changing
+		}
+		if _, stored, getErr := cache.Get(t.Context(), key); stored || errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Errorf("after %v, the key is stored: %t (%v)", err, stored, getErr)
+		}
+		return
+	}
+	t.Errorf("no broker refused a cache as large as its memory limit")
+}
+
 // startMemoryPressure publishes more to a Memory stream than its owner's budget holds, so that the owner shrinks
 // the rings of all streams. It also writes more to a cache than its replicas accept, with keys that expire.
 func (w *workload) startMemoryPressure(seed uint64) {
 	const filler = "filler"
-	r, via, cacheName := w.r, w.r.brokers[0].Admin(), adminName("bulky").CacheName()
+	r, via, cacheName := w.r, w.r.brokers[0].Admin(), adminName(bulkyCache).CacheName()
 	_, _, err := via.CreateStream(r.t.Context(), admin.StreamSpec{Name: adminName(filler), Durability: "Memory"}, "")
 	testkit.Must(r.t, err)
 	_, _, err = via.CreateCache(r.t.Context(), admin.CacheSpec{CacheName: cacheName, Durability: "Quorum"}, "")
