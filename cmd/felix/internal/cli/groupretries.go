@@ -53,7 +53,7 @@ func (a *app) groupRetries() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retries STREAM GROUP", Short: "List the failing records and the keys that they block",
 		Long: `List the unfinished records that have failed or whose claims have expired, with their last error and next attempt.
-WAITING counts the records that an ordered group has read and that wait behind the record.`,
+WAITING counts the records that an ordered group has read and that wait behind the record in the same shard.`,
 		Example: "  felix group retries orders billing", Args: checkArgs(cobra.ExactArgs(2)),
 	}
 	output := outputFlag(cmd)
