@@ -1,9 +1,11 @@
 package broker_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -155,4 +157,82 @@ func TestMergedHistoryOverHTTPReportsThePositionAfterOtherKeys(t *testing.T) {
 			t.Errorf("the event id is %q, want the end of both shards", e.ID)
 		}
 	})
+}
+
+// stallMerge returns an unread response for the key "k" of a Memory stream. Shard 0 has the given number of stored
+// records, which are numbered from 0. produce stores the next number in a shard.
+func (s *httpSite) stallMerge(onFull string, stored int) (events *ssetest.Reader, produce func(shard uint32, key string)) {
+	t, c, next := s.t, s.core.Client(), 0
+	createStream(t, s.core, admin.StreamSpec{Name: named("s"), Durability: "Memory", TailBytes: 4 << 20, Queue: admin.Queue{Entries: 8, OnFull: onFull}})
+	produce = func(shard uint32, key string) {
+		fieldtest.Produce(t, c, streamOf("s"), shard, key, fmt.Sprintf("%-16384d", next))
+		next++
+	}
+	for range stored {
+		produce(0, "k")
+	}
+	_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(2))})
+	testkit.Must(t, err)
+	events = ssetest.NewReader(httpRequest(t, s.c, s.at, "GET", "events?key=k&from=earliest", "", ""))
+	time.Sleep(time.Second)
+	return events, produce
+}
+
+func TestBlockProtectsRecordsPublishedDuringAMergedHistory(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		const stored, live = 150, 400 // the live records exceed the tail ring
+		events, produce := s.stallMerge("Block", stored)
+		var producer sync.WaitGroup
+		defer producer.Wait()
+		producer.Go(func() {
+			for range live {
+				produce(1, "k")
+			}
+		})
+		time.Sleep(5 * time.Second)
+		for next := 0; next < stored+live; {
+			e, err := events.Next()
+			testkit.Must(t, err)
+			if got := strings.TrimSpace(e.Data); e.Type != "start" {
+				if got != fmt.Sprint(next) {
+					t.Fatalf("got event %q with %s, want record %d", e.Type, got, next)
+				}
+				next++
+			}
+		}
+	})
+}
+
+func TestMergedHistoryReportsEveryEvictedRecord(t *testing.T) {
+	for _, onFull := range []string{"Block", "DropNew"} {
+		t.Run(onFull, func(t *testing.T) {
+			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+				const stored, others = 200, 400
+				events, produce := s.stallMerge(onFull, stored)
+				produce(0, "k")
+				for range others {
+					produce(0, "other")
+				}
+				produce(0, "k")
+				// Each record's number is its offset.
+				for next, last := 0, stored+1+others; next <= last; {
+					e, err := events.Next()
+					testkit.Must(t, err)
+					if next > stored && e.Type == "" {
+						next = last
+					}
+					var gap struct{ From, To int }
+					switch got := strings.TrimSpace(e.Data); {
+					case e.Type == "start":
+					case e.Type == "" && got == fmt.Sprint(next):
+						next++
+					case e.Type == "gap" && json.Unmarshal([]byte(got), &gap) == nil && gap.From == next:
+						next = gap.To
+					default:
+						t.Fatalf("got event %q with %s at offset %d", e.Type, got, next)
+					}
+				}
+			})
+		})
+	}
 }

@@ -53,30 +53,53 @@ type rankedEvent struct {
 	size int
 }
 
-// startMerge sends the stored records of a filtered response in the order of f.merge, and then subscribes again to
-// follow the shards. It reads pages, because a feeder cannot pause between two records.
+// startMerge sends the stored records of a filtered response in the order of f.merge, and then follows the shards. It
+// reads pages, because a feeder cannot pause between two records.
 func (f *follower) startMerge(subs []*subscription) {
-	backlogs := make([]backlog, len(subs))
+	backlogs, blocks := make([]backlog, len(subs)), make([]bool, len(subs))
 	for i, sub := range subs {
 		if sub != nil {
 			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
+			blocks[i] = sub.Info().OnFull == stream.Block
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
 		}
 	}
 	f.tasks.Go(func() {
+		merged := &historyTurn{done: make(chan struct{})}
+		for i := range blocks {
+			blocks[i] = blocks[i] && f.followAfter(merged, &backlogs[i])
+		}
 		if err := f.sendMerged(backlogs); err != nil {
 			f.out.sendEnd(err)
 			return
 		}
+		merged.reached(0)
 		for i, sub := range subs {
 			if sub == nil {
 				f.resumeShard(i, f.from[i])
-			} else {
+			} else if !blocks[i] {
 				f.resumeShard(i, wire.StartAt(backlogs[i].next))
 			}
 		}
 	})
+}
+
+// followAfter subscribes to a shard's new records, so that the Block policy protects them while they wait for the merge.
+// The backlog then ends where the subscription starts. followAfter reports whether it has subscribed.
+func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
+	sub, err := f.subscribe(b.index, wire.Start{Kind: wire.StartLatest}, false, 0)
+	if err != nil { // the merge retries the shard, or reports the error
+		return false
+	}
+	if sub.StartOffset() < b.live { // the subscription would repeat records
+		sub.Cancel()
+		return false
+	}
+	b.live = sub.StartOffset()
+	f.turns[b.index] = &historyTurn{previous: merged, done: make(chan struct{})}
+	f.startFeeder(b.index, wire.StartAt(b.live), sub)
+	return true
 }
 
 func (f *follower) sendMerged(backlogs []backlog) (err error) {
@@ -132,7 +155,7 @@ func (f *follower) fill(b *backlog, maxBytes int) error {
 		case encodeErr != nil || b.next > from.Offset:
 			return encodeErr
 		case outside && cursor.Available > b.next:
-			b.next = cursor.Available
+			b.next = min(cursor.Available, b.live) // a subscription may still have the later records
 			f.reportGap(b.index, from, b.next)
 			return nil
 		case outside || err == nil:
