@@ -18,6 +18,8 @@ const (
 	methodKafkaAddress = "kafka.address"
 	// kafkaAddressTTL is how long the addresses of other brokers are reused, and kafkaAddressTimeout limits each call.
 	kafkaAddressTTL, kafkaAddressTimeout = time.Second, 500 * time.Millisecond
+	// kafkaAddressReuse extends the TTL to a multiple of a slow query's duration, because clients' fetches wait behind it.
+	kafkaAddressReuse = 8
 )
 
 // kafkaCluster implements kafka.Cluster. It asks the brokers for their addresses instead of storing them in the catalog,
@@ -30,7 +32,7 @@ type kafkaCluster struct {
 
 type kafkaAddresses struct {
 	byNode map[string]string
-	at     time.Time
+	expiry time.Time
 }
 
 // serveKafkaAddress lets other brokers ask for this broker's Kafka address.
@@ -46,7 +48,7 @@ func (m *member) serveKafkaAddress() {
 func (k *kafkaCluster) ID() string { return k.member.clusterID() }
 
 func (k *kafkaCluster) Addresses(ctx context.Context) map[string]string {
-	if a := k.latest.Load(); a == nil || time.Since(a.at) >= kafkaAddressTTL {
+	if a := k.latest.Load(); a == nil || !time.Now().Before(a.expiry) {
 		_, _, _ = k.refresh.Do("", func() (any, error) { // the result is in k.latest
 			k.latest.Store(k.query(context.WithoutCancel(ctx)))
 			return struct{}{}, nil
@@ -58,7 +60,7 @@ func (k *kafkaCluster) Addresses(ctx context.Context) map[string]string {
 func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 	ctx, cancel := context.WithTimeout(ctx, kafkaAddressTimeout)
 	defer cancel()
-	m := k.member
+	m, began := k.member, time.Now()
 	brokers := m.cluster.State().Brokers()
 	addrs := make([]string, len(brokers))
 	var calls sync.WaitGroup
@@ -69,7 +71,7 @@ func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 		}
 	}
 	calls.Wait()
-	result := &kafkaAddresses{byNode: make(map[string]string), at: time.Now()}
+	result := &kafkaAddresses{byNode: make(map[string]string), expiry: time.Now().Add(max(kafkaAddressTTL, kafkaAddressReuse*time.Since(began)))}
 	for i, b := range brokers {
 		if addrs[i] != "" {
 			result.byNode[b.NodeID] = addrs[i]

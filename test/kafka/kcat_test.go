@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -178,6 +179,30 @@ func startTestCluster(t *testing.T) testCluster {
 	_, _, err = api.CreateStream(t.Context(), spec, "")
 	testkit.Must(t, err)
 	return testCluster{addrs, strings.Split(client.Admin, ","), kills, client.CAFile, contextFile, client.Token, k}
+}
+
+func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
+	t.Parallel()
+	const shards = 24
+	c := startTestCluster(t)
+	api := &admin.Client{BaseURL: "http://" + c.admins[0], Token: c.token}
+	st, _, err := api.CreateStream(t.Context(), admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "single"}, Shards: shards, Durability: "Durable"}, "")
+	testkit.Must(t, err)
+	status, err := api.ClusterStatus(t.Context())
+	testkit.Must(t, err)
+	var want []string
+	for i, shard := range st.Shards {
+		c.kcat.run(t, fmt.Sprintln(i), "-P", "-t", "single", "-p", strconv.Itoa(i))
+		if shard.Owner != status.Brokers[2].Node {
+			want = append(want, strconv.Itoa(i))
+		}
+	}
+	c.kills[2]()
+	c.kcat[1] = c.addrs[0]
+	got := strings.Fields(c.kcat.run(t, "", "-C", "-E", "-t", "single", "-c", strconv.Itoa(len(want))))
+	slices.Sort(got)
+	slices.Sort(want)
+	equal(t, "records", strings.Join(got, " "), strings.Join(want, " "))
 }
 
 func TestClusterWithTLSAndSASL(t *testing.T) {

@@ -58,6 +58,7 @@ type conn struct {
 	pipeline service.Pipeline // safe for concurrent use
 	acks     acknowledger
 	readers  partitionReaders
+	outages  outages
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 
@@ -100,6 +101,8 @@ func (c *conn) serve() {
 	c.session = c.client.NewSession()
 	c.session.ProtocolChecksCredentials, c.session.Interrupt = true, c.abort
 	defer c.session.Close()
+	defer c.outages.probes.Wait()
+	defer c.cancel() // ends the probes
 	defer c.readers.closeAll()
 	defer c.acks.close()
 	c.svc.Metrics.Kafka.Connections.Inc()

@@ -20,8 +20,8 @@ const (
 	maxFetchBytes = 4<<20 - 256<<10
 	// maxFetchWait limits a long poll. It is below the time after which an unused mirror stops.
 	maxFetchWait = 10 * time.Second
-	// locateTimeout limits the time in which a fetch finds its shards, so that one without a leader delays the others
-	// only briefly.
+	// locateTimeout limits the time in which a fetch finds its shards, and ListOffsets each shard, so that one without a
+	// leader delays the others only briefly.
 	locateTimeout = 2 * time.Second
 	// errorWait is how long a response with transient errors waits for records, so that the client does not spin.
 	errorWait = 100 * time.Millisecond
@@ -47,6 +47,9 @@ type fetchedPartition struct {
 }
 
 func (f *fetch) fail(p *fetchedPartition, err error) {
+	if isOutage(err) && time.Since(f.began) > errorWait {
+		f.c.outages.add(topicPartition{p.topic, p.index})
+	}
 	if p.reader = nil; len(p.batches) == 0 { // otherwise the next fetch reports the error
 		p.code = f.c.readErrorCode(p.topic, err)
 	}
@@ -57,6 +60,7 @@ type fetch struct {
 	c          *conn
 	partitions []fetchedPartition // in the order of the request
 	wake       chan struct{}
+	began      time.Time
 
 	bytes, maxBytes int
 	vectoredBytes   int   // part of bytes that is not copied into the response buffer
@@ -69,7 +73,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp
 	}
-	f := &fetch{c: c, wake: make(chan struct{}, 1), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	f := &fetch{c: c, wake: make(chan struct{}, 1), began: time.Now(), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
 	defer func() {
 		if f.reserved > 0 {
 			c.session.ReleaseResponse(f.reserved)

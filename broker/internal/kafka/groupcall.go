@@ -120,6 +120,13 @@ type offsetCalls struct {
 	group   string
 	slots   chan struct{}
 	running sync.WaitGroup
+	started []*offsetCall
+}
+
+type offsetCall struct {
+	topicPartition
+
+	err error
 }
 
 func (c *conn) newOffsetCalls(group string) *offsetCalls {
@@ -137,15 +144,22 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	}
 	request := build(wire.GroupRef{StreamRef: name.Ref(), Shard: uint32(partition), Group: o.group})
 	fail := func(err error) { done(nil, o.errorCode(topic, request, err)) }
+	if err := c.checkOutage(name, partition); err != nil {
+		fail(err)
+		return
+	}
 	call, err := c.admitGroupCall(request)
 	if err != nil {
 		fail(err)
 		return
 	}
+	result := &offsetCall{topicPartition: topicPartition{topic, partition}}
+	o.started = append(o.started, result)
 	o.slots <- struct{}{}
 	o.running.Go(func() {
 		defer func() { <-o.slots }()
 		if r, err := runGroupCall[*wire.KafkaOffsets](c, call); err != nil {
+			result.err = err
 			fail(err)
 		} else {
 			done(r.Offsets, 0)
@@ -168,4 +182,11 @@ func (o *offsetCalls) errorCode(topic string, request wire.ShardRequest, err err
 }
 
 // wait returns when every done callback has returned.
-func (o *offsetCalls) wait() { o.running.Wait() }
+func (o *offsetCalls) wait() {
+	o.running.Wait()
+	for _, call := range o.started {
+		if isOutage(call.err) {
+			o.c.outages.add(call.topicPartition)
+		}
+	}
+}

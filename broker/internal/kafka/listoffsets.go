@@ -54,20 +54,20 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	if err != nil {
 		return err
 	}
-	shard := uint32(p.Partition)
-	if millis == latestTimestamp || millis == earliestTimestamp {
-		b, err := c.session.LeaderBounds(ctx, name, shard)
-		if err != nil {
-			return err
-		}
-		if p.Offset = int64(b.End); millis == earliestTimestamp {
-			p.Offset = int64(b.Oldest)
-		}
+	b, err := c.leaderBounds(ctx, name, p.Partition)
+	switch {
+	case err != nil:
+		return err
+	case millis == latestTimestamp:
+		p.Offset = int64(b.End)
 		return nil
-	}
-	if millis < 0 {
+	case millis == earliestTimestamp:
+		p.Offset = int64(b.Oldest)
+		return nil
+	case millis < 0:
 		return errorf(kerr.UnsupportedVersion, "timestamp %d is not supported", millis)
 	}
+	shard := uint32(p.Partition)
 	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
 	if err != nil || at.Offset == nil {
 		return err
@@ -77,6 +77,22 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 		p.Offset, p.Timestamp = int64(page.Records[0].Offset), int64(page.Records[0].TimestampMicros/1000)
 	}
 	return err
+}
+
+// leaderBounds returns a partition's bounds. It waits only briefly for a leader.
+func (c *conn) leaderBounds(ctx context.Context, name stream.Name, partition int32) (stream.Bounds, error) {
+	key := topicPartition{name.Stream, partition}
+	c.outages.suspect(key)
+	if err := c.checkOutage(name, partition); err != nil {
+		return stream.Bounds{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
+	defer cancel()
+	b, err := c.session.LeaderBounds(ctx, name, uint32(partition))
+	if isOutage(err) {
+		c.outages.add(key)
+	}
+	return b, err
 }
 
 // callLeader authorizes a shard request and serves it on the shard's leader.

@@ -135,6 +135,9 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkOutage(name, partition); err != nil {
+		return nil, err
+	}
 	shard, mirrored, err := r.Shard(ctx)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,96 @@
+package kafka_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// Responses are sent in order, and librdkafka retries a failed partition on the connection that serves the others.
+func TestRetriesForAnUnavailableShardDoNotDelayOtherPartitions(t *testing.T) {
+	t.Parallel()
+	ends := map[string]func(*simcluster.Node){"killed": (*simcluster.Node).Kill, "powered off": (*simcluster.Node).PowerOff}
+	for _, site := range []string{"broker", "relay"} {
+		for how, end := range ends {
+			t.Run(site+"/"+how, func(t *testing.T) {
+				simulate(t, 3, func(t *testing.T, f *fixture) { testShardOutage(t, f, site == "relay", end) })
+			})
+		}
+	}
+}
+
+func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluster.Node)) {
+	const shards = 12
+	f.createStream("orders", shards, func(s *admin.StreamSpec) { s.Durability = "Durable" })
+	at, victim := f.coordinator()
+	var down [shards]bool
+	for p := range down {
+		down[p] = f.leaderOf(p) == victim
+	}
+	producer := f.login(at.Name, f.Token)
+	if relayed {
+		at = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
+	}
+	m := f.groupMember(at.Name, f.Token)
+	fetch := fetchRequest("orders", 0, 500*time.Millisecond)
+	fetch.Topics[0].Partitions = nil
+	for p := range int32(shards) {
+		req := produceRequest("orders", one("a"))
+		req.Topics[0].Partitions[0].Partition = p
+		wantCode(t, call[*kmsg.ProduceResponse](producer, req).Topics[0].Partitions[0].ErrorCode, nil)
+		fetch.Topics[0].Partitions = append(fetch.Topics[0].Partitions, kmsg.FetchRequestTopicPartition{Partition: p, PartitionMaxBytes: 1 << 20})
+	}
+	// round sends a consumer's requests, and returns the time that they took and the codes of each partition.
+	round := func() (took time.Duration, codes [shards][3]int16) {
+		time.Sleep(500 * time.Millisecond)
+		began := time.Now()
+		m.metadata("orders")
+		for p := range int32(shards) {
+			codes[p][0] = call[*kmsg.ListOffsetsResponse](m.rawConn, &kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{
+				{Topic: "orders", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: p, Timestamp: -2}}},
+			}}).Topics[0].Partitions[0].ErrorCode
+			codes[p][1] = m.commit("orders", p, 1, "")
+		}
+		for p, got := range call[*kmsg.FetchResponse](m.rawConn, fetch).Topics[0].Partitions {
+			if codes[p][2] = got.ErrorCode; got.ErrorCode == 0 {
+				equal(t, "fetched values", valuesOf(t, got), "a")
+			}
+		}
+		return time.Since(began), codes
+	}
+	end(victim)
+	if took, _ := round(); took > 10*time.Second {
+		t.Errorf("the first round took %v", took)
+	}
+	round()
+	const rounds = 30
+	var total time.Duration
+	for range rounds {
+		took, codes := round()
+		total += took
+		for p, got := range codes {
+			var want [3]int16
+			if down[p] {
+				want = [3]int16{kerr.NotLeaderForPartition.Code, kerr.CoordinatorLoadInProgress.Code, kerr.NotLeaderForPartition.Code}
+			}
+			equal(t, fmt.Sprint("codes of partition ", p), got, want)
+		}
+	}
+	if total/rounds > 200*time.Millisecond {
+		t.Errorf("a round took %v on average", total/rounds)
+	}
+	victim.Start()
+	for deadline := time.Now().Add(30 * time.Second); ; {
+		if _, codes := round(); codes == [shards][3]int16{} {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("after the restart, the codes are %v", codes)
+		}
+	}
+}

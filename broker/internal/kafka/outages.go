@@ -1,0 +1,108 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// probePause is how long a connection does not wait for probes after one has taken longer than errorWait.
+const probePause = time.Second
+
+var errOutage = service.NoLeaderError(&stream.Elsewhere{})
+
+// outages are the partitions whose leaders a connection has waited for in vain. Responses are sent in order, so another
+// wait would delay the client's other partitions. Requests for these partitions therefore fail at once, until a probe
+// in the background reaches the leader. Only the connection's goroutine calls the methods.
+type outages struct {
+	known      map[topicPartition]*outage
+	pauseUntil time.Time
+	probes     sync.WaitGroup
+}
+
+type outage struct {
+	usedAt time.Time
+	probe  chan error // receives the result of the last probe; nil before the first
+}
+
+// isOutage reports whether err means that a shard's leader is unavailable for now.
+func isOutage(err error) bool {
+	if err == nil {
+		return false
+	}
+	e, ok := errors.AsType[*stream.Error](err)
+	return ok && e.Code == wire.CodeShardUnavailable && e.Retry != wire.RetryFatal || errors.Is(err, context.DeadlineExceeded)
+}
+
+// add makes checkOutage probe a partition. It forgets the partitions that the client no longer uses.
+func (o *outages) add(key topicPartition) {
+	if o.known == nil {
+		o.known = make(map[topicPartition]*outage)
+	}
+	if o.known[key] == nil {
+		o.forgetUnused()
+		o.known[key] = &outage{usedAt: time.Now()}
+	}
+}
+
+func (o *outages) forgetUnused() {
+	maps.DeleteFunc(o.known, func(_ topicPartition, p *outage) bool { return time.Since(p.usedAt) > time.Minute })
+}
+
+// suspect adds a partition while others are unavailable, because a broker that is down usually has several. It ends the
+// pause, so that a healthy partition passes its probe without an error.
+func (o *outages) suspect(key topicPartition) {
+	if o.forgetUnused(); len(o.known) > 0 && o.known[key] == nil {
+		o.add(key)
+		o.pauseUntil = time.Time{}
+	}
+}
+
+// checkOutage returns an error if the partition is in c.outages and no probe has reached its leader since.
+func (c *conn) checkOutage(name stream.Name, partition int32) error {
+	o, key := &c.outages, topicPartition{name.Stream, partition}
+	p := o.known[key]
+	if p == nil {
+		return nil
+	}
+	p.usedAt = time.Now()
+	if p.probe != nil && len(p.probe) == 0 {
+		return errOutage
+	}
+	if p.probe == nil || isOutage(<-p.probe) {
+		if p.probe = c.probe(name, partition); time.Now().Before(o.pauseUntil) {
+			return errOutage
+		}
+		select {
+		case err := <-p.probe:
+			if p.probe = nil; isOutage(err) {
+				return errOutage
+			}
+		case <-time.After(errorWait):
+			o.pauseUntil = time.Now().Add(probePause)
+			return errOutage
+		}
+	}
+	delete(o.known, key) // the request itself reports any other error of the probe
+	return nil
+}
+
+func (c *conn) probe(name stream.Name, partition int32) chan error {
+	result := make(chan error, 1)
+	call, err := c.admitGroupCall(&wire.ShardBounds{StreamRef: name.Ref(), Shard: uint32(partition)})
+	if err != nil {
+		result <- err
+		return result
+	}
+	c.outages.probes.Go(func() {
+		_, err := runGroupCall[*wire.ShardBoundsView](c, call)
+		result <- err
+	})
+	return result
+}
