@@ -60,6 +60,8 @@ type conn struct {
 	readers  partitionReaders
 	outages  outages
 
+	warnedOfList bool // whether an incomplete list of topics was logged
+
 	locating, polling sharedTimeout // limit the two phases of a fetch
 
 	disconnectCheck *time.Timer

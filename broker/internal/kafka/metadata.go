@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/stream"
 )
@@ -61,6 +63,12 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 // allTopics describes the topics that the session has a permission for. A relay does not open them.
 func (c *conn) allTopics(ctx context.Context, view brokerView) (all []kmsg.MetadataResponseTopic, _ error) {
 	topics, err := c.session.KafkaTopics(ctx, c.namespace)
+	if errors.Is(err, auth.ErrTooManyStreams) { // a retry cannot succeed, and the client can still name its topics
+		if err = nil; !c.warnedOfList {
+			c.warnedOfList = true
+			c.svc.Log.Warn("omitted topics from the list of a Kafka client", slog.String("remote", c.client.Remote), slog.Any("error", auth.ErrTooManyStreams))
+		}
+	}
 	for _, topic := range topics {
 		t := kmsg.NewMetadataResponseTopic()
 		if c.isRelay() {

@@ -24,6 +24,9 @@ var _ = handle(TypedHandler[*wire.KafkaTopicList]{
 		if r, ok := response.(*wire.KafkaTopics); ok {
 			r.Topics, err = permittedTopics(ctx, c.principal, c.Target.Namespace, r.Topics)
 		}
+		if errors.Is(err, auth.ErrTooManyStreams) {
+			return Errorf(wire.CodeLimitExceeded, "cannot list the topics: %v", err)
+		}
 		return err
 	},
 })
@@ -67,37 +70,32 @@ func (s *Service) localTopics(m *wire.KafkaTopicList) (topics []wire.KafkaTopic)
 }
 
 // permittedTopics removes the topics that p has no permission for. A pattern subscription that matched such a topic would
-// fail as a whole.
+// fail as a whole. If some topics would need too many reviews, it also removes those and returns auth.ErrTooManyStreams.
 func permittedTopics(ctx context.Context, p *auth.Principal, namespace string, topics []wire.KafkaTopic) ([]wire.KafkaTopic, error) {
 	permitted, rest := make(map[string]bool), make([]auth.Stream, len(topics))
 	for i, t := range topics {
 		rest[i] = auth.Stream{Tenant: p.Tenant, Namespace: namespace, Name: t.Name}
 		permitted[t.Name] = p.GrantedKeys(auth.StreamPublish, rest[i]) != nil
 	}
+	var tooMany error
 	for _, action := range []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage} {
 		if rest = slices.DeleteFunc(rest, func(s auth.Stream) bool { return permitted[s.Name] }); len(rest) == 0 {
 			break
 		}
-		allowed, err := decideInBatches(ctx, p, action, rest)
-		if err != nil {
+		allowed, err := p.DecideEach(ctx, action, rest)
+		if errors.Is(err, auth.ErrTooManyStreams) { // another action may be granted on the whole namespace
+			tooMany = err
+			continue
+		} else if err != nil {
 			return nil, undecidedError()
 		}
 		for i, s := range rest {
 			permitted[s.Name] = allowed[i]
 		}
 	}
-	return slices.DeleteFunc(topics, func(t wire.KafkaTopic) bool { return !permitted[t.Name] }), nil
-}
-
-// decideInBatches is like DecideEach, but halves a list that is too long for the authorizer.
-func decideInBatches(ctx context.Context, p *auth.Principal, action auth.Action, all []auth.Stream) ([]bool, error) {
-	allowed, err := p.DecideEach(ctx, action, all)
-	if !errors.Is(err, auth.ErrTooManyStreams) || len(all) < 2 {
-		return allowed, err
+	listed := slices.DeleteFunc(slices.Clone(topics), func(t wire.KafkaTopic) bool { return !permitted[t.Name] })
+	if len(listed) == len(topics) {
+		return listed, nil
 	}
-	if allowed, err = decideInBatches(ctx, p, action, all[:len(all)/2]); err != nil {
-		return nil, err
-	}
-	rest, err := decideInBatches(ctx, p, action, all[len(all)/2:])
-	return append(allowed, rest...), err
+	return listed, tooMany
 }

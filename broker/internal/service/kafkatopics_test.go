@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"testing"
@@ -10,33 +11,49 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// batchAuthorizer decides only lists of at most 50 streams.
-type batchAuthorizer struct {
+// limitedAuthorizer reviews at most 50 streams of a list individually.
+type limitedAuthorizer struct {
 	auth.Judge
 
-	grants  map[string]auth.Action
-	batches int
+	onNamespace auth.Action
+	grants      map[string]auth.Action
+	reviews     int
 }
 
-func (a *batchAuthorizer) JudgeStreams(_ context.Context, action auth.Action, all []auth.Stream) (allowed []bool, _ error) {
+func (a *limitedAuthorizer) JudgeStreams(_ context.Context, action auth.Action, all []auth.Stream) (allowed []bool, _ error) {
+	if action == a.onNamespace {
+		return slices.Repeat([]bool{true}, len(all)), nil
+	}
 	if len(all) > 50 {
 		return nil, auth.ErrTooManyStreams
 	}
-	a.batches++
 	for _, s := range all {
+		a.reviews++
 		allowed = append(allowed, a.grants[s.Name] == action)
 	}
 	return allowed, nil
 }
 
-func TestTopicListIsAuthorizedInBatches(t *testing.T) {
-	a := &batchAuthorizer{grants: map[string]auth.Action{"3": auth.StreamManage, "50": auth.StreamRead, "99": auth.StreamPublish}}
-	topics := make([]wire.KafkaTopic, 100)
-	for i := range topics {
-		topics[i].Name = strconv.Itoa(i)
-	}
-	got, err := permittedTopics(t.Context(), auth.NewJudged("u", "t", "", a), "n", topics)
-	if err != nil || a.batches != 6 || !slices.Equal(got, []wire.KafkaTopic{{Name: "3"}, {Name: "50"}, {Name: "99"}}) {
-		t.Errorf("got %v, %v in %d batches", got, err, a.batches)
+func TestTopicListRespectsTheLimitOnReviews(t *testing.T) {
+	grants := map[string]auth.Action{"3": auth.StreamManage, "20": auth.StreamRead, "49": auth.StreamPublish}
+	for name, c := range map[string]struct {
+		topics          int
+		onNamespace     auth.Action
+		listed, reviews int
+		err             error
+	}{
+		"at the limit":               {50, auth.TenantManage, 3, 50 + 49 + 48, nil},
+		"above the limit":            {51, auth.TenantManage, 0, 0, auth.ErrTooManyStreams},
+		"granted on the whole scope": {100, auth.StreamManage, 100, 0, nil},
+	} {
+		a := &limitedAuthorizer{onNamespace: c.onNamespace, grants: grants}
+		topics := make([]wire.KafkaTopic, c.topics)
+		for i := range topics {
+			topics[i].Name = strconv.Itoa(i)
+		}
+		got, err := permittedTopics(t.Context(), auth.NewJudged("u", "t", "", a), "n", topics)
+		if !errors.Is(err, c.err) || len(got) != c.listed || a.reviews != c.reviews {
+			t.Errorf("%s: got %d topics and error %v after %d reviews", name, len(got), err, a.reviews)
+		}
 	}
 }
