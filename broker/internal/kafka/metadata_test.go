@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -32,8 +33,26 @@ func TestRelayListsTheTopicsOfItsUpstream(t *testing.T) {
 		}
 		c.produce("orders", one("a"), nil)
 		f.Node("n1").Kill()
-		equal(t, "topics without an upstream", c.partitionCounts(), map[string]int{"orders": 2})
-		equal(t, "permitted topics without an upstream", limited.partitionCounts(), map[string]int{})
+		equal(t, "topics without an upstream", c.partitionCounts(), map[string]int{"orders": 2, "other": 1})
+		equal(t, "permitted topics without an upstream", limited.partitionCounts(), map[string]int{"other": 1})
+		f.Node("n1").Start()
+		testkit.Must(t, f.Node("n1").Admin().DeleteStream(t.Context(), topicName("other")))
+		testkit.Eventually(t, "the deleted topic is not listed", func() bool { return len(c.partitionCounts()) == 1 })
+		f.Node("n1").Kill()
+		equal(t, "topics during the next outage", c.partitionCounts(), map[string]int{"orders": 2})
+	})
+}
+
+func TestRelayWithoutAListReportsTheTopicsInUse(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 2)
+		f.createStream("other", 1)
+		f.AddRelay("r1", f.Nodes(), withKafka).Start()
+		c, limited := f.login("r1", f.Token), f.login("r1", f.Mint("stream.read:stream:"+simcluster.Tenant+"/default/other"))
+		c.produce("orders", one("a"), nil)
+		f.Node("n1").Kill()
+		equal(t, "topics", c.partitionCounts(), map[string]int{"orders": 2})
+		equal(t, "permitted topics", limited.partitionCounts(), map[string]int{})
 	})
 }
 

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -22,6 +23,9 @@ var _ = handle(TypedHandler[*wire.KafkaTopicList]{
 	},
 	filter: func(ctx context.Context, c *Call, response wire.Message) (err error) {
 		if r, ok := response.(*wire.KafkaTopics); ok {
+			if c.svc.isRelay() {
+				c.svc.rememberTopics(wire.KafkaTopicList{TenantID: c.Target.Tenant, Namespace: c.Target.Namespace}, r.Topics)
+			}
 			r.Topics, err = permittedTopics(ctx, c.principal, c.Target.Namespace, r.Topics)
 		}
 		if errors.Is(err, auth.ErrTooManyStreams) {
@@ -32,7 +36,7 @@ var _ = handle(TypedHandler[*wire.KafkaTopicList]{
 })
 
 // KafkaTopics returns the streams of a namespace that the session may read, publish to or manage, ordered by name. A
-// relay whose upstream cannot list them returns the streams in use, so that their consumers continue.
+// relay whose upstream cannot list them returns the last list and the streams in use, so that consumers continue.
 func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.KafkaTopic, error) {
 	m := &wire.KafkaTopicList{TenantID: s.principal.Tenant, Namespace: namespace}
 	if s.svc.isRelay() {
@@ -49,6 +53,16 @@ func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.Kaf
 	return permittedTopics(ctx, s.principal, namespace, s.svc.localTopics(m))
 }
 
+// rememberTopics stores the list that a relay's upstream has returned. It stores no empty list, because a client can name
+// any namespace.
+func (s *Service) rememberTopics(m wire.KafkaTopicList, topics []wire.KafkaTopic) {
+	if len(topics) == 0 {
+		s.upstreamTopics.Delete(m)
+	} else {
+		s.upstreamTopics.Store(m, topics)
+	}
+}
+
 // existingStreams yields the streams, without caches. On a relay these are the streams in use. A stream that rejects
 // clients has nil shard handles.
 func (s *Service) existingStreams(yield func(*stream.Stream) bool) {
@@ -59,14 +73,20 @@ func (s *Service) existingStreams(yield func(*stream.Stream) bool) {
 	}
 }
 
-func (s *Service) localTopics(m *wire.KafkaTopicList) (topics []wire.KafkaTopic) {
+// localTopics returns the existing streams of a namespace, and on a relay also those of the last upstream list.
+func (s *Service) localTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
+	last, _ := s.upstreamTopics.Load(wire.KafkaTopicList{TenantID: m.TenantID, Namespace: m.Namespace})
+	topics, _ := last.([]wire.KafkaTopic)
+	topics = slices.Clone(topics)
 	for st := range s.existingStreams {
 		if st.Name.Tenant == m.TenantID && st.Name.Namespace == m.Namespace {
 			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places()))})
 		}
 	}
-	slices.SortFunc(topics, func(a, b wire.KafkaTopic) int { return strings.Compare(a.Name, b.Name) })
-	return topics
+	slices.SortFunc(topics, func(a, b wire.KafkaTopic) int {
+		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(b.Shards, a.Shards)) // the higher count is newer
+	})
+	return slices.CompactFunc(topics, func(a, b wire.KafkaTopic) bool { return a.Name == b.Name })
 }
 
 // permittedTopics removes the topics that p has no permission for. A pattern subscription that matched such a topic would
