@@ -10,7 +10,7 @@ import (
 const (
 	// MaxKafkaGroupBytes limits the Size of a stored Kafka group.
 	MaxKafkaGroupBytes = 256 << 10
-	// maxKafkaBytes limits the Size of all stored Kafka groups. A tenant can use half of it.
+	// maxKafkaBytes limits the Size of all stored Kafka groups. A tenant can use half of it, unless others need their share.
 	maxKafkaBytes      = 8 << 20
 	kafkaGroupOverhead = 64
 )
@@ -24,6 +24,9 @@ type KafkaGroup struct {
 }
 
 func (g *KafkaGroup) id() string { return g.Tenant + "/" + string(g.Key) }
+
+// deletion returns the change that deletes the group.
+func (g *KafkaGroup) deletion() KafkaGroup { return KafkaGroup{Tenant: g.Tenant, Key: g.Key} }
 
 // Size returns the bytes that count against the limits. It is 0 for a nil group.
 func (g *KafkaGroup) Size() int {
@@ -53,11 +56,40 @@ func (x kafkaGroupIndex) with(groups ...KafkaGroup) kafkaGroupIndex {
 	return x
 }
 
+// store returns the index with g, or without it if it exceeds a limit. If the index is full, store evicts groups of the
+// largest tenant for as long as that tenant uses more than g's, so each tenant can always use an equal share.
+func (x kafkaGroupIndex) store(g KafkaGroup) kafkaGroupIndex {
+	next := x.with(g)
+	own := next.tenantBytes.get(g.Tenant)
+	fits := g.Size() <= MaxKafkaGroupBytes && own <= maxKafkaBytes/2
+	for fits && next.bytes > maxKafkaBytes {
+		tenant, bytes := next.largestTenant()
+		fits = bytes > own
+		for _, first := range next.byID.from(tenant + "/") {
+			next = next.with(first.deletion())
+			break
+		}
+	}
+	if !fits {
+		return x.with(g.deletion())
+	}
+	return next
+}
+
+func (x kafkaGroupIndex) largestTenant() (tenant string, bytes int) {
+	for name, used := range x.tenantBytes.from("") {
+		if used > bytes {
+			tenant, bytes = name, used
+		}
+	}
+	return tenant, bytes
+}
+
 // changes returns the arguments of with that turn an earlier index into x.
 func (x kafkaGroupIndex) changes(since kafkaGroupIndex) (groups []KafkaGroup) {
 	for old, next := range x.byID.diff(since.byID) {
 		if next == nil {
-			next = &KafkaGroup{Tenant: old.Tenant, Key: old.Key}
+			next = new(old.deletion())
 		}
 		groups = append(groups, *next)
 	}
@@ -65,7 +97,7 @@ func (x kafkaGroupIndex) changes(since kafkaGroupIndex) (groups []KafkaGroup) {
 }
 
 // StoreKafkaGroups replaces Kafka groups, and deletes those without Data. It also deletes a group that would exceed a
-// limit, because its outdated membership would readmit fenced members.
+// limit, because its outdated membership would readmit fenced members. It may evict groups of a larger tenant.
 type StoreKafkaGroups struct {
 	Groups []KafkaGroup `json:"groups"`
 }
@@ -77,11 +109,7 @@ func (c StoreKafkaGroups) apply(t *transition) error {
 		return errors.New("catalog: store Kafka groups: format version 7 is not finalized")
 	}
 	for _, g := range c.Groups {
-		x := t.next.kafkaGroups.with(g)
-		if g.Size() > MaxKafkaGroupBytes || x.bytes > maxKafkaBytes || x.tenantBytes.get(g.Tenant) > maxKafkaBytes/2 {
-			x = x.with(KafkaGroup{Tenant: g.Tenant, Key: g.Key})
-		}
-		t.next.kafkaGroups, t.result.Changed = x, true
+		t.next.kafkaGroups, t.result.Changed = t.next.kafkaGroups.store(g), true
 	}
 	return nil
 }

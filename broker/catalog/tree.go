@@ -59,6 +59,11 @@ func (t tree[K, V]) values() iter.Seq[V] {
 	return func(yield func(V) bool) { t.root.walk(yield) }
 }
 
+// from yields, in key order, the entries whose key is at least first.
+func (t tree[K, V]) from(first K) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { t.root.walkFrom(first, yield) }
+}
+
 // diff yields, in key order, the old and new value of each key that differs between an earlier tree and t.
 func (t tree[K, V]) diff(since tree[K, V]) iter.Seq2[V, V] {
 	return func(yield func(V, V) bool) { since.root.diff(t.root, yield) }
@@ -125,6 +130,10 @@ func (n *treeNode[K, V]) join(greater *treeNode[K, V]) *treeNode[K, V] {
 
 func (n *treeNode[K, V]) walk(yield func(V) bool) bool {
 	return n == nil || n.left.walk(yield) && yield(n.value) && n.right.walk(yield)
+}
+
+func (n *treeNode[K, V]) walkFrom(first K, yield func(K, V) bool) bool {
+	return n == nil || (n.key < first || n.left.walkFrom(first, yield) && yield(n.key, n.value)) && n.right.walkFrom(first, yield)
 }
 
 // diff compares two subtrees that cover the same key range. If their root keys differ, the root key with the higher
