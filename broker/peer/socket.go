@@ -22,12 +22,10 @@ const (
 
 // socket is the net.Conn under TLS. Between cork and uncork it buffers writes, to send them in one system call.
 type socket struct {
-	net.Conn
-	reader  rawio.Reader
+	rawio.Socket
 	closing atomic.Bool
 
-	mu     iolock.Mutex // held while writing
-	direct rawio.Writer
+	mu     iolock.Mutex    // held while writing
 	corked *bufpool.Buffer // collects the writes between cork and uncork; otherwise nil
 	err    error           // the first write error, after which the TLS stream is incomplete
 }
@@ -36,13 +34,10 @@ func newSocket(conn net.Conn, deadAfter time.Duration) *socket {
 	if simulated, ok := conn.(network.UserTimeout); ok {
 		simulated.SetUserTimeout(deadAfter)
 	}
-	s := &socket{Conn: conn}
-	s.reader.Init(conn)
-	s.direct.Init(conn)
+	s := new(socket)
+	s.Init(conn)
 	return s
 }
-
-func (s *socket) Read(p []byte) (int, error) { return s.reader.Read(p) }
 
 func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
@@ -72,13 +67,8 @@ func (s *socket) uncork() error {
 
 // send writes all of p. The caller holds mu.
 func (s *socket) send(p []byte) (n int, _ error) {
-	if s.err != nil {
-		return 0, s.err
-	}
-	if n = s.direct.TryWrite(p); n < len(p) {
-		var rest int
-		rest, s.err = s.Conn.Write(p[n:])
-		n += rest
+	if s.err == nil {
+		n, s.err = s.Socket.Write(p)
 	}
 	return n, s.err
 }

@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 const (
@@ -45,7 +46,7 @@ type conn struct {
 	svc    *service.Service
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
-	raw    *rawSocket
+	raw    *rawio.Socket
 	socket net.Conn // raw, or the TLS connection on it
 	in     *bufio.Reader
 
@@ -75,7 +76,8 @@ type requestHeader struct {
 }
 
 func newConn(s *Server, accepted net.Conn) *conn {
-	raw := newRawSocket(accepted)
+	raw := new(rawio.Socket) // saves a wake-up of the Go scheduler for each request
+	raw.Init(accepted)
 	c := &conn{srv: s, svc: s.svc, raw: raw, socket: raw, checkEnded: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if s.cfg.TLS != nil {

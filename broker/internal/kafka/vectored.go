@@ -3,6 +3,8 @@ package kafka
 import (
 	"encoding/binary"
 	"net"
+
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 // vectoredFrame is a response that refers to cached batches instead of containing copies.
@@ -40,7 +42,7 @@ func (v *vectoredFrame) addBatch(b *encodedBatch) {
 }
 
 // writeTo sets the frame's size and writes the frame. It sends from the parts whatever it cannot send from a file.
-func (v *vectoredFrame) writeTo(socket *rawSocket) error {
+func (v *vectoredFrame) writeTo(socket *rawio.Socket) error {
 	binary.BigEndian.PutUint32(v.parts[0], uint32(v.size-4))
 	next := 0 // the first part with unsent bytes
 	if tcp, ok := socket.Conn.(*net.TCPConn); ok && len(v.spans) > 0 {
@@ -51,7 +53,7 @@ func (v *vectoredFrame) writeTo(socket *rawSocket) error {
 		setCork(raw, 1)
 		defer setCork(raw, 0)
 		for _, span := range v.spans {
-			if err := socket.writeParts(v.parts[next:span.first]); err != nil {
+			if err := writeParts(socket, v.parts[next:span.first]); err != nil {
 				return err
 			}
 			sent := sendFile(raw, span.file.File, span.offset, span.size)
@@ -63,5 +65,14 @@ func (v *vectoredFrame) writeTo(socket *rawSocket) error {
 			}
 		}
 	}
-	return socket.writeParts(v.parts[next:])
+	return writeParts(socket, v.parts[next:])
+}
+
+func writeParts(socket *rawio.Socket, parts net.Buffers) (err error) {
+	if len(parts) == 1 {
+		_, err = socket.Write(parts[0])
+	} else {
+		_, err = parts.WriteTo(socket.Conn)
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 // The small send buffer makes sendfile return early, so that files are also closed in the middle of a span.
@@ -52,7 +53,9 @@ func TestVectoredFrameIsIntactWhenFilesAreClosed(t *testing.T) {
 		}
 		want := setSize(bytes.Join(frame.parts, nil))
 		written := make(chan error, 1)
-		go func() { written <- frame.writeTo(newRawSocket(server)) }()
+		var socket rawio.Socket
+		socket.Init(server)
+		go func() { written <- frame.writeTo(&socket) }()
 		got, closeAt := make([]byte, len(want)), rng.IntN(len(want))
 		_, err := io.ReadFull(client, got[:closeAt])
 		testkit.Must(t, err)
