@@ -199,6 +199,7 @@ func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
 	}
 	c.kills[2]()
 	c.kcat[1] = c.addrs[0]
+	c.kcat.await(t, "2 brokers") // a running broker is now the advertised leader of the unavailable shards
 	got := strings.Fields(c.kcat.run(t, "", "-C", "-E", "-t", "single", "-c", strconv.Itoa(len(want))))
 	slices.Sort(got)
 	slices.Sort(want)
