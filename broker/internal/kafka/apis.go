@@ -55,7 +55,10 @@ func (a *api) allowBeforeAuth(maxBytes uint32) *api { //nolint:unparam // the re
 
 var _ = handle(0, 3, (*conn).apiVersions).allowBeforeAuth(4 << 10)
 
-func (c *conn) apiVersions(*kmsg.ApiVersionsRequest) kmsg.Response { return supportedVersions() }
+func (c *conn) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
+	c.requeriesStale = requeriesStalePartitions(req.ClientSoftwareName, req.ClientSoftwareVersion)
+	return supportedVersions()
+}
 
 func supportedVersions() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()

@@ -61,7 +61,8 @@ type conn struct {
 	readers  partitionReaders
 	outages  outages
 
-	warnedOfList bool // whether an incomplete list of topics was logged
+	warnedOfList   bool // whether an incomplete list of topics was logged
+	requeriesStale bool // the result of requeriesStalePartitions
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 

@@ -60,6 +60,9 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 			}
 		}
 	}
+	if c.requeriesStale {
+		releaseReadablePartitions(resp.Topics)
+	}
 	return resp
 }
 

@@ -45,6 +45,21 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		wantPartial(call[*kmsg.OffsetFetchResponse](m.rawConn, req), kerr.CoordinatorLoadInProgress, kerr.CoordinatorLoadInProgress)
 		req.RequireStable = true
 		wantPartial(call[*kmsg.OffsetFetchResponse](m.rawConn, req), nil, kerr.UnstableOffsetCommit)
+		for _, c := range []struct {
+			name, version string
+			want          *kerr.Error
+		}{
+			{"librdkafka", "2.0.2", kerr.UnstableOffsetCommit},
+			{"apache-kafka-java", "2.8.0", kerr.UnstableOffsetCommit},
+			{"confluent-kafka-python", "2.4.0-rdkafka-2.3.0", kerr.UnstableOffsetCommit},
+			{"librdkafka", "2.4.0", kerr.StaleMemberEpoch},
+			{"confluent-kafka-python", "2.16.0-rdkafka-2.16.0", kerr.StaleMemberEpoch},
+		} {
+			call[*kmsg.ApiVersionsResponse](m.rawConn, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: c.name, ClientSoftwareVersion: c.version})
+			wantPartial(call[*kmsg.OffsetFetchResponse](m.rawConn, req), nil, c.want)
+		}
+		req.Topics = req.Topics[1:]
+		wantCode(t, call[*kmsg.OffsetFetchResponse](m.rawConn, req).Topics[0].Partitions[0].ErrorCode, kerr.UnstableOffsetCommit)
 
 		limited := f.groupMember(coordinator.Name, f.Mint("stream.subscribe:stream:"+simcluster.Tenant+"/default/healthy"))
 		equal(t, "topics revealed to a limited token", len(limited.offsets("").Topics), 1)
