@@ -36,6 +36,7 @@ type Forward struct {
 	queuedAt     time.Time
 	sent         bool // the batch was written to a transport stream and may be stored
 	awaitsResend bool // the broker rejected the batch without storing it; it will be resent to another broker
+	unanswered   bool // an earlier write of this idempotent batch got no response, so a rejection does not show that it is not stored
 }
 
 // Forwarder is for relays only; applications use [Publisher]. It forwards batches to one stream in the order of the
@@ -262,7 +263,9 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		f.client.pool.MarkDraining(from)
 		f.deferResend(b, a.failure, "") // an empty address prefers a broker that is already connected
 	case a.failure != nil:
-		err = a.failure
+		if err = a.failure; b.unanswered && !a.failure.permanent() && a.failure.Retry != wire.RetryOutcomeUnknown {
+			err = unknownOutcome(err)
+		}
 		if shouldFailOver(a.failure) && f.leaveReason == nil && !f.client.pool.OnlyBroker(from) {
 			f.leaveReason, f.addr = a.failure, f.client.pool.FailOver(from)
 		}
@@ -299,7 +302,7 @@ func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 	f.mu.Unlock()
 	for _, b := range finished {
 		switch {
-		case b.sent && !b.awaitsResend:
+		case b.sent && !b.awaitsResend || b.unanswered:
 			b.Done(0, unknownOutcome(cause))
 		case isDefinitive(cause) || errors.Is(cause, ErrClosed):
 			b.Done(0, cause)

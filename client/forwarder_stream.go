@@ -193,13 +193,14 @@ func (f *Forwarder) readResponses(st *publishStream) error {
 // the transport stream that ended.
 func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
-	if asCredentialsEnded(reason) != nil {
-		for _, b := range f.queue[:f.next] {
-			// The broker discarded this transport stream's unacknowledged batches. An idempotent batch stays marked as
-			// sent, because an earlier attempt may have stored it.
-			if b != nil && !b.Idempotent {
-				b.sent = false
-			}
+	discarded := asCredentialsEnded(reason) != nil // the broker stored none of this transport stream's unacknowledged batches
+	for _, b := range f.queue[:f.next] {
+		switch {
+		case b == nil:
+		case b.Idempotent: // it stays marked as sent, because an earlier attempt may have stored it
+			b.unanswered = b.unanswered || !discarded && !b.awaitsResend
+		case discarded:
+			b.sent = false
 		}
 	}
 	f.next, f.inflight = 0, 0

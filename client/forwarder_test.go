@@ -108,6 +108,28 @@ func TestForwarderResendsIdempotentBatches(t *testing.T) {
 	}
 }
 
+func TestForwarderReportsRejectedResendAsUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
+		if n == 1 {
+			p.Store()
+			p.CloseConn()
+		} else {
+			p.Fail(wire.CodeOverloaded, wire.RetryAfter, "memory_full", 1000)
+		}
+		return true
+	})})
+	var f forwarded
+	w := newForwarder(t, dial(t, fast(configFor(b))))
+	for i := range 2 {
+		f.send(w, i, i+1, true)
+		f.wg.Wait()
+		if errors.Is(f.errs[i], ErrOutcomeUnknown) != (i == 0) || !errors.Is(f.errs[i], ErrOverloaded) {
+			t.Errorf("batch %d: %v", i, f.errs[i])
+		}
+	}
+}
+
 // A batch that is not idempotent is never resent. If it was sent, its outcome is unknown.
 func TestForwarderDoesNotRepeat(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -101,9 +102,11 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		}
 		return nil
 	}
-	if b.rejection = a.failure; a.storedNothing() {
+	// A relay of a release without message IDs resends sequenced batches, and then reports only the last attempt.
+	if a.storedNothing() && (!b.sequenced || q.stream != nil && q.stream.hasMessageIDs) {
 		b.unresolved--
 	}
+	b.rejection = cmp.Or(a.failure, b.rejection)
 	q.p.checkMismatch(b, a.failure)
 	switch {
 	case q.p.cfg.Idempotent:

@@ -46,14 +46,19 @@ func TestMessageIDLimits(t *testing.T) {
 
 func TestTimeoutIsAnUnknownOutcomeOnlyIfAnAttemptMayBeStored(t *testing.T) {
 	for name, first := range map[string]func(*fakebroker.Publish){
-		"rejected":        nil,
+		"rejected": nil,
+		"rejected by a relay of an earlier release": nil,
 		"unknown outcome": func(p *fakebroker.Publish) { p.Fail(wire.CodeQuorumTimeout, wire.RetryOutcomeUnknown, "", 0) },
 		"lost response":   func(p *fakebroker.Publish) { p.CloseConn() },
 	} {
 		for _, mode := range []PublisherConfig{{Idempotent: true}, {AtLeastOnce: true}} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				cfg := configFor(startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
+				features, unknown := wire.FeatureHiRecordMetadata|wire.FeatureHiMessageIDs, first != nil
+				if strings.HasSuffix(name, "earlier release") {
+					features, unknown = 0, mode.Idempotent
+				}
+				cfg := configFor(startBroker(t, fakebroker.Config{FeaturesHi: features, Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
 					if n == 1 && first != nil {
 						first(p)
 					} else {
@@ -65,7 +70,7 @@ func TestTimeoutIsAnUnknownOutcomeOnlyIfAnAttemptMayBeStored(t *testing.T) {
 				p := newPublisher(t, dial(t, cfg), demo, mode)
 				_, err := p.Publish(t.Context(), Message{})
 				testkit.Must(t, err)
-				if err = p.Flush(t.Context()); errors.Is(err, ErrOutcomeUnknown) != (first != nil) || !errors.Is(err, ErrOverloaded) {
+				if err = p.Flush(t.Context()); errors.Is(err, ErrOutcomeUnknown) != unknown || !errors.Is(err, ErrOverloaded) {
 					t.Errorf("%+v: %v", mode, err)
 				}
 			})

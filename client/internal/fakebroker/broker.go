@@ -57,7 +57,9 @@ type Config struct {
 	// producers.
 	Flags    wire.Flags
 	Features wire.Features
-	Hooks    Hooks
+	// FeaturesHi is advertised too, although the broker implements none of those features.
+	FeaturesHi wire.FeaturesHi
+	Hooks      Hooks
 	// Identity is the broker's certificate. Defaults to a new one. Reuse it to simulate a restart.
 	Identity *Identity
 	// Store contains the streams. Defaults to an empty one. Reuse it to simulate a restart.

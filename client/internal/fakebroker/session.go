@@ -100,7 +100,11 @@ func (ss *session) auth(m wire.Message) bool {
 		ss.send(&wire.ErrorMsg{Message: "auth failed", Code: "unauthenticated", Retry: "fatal"})
 		return false
 	}
-	ss.send(&wire.AuthOK{ServerFlags: ss.b.cfg.Flags, ServerFeatures: ss.b.cfg.Features})
+	offer := &wire.AuthOK{ServerFlags: ss.b.cfg.Flags, ServerFeatures: ss.b.cfg.Features, ServerFeaturesHi: ss.b.cfg.FeaturesHi}
+	if offer.ServerFeaturesHi != 0 {
+		offer.ServerFeatures |= wire.FeatureExtended
+	}
+	ss.send(offer)
 	return true
 }
 
