@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -52,7 +53,8 @@ func TestRelayStartsAtTheLastRecordsOfAShardThatEndsWithTrims(t *testing.T) {
 			_, err = writer.Trim(ctx, streamOf("s"), client.Trim{Before: before})
 			testkit.Must(t, err)
 		}
-		late := c.AddRelay("late", []*simcluster.Node{core}).Start().Client()
+		lateRelay := c.AddRelay("late", []*simcluster.Node{core}).Start()
+		late := lateRelay.Client()
 		var subs []*client.Subscription
 		for _, relay := range []*client.Client{early, late} {
 			for _, start := range []client.Start{client.At(5), client.Earliest(), client.At(7), client.Last(1)} {
@@ -63,6 +65,10 @@ func TestRelayStartsAtTheLastRecordsOfAShardThatEndsWithTrims(t *testing.T) {
 				}
 				subs = append(subs, sub)
 			}
+		}
+		time.Sleep(time.Second)
+		if n := metric(t, lateRelay, "felix_relay_history_subscriptions"); n != 0 {
+			t.Errorf("%v history subscriptions wait for an event", n)
 		}
 		publishNumbers(t, writer, "s", 7, 1)
 		for i, sub := range subs {

@@ -46,13 +46,16 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 // resolveUpstream resolves a start position by subscribing upstream. If the ring lacks the resulting offset, it keeps
 // (parks) that subscription for the subscriber's first history read.
 func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (stream.Prepared, error) {
+	removed := min(sh.oldest.Load(), sh.mirror.Mark())
 	h, err := sh.openHistory(ctx, start)
 	if err != nil {
 		return stream.Prepared{}, clientError(err)
 	}
-	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: max(sh.knownMark(), h.sub.LiveOffset()), NoHistory: !hasHistory(h.sub)}
-	if !at.NoHistory {
+	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: max(sh.knownMark(), h.sub.LiveOffset())}
+	if hasHistory(h.sub) {
 		sh.observeMark(h.sub.LiveOffset())
+	} else if at.Offset < removed { // a read of those control records would hold a history slot until the next event
+		at.Offset, at.Skipped = removed, removed-at.Offset
 	}
 	if sh.mirror.Holds(at.Offset) {
 		h.close()

@@ -77,6 +77,6 @@ type Prepared struct {
 	Offset uint64
 	// Live is the source's committed mark, which can be ahead of the local one.
 	Live uint64
-	// NoHistory is set if the source has no event from Offset on. Live can still be higher, because of control records.
-	NoHistory bool
+	// Skipped is the number of removed control records between the requested start and Offset.
+	Skipped uint64
 }

@@ -27,6 +27,8 @@ type SubscribeOptions struct {
 	Deleted bool
 	// Live is the source's committed mark, which can be ahead of a mirror's. Start offsets up to Live are accepted.
 	Live uint64
+	// Skipped is the number of removed control records between the client's start offset and Start.
+	Skipped uint64
 	// HistoryEnd, if set, limits the live offset. Records committed since the start was chosen then count as live.
 	HistoryEnd *uint64
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
@@ -42,7 +44,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	if from := o.Start.Offset; o.Start.Kind == wire.StartOffset {
 		o.Start.Offset = s.skipRemovedControl(from)
-		sub.unreportedSkips = o.Start.Offset - from
+		sub.unreportedSkips = o.Skipped + o.Start.Offset - from
 	}
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()

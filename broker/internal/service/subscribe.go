@@ -208,9 +208,7 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 	defer cancel()
 	at, err := p.Prepare(ctx, o.Start)
-	if o.Start, o.Live = wire.StartAt(at.Offset), at.Live; at.NoHistory {
-		o.HistoryEnd = new(at.Offset)
-	}
+	o.Start, o.Live, o.Skipped = wire.StartAt(at.Offset), at.Live, at.Skipped
 	return err
 }
 
