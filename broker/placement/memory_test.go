@@ -141,6 +141,31 @@ func TestShardLeavesBrokerWithFullMemory(t *testing.T) {
 	w.expectRelief()
 }
 
+func TestSmallShardsLeaveBrokerWithFullMemory(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
+	for range 250 {
+		w.addShard(catalog.Durable, 0, Usage{StateBytes: 4 * mib / 10})
+	}
+	w.measureMemory(100 * mib)
+	w.expectRelief()
+}
+
+func TestSubscribersAloneMoveNoShardForMemory(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
+	w.addShard(catalog.Durable, 0, Usage{Bytes: mib, StateBytes: 10 * mib})
+	w.measureMemory(100 * mib)
+	measure := w.adjust
+	w.adjust = func(v *View) {
+		measure(v)
+		b := v.Load.Brokers["n1"]
+		b.StateFree = 0
+		v.Load.Brokers["n1"] = b
+	}
+	if w.converge(); len(w.changes) > 0 || !strings.Contains(w.limit(LimitMemoryFull).Message, "subscriptions") {
+		t.Errorf("moves %v, limit %+v", w.changes, w.limit(LimitMemoryFull))
+	}
+}
+
 func TestReplicaLeavesBrokerWithFullMemory(t *testing.T) {
 	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "", "", "")
 	w.setGroups(func(uint32) Usage { return Usage{Bytes: mib, StateBytes: 10 * mib} })

@@ -38,11 +38,16 @@ func (p *planner) staysFull(node string) bool {
 	return !b.HasMemory(0)
 }
 
+// fullOfState reports whether state, and not connections, takes most of a broker's memory for it. Connections follow
+// their shards, so a move would only fill the destination.
+func (b *BrokerLoad) fullOfState() bool { return b.StateBytes >= b.StateLimit-b.StateLimit/4 }
+
 // relieveMemory moves state off the brokers whose memory for it is full. No stage returns a unit, because an optional
 // move must leave its destination twice the free memory at which a broker counts as full.
 func (p *planner) relieveMemory() {
 	for _, from := range p.nodes {
-		for p.staysFull(from) {
+		b := p.load.Brokers[from]
+		for moves := 0; moves < maxLoadMoves && b.fullOfState() && p.staysFull(from); moves++ {
 			t := p.bestRelief(from)
 			if t.merit == 0 {
 				break
@@ -60,17 +65,23 @@ func (p *planner) relieveMemory() {
 // to the size of its copy.
 func (p *planner) bestRelief(from string) (best transfer) {
 	items, free := p.stateItems(from)
+	limit, rest := p.load.Brokers[from].StateLimit, int64(0)
 	for _, it := range items {
-		if float64(it.weight) < negligibleItem*float64(p.load.Brokers[from].StateLimit) {
+		rest += it.weight
+	}
+	for _, it := range items {
+		// Small items move only if no larger one can, and if together they can relieve the broker.
+		if float64(it.weight) < negligibleItem*float64(limit) && (best.merit > 0 || free+rest <= limit/fullMemoryDivisor) {
 			break
 		}
+		rest -= it.weight
 		for _, to := range p.nodes {
 			if to == from || p.reliefObstacle(it, from, to) != "" {
 				continue
 			}
 			gain := it.weight
-			if b := p.load.Brokers[to]; b.StateLimit > 0 {
-				gain = min(gain, b.StateFree-p.capacity.pending[to].StateBytes-it.weight-free)
+			if p.load.Brokers[to].StateLimit > 0 {
+				gain = min(gain, p.freeMemory(to)-it.weight-free)
 			}
 			m := merit(float64(max(gain, 1)), it.usage().Bytes)
 			if m > best.merit || m == best.merit && p.freeMemory(to) > p.freeMemory(best.to) {
@@ -111,9 +122,11 @@ func (p *planner) explainFullMemory() (out []Limit) {
 			continue
 		}
 		b := p.load.Brokers[node]
-		text := fmt.Sprintf("the memory of broker %s for shard state is full (%s of %s free), so it rejects new cache keys, consumer groups "+
+		text := fmt.Sprintf("the memory of broker %s for shard state is full (%s of %s free), so it may reject new cache keys, consumer groups "+
 			"and message IDs: raise that broker's memory limit, or delete keys or caches", node, formatBytes(b.StateFree), formatBytes(b.StateLimit))
-		if items, _ := p.stateItems(node); len(items) > 0 {
+		if !b.fullOfState() {
+			text += "; connections and subscriptions use part of that memory, so relays can also help"
+		} else if items, _ := p.stateItems(node); len(items) > 0 {
 			text += fmt.Sprintf("; %s has the most state (%s)%s", items[0], formatBytes(items[0].weight), p.reliefCause(items[0], node))
 		}
 		out = append(out, Limit{Kind: LimitMemoryFull, Broker: node, Message: text})

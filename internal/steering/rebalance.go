@@ -173,7 +173,7 @@ func State(r *admin.Rebalancing) string {
 func MemoryWarnings(st *admin.ClusterStatus, command string) (lines []string) {
 	for i := range st.Brokers {
 		if b := &st.Brokers[i]; b.Usage != nil && b.Usage.MemoryFull {
-			lines = append(lines, usertext.Escape(fmt.Sprintf("the memory of broker %s for shard state is full, so it rejects new cache keys, consumer groups "+
+			lines = append(lines, usertext.Escape(fmt.Sprintf("the memory of broker %s for shard state is full, so it may reject new cache keys, consumer groups "+
 				"and message IDs; raise its memory limit, delete keys or caches, or see what can move with '%s rebalance --dry-run'", b.Node, command)))
 		}
 	}
