@@ -94,7 +94,6 @@ func (c *copier) verifyByReading(ctx context.Context, extent datadir.Extent) err
 	}
 	c.Env.Memory.Charge(memory.Replication, maxPageBytes)
 	defer c.Env.Memory.Release(memory.Replication, maxPageBytes)
-	pace := throttle{bytesPerSecond: c.throttle.bytesPerSecond}
 	for from := uint64(0); from < extent.End; {
 		page, err := c.src.read(ctx, from, maxPageBytes)
 		switch {
@@ -119,7 +118,7 @@ func (c *copier) verifyByReading(ctx context.Context, extent datadir.Extent) err
 			}
 			return nil
 		}
-		if err := waitUntil(ctx, pace.charge(time.Now(), size), c.src.keepAlive); err != nil {
+		if err := waitUntil(ctx, c.throttle.charge(time.Now(), size), c.src.keepAlive); err != nil {
 			return err
 		}
 	}
