@@ -117,7 +117,8 @@ type GroupInfo struct {
 	// DeadLetterBytes is the size of the records that the group stores for dead letters and redriven records.
 	DeadLetterBytes uint64
 	// DeferredReason is why an unfinished record could not become a dead letter on the last attempt to create one:
-	// "too_many_dead_letters", "dead_letter_bytes", "memory_full" or "storage". It is empty if there is no such record.
+	// "too_many_dead_letters", "dead_letter_bytes", "memory_full" or "storage". It is empty once the last such record
+	// is finished, and after a leader change until the next failure.
 	DeferredReason string
 }
 

@@ -98,7 +98,7 @@ func (m MoveShard) findShard(t *transition) (*Entry, ShardPlace, error) {
 
 func (m MoveShard) staleError(p ShardPlace) error {
 	return fmt.Errorf("catalog: move shard %d of %s to %q: %w: the catalog has owner %q, epoch %d (expected %d) and destination %q",
-		m.Shard, m.Name, m.To, ErrStale, p.Owner, p.Epoch, m.Epoch, p.Moving)
+		m.Shard, m.Name.Describe(), m.To, ErrStale, p.Owner, p.Epoch, m.Epoch, p.Moving)
 }
 
 func (t *transition) setAssignment(e *Entry, shard uint32, p ShardPlace) {

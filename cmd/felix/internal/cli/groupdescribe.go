@@ -60,7 +60,7 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 	case i.AddingShards:
 		return "paused while shards are added; an interrupted addition expires within a minute"
 	case i.Held:
-		return "some records wait for earlier ones, such as their key's in another shard"
+		return "some records wait for earlier records, possibly in another shard"
 	case i.Waiting > 0:
 		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key, which is running or listed by 'felix group retries'"
 	}
