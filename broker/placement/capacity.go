@@ -20,6 +20,9 @@ const (
 	// A broker counts as full if at most 1/fullMemoryDivisor of its memory for shard state is free. A move that only
 	// improves the balance leaves twice as much.
 	fullMemoryDivisor = 20
+	// A replica that moves only to even out the counts leaves 1/headroomDivisor of that memory free. A broker that was
+	// just relieved has less, and would soon have to give the replica up again.
+	headroomDivisor = 4
 )
 
 // capacity tracks the disk space and memory that each broker has left after the moves to it. Space that a move will
@@ -130,6 +133,12 @@ func (c *capacity) hasMemory(node string) bool {
 // HasMemory reports whether the state of the broker's shards can still grow after it has gained the pending bytes.
 func (b *BrokerLoad) HasMemory(pending int64) bool {
 	return b.StateLimit == 0 || b.StateFree-pending > b.StateLimit/fullMemoryDivisor
+}
+
+// hasHeadroom reports whether a broker may receive a unit only to even out the counts.
+func (c *capacity) hasHeadroom(node string, u Usage) bool {
+	b := c.load.Brokers[node]
+	return b.StateLimit == 0 || b.StateFree-c.pending[node].StateBytes-u.StateBytes >= b.StateLimit/headroomDivisor
 }
 
 // outgrown reports whether a unit that is being copied to a broker no longer fits beside that broker's other state. It

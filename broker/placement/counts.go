@@ -13,7 +13,11 @@ func (p *planner) balanceReplicas() {
 		if g.fixed || g.copying && g.usage.Bytes >= smallCopy || set[0] == from && p.leaderFixed(g) {
 			return nil
 		}
-		if out := p.replace(set, from, to); out != nil && p.capacity.fits(to, g.unit, g.usage, true) {
+		// A replica on a full broker limits the whole group. It moves first, or it may move to the broker that another left.
+		if !p.isFull(from) && slices.ContainsFunc(set, p.isFull) {
+			return nil
+		}
+		if out := p.replace(set, from, to); out != nil && p.capacity.fits(to, g.unit, g.usage, true) && p.capacity.hasHeadroom(to, g.usage) {
 			return out
 		}
 		return nil
@@ -145,7 +149,7 @@ func (p *planner) balanceLeaders() {
 			return -1
 		}
 		for _, i := range movable[from] {
-			if slices.Contains(groups[i].set, to) {
+			if g := groups[i]; slices.Contains(g.set, to) && !slices.Contains(p.load.Brokers[to].Unloaded, g.unit) {
 				return i
 			}
 		}

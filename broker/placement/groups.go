@@ -150,6 +150,9 @@ func (p *planner) repairGroup(g *groupPlan) {
 	if g.set = slices.Concat(set, kept); len(g.set) == 0 { // every replica was on a broker that has been removed
 		g.set = lacking[:1]
 	}
+	if slices.Contains(kept, g.Pin) { // the catalog keeps a pinned leader first
+		g.set = withLeader(g.set, g.Pin)
+	}
 	m := Move{Kind: MoveOfReplica, Group: g.ID, Bytes: g.usage.Bytes, Reason: ReasonRepair, State: MoveBlocked}
 	if len(kept) > 0 {
 		m.From, m.Reason = kept[0], ReasonDrain

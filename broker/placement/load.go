@@ -15,7 +15,7 @@ type Unit struct {
 
 // Usage is the size and the smoothed client traffic of a unit. A group's size is that of one replica.
 type Usage struct {
-	Bytes      int64 // log bytes on disk
+	Bytes      int64 // bytes of the log and the state on disk
 	StateBytes int64 // memory for cache entries, consumer groups and other shard state
 	In, Out    int64 // bytes per second published and delivered
 }

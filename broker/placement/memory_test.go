@@ -141,6 +141,63 @@ func TestShardLeavesBrokerWithFullMemory(t *testing.T) {
 	w.expectRelief()
 }
 
+func TestReplicaCountsSpareABrokerThatWasJustRelieved(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "")
+	w.setGroups(func(uint32) Usage { return Usage{Bytes: mib, StateBytes: mib} })
+	w.join(3, "")
+	w.limitMemory("n4", 100*mib, 15*mib)
+	w.converge()
+	if replicas, _ := w.counts(); replicas["n4"] != 0 {
+		t.Errorf("replicas %v", replicas)
+	}
+}
+
+func TestReplicaOnAFullBrokerMovesBeforeTheGroupsOthers(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "")
+	w.setGroups(func(uint32) Usage { return Usage{Bytes: mib, StateBytes: mib} })
+	w.join(3, "")
+	w.limitMemory("n3", 100*mib, 0)
+	moves := slices.DeleteFunc(Explain(w.view()).Moves, func(m Move) bool { return m.Kind != MoveOfReplica })
+	if len(moves) == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.From != "n3" }) {
+		t.Errorf("moves: %+v", moves)
+	}
+}
+
+func TestLeadersAvoidABrokerThatHasNotLoadedTheGroup(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{}, "", "", "")
+	var unloaded []Unit
+	for _, g := range w.state.Groups()[1:] {
+		w.do(catalog.PinLeader{Group: g.ID, Node: "n1"})
+		w.do(catalog.PinLeader{Group: g.ID})
+		unloaded = append(unloaded, Unit{Group: g.ID})
+	}
+	w.adjust = func(v *View) {
+		b := v.Load.Brokers["n3"]
+		b.Unloaded = unloaded
+		v.Load.Brokers["n3"] = b
+	}
+	w.converge()
+	for _, g := range w.state.Groups()[1:] {
+		if g.Target[0] == "n3" {
+			t.Errorf("group %+v", g)
+		}
+	}
+}
+
+func TestBlockedDrainOfAPinnedLeaderChangesNothing(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1}, "", "", "")
+	w.setGroups(func(uint32) Usage { return Usage{Bytes: mib, StateBytes: 10 * mib} })
+	w.do(catalog.SetAutoRebalance{})
+	w.join(3, "")
+	w.limitMemory("n4", 100*mib, 0)
+	w.do(catalog.PinLeader{Group: 1, Node: "n2"})
+	w.drain(1)
+	w.step()
+	if c := Plan(w.view()); !c.Empty() || len(w.blocked()) != 1 {
+		t.Errorf("changes %+v, blocked %+v", c, w.blocked())
+	}
+}
+
 func TestSmallShardsLeaveBrokerWithFullMemory(t *testing.T) {
 	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1, Replicas: 1}, "", "")
 	for range 250 {

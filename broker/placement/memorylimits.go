@@ -16,7 +16,12 @@ func (p *planner) noteMemoryLimit(it item, optional bool, nodes ...string) {
 			s = p.capacity.check(node, it.shard.unit, it.shard.most, optional)
 		}
 		if s.kind == lacksMemory && p.memoryLimits[node] == "" {
-			p.memoryLimits[node] = fmt.Sprintf("%s cannot move, because %s: raise that broker's memory limit, or delete keys or caches", it, s.describe(node))
+			purpose := "for a drain or repair"
+			if optional {
+				purpose = "to improve the balance"
+			}
+			p.memoryLimits[node] = fmt.Sprintf("broker %s cannot receive %s %s, because %s: raise that broker's memory limit, or delete keys or caches",
+				node, it, purpose, s.describe(node))
 		}
 	}
 }

@@ -28,12 +28,18 @@ func (p *planner) stateItems(node string) (items []item, free int64) {
 	return items, free
 }
 
+// isFull reports whether a broker measured its memory for shard state as full.
+func (p *planner) isFull(node string) bool {
+	b := p.load.Brokers[node]
+	return !b.HasMemory(0)
+}
+
 // staysFull reports whether a broker's memory for shard state is full, and remains so after the planned moves.
 func (p *planner) staysFull(node string) bool {
-	b := p.load.Brokers[node]
-	if b.HasMemory(0) {
+	if !p.isFull(node) {
 		return false
 	}
+	b := p.load.Brokers[node]
 	_, b.StateFree = p.stateItems(node)
 	return !b.HasMemory(0)
 }
