@@ -149,6 +149,15 @@ func TestRebalanceRelievesBrokerWithFullMemory(t *testing.T) {
 		if err != nil || len(plan.Moves) != 1 || plan.Moves[0].Reason != "memory" || plan.Moves[0].From != "a" {
 			t.Fatalf("the dry run is %+v: %v", plan, err)
 		}
+		var want int64
+		for s := range a.Broker().Streams().All() {
+			for i := range s.Entry.Places {
+				want += s.Status(i).Shard.Info().LogBytes + s.Status(i).Shard.Tables().Size()
+			}
+		}
+		if got := steeredStatus(t, z).Brokers[0].Usage.StoredBytes; got < want {
+			t.Errorf("the broker reports %d stored bytes, but its logs and state have %d", got, want)
+		}
 		testkit.Must(t, z.Admin().StartRebalance(ctx, ""))
 		time.Sleep(time.Minute)
 		if plan := currentPlan(t, z); plan.Request.Active || slices.ContainsFunc(plan.Limits, isFull) || steeredStatus(t, z).Brokers[1].Shards != 1 {

@@ -35,7 +35,8 @@ func Measure(volume vfs.FS, dataDir string, streams *registry.Registry, budget *
 			case st.Shard != nil:
 				sample.Published, sample.Delivered = st.Shard.AppendedBytes(), st.Shard.DeliveredBytes()
 				if !sample.Volatile {
-					sample.Bytes, sample.StateBytes = st.Shard.Info().LogBytes, max(sample.StateBytes, st.Shard.Tables().Memory())
+					state := st.Shard.Tables()
+					sample.Bytes, sample.StateBytes = st.Shard.Info().LogBytes+state.Size(), max(sample.StateBytes, state.Memory())
 				}
 			case sample.Unloaded:
 				sample.Bytes = treeBytes(volume, datadir.ShardDir(dataDir, e, i))
