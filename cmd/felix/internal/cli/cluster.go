@@ -5,8 +5,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -97,7 +100,7 @@ func awaitOperation[S any](
 	}
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	lastLine := ""
+	lastLine, printedAt := "", time.Time{}
 	for {
 		st, line, done, err := pollProgress(ctx, fetch, progress)
 		switch {
@@ -106,8 +109,8 @@ func awaitOperation[S any](
 		case done:
 			return st, nil
 		// If --timeout interrupted the request, line describes that error instead of progress, so it is not printed.
-		case line != lastLine && ctx.Err() == nil:
-			lastLine = line
+		case ctx.Err() == nil && isNews(line, lastLine, time.Since(printedAt)):
+			lastLine, printedAt = line, time.Now()
 			fmt.Fprintln(a.env.Stderr, line)
 		}
 		select {
@@ -116,6 +119,15 @@ func awaitOperation[S any](
 			return st, inProgressError(ctx, operation, lastLine)
 		}
 	}
+}
+
+// figuresInterval is the shortest interval between two progress lines that differ only in their numbers.
+const figuresInterval = 5 * time.Second
+
+// isNews reports whether a progress line is worth printing after the last one.
+func isNews(line, last string, since time.Duration) bool {
+	words := func(s string) []string { return strings.FieldsFunc(s, unicode.IsDigit) }
+	return line != last && (since >= figuresInterval || !slices.Equal(words(line), words(last)))
 }
 
 // pollProgress fetches the progress once. It returns a retryable error as a progress line, because the operation

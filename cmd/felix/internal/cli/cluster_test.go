@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/settings"
@@ -224,4 +225,22 @@ func TestStatusGivesTheRemedyForFullMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantContains(t, out.String(), "memory of broker b for shard state is full", "memory limit", "rebalance --dry-run")
+}
+
+func TestProgressThatChangesOnlyItsNumbersIsPrintedRarely(t *testing.T) {
+	const last = "b has 1.5 MiB free"
+	for _, c := range []struct {
+		line  string
+		since time.Duration
+		want  bool
+	}{
+		{last, time.Hour, false},
+		{"b has 12.25 MiB free", time.Second, false},
+		{"b has 12.25 MiB free", figuresInterval, true},
+		{"b is down", 0, true},
+	} {
+		if got := isNews(c.line, last, c.since); got != c.want {
+			t.Errorf("%q after %v: %t", c.line, c.since, got)
+		}
+	}
 }
