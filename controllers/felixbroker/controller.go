@@ -95,8 +95,9 @@ type Reconciler struct {
 	dsnCheckedAt     *stateCache[time.Time]
 	zones            *stateCache[zoneTable]
 	accessChecks     *stateCache[accessCheck]
-	prunedGeneration *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
-	wasHealthy       *stateCache[bool]  // whether this process has seen the FelixBroker healthy
+	prunedGeneration *stateCache[int64]  // the last generation whose unused PodMonitors and Certificates were deleted
+	wasHealthy       *stateCache[bool]   // whether this process has seen the FelixBroker healthy
+	writtenVersion   *stateCache[string] // the resource version after the last status write
 	pollStates       *stateCache[*pollState]
 	deferredWarnings *stateCache[[]string] // the types of False conditions whose warning is postponed
 	applied          *appliedState
@@ -126,8 +127,8 @@ func New(cfg Config) (*Reconciler, error) {
 	r := &Reconciler{
 		cfg: cfg, metrics: newControllerMetrics(), planMemory: newStateCache[plan.Memory](), scalers: newStateCache[scalerState](),
 		dsnCheckedAt: newStateCache[time.Time](), applied: newAppliedState(), kinds: newKindCache(cfg.Client.RESTMapper()),
-		pollStates: newStateCache[*pollState](),
-		zones:      newStateCache[zoneTable](), accessChecks: newStateCache[accessCheck](), prunedGeneration: newStateCache[int64](), wasHealthy: newStateCache[bool](),
+		pollStates: newStateCache[*pollState](), writtenVersion: newStateCache[string](),
+		zones: newStateCache[zoneTable](), accessChecks: newStateCache[accessCheck](), prunedGeneration: newStateCache[int64](), wasHealthy: newStateCache[bool](),
 		deferredWarnings: newStateCache[[]string](),
 	}
 	if cfg.Registry != nil {

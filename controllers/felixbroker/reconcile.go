@@ -32,7 +32,7 @@ const actionRequeueDelay = time.Second
 // Reconcile observes a FelixBroker, applies its objects, executes the plan and writes its status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var b v1alpha1.FelixBroker
-	if err := r.cfg.Client.Get(ctx, req.NamespacedName, &b); err != nil {
+	if err := r.getBroker(ctx, req.NamespacedName, &b); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.metrics.forget(req.Namespace, req.Name)
 			r.cfg.Forget(req.NamespacedName)
@@ -50,6 +50,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 			r.accessChecks.forget(b.UID)
 			r.prunedGeneration.forget(b.UID)
 			r.wasHealthy.forget(b.UID)
+			r.writtenVersion.forget(b.UID)
 			r.pollStates.forget(b.UID)
 			r.deferredWarnings.forget(b.UID)
 			r.applied.forget(b.UID)

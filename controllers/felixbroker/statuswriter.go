@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -117,9 +118,23 @@ func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, u
 		return fmt.Errorf("write status: %w", err)
 	}
 	r.metrics.statusWrites.Inc()
+	r.writtenVersion.set(b.UID, b.ResourceVersion)
 	// Record events only after a successful write. Otherwise the retry would duplicate them.
 	b.Status = updated
 	r.recordConditionEvents(b, previous.Status.Conditions)
 	r.recordBackupEvents(b, &previous.Status)
+	return nil
+}
+
+// getBroker reads a FelixBroker from the cache, or from the API server if the cache lacks the last status write. The
+// next status depends on the previous one, for example in settledStatus and in the conditions' transition times.
+func (r *Reconciler) getBroker(ctx context.Context, key client.ObjectKey, b *v1alpha1.FelixBroker) error {
+	if err := r.cfg.Client.Get(ctx, key, b); err != nil {
+		return err
+	}
+	if order, err := resourceversion.CompareResourceVersion(b.ResourceVersion, r.writtenVersion.get(b.UID)); err == nil && order < 0 {
+		*b = v1alpha1.FelixBroker{}
+		return r.cfg.Live.Get(ctx, key, b)
+	}
 	return nil
 }

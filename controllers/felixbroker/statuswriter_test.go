@@ -1,12 +1,16 @@
 package felixbroker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -83,5 +87,33 @@ func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
 	b.r.recordCertificateEvents(broker, []pki.Event{{Reason: "CARotated", Message: strings.Repeat("x", 2000), Warning: true}})
 	if text := <-b.recorder.Events; len(text) > 1024+100 || !strings.Contains(text, "Warning") {
 		t.Errorf("%d bytes: %.40s", len(text), text)
+	}
+}
+
+// staleCache returns an earlier version of the FelixBroker.
+type staleCache struct {
+	client.Client
+	broker *v1alpha1.FelixBroker
+}
+
+func (c staleCache) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	if b, ok := o.(*v1alpha1.FelixBroker); ok {
+		c.broker.DeepCopyInto(b)
+		return nil
+	}
+	return c.Client.Get(ctx, key, o, opts...)
+}
+
+func TestStaleCacheDoesNotReplaceTheLastStatus(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
+	b.reconcile()
+	stale := b.broker()
+	b.ready()
+	want := b.broker().Status.Conditions
+	b.r.cfg.Client = staleCache{b.api, stale}
+	b.clock.SetTime(b.clock.Now().Add(time.Minute))
+	b.reconcile()
+	if got := b.broker().Status.Conditions; !equality.Semantic.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
