@@ -27,6 +27,8 @@ const fixedSeeds = 12
 var failedSeeds = append([]uint64{
 	9300065,            // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
 	83400111, 83400457, // a follower that installs a snapshot waits for the unreachable sender once per shard, and cannot vote
+	92800078, // a publisher returns to the previous shard count at a lagging broker
+	92800016, // a broker with a new volume joins again while it is removed
 }, seedsWithoutSteering...)
 
 // seedsWithoutSteering are failed seeds whose schedules rebalances, pins, memory pressure or feeds would change.
@@ -81,6 +83,7 @@ type run struct {
 
 	leaving    map[string]bool // brokers that may be draining
 	removing   map[string]bool // brokers that may have been removed
+	mayRejoin  []string        // brokers that were removed while they may have been joining with a new volume
 	volumeLost bool            // since all brokers were last in sync
 	rolledBack bool
 	snapshots  map[string]*faultfs.FS // by broker; taken since the last membership change

@@ -85,7 +85,10 @@ func (r *run) settle() {
 		r.within(syncLimit, "remove "+node, func(context.Context) error { return r.finishRemoval(node) })
 	}
 	r.awaitSync()
-	r.volumeLost = false
+	if r.volumeLost = false; len(r.mayRejoin) > 0 {
+		r.removeRejoined()
+		r.awaitSync()
+	}
 }
 
 func (r *run) awaitSync() {

@@ -113,7 +113,28 @@ func (r *run) finishRemoval(node string) error {
 	r.brokers = slices.DeleteFunc(r.brokers, func(other *simcluster.Node) bool { return other == n })
 	delete(r.leaving, node)
 	delete(r.removing, node)
+	if r.volumeLost {
+		r.mayRejoin = append(r.mayRejoin, node)
+	}
 	return nil
+}
+
+// removeRejoined removes the brokers whose request to join with a new volume arrived after their removal. It changes no
+// draw.
+func (r *run) removeRejoined() {
+	via := r.brokers[slices.IndexFunc(r.brokers, (*simcluster.Node).Running)].Admin()
+	for _, node := range r.mayRejoin {
+		r.within(syncLimit, "remove "+node+" again", func(ctx context.Context) error {
+			s, err := via.ClusterStatus(ctx)
+			if err != nil || !slices.ContainsFunc(s.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node }) {
+				return err
+			}
+			r.logf("%s has joined again", node)
+			_ = via.DrainBroker(ctx, node, "") // the removal reports a failure
+			return via.RemoveBroker(ctx, node, false, "")
+		})
+	}
+	r.mayRejoin = nil
 }
 
 func (r *run) transferLeader() {
