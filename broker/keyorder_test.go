@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -235,4 +236,37 @@ func TestMergedHistoryReportsEveryEvictedRecord(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPublisherKeepsItsShardCountAtALaggingBroker(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, ctx := simcluster.Start(t, 3), t.Context()
+		a, b, lagging := c.Members()[0], c.Members()[1], c.Members()[2]
+		createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Routing: "modulo"})
+		c.Net.Partition([]string{a.Name, b.Name}, []string{lagging.Name})
+		testkit.Retry(t, "a shard is added", time.Second, func(ctx context.Context) error {
+			_, err := a.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+			return err
+		})
+		c.Net.Cut("client", lagging.Name)
+		cl := c.Dial(c.Members())
+		publish := func(ctx context.Context) error {
+			_, err := cl.Publish(ctx, streamOf("s"), client.Message{Key: []byte("b/10")}) // shard 1 of 2
+			return err
+		}
+		testkit.Retry(t, "the first publish", time.Second, publish)
+		c.Net.Heal("client", lagging.Name)
+		c.Net.Cut("client", a.Name)
+		c.Net.Cut("client", b.Name)
+		heal := time.AfterFunc(25*time.Second, c.Net.HealAll)
+		defer heal.Stop()
+		for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			_ = publish(ctx) // fails until the partition ends
+		}
+		testkit.Must(t, publish(ctx))
+		if old, _, err := cl.Read(ctx, streamOf("s"), client.ReadConfig{}); err != nil || len(old) > 0 {
+			t.Errorf("the key's previous shard has %d records; error %v", len(old), err)
+		}
+	})
 }

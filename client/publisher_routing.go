@@ -21,6 +21,10 @@ type routing struct {
 	// the broker maps that key to a shard.
 	known     bool
 	fetchedAt time.Time
+	// incarnation is empty if the broker does not report it.
+	incarnation string
+	// contradictedAt is the time since which brokers have reported only lower counts, or zero.
+	contradictedAt time.Time
 }
 
 // shard returns the shard of m. The result is valid only if the routing is known or m has no key.
@@ -36,10 +40,30 @@ type routingCache struct {
 
 func newRoutingCache() *routingCache { return &routingCache{byName: map[Stream]*routing{}} }
 
-func (rc *routingCache) store(s Stream, r *routing) {
+// store caches a stream's routing, and returns the routing to use.
+func (rc *routingCache) store(s Stream, r *routing) *routing {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
+	r = r.after(rc.byName[s])
 	rc.byName[s] = r
+	return r
+}
+
+// after returns the routing to use when r is reported after old, which may be nil. A lower count of the same stream comes
+// from a lagging broker, and would send a key's newer records to its previous shard. It is accepted only if it persists,
+// because a forced recovery can lose an addition.
+func (r *routing) after(old *routing) *routing {
+	if old == nil || r.incarnation == "" || r.incarnation != old.incarnation || r.extends(old.Shards) {
+		return r
+	}
+	kept := *old
+	if kept.fetchedAt = r.fetchedAt; kept.contradictedAt.IsZero() {
+		kept.contradictedAt = r.fetchedAt
+	}
+	if r.fetchedAt.Sub(kept.contradictedAt) >= wire.AdditionMargin {
+		return r
+	}
+	return &kept
 }
 
 // routing returns a stream's routing. It asks a broker if the cached value is missing or older than maxAge. Concurrent
@@ -51,17 +75,16 @@ func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*
 	if r != nil && time.Since(r.fetchedAt) < maxAge {
 		return r, nil
 	}
-	shards, err := c.Shards(ctx, s)
+	view, err := c.streamShards(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name})
 	switch {
 	case isA[*UnsupportedError](err):
 		r = &routing{Shards: Shards{Count: 1}, fetchedAt: time.Now()}
 	case err != nil:
 		return nil, err
 	default:
-		r = &routing{Shards: shards, known: true, fetchedAt: time.Now()}
+		r = &routing{Shards: Shards{Count: view.Shards, Routing: view.Routing}, known: true, fetchedAt: time.Now(), incarnation: view.Incarnation}
 	}
-	c.routes.store(s, r)
-	return r, nil
+	return c.routes.store(s, r), nil
 }
 
 // findRouting looks up the stream's shards. The caller holds mu, which is released during the lookup.
@@ -171,9 +194,8 @@ func (p *Publisher) handleShardsChanged(to Shards) {
 	switch {
 	case p.routing == nil || p.routing.Shards == to:
 	case to.extends(p.routing.Shards):
-		r := &routing{Shards: to, known: true, fetchedAt: time.Now()}
-		p.client.routes.store(p.stream, r)
-		p.useRouting(r)
+		r := &routing{Shards: to, known: true, fetchedAt: time.Now(), incarnation: p.routing.incarnation}
+		p.useRouting(p.client.routes.store(p.stream, r))
 	default:
 		// The notice cannot result from adding shards. Either the stream was recreated or the notice is stale, so ask a broker.
 		p.lookUpRouting(0)

@@ -71,6 +71,29 @@ func TestRoutingIsRefreshed(t *testing.T) {
 	}
 }
 
+func TestRoutingIgnoresTheCountOfALaggingBroker(t *testing.T) {
+	cache, start := newRoutingCache(), time.Now()
+	for i, c := range []struct {
+		at          time.Duration
+		incarnation string
+		count, want uint32
+	}{
+		{0, "a", 2, 2},
+		{time.Hour, "a", 1, 2},
+		{time.Hour + 59*time.Second, "a", 2, 2},
+		{time.Hour + time.Minute, "a", 1, 2},   // the confirmation has restarted the minute
+		{time.Hour + 2*time.Minute, "a", 1, 1}, // the addition was lost
+		{2 * time.Hour, "a", 4, 4},
+		{2 * time.Hour, "b", 3, 3},
+		{2 * time.Hour, "", 2, 2},
+	} {
+		r := &routing{Shards: Shards{Count: c.count}, known: true, fetchedAt: start.Add(c.at), incarnation: c.incarnation}
+		if got := cache.store(demo, r).Count; got != c.want {
+			t.Errorf("step %d: %d shards, want %d", i, got, c.want)
+		}
+	}
+}
+
 // With several shards a batch holds records of one shard whatever their keys; with one shard no key is sent.
 func TestKeys(t *testing.T) {
 	tests := []struct {

@@ -64,19 +64,23 @@ func (c *Client) Shards(ctx context.Context, s Stream) (Shards, error) {
 }
 
 func (c *Client) describe(ctx context.Context, request *wire.StreamShards) (Description, error) {
-	s := Stream{Namespace: request.Namespace, Name: request.Stream}
-	if err := s.validate(); err != nil {
-		return Description{}, err
-	}
-	cn, err := c.pool.Get(ctx, "", false)
-	if err != nil {
-		return Description{}, err
-	}
-	view, err := cn.streamShards(ctx, request)
+	view, err := c.streamShards(ctx, request)
 	if err != nil {
 		return Description{}, err
 	}
 	return Description{Shards{Count: view.Shards, Routing: view.Routing}, view.Details}, nil
+}
+
+func (c *Client) streamShards(ctx context.Context, request *wire.StreamShards) (*wire.StreamShardsView, error) {
+	s := Stream{Namespace: request.Namespace, Name: request.Stream}
+	if err := s.validate(); err != nil {
+		return nil, err
+	}
+	cn, err := c.pool.Get(ctx, "", false)
+	if err != nil {
+		return nil, err
+	}
+	return cn.streamShards(ctx, request)
 }
 
 func (cn *conn) streamShards(ctx context.Context, request *wire.StreamShards) (*wire.StreamShardsView, error) {

@@ -53,6 +53,9 @@ type StreamShardsView struct {
 	Details *StreamDetails `json:"details,omitempty"`
 	// Watching confirms StreamShards.Watch. If it is false, the client must poll.
 	Watching bool `json:"watching,omitempty"`
+	// Incarnation distinguishes a recreated stream from a broker that lags behind an addition of shards. It requires
+	// FeatureHiFollow, and is empty if it is unknown.
+	Incarnation string `json:"incarnation,omitempty"`
 }
 
 // StreamDetails contains the settings that a relay needs to serve a stream in the same way as the upstream broker.
@@ -71,6 +74,8 @@ type StreamDetails struct {
 	Compress bool `json:"compress,omitempty"`
 	// ShardHistory is nil if no addition of shards was recorded.
 	ShardHistory *ShardHistory `json:"shard_history,omitempty"`
+	// Incarnation changes when the stream is deleted and recreated.
+	Incarnation string `json:"incarnation,omitempty"`
 }
 
 // History returns the stream's shard history. d may be nil.

@@ -40,6 +40,9 @@ func (s *session) streamShards(m *wire.StreamShards) error {
 	if m.Details && d.Shards > 0 {
 		view.Details = &d.Details
 	}
+	if s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) {
+		view.Incarnation = d.Details.Incarnation
+	}
 	if m.Watch && e == nil && d.Shards > 0 && s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) && s.svc.Watch != nil && s.svc.Describe != nil {
 		view.Watching = s.conn.Protocol.watches.add(s.conn, name, d.Shards)
 	}
