@@ -127,13 +127,16 @@ func decodeHeader(b []byte) (header, error) {
 			},
 			ordered: d.bool(), createdShards: d.uint32(),
 		},
-		draining: d.bool(),
-		handover: handover{
-			known: d.uint32(), noticedAt: d.uint64(), fenced: d.uint32(), fence: d.uint64(), settled: wire.Rank(d.uint64()), checkAt: d.uint64(),
-			checkDelay: d.readAtMost(handoverCheckMS), rewinds: d.uint64(), holds: d.uint64(), staleSince: d.uint64(), stopwatch: d.uint64(),
-		},
-		controls: d.spans(), reclaims: d.reclaims(),
 	}
+	if len(d.rest) == 0 { // a restore writes only the position and the settings of a group that it restarts
+		return h, d.end()
+	}
+	h.draining = d.bool()
+	h.handover = handover{
+		known: d.uint32(), noticedAt: d.uint64(), fenced: d.uint32(), fence: d.uint64(), settled: wire.Rank(d.uint64()), checkAt: d.uint64(),
+		checkDelay: d.readAtMost(handoverCheckMS), rewinds: d.uint64(), holds: d.uint64(), staleSince: d.uint64(), stopwatch: d.uint64(),
+	}
+	h.controls, h.reclaims = d.spans(), d.reclaims()
 	return h, d.end()
 }
 

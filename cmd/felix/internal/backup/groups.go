@@ -93,21 +93,21 @@ func firstUnfinished(group []byte) uint64 {
 // restartedHeader returns the header of a group that has the settings of a stored group, and has read nothing from the
 // given offset on. It returns nil if the stored group has no settings.
 func restartedHeader(group []byte, offset uint64) []byte {
-	// The positions of the values in a header without scans.
-	const cursor, next, firstSetting, draining, reclaims = 0, 1, 7, 14, 24
+	// The positions of the values in a header, which may end after its settings.
+	const cursor, next, firstSetting, settingsEnd = 0, 1, 7, 14
 	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
 	if !ok {
 		return nil
 	}
 	header := []byte{groupFormatV2}
-	for i := 0; i <= reclaims; i++ {
+	for i := range settingsEnd {
 		value, n := binary.Uvarint(rest)
 		switch {
 		case n <= 0:
 			return nil
 		case i == cursor, i == next:
 			value = offset
-		case i < firstSetting, i >= draining:
+		case i < firstSetting:
 			value = 0
 		}
 		header, rest = binary.AppendUvarint(header, value), rest[n:]
