@@ -29,6 +29,8 @@ type outages struct {
 type outage struct {
 	usedAt time.Time
 	probe  chan error // receives the result of the last probe; nil before the first
+	// suspected is set until a request for the partition has failed.
+	suspected bool
 }
 
 // isOutage reports whether err means that a shard's leader is unavailable for now.
@@ -49,6 +51,7 @@ func (o *outages) add(key topicPartition) {
 		o.forgetUnused()
 		o.known[key] = &outage{usedAt: time.Now()}
 	}
+	o.known[key].suspected = false
 }
 
 func (o *outages) forgetUnused() {
@@ -56,11 +59,17 @@ func (o *outages) forgetUnused() {
 }
 
 // suspect adds a partition while others are unavailable, because a broker that is down usually has several. It ends the
-// pause, so that a healthy partition passes its probe without an error.
+// pause, so that a healthy partition passes its probe without an error. Suspected partitions cause no further suspicion,
+// or probes over a slow link would never end.
 func (o *outages) suspect(key topicPartition) {
-	if o.forgetUnused(); len(o.known) > 0 && o.known[key] == nil {
-		o.add(key)
-		o.pauseUntil = time.Time{}
+	if o.forgetUnused(); o.known[key] != nil {
+		return
+	}
+	for _, other := range o.known {
+		if !other.suspected {
+			o.known[key], o.pauseUntil = &outage{usedAt: time.Now(), suspected: true}, time.Time{}
+			return
+		}
 	}
 }
 
