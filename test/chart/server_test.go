@@ -5,6 +5,7 @@ package chart
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -65,12 +66,20 @@ func removeCRDs(t *testing.T, c client.Client) {
 		if err := client.IgnoreNotFound(c.Delete(t.Context(), crd)); err != nil {
 			t.Error(err)
 		}
+		changedAt := time.Now()
 		testkit.Retry(t, plural+" are gone", 200*time.Millisecond, func(ctx context.Context) error {
-			err := c.Get(ctx, client.ObjectKeyFromObject(crd), crd)
-			if err == nil {
-				err = errors.New("it is there")
+			if err := c.Get(ctx, client.ObjectKeyFromObject(crd), crd); err != nil {
+				return client.IgnoreNotFound(err)
 			}
-			return client.IgnoreNotFound(err)
+			present := fmt.Errorf("it has the finalizers %v and the conditions %+v", crd.Finalizers, crd.Status.Conditions)
+			if time.Since(changedAt) < 20*time.Second {
+				return present
+			}
+			// After a conflict, the API server's finalizer waits for a change other than its own condition, or for a resync.
+			before := crd.DeepCopy()
+			changedAt = time.Now()
+			metav1.SetMetaDataAnnotation(&crd.ObjectMeta, "felix.dev/test-requeued-at", changedAt.String())
+			return errors.Join(present, c.Patch(ctx, crd, client.MergeFrom(before)))
 		})
 	}
 }
