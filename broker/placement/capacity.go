@@ -96,7 +96,7 @@ const (
 func (c *capacity) check(node string, unit Unit, u Usage, optional bool) shortage {
 	b, need := c.load.Brokers[node], c.missing(node, unit, u)
 	need.Bytes += min(u.In*growthSeconds, u.Bytes)
-	disk, memory := b.DiskFree-c.pending[node].Bytes-reserve(&b), b.StateFree-c.pending[node].StateBytes
+	disk, memory := b.DiskFree-c.pending[node].Bytes-reserve(&b), c.freeMemory(node)
 	if optional {
 		disk, memory = disk-reserve(&b), memory-2*b.StateLimit/fullMemoryDivisor
 	}
@@ -135,10 +135,15 @@ func (b *BrokerLoad) HasMemory(pending int64) bool {
 	return b.StateLimit == 0 || b.StateFree-pending > b.StateLimit/fullMemoryDivisor
 }
 
+// freeMemory returns a broker's free memory for shard state after the moves to it.
+func (c *capacity) freeMemory(node string) int64 {
+	return c.load.Brokers[node].StateFree - c.pending[node].StateBytes
+}
+
 // hasHeadroom reports whether a broker may receive a unit only to even out the counts.
 func (c *capacity) hasHeadroom(node string, u Usage) bool {
 	b := c.load.Brokers[node]
-	return b.StateLimit == 0 || b.StateFree-c.pending[node].StateBytes-u.StateBytes >= b.StateLimit/headroomDivisor
+	return b.StateLimit == 0 || c.freeMemory(node)-u.StateBytes >= b.StateLimit/headroomDivisor
 }
 
 // outgrown reports whether a unit that is being copied to a broker no longer fits beside that broker's other state. It

@@ -87,19 +87,15 @@ func (p *planner) bestRelief(from string) (best transfer) {
 			}
 			gain := it.weight
 			if p.load.Brokers[to].StateLimit > 0 {
-				gain = min(gain, p.freeMemory(to)-it.weight-free)
+				gain = min(gain, p.capacity.freeMemory(to)-it.weight-free)
 			}
 			m := merit(float64(max(gain, 1)), it.usage().Bytes)
-			if m > best.merit || m == best.merit && p.freeMemory(to) > p.freeMemory(best.to) {
+			if m > best.merit || m == best.merit && p.capacity.freeMemory(to) > p.capacity.freeMemory(best.to) {
 				best = transfer{from: from, to: to, out: it, merit: m}
 			}
 		}
 	}
 	return best
-}
-
-func (p *planner) freeMemory(node string) int64 {
-	return p.load.Brokers[node].StateFree - p.capacity.pending[node].StateBytes
 }
 
 func (it item) usage() Usage {
