@@ -42,7 +42,7 @@ func (g *group) parkRedriven(e *entry, r *stream.Record) {
 // enqueueRedriven opens a redriven record.
 func (g *group) enqueueRedriven(e entry) {
 	var r *stream.Record
-	if e.key != 0 && e.has(copied) {
+	if e.key != 0 && g.handover.known != 0 && e.has(copied) {
 		r, _ = g.dead.record(e.offset) // the delivery reports a corrupt copy
 	}
 	g.parkRedriven(&e, r)
