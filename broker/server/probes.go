@@ -65,6 +65,9 @@ type probeSchedule struct {
 	spread    time.Duration
 	spreadAge int  // the number of sweeps since spread was computed
 	stopping  bool // see beginShutdown
+	quicConns int
+	// settled is set while every connection knows the interval and the spread. Only QUIC connections then need a sweep.
+	settled bool
 }
 
 // probeState has everything that a sweep reads, because following a connection's pointers misses the CPU cache.
@@ -95,8 +98,9 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 		st = &probeState{wanted: wanted, spread: p.spread}
 		if q, ok := c.Conn.(transport.QUIC); ok {
 			st.quic = q.Conn
+			p.quicConns++
 		}
-		p.conns[c] = st
+		p.conns[c], p.settled = st, false
 		p.interval = probeInterval(len(p.conns), p.interval)
 		st.assigned = p.intervalFor(st)
 	}
@@ -110,6 +114,9 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 func (p *probeSchedule) remove(c *connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if st := p.conns[c]; st != nil && st.quic != nil {
+		p.quicConns--
+	}
 	delete(p.conns, c)
 }
 
@@ -117,12 +124,13 @@ func announcement(interval, spread time.Duration) *wire.ProbeInterval {
 	return &wire.ProbeInterval{IntervalMS: uint32(interval.Milliseconds()), RedialSpreadMS: uint32(spread.Milliseconds())}
 }
 
-// expectProbes postpones a TCP connection's keep-alive until the client's probe is overdue. quic-go fixes the keep-alive
-// at the handshake, so quicConfig allows for the longest interval.
+// expectProbes lengthens a TCP connection's idle timeout to six intervals, unless the timeout is configured. A client that
+// receives records does not probe, so it sends a heartbeat after three, and its next probe precedes the server's ping.
+// quic-go fixes the keep-alive at the handshake, so quicConfig allows for the longest interval.
 func (c *connection) expectProbes(interval time.Duration) {
-	if link, ok := c.Conn.(*tcpmux.Conn); ok {
-		idle := max(c.srv.cfg.IdleTimeout, 3*keepAliveAfter(interval))
-		link.SetIdleTimeout(idle/3, idle)
+	if link, ok := c.Conn.(*tcpmux.Conn); ok && c.srv.cfg.longIdleTimeout > c.srv.cfg.IdleTimeout {
+		step := keepAliveAfter(interval)
+		link.ExtendIdleTimeout(3*step, 4*step, 6*step)
 	}
 }
 
@@ -131,6 +139,7 @@ func (c *connection) expectProbes(interval time.Duration) {
 func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	interval, spread := p.interval, p.spread
 	p.interval = probeInterval(len(p.conns), p.interval)
 	p.paused = max(p.paused-1, 0)
 	if len(p.conns)-p.swept > max(minGrowth, p.swept/growthShare) {
@@ -140,7 +149,13 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(len(p.conns)/spreadConnsPerSweep, maxSpreadAge)) {
 		p.spread, p.spreadAge = p.currentSpread(), 0
 	}
+	if p.settled && p.interval == interval && p.spread == spread && p.quicConns == 0 {
+		return nil, nil
+	}
+	p.settled = true
 	for c, st := range p.conns {
+		known := st.assigned == p.intervalFor(st) && !spreadOutdated(st.spread, p.spread)
+		p.settled = p.settled && known && !st.announcing
 		timeout := missedProbesTimeout(st.assigned)
 		if st.quic != nil {
 			stats := st.quic.ConnectionStats()
@@ -154,7 +169,7 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 		case st.silentFor >= timeout:
 			silent = append(silent, c)
 		case p.paused > 0 || p.stopping || st.announcing || len(outdated) == maxAnnouncements:
-		case st.assigned != p.intervalFor(st) || spreadOutdated(st.spread, p.spread):
+		case !known:
 			st.announcing = true
 			outdated = append(outdated, c)
 		}
@@ -186,10 +201,8 @@ func (c *connection) announce() {
 	interval, spread := p.intervalFor(st), p.spread
 	p.mu.Unlock()
 
+	c.expectProbes(interval)
 	sent := c.sendOnNewStream(announcement(interval, spread)) == nil
-	if sent {
-		c.expectProbes(interval)
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st.announcing = false

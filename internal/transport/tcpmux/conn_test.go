@@ -29,6 +29,32 @@ func TestIdleTimeout(t *testing.T) {
 	})
 }
 
+func TestExtendIdleTimeoutSpacesHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sender, receiver := pipePair(t, testConfig())
+		w, r := streamPair(t, sender, receiver)
+		sender.ExtendIdleTimeout(10*time.Minute, 15*time.Minute, 20*time.Minute)
+		sender.ExtendIdleTimeout(time.Second, time.Second, time.Second) // has no effect
+		transfer(t, w, r, 1)
+		synctest.Wait()
+		before := receiver.BytesSent()
+		for range 130 { // 65 minutes
+			time.Sleep(30 * time.Second)
+			transfer(t, w, r, 1)
+		}
+		if got := (receiver.BytesSent() - before) / headerLen; got != 6 {
+			t.Errorf("the receiver sent %d frames, want a heartbeat every 10 minutes", got)
+		}
+
+		frozen, _ := rawPeer(t, testConfig())
+		frozen.ExtendIdleTimeout(10*time.Minute, 15*time.Minute, 20*time.Minute)
+		start := time.Now()
+		if err := closeReason(frozen); !errors.As(err, new(*quic.IdleTimeoutError)) || time.Since(start) != 20*time.Minute {
+			t.Errorf("got %v after %v, want an idle timeout after 20 minutes", err, time.Since(start))
+		}
+	})
+}
+
 type slowConn struct{ net.Conn }
 
 func (c slowConn) Read(p []byte) (int, error) {

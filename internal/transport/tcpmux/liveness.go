@@ -30,8 +30,8 @@ func (c *Conn) checkIdle() {
 	}
 }
 
-// postponeIdleCheck restarts the idle timer after a PING. For a peer that probes regularly, the timer then never wakes
-// the process.
+// postponeIdleCheck restarts the idle timer after a PING or PONG. For a peer that probes regularly, the timer then
+// never wakes the process.
 func (c *Conn) postponeIdleCheck() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -40,15 +40,22 @@ func (c *Conn) postponeIdleCheck() {
 	}
 }
 
-// SetIdleTimeout replaces Config.KeepAlive and Config.IdleTimeout for this connection, from its next idle check on.
-func (c *Conn) SetIdleTimeout(keepAlive, timeout time.Duration) {
+// ExtendIdleTimeout raises Config.Heartbeat, Config.KeepAlive and Config.IdleTimeout for this connection. The peer learns
+// the heartbeat interval with the next write. The values never fall, because that notice can wait behind data.
+func (c *Conn) ExtendIdleTimeout(heartbeat, keepAlive, timeout time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if keepAlive != c.cfg.KeepAlive || timeout != c.cfg.IdleTimeout {
-		own := *c.cfg // other connections share the original
-		own.KeepAlive, own.IdleTimeout = keepAlive, timeout
-		c.cfg = &own
+	if c.err != nil || heartbeat <= c.cfg.Heartbeat && keepAlive <= c.cfg.KeepAlive && timeout <= c.cfg.IdleTimeout {
+		return
 	}
+	own := *c.cfg // other connections share the original
+	if heartbeat > own.Heartbeat {
+		own.Heartbeat = heartbeat
+		c.enqueue(framePong, 0, uint32(heartbeat.Milliseconds()))
+	}
+	own.KeepAlive, own.IdleTimeout = max(own.KeepAlive, keepAlive), max(own.IdleTimeout, timeout)
+	c.cfg = &own
+	c.idleTimer.Reset(min(own.KeepAlive, own.IdleTimeout) - c.socket.since(&c.socket.lastRead))
 }
 
 // sendLiveness sends a PING or PONG, unless the socket has unsent bytes. Those prove liveness when they arrive.

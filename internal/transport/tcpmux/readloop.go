@@ -89,6 +89,8 @@ func (c *Conn) readFrames(quiet bool) error {
 			c.sendLiveness(framePong)
 			c.postponeIdleCheck()
 		case framePong:
+			c.peer.heartbeatMillis = max(c.peer.heartbeatMillis, int64(h.value))
+			c.postponeIdleCheck()
 		case frameOpen:
 			err = c.handleControl(h)
 			c.dispatch(kindOf(h.id))
