@@ -103,6 +103,13 @@ func (l *connLimiter) verifyAddress(net.Addr) bool {
 	return l.total-l.established >= max(minVerifyHandshakes, l.max/verifyShare)
 }
 
+// hasQUIC reports whether there is a QUIC connection.
+func (l *connLimiter) hasQUIC() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total > l.tcp
+}
+
 // acquire counts the slot, or returns an error that wraps one of the keys of l.warnings.
 func (l *connLimiter) acquire(slot *connSlot) error {
 	l.mu.Lock()

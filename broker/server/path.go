@@ -18,7 +18,9 @@ func (s *Server) watchPaths() {
 		case <-s.closing:
 			return
 		case now := <-tick.C:
-			s.checkProbes()
+			if s.checkProbes(); !s.connLimiter.hasQUIC() {
+				continue
+			}
 			for _, c := range s.connections() {
 				if q, ok := c.Conn.(transport.QUIC); ok && c.path.Dead(now, q.ConnectionStats()) {
 					s.cfg.Log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
