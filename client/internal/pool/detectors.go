@@ -82,17 +82,25 @@ func (w *silenceDetector) sampleUnresponsive(now time.Time, s quic.ConnectionSta
 // without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
 type pauseDetector struct {
 	last      time.Time     // when records last arrived
-	usual     time.Duration // decaying maximum of earlier pauses, in whole multiples of silenceInterval
+	usual     time.Duration // decaying maximum of earlier pauses
 	decayedAt time.Time
 }
 
-// record notes the arrival of records. A pause counts as at most longest.
-func (w *pauseDetector) record(now time.Time, longest time.Duration) {
+// record notes the arrival of records. A pause counts as at most the probe interval.
+//
+// If the broker has lengthened that interval, it has many clients, and irregular records must not make them all probe.
+// The usual pause then decays slowly, unless a much shorter one shows that the traffic has changed.
+func (w *pauseDetector) record(now time.Time, interval time.Duration) {
+	pause := min(now.Sub(w.last), interval)
 	if now.Sub(w.decayedAt) >= silenceInterval {
-		w.usual, w.decayedAt = (w.usual * 3 / 4).Truncate(silenceInterval), now
+		if w.decayedAt = now; interval > minProbeInterval && pause > w.usual/64 {
+			w.usual -= w.usual / 16
+		} else {
+			w.usual = (w.usual * 3 / 4).Truncate(silenceInterval)
+		}
 	}
 	if !w.last.IsZero() {
-		w.usual = max(w.usual, (min(now.Sub(w.last), longest) - silenceInterval).Truncate(silenceInterval))
+		w.usual = max(w.usual, (pause - silenceInterval).Truncate(silenceInterval))
 	}
 	w.last = now
 }
@@ -124,11 +132,11 @@ func (p *probePlan) next(u *usage, interval, minPause time.Duration) time.Time {
 		wait = min(wait, p.heard.Sub(u.lastPublish))
 	}
 	at := p.heard.Add(max(wait, min(interval, minProbeInterval)))
+	if paused, ok := p.afterPause(u, minPause); ok && paused.Before(at) {
+		at, wait = paused, paused.Sub(u.records.last)
+	}
 	if wait >= minProbeInterval+probeSlot {
 		at = at.Add(-time.Duration(at.UnixNano()) % probeSlot) // Truncate would drop the monotonic reading
-	}
-	if paused, ok := p.afterPause(u, minPause); ok && paused.Before(at) {
-		return paused
 	}
 	return at
 }
