@@ -164,55 +164,6 @@ func (d *dispatcher) schedule(f *keyFeed) {
 	}
 }
 
-func (d *dispatcher) dispatchFrames(r visibleRange) {
-	for frames := r.chunk.buf[r.from:r.to]; len(frames) > 0; {
-		info, err := wire.PeekOffsetFrame(frames)
-		var records wire.Records
-		if err == nil && info.HasMetadata {
-			records, err = wire.FrameRecords(frames[:info.Size])
-		}
-		if err != nil { // the subscriptions scan the frame themselves, and report the error
-			for _, f := range d.feeds {
-				f.restart(0, d.dispatched)
-				d.schedule(f)
-			}
-			return
-		}
-		for run := range records.KeyRuns() {
-			copied := d.deliver(d.byKey.lookup(run.Key), nil, run, r.chunk, info.Base)
-			for _, p := range d.prefixLengths {
-				if p.length > len(run.Key) {
-					break
-				}
-				copied = d.deliver(d.byPrefix.lookup(run.Key[:p.length]), copied, run, r.chunk, info.Base)
-			}
-			if d.queuedBytes > d.checkedBytes+minMatchLimit/2 { // one batch adds a match for each run and each feed
-				d.limitMatches()
-			}
-		}
-		frames = frames[info.Size:]
-	}
-}
-
-// deliver adds a run of the frame at offset base to feeds. It copies the run unless copied is set, and returns the copy.
-// The copy lets a subscriber receive its records after other keys have pushed them out of the ring.
-func (d *dispatcher) deliver(feeds []*keyFeed, copied *keyRun, run *wire.KeyRun, c *chunk, base uint64) *keyRun {
-	if copied == nil && len(feeds) > 0 {
-		const runOverhead = 32
-		buf := make([]byte, 0, len(run.Bytes)+len(run.Key)+len(run.Headers)+len(run.Publisher)+len(run.Private)+runOverhead)
-		buf = append(buf, run.Bytes...)
-		copied = &keyRun{
-			base: base + uint64(run.First), micros: d.shard.tail.timeAt(c, base),
-			records: wire.Records{Count: run.Count, Bytes: slices.Clip(buf), Meta: wire.Metadata(buf[len(buf):]).Append(run.Count, run.Attributes)},
-		}
-	}
-	for _, f := range feeds {
-		f.add(copied, base, lagBytes(run))
-		d.schedule(f)
-	}
-	return copied
-}
-
 // shrink drops the oldest matches of the largest feeds until about limit bytes are queued. On a shard without history,
 // it keeps the matches that blocking subscriptions need. The caller holds mu.
 func (d *dispatcher) shrink(limit int64) {

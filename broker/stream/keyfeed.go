@@ -10,7 +10,7 @@ import (
 )
 
 // Estimates of the memory of a feed without its filter, of each term's index entry, and of a match without its records.
-const feedBytes, feedTermBytes, matchBytes = 320, 64, 192
+const feedBytes, feedTermBytes, matchBytes = 320, 112, 192
 
 // FilterBytes estimates the memory that a shard needs to index a filter.
 func FilterBytes(f wire.KeyFilter) int64 { return int64(feedBytes + f.Size() + feedTermBytes*f.Len()) }
@@ -37,7 +37,12 @@ type match struct {
 	recordsBefore uint64   // records that the feed matched before the run
 	unread        int      // subscriptions that have not passed the run; guarded by dispatcher.mu
 	shared        bool     // whether the subscriptions share encoded
+	lent          bool     // whether another match points to own; guarded by dispatcher.mu
 	encoded       atomic.Pointer[sharedEncoding]
+
+	// The first match of a run stores it.
+	own keyRun
+	buf []byte // backs own.records
 }
 
 // sharedEncoding is a whole match in the shape of its feed.
@@ -113,12 +118,11 @@ func (f *keyFeed) Unwatch(w Waker) {
 	}
 }
 
-// add queues a run of the batch at offset frame. The caller of this and the following methods holds dispatcher.mu.
-func (f *keyFeed) add(run *keyRun, frame uint64, size int) {
-	m := &match{
-		keyRun: run, before: f.position(), recordsBefore: f.records, unread: f.subscriptions,
-		shared: f.subscriptions > 1 && size <= maxIdleScratchBytes,
-	}
+// add queues a match of the batch at offset frame. The caller of this and the following methods holds dispatcher.mu.
+func (f *keyFeed) add(m *match, frame uint64, size int) {
+	run := m.keyRun
+	m.before, m.recordsBefore, m.unread = f.position(), f.records, f.subscriptions
+	m.shared = f.subscriptions > 1 && size <= maxIdleScratchBytes
 	if f.lastFrame != frame+1 {
 		f.lastFrame = frame + 1
 		f.entries.Add(1)
@@ -137,7 +141,7 @@ func (f *keyFeed) add(run *keyRun, frame uint64, size int) {
 	f.dispatcher.queuedBytes += m.cost()
 }
 
-func (f *keyFeed) dropOldest() {
+func (f *keyFeed) dropOldest() *match {
 	m := f.matches[0]
 	if f.matches[0], f.matches = nil, f.matches[1:]; len(f.matches) == 0 {
 		f.matches = nil
@@ -147,6 +151,7 @@ func (f *keyFeed) dropOldest() {
 		f.dispatcher.queuedBytes -= int64(m.records.Size())
 	}
 	f.dispatcher.queuedBytes -= m.cost()
+	return m
 }
 
 // from returns the matches that have a record at or after offset.
@@ -164,7 +169,9 @@ func (f *keyFeed) pass(from, to uint64) uint64 {
 		from = m.end()
 	}
 	for len(f.matches) > 0 && f.matches[0].unread == 0 {
-		f.dropOldest()
+		if m := f.dropOldest(); f.subscriptions == 1 { // another subscription could be encoding m without the lock
+			m.recycle()
+		}
 		f.quiet = nil // the subscriptions have passed every range too
 	}
 	return from

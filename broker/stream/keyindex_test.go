@@ -22,7 +22,13 @@ func TestKeyIndexFindsEveryTermThroughChurn(t *testing.T) {
 			model[term] = append(feeds, f)
 		}
 		for _, term := range []string{term, strconv.Itoa(rng.IntN(terms))} {
-			if got := x.lookup([]byte(term)); !slices.Equal(got, model[term]) {
+			var got []*keyFeed
+			if hash, ok := x.mayContain([]byte(term)); ok {
+				lookups := []termLookup{{&x, []byte(term), hash}}
+				prefetchFeeds(lookups)
+				got = lookups[0].feeds()
+			}
+			if !slices.Equal(got, model[term]) {
 				t.Fatalf("step %d: %q has %d feeds, want %d", step, term, len(got), len(model[term]))
 			}
 		}

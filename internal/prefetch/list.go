@@ -69,7 +69,12 @@ func (l *List) Len() int { return len(l.ranges) }
 
 func (l *List) addRange(address, size uintptr) {
 	if address != 0 && size != 0 {
-		skew := address % lineBytes
-		l.ranges = append(l.ranges, address-skew+(skew+min(size, maxObjectBytes)+lineBytes-1)/lineBytes)
+		l.ranges = append(l.ranges, rangeOf(address, size))
 	}
+}
+
+// rangeOf returns an element of List.ranges. size must not be 0.
+func rangeOf(address, size uintptr) uintptr {
+	skew := address % lineBytes
+	return address - skew + (skew+min(size, maxObjectBytes)+lineBytes-1)/lineBytes
 }
