@@ -11,11 +11,11 @@ import (
 // A tenth of the keys has a subscriber.
 var _ = addCases(func(s settings, p *plan) {
 	const peakRSS = "broker_peak_rss_bytes"
-	// A saturated run must span several garbage collections. A paced run must also span the servers' pings and position
-	// reports, which recur after 25 s, and start after Felix has told 500 connections a second their probe interval.
+	// A run starts after Felix has told 500 connections a second their probe interval. A saturated run must span a garbage
+	// collection. A paced run must span every server's keep-alive period, and the longest is the two minutes of NATS.
+	s.warmup = 5*time.Second + time.Duration(s.idleSubscribers)*time.Second/500
 	saturated, paced := s, s
-	saturated.warmup, saturated.duration = 4*s.duration, 10*s.duration
-	paced.warmup, paced.duration = 5*time.Second+time.Duration(s.idleSubscribers)*time.Second/500, 25*s.duration
+	saturated.duration, paced.duration = 15*s.duration, 120*s.duration
 	for _, c := range []struct {
 		transport, ours, peer, theirs string
 		factor                        float64
