@@ -42,6 +42,13 @@ func (h Headers) All() iter.Seq2[[]byte, []byte] {
 
 // Check returns an error if the headers are malformed or exceed a limit.
 func (h Headers) Check() error {
+	if len(h) == 0 { // lets the compiler inline the usual case
+		return nil
+	}
+	return h.check()
+}
+
+func (h Headers) check() error {
 	count, size := 0, 0
 	for c := (cursor{b: h}); len(c.b) > 0; count++ {
 		name, value := c.bytesVar("name"), c.bytesVar("value")
