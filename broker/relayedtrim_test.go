@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -76,5 +77,76 @@ func TestRelayStartsAtTheLastRecordsOfAShardThatEndsWithTrims(t *testing.T) {
 				t.Errorf("subscription %d received %+v, %v", i, e, err)
 			}
 		}
+	})
+}
+
+// trimEverything removes the records below end, and then the control record of that trim, which is at end.
+func trimEverything(t *testing.T, c *client.Client, end uint64) {
+	t.Helper()
+	for _, before := range []uint64{end, end + 1} {
+		_, err := c.Trim(bounded(t), streamOf("s"), client.Trim{Before: before})
+		testkit.Must(t, err)
+	}
+}
+
+// wantNoHistory verifies that subscribers of a shard that trimEverything emptied at end do not wait for a stored record.
+func wantNoHistory(t *testing.T, relay *simcluster.Node, end uint64) {
+	t.Helper()
+	for _, start := range []client.Start{client.At(end), client.Last(1)} {
+		sub, err := relay.Client().Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: start, NoReconnect: true})
+		testkit.Must(t, err)
+		if sub.LiveOffset() != sub.StartOffset() {
+			t.Errorf("a subscription at %v expects records from %d to %d", start, sub.StartOffset(), sub.LiveOffset())
+		}
+	}
+	time.Sleep(time.Second)
+	if n := metric(t, relay, "felix_relay_history_subscriptions"); n != 0 {
+		t.Errorf("%v history subscriptions wait for an event", n)
+	}
+}
+
+func TestRelayAttachesAgainIfItCannotReadTheOldestOffset(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		publishNumbers(t, core.Client(), "s", 0, 5)
+		trimEverything(t, core.Client(), 5)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start()
+		through := relay.Client()
+		_, err := through.Shards(ctx, streamOf("s"))
+		testkit.Must(t, err)
+		c.Net.Delay("core", "relay", 2100*time.Millisecond, 0) // only the request for the oldest offset times out
+		if _, err := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{NoReconnect: true}); reasonOf(err) != "upstream_unavailable" {
+			t.Errorf("got %v, want upstream_unavailable", err)
+		}
+		time.Sleep(10 * time.Second)
+		c.Net.HealAll()
+		time.Sleep(3 * time.Second)
+		wantNoHistory(t, relay, 5)
+	})
+}
+
+func TestRelayPassesControlRecordsRemovedDuringItsBackfill(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		const backfillBytes, stored = 2 << 20, 10
+		relay := c.AddRelay("relay", []*simcluster.Node{core}, func(cfg *broker.Config) { cfg.Streams.TailBytes = 2 * backfillBytes }).Start()
+		writer, large := core.Client(), client.Message{Payload: make([]byte, backfillBytes/4)}
+		for range stored {
+			_, err := writer.Publish(ctx, streamOf("s"), large)
+			testkit.Must(t, err)
+		}
+		c.Net.Delay("relay", "core", 200*time.Millisecond, 0)
+		sub, err := relay.Client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		testkit.Must(t, errors.Join(err, sub.Close()))
+		for metric(t, relay, "felix_relay_bytes_total") < backfillBytes {
+			testkit.Must(t, ctx.Err())
+			time.Sleep(20 * time.Millisecond)
+		}
+		publishNumbers(t, writer, "s", stored, 1) // the relay's next subscribe request is still in flight
+		trimEverything(t, writer, stored+1)
+		time.Sleep(5 * time.Second)
+		wantNoHistory(t, relay, stored+1)
 	})
 }

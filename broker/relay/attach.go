@@ -127,12 +127,26 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 			return nil, err
 		}
 	}
-	if !hasHistory(sub) && sh.mirror.Mark() < end { // no event will move the mirror to end
-		from = max(from, end)
-		sh.refreshOldest(ctx)
+	if err := sh.advanceToFeed(ctx, sub, from); err != nil {
+		return nil, err
+	}
+	return sub, nil
+}
+
+// advanceToFeed advances the mirror to the offset at which the new feed subscription sub starts. If no event follows
+// that offset, the mirror may pass removed control records, and a read of those would wait for the next publish. Such
+// reads are avoided with upstream's oldest offset. If that offset is unavailable, advanceToFeed closes sub and fails.
+func (sh *shard) advanceToFeed(ctx context.Context, sub *client.Subscription, from uint64) error {
+	if !hasHistory(sub) {
+		from = max(from, sh.backfill.to) // no event will move the mirror there
+		if sh.mirror.Mark() < from {
+			if err := sh.refreshOldest(ctx); err != nil {
+				return unreachableError(errors.Join(err, sub.Close()))
+			}
+		}
 	}
 	sh.advanceMirror(from)
-	return sub, nil
+	return nil
 }
 
 // hasHistory reports whether an event precedes a new subscription's live offset. Otherwise that offset can follow control

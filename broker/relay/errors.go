@@ -18,6 +18,15 @@ const reasonForbidden = "upstream_forbidden"
 // errHistoryFull reports that a wait for a history slot was cancelled or timed out.
 var errHistoryFull = errors.New("relay: all history slots are in use")
 
+// isUnsupported reports whether upstream, or a broker behind an upstream relay, is too old for a request.
+func isUnsupported(err error) bool {
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeFeatureNotEnabled {
+		return true
+	}
+	_, ok := errors.AsType[*client.UnsupportedError](err)
+	return ok
+}
+
 // clientError converts an upstream error into a *stream.CursorError, *stream.TrimmedError or *stream.Error.
 func clientError(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok {

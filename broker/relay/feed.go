@@ -42,7 +42,9 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 		if errors.Is(err, errBackfillLimit) {
 			var from uint64
 			if sub, from, err = sh.subscribeFrom(ctx, sh.backfill.to, math.MaxUint64); err == nil {
-				sh.advanceMirror(from)
+				err = sh.advanceToFeed(ctx, sub, from)
+			}
+			if err == nil {
 				sh.observeMark(sub.LiveOffset())
 				continue
 			}

@@ -10,33 +10,41 @@ import (
 	"felix.dev/felix/client"
 )
 
-// oldestTimeout limits a subscriber's wait for upstream's oldest offset. After it, the last known offset is used.
+// oldestTimeout limits the wait for upstream's oldest offset.
 const oldestTimeout = 2 * time.Second
 
 // KnownOldest implements stream.RemoteOldest.
 func (sh *shard) KnownOldest() uint64 { return sh.oldest.Load() }
 
+// oldestCheck is one request for upstream's oldest offset.
+type oldestCheck struct {
+	done chan struct{}
+	err  error // set before the done channel is closed
+}
+
 // refreshOldest fetches upstream's oldest offset into sh.oldest, because upstream does not announce trims. The request
 // starts after the call, so it reflects every acknowledged trim. Concurrent calls share a request.
-func (sh *shard) refreshOldest(ctx context.Context) {
+func (sh *shard) refreshOldest(ctx context.Context) error {
 	if strings.HasPrefix(sh.stream.Name.Stream, wire.CacheLogPrefix) { // a cache cannot be trimmed
-		return
+		return nil
 	}
 	sh.mu.Lock()
 	if sh.nextOldestCheck == nil {
-		sh.nextOldestCheck = make(chan struct{})
+		sh.nextOldestCheck = &oldestCheck{done: make(chan struct{})}
 	}
-	done, start := sh.nextOldestCheck, !sh.checkingOldest
+	check, start := sh.nextOldestCheck, !sh.checkingOldest
 	sh.checkingOldest = true
 	sh.mu.Unlock()
 	if start && !sh.stream.relay.spawn(sh.runOldestChecks) {
-		return
+		return closingError()
 	}
 	ctx, cancel := context.WithTimeout(ctx, oldestTimeout)
 	defer cancel()
 	select {
-	case <-done:
+	case <-check.done:
+		return check.err
 	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 
@@ -44,32 +52,37 @@ func (sh *shard) refreshOldest(ctx context.Context) {
 func (sh *shard) runOldestChecks() {
 	for {
 		sh.mu.Lock()
-		done := sh.nextOldestCheck
-		sh.nextOldestCheck, sh.checkingOldest = nil, done != nil
+		check := sh.nextOldestCheck
+		sh.nextOldestCheck, sh.checkingOldest = nil, check != nil
 		sh.mu.Unlock()
-		if done == nil {
+		if check == nil {
 			return
 		}
-		sh.oldest.Store(max(sh.oldest.Load(), sh.readOldest()))
-		close(done)
+		var oldest uint64
+		oldest, check.err = sh.readOldest()
+		sh.oldest.Store(max(sh.oldest.Load(), oldest))
+		close(check.done)
 	}
 }
 
-// readOldest returns upstream's oldest offset, or 0 if upstream does not report it.
-func (sh *shard) readOldest() uint64 {
+// readOldest returns upstream's oldest offset, or 0 if upstream is too old to report it.
+func (sh *shard) readOldest() (uint64, error) {
 	r := sh.stream.relay
 	ctx, cancel := context.WithTimeout(r.ctx, oldestTimeout)
 	defer cancel()
 	c, err := r.client(ctx, sh.stream.Name.Tenant)
 	if err != nil {
-		return 0
+		return 0, err
 	}
 	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1})
 	if err == nil && next > 1 { // only control records were removed
-		return next
+		return next, nil
 	}
 	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Reason == wire.CursorTooOld {
-		return e.Available
+		return e.Available, nil
 	}
-	return 0
+	if isUnsupported(err) {
+		return 0, nil
+	}
+	return 0, err
 }

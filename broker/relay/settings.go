@@ -67,7 +67,7 @@ func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
 		return false
 	}
 	if offset >= sh.oldest.Load() && offset < sh.knownMark() {
-		sh.refreshOldest(ctx)
+		_ = sh.refreshOldest(ctx) // the last known offset applies, so that the ring stays readable while upstream is unreachable
 	}
 	return offset >= sh.oldest.Load()
 }

@@ -39,8 +39,8 @@ type shard struct {
 	feed   *feedState    // the running feed, or nil; guarded by mu
 	parked []*historySub // history subscriptions that Prepare opened and no reader has taken; guarded by mu
 
-	checkingOldest  bool          // whether runOldestChecks is running; guarded by mu
-	nextOldestCheck chan struct{} // closed after the next update of oldest; nil if no caller is waiting; guarded by mu
+	checkingOldest  bool         // whether runOldestChecks is running; guarded by mu
+	nextOldestCheck *oldestCheck // the next update of oldest; nil if no caller is waiting; guarded by mu
 }
 
 var (
