@@ -32,12 +32,15 @@ var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets"
 // NextFrames is like NextBatch, but returns one or more whole frames without splitting them into events. It exists for
 // relays and bulk export. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on one
 // subscription.
+//
+// With a key filter, a frame without records reports that the position has advanced to its Base.
 func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
 	}
 	defer s.busy.Store(false)
 	s.frames = s.frames[:0]
+	before := s.Position()
 	for {
 		if err := s.checkOpen(ctx); err != nil {
 			return nil, err
@@ -50,6 +53,9 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		var end *streamEnd
 		var err error
 		s.frames, end, err = s.dec.decodeFrames(s.frames, s.current.Frames, s.reportGap)
+		if len(s.frames) == 0 {
+			s.adoptPosition(end)
+		}
 		switch {
 		case len(s.frames) > 0:
 			if !s.current.conn.featuresHi.Has(wire.FeatureHiRecordFields) {
@@ -64,6 +70,9 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 			return nil, s.finish(err)
 		case end != nil:
 			s.handleEnd(end)
+		case !s.target.keys.IsZero() && s.Position() > before:
+			s.frames, s.dec.initialGap = append(s.frames, Frame{Base: s.Position(), Gap: s.dec.initialGap}), 0
+			return s.frames, nil
 		default:
 			if err := s.fill(ctx); err != nil {
 				return nil, err

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"io"
+	"sync/atomic"
 	"testing"
 
 	"felix.dev/felix/broker/wire"
@@ -48,5 +49,34 @@ func TestNextFrames(t *testing.T) {
 	}
 	if _, err := sub.NextFrames(testContext(t)); err != io.EOF { //nolint:errorlint // what is documented
 		t.Errorf("at the end: %v", err)
+	}
+}
+
+// A filtered subscription's position also advances with the end of an event stream, after which no notice repeats it.
+func TestNextFramesReportsAFilteredPosition(t *testing.T) {
+	var rounds atomic.Int32
+	move := make(chan struct{})
+	b := startBroker(t, fakebroker.Config{FeaturesHi: wire.FeatureHiKeyFilter, Hooks: fakebroker.Hooks{Events: func(s *fakebroker.Sub) bool {
+		if rounds.Add(1) == 1 {
+			s.Write(fakebroker.EventFrame(2, 2, []byte("a")))
+			s.Write(fakebroker.EventFrame(5, 2))
+			select {
+			case <-move:
+			case <-t.Context().Done():
+			}
+			s.Finish(&wire.ShardMoved{SubscriptionID: s.ID, ResumeFrom: new(uint64(9))})
+		}
+		return true
+	}}})
+	b.Store().Append(demoKey, payloads(9)...)
+	sub := subscribe(t, dial(t, fast(configFor(b))), demo, SubscribeConfig{Start: Earliest(), Keys: Keys("ann")})
+	for _, want := range []string{"2+1", "5+0", "9+0"} {
+		if want == "9+0" {
+			close(move)
+		}
+		frames, err := sub.NextFrames(testContext(t))
+		if err != nil || len(frames) != 1 || fmt.Sprintf("%d+%d", frames[0].Base, frames[0].Records.Count) != want || frames[0].Gap != 0 {
+			t.Fatalf("got %+v, %v; want %s", frames, err, want)
+		}
 	}
 }
