@@ -225,6 +225,10 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 }
 
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
+	return sh.subscribeMatching(ctx, start, wire.KeyFilter{})
+}
+
+func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys wire.KeyFilter) (*client.Subscription, error) {
 	r := sh.stream.relay
 	c, err := r.client(ctx, sh.stream.Name.Tenant)
 	if err != nil {
@@ -232,7 +236,7 @@ func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Sub
 	}
 	lost := func() { r.cfg.Metrics.Relay.Lost.Inc() }
 	sub, err := c.Subscribe(ctx, upstreamName(sh.stream.Name), client.SubscribeConfig{
-		Start: start, Shard: sh.index, Metadata: true, EndOnRecreated: true,
+		Start: start, Shard: sh.index, Keys: keys, Metadata: true, EndOnRecreated: true,
 		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
 	})
 	if err != nil {

@@ -22,7 +22,8 @@ type historySub struct {
 	slots    *historySlots
 	slot     *historySlot
 	sub      *client.Subscription
-	next     uint64 // offset at which the next page starts
+	keys     wire.KeyFilter // the subscriber's filter, which sub lacks if upstream is too old
+	next     uint64         // offset at which the next page starts
 	frames   []client.Frame
 	large    bool // whether the last frames from upstream included a large one
 	parkedAt time.Time
@@ -37,13 +38,17 @@ func (sh *shard) Oldest() uint64 { return 0 }
 func (sh *shard) Close() error { return nil }
 
 // Reader implements stream.History.
-func (sh *shard) Reader(from uint64) stream.Reader {
-	return &historyReader{shard: sh, next: from, ctx: sh.stream.relay.ctx}
+func (sh *shard) Reader(from uint64) stream.Reader { return sh.MatchingReader(from, wire.KeyFilter{}) }
+
+// MatchingReader implements stream.MatchingHistory.
+func (sh *shard) MatchingReader(from uint64, keys wire.KeyFilter) stream.Reader {
+	return &historyReader{shard: sh, keys: keys, next: from, ctx: sh.stream.relay.ctx}
 }
 
 // historyReader reads the records that precede the ring, for one subscriber.
 type historyReader struct {
 	shard   *shard
+	keys    wire.KeyFilter
 	ctx     context.Context // ends when the subscriber no longer needs the records
 	next    uint64
 	current *historySub // nil while the reader has no upstream subscription
@@ -101,13 +106,13 @@ func (r *historyReader) open() error {
 		r.Release()
 	}
 	if r.current == nil {
-		r.current = r.shard.unpark(r.next)
+		r.current = r.shard.unpark(r.next, r.keys)
 	}
 	if r.current != nil && r.current.slots.markBusy(r.current.slot) {
 		return nil
 	}
 	var err error
-	r.current, err = r.shard.openHistory(r.ctx, client.At(r.next))
+	r.current, err = r.shard.openHistory(r.ctx, wire.StartAt(r.next), r.keys)
 	return err
 }
 
@@ -125,7 +130,8 @@ func (r *historyReader) readError(err error) error {
 // errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
 var errHistoryGap = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
-// nextPage moves contiguous received records with offsets below limit into a page of about maxBytes.
+// nextPage moves received records with offsets below limit into a page of about maxBytes. Without a key filter, the
+// records are contiguous.
 func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	out := seglog.Page{Frames: buf[:0], Next: h.next}
 	for len(h.frames) > 0 {
@@ -133,7 +139,11 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 		if f.Gap > 0 {
 			return seglog.Page{}, errHistoryGap
 		}
-		if f.Base >= limit {
+		if f.Records.Count == 0 && f.Base <= limit && out.Records == 0 { // upstream has no match below f.Base
+			h.next, out.Next, h.frames = f.Base, f.Base, h.frames[1:]
+			continue
+		}
+		if f.Base >= limit || f.Records.Count == 0 {
 			if out.Records == 0 {
 				h.next, out.Next = limit, limit // the offsets in between have no records
 			}
@@ -151,7 +161,7 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 				return seglog.Page{Next: f.Base, Need: size}, nil
 			}
 			out.First = f.Base
-		} else if len(out.Frames)+size > maxBytes || f.Base != out.Next {
+		} else if len(out.Frames)+size > maxBytes || f.Base != out.Next && h.keys.IsZero() {
 			break
 		}
 		out.Frames = wire.AppendOffsetFrame(out.Frames, f.Base, records)

@@ -75,6 +75,25 @@ func TestPagesEndAtTheLimit(t *testing.T) {
 	}
 }
 
+// A filtered page spans the offsets of other keys, and a frame without records advances the page only up to the limit.
+func TestFilteredPages(t *testing.T) {
+	h := &historySub{keys: client.Keys("ann"), next: 10, frames: []client.Frame{frame(12, 1), frame(20, 2), frame(30, 0), frame(40, 1)}}
+	for _, step := range []struct {
+		limit uint64
+		want  []string
+	}{
+		{limit: 50, want: []string{"12+1", "20+2", "next 22"}},
+		{limit: 25, want: []string{"next 25"}},
+		{limit: 30, want: []string{"next 30"}},
+		{limit: 50, want: []string{"40+1", "next 41"}},
+	} {
+		p, err := h.nextPage(step.limit, 1<<20, nil)
+		if diff := cmp.Diff(step.want, shownPage(t, p)); err != nil || diff != "" || h.next != p.Next {
+			t.Errorf("below %d: continues at %d, %v: (-want +got)\n%s", step.limit, h.next, err, diff)
+		}
+	}
+}
+
 // A large frame requests memory first, and a gap is an error.
 func TestPageAsksForMemory(t *testing.T) {
 	large := client.Frame{Base: 3, Records: wire.RecordsOf(make([]byte, largeFrameBytes))}

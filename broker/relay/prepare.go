@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,6 +18,11 @@ const parkTimeout = 10 * time.Second
 
 // Prepare implements stream.Preparer. It starts the feed and resolves the start position as upstream would.
 func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared, error) {
+	return sh.PrepareMatching(ctx, start, wire.KeyFilter{})
+}
+
+// PrepareMatching implements stream.MatchingPreparer.
+func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
 	sh.touch()
 	var wanted *uint64
 	if start.Kind == wire.StartOffset {
@@ -31,13 +37,15 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 		if sh.canServeFromRing(ctx, 0) { // the ring and upstream both still have offset 0, so it is the earliest
 			return stream.Prepared{Live: end}, nil
 		}
-		return sh.resolveUpstream(ctx, client.Earliest())
+		return sh.resolveUpstream(ctx, start, keys)
 	case wire.StartOffset:
 		// A restore skips at least seglog.MinGap offsets, and only upstream knows whether a distant offset was skipped.
 		if start.Offset <= end && end-start.Offset < seglog.MinGap && sh.canServeFromRing(ctx, start.Offset) {
 			return stream.Prepared{Offset: start.Offset, Live: end}, nil
 		}
-		return sh.resolveUpstream(ctx, client.At(start.Offset))
+		return sh.resolveUpstream(ctx, start, keys)
+	case wire.StartLast:
+		return sh.resolveUpstream(ctx, start, keys)
 	default:
 		return stream.Prepared{Offset: end, Live: end}, nil
 	}
@@ -45,13 +53,19 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 
 // resolveUpstream resolves a start position by subscribing upstream. If the ring lacks the resulting offset, it keeps
 // (parks) that subscription for the subscriber's first history read.
-func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (stream.Prepared, error) {
+func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
 	removed := min(sh.oldest.Load(), sh.mirror.Mark())
-	h, err := sh.openHistory(ctx, start)
+	h, err := sh.openHistory(ctx, start, keys)
+	if start.Kind == wire.StartLast && isUnsupported(err) {
+		return stream.Prepared{}, errors.ErrUnsupported
+	}
 	if err != nil {
 		return stream.Prepared{}, clientError(err)
 	}
-	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: max(sh.knownMark(), h.sub.LiveOffset())}
+	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: h.sub.LiveOffset()}
+	if start.Kind != wire.StartLast {
+		at.Live = max(at.Live, sh.knownMark())
+	}
 	if hasHistory(h.sub) {
 		sh.observeMark(h.sub.LiveOffset())
 	} else if at.Offset < removed { // a read of those control records would hold a history slot until the next event
@@ -73,12 +87,12 @@ func (sh *shard) park(h *historySub) {
 	sh.parked = append(sh.parked, h)
 }
 
-// unpark removes and returns a parked subscription at offset, or nil if there is none.
-func (sh *shard) unpark(offset uint64) *historySub {
+// unpark removes and returns a parked subscription at offset with the filter keys, or nil if there is none.
+func (sh *shard) unpark(offset uint64, keys wire.KeyFilter) *historySub {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for i, h := range sh.parked {
-		if h.next == offset {
+		if h.next == offset && h.keys.Equal(keys) {
 			sh.parked = slices.Delete(sh.parked, i, i+1)
 			return h
 		}
@@ -103,13 +117,17 @@ func (sh *shard) closeParked(before time.Time) {
 	}
 }
 
-// openHistory waits for a history slot and opens an upstream subscription for one subscriber.
-func (sh *shard) openHistory(ctx context.Context, start client.Start) (*historySub, error) {
+// openHistory waits for a history slot and opens an upstream subscription for one subscriber. If upstream is too old to
+// filter, the subscription has all records, and a start at the last records fails.
+func (sh *shard) openHistory(ctx context.Context, start wire.Start, keys wire.KeyFilter) (*historySub, error) {
 	r, tenant := sh.stream.relay, sh.stream.Name.Tenant
 	if err := r.slots.acquire(ctx, tenant); err != nil {
 		return nil, err
 	}
-	sub, err := sh.subscribe(ctx, start)
+	sub, err := sh.subscribeMatching(ctx, clientStart(start), keys)
+	if !keys.IsZero() && start.Kind != wire.StartLast && isUnsupported(err) {
+		sub, err = sh.subscribe(ctx, clientStart(start))
+	}
 	if err != nil {
 		r.slots.releaseUnused(tenant)
 		return nil, err
@@ -121,5 +139,18 @@ func (sh *shard) openHistory(ctx context.Context, start client.Start) (*historyS
 		r.cfg.Metrics.Relay.History.Dec()
 		r.cfg.Shard.Memory.Release(memory.Ingress, historyReaderBytes)
 	})
-	return &historySub{slots: r.slots, slot: slot, sub: sub, next: sub.StartOffset()}, nil
+	return &historySub{slots: r.slots, slot: slot, sub: sub, keys: keys, next: sub.StartOffset()}, nil
+}
+
+func clientStart(start wire.Start) client.Start {
+	switch start.Kind {
+	case wire.StartEarliest:
+		return client.Earliest()
+	case wire.StartOffset:
+		return client.At(start.Offset)
+	case wire.StartLast:
+		return client.Last(uint32(start.Last()))
+	default:
+		return client.Latest()
+	}
 }

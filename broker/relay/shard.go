@@ -48,6 +48,9 @@ var (
 	_ stream.Preparer = (*shard)(nil)
 	_ stream.Proposer = (*shard)(nil)
 	_ stream.History  = (*shard)(nil)
+
+	_ stream.MatchingPreparer = (*shard)(nil)
+	_ stream.MatchingHistory  = (*shard)(nil)
 )
 
 // Here implements stream.Place. The shard is local until its stream is retired.

@@ -145,7 +145,7 @@ func (s *Subscription) readCancelled() bool { return s.readCtx != nil && s.readC
 
 func (s *Subscription) historyReader(history History) Reader {
 	if s.logReader == nil {
-		s.logReader = matching(history.Reader(s.next.Load()), s.opts.Keys)
+		s.logReader = matching(history, s.next.Load(), s.opts.Keys)
 		if h, ok := s.logReader.(Held); ok && s.readCtx != nil {
 			h.Bind(s.readCtx)
 		}

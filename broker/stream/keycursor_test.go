@@ -555,7 +555,7 @@ func TestMatchesAreLimitedWhileOneBatchIsDispatched(t *testing.T) {
 	}
 }
 
-// rewindCounter counts the reads that do not continue the previous one. Each costs a relay a new upstream subscription.
+// rewindCounter counts the reads that do not continue the previous one. Each repeats a read of the log or the database.
 type rewindCounter struct {
 	Reader
 	next           uint64
@@ -588,7 +588,7 @@ func TestFilteredScanReadsTheHistorySequentially(t *testing.T) {
 			testkit.Must(t, log.Append([]seglog.Record{historyBatch(i, make([]byte, 1000), key)}))
 		}
 		history := &rewindCounter{Reader: Segments(log).Reader(0)}
-		r, matches := matching(history, filterOf("mine")), uint64(0)
+		r, matches := MatchingReader(history, keyQuery(filterOf("mine"))), uint64(0)
 		for next := uint64(0); next < batches; { // as a subscription does, continue after the last frame
 			r.Seek(next)
 			page, err := r.Read(batches, 64<<10, nil)

@@ -42,7 +42,7 @@ type matchingReader struct {
 	next  uint64
 	known seglog.KeyRange // result of the last lookup
 	// matchedTo is the offset after the last match, and no record in [matchedTo, scannedTo) matches. Callers continue
-	// after the last frame of a page. Reading that range again would cost a relay a new upstream subscription.
+	// after the last frame of a page. That range would otherwise be read from the log or the database again.
 	matchedTo, scannedTo uint64
 }
 
@@ -187,6 +187,11 @@ func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 // match, it returns the offset of the oldest and their number. If none does, it returns mark and 0.
 // Without an index it may scan the whole shard, so ctx should have a deadline.
 func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, mark uint64) (offset uint64, found int, err error) {
+	return s.searchLastMatches(ctx, q, n, 0, mark)
+}
+
+// searchLastMatches implements OffsetOfLastMatches for the offsets in [floor, mark).
+func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, floor, mark uint64) (offset uint64, found int, err error) {
 	var log Reader
 	if history, ok := s.store.history(); ok && !s.store.isRemote() {
 		log = history.Reader(mark)
@@ -217,7 +222,7 @@ func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n i
 		return hasRecords, nil
 	}
 	for end, window := mark, uint64(minScanWindow); found < n; {
-		oldest := s.searchFloor()
+		oldest := max(floor, s.searchFloor())
 		if oldest >= end {
 			break
 		}

@@ -11,6 +11,9 @@ import (
 // maxFilteredSteps limits the ring chunks and log pages that one filtered Read examines.
 const maxFilteredSteps = 256
 
+// ringSearchOffsets limits the scan of OffsetOfLastInRing, because a lookup in the source's index is cheaper than a long scan.
+const ringSearchOffsets = 4096
+
 func keyQuery(keys wire.KeyFilter) *seglog.KeyQuery {
 	q := &seglog.KeyQuery{Match: func(key []byte) bool { return keys.Match(key, true) }}
 	for t := range keys.Terms() {
@@ -23,12 +26,34 @@ func keyQuery(keys wire.KeyFilter) *seglog.KeyQuery {
 	return q
 }
 
-// matching returns a reader of the records of r that keys selects.
-func matching(r Reader, keys wire.KeyFilter) Reader {
+// MatchingHistory is a History whose source can apply a key filter.
+type MatchingHistory interface {
+	// MatchingReader is like Reader, but may omit the records that keys does not select. The frames of a page need not be
+	// contiguous.
+	MatchingReader(from uint64, keys wire.KeyFilter) Reader
+}
+
+// matching returns a reader of the records of h that keys selects. The caller must still skip other records.
+func matching(h History, from uint64, keys wire.KeyFilter) Reader {
 	if keys.IsZero() {
-		return r
+		return h.Reader(from)
 	}
-	return MatchingReader(r, keyQuery(keys))
+	if source, ok := h.(MatchingHistory); ok {
+		return source.MatchingReader(from, keys)
+	}
+	return MatchingReader(h.Reader(from), keyQuery(keys))
+}
+
+// OffsetOfLastInRing is like OffsetOfLast with a filter, but searches only the tail ring's last ringSearchOffsets offsets.
+// It reports whether they were enough.
+func (s *Shard) OffsetOfLastInRing(ctx context.Context, keys wire.KeyFilter, n int, mark uint64) (uint64, bool) {
+	floor, ok := s.tail.oldest()
+	if !ok {
+		floor = mark
+	}
+	floor = max(floor, s.expiredBefore.Load(), mark-min(mark, ringSearchOffsets))
+	offset, found, err := s.searchLastMatches(ctx, keyQuery(keys), n, floor, mark)
+	return offset, err == nil && (found == n || floor <= s.searchFloor())
 }
 
 // OffsetOfLast returns the offset of the nth last record below mark that keys selects, or of the oldest if there are

@@ -66,6 +66,14 @@ type Preparer interface {
 	Prepare(ctx context.Context, start wire.Start) (Prepared, error)
 }
 
+// MatchingPreparer is a Preparer whose source can apply a key filter.
+type MatchingPreparer interface {
+	// PrepareMatching is like Prepare for a subscription with a key filter. It also resolves a start at the last records,
+	// or returns errors.ErrUnsupported if the source is too old for that. Prepared.Live is then the offset from which the
+	// source counted the records.
+	PrepareMatching(ctx context.Context, start wire.Start, keys wire.KeyFilter) (Prepared, error)
+}
+
 // FieldChecker is a Place whose source may deliver records without their nulls and producer times.
 type FieldChecker interface {
 	// CheckFields returns an *Error if any record that the local shard has returned so far may lack those fields.

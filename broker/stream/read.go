@@ -114,7 +114,7 @@ func (r *pageReader) readNext(ctx context.Context) error {
 
 func (r *pageReader) readLog(ctx context.Context, history History) error {
 	if r.log == nil {
-		r.log = matching(history.Reader(r.next), r.keys)
+		r.log = matching(history, r.next, r.keys)
 		if h, ok := r.log.(Held); ok {
 			h.Bind(ctx)
 		}

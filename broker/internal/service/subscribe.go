@@ -207,7 +207,13 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 	defer cancel()
-	at, err := p.Prepare(ctx, o.Start)
+	var at stream.Prepared
+	var err error
+	if source, ok := place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() {
+		at, err = source.PrepareMatching(ctx, o.Start, o.Keys)
+	} else {
+		at, err = p.Prepare(ctx, o.Start)
+	}
 	o.Start, o.Live, o.Skipped = wire.StartAt(at.Offset), at.Live, at.Skipped
 	return err
 }

@@ -61,10 +61,27 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 		return nil, notServedError(&stream.Elsewhere{})
 	}
 	mark := at.Shard.Mark()
+	if _, ok := at.Place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() { // only the source has a key index
+		if offset, ok := at.Shard.OffsetOfLastInRing(ctx, o.Keys, n, mark); ok {
+			return c.subscribeAtFound(at, o, offset, mark)
+		}
+		resolved := o
+		if err := c.prepareStart(at.Place, &resolved); err == nil {
+			resolved.HistoryEnd = new(resolved.Live)
+			return at.Shard.Subscribe(resolved)
+		} else if !errors.Is(err, errors.ErrUnsupported) {
+			return nil, err
+		}
+	}
 	offset, err := offsetOfLast(c.ctx, at.Shard, o.Keys, n, mark)
 	if err != nil {
 		return nil, err
 	}
+	return c.subscribeAtFound(at, o, offset, mark)
+}
+
+// subscribeAtFound subscribes at the offset that a search for the last records below mark has found.
+func (c *Conn) subscribeAtFound(at *Location, o stream.SubscribeOptions, offset, mark uint64) (*stream.Subscription, error) {
 	o.Start, o.HistoryEnd = wire.StartAt(offset), &mark
 	sub, err := c.subscribeAt(at, o)
 	if e, ok := errors.AsType[*stream.CursorError](err); ok && e.Reason == stream.TooOld { // removed since the search
