@@ -19,6 +19,7 @@ type ShardBatch struct {
 // MergeHistory reads subscriptions up to their live offsets, and yields each key's older records first even if added
 // shards moved the key. Pass a filtered subscription with SubscribeConfig.Metadata for each shard, in the order of the
 // shards, or only one. They remain usable for the later records. An error ends the iteration, and its batch names the shard.
+// A shard's history ends early if its subscription continues in a recreated stream.
 //
 // SubscribeAll does this automatically.
 func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscription) iter.Seq2[ShardBatch, error] {
@@ -47,8 +48,8 @@ func mergeHistory(ctx context.Context, history wire.ShardHistory, routing wire.R
 	}
 }
 
-// errReached reports that a subscription's position has reached the limit of a read.
-var errReached = errors.New("felix: the subscription has reached the offset")
+// errHistoryEnded reports that a subscription has no more stored records to merge.
+var errHistoryEnded = errors.New("felix: the subscription has read its stored records")
 
 // nextMerged returns the next stored events that m admits, or finishes the shard if it has no more.
 func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, error) {
@@ -56,8 +57,8 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 		return nil, errBusy
 	}
 	defer s.busy.Store(false)
-	switch err := s.awaitEventsUntil(ctx, s.liveOffset); {
-	case err == io.EOF, errors.Is(err, errReached): //nolint:errorlint // a wrapped EOF is not the clean end
+	switch err := s.awaitRecords(ctx, true); {
+	case err == io.EOF, errors.Is(err, errHistoryEnded): //nolint:errorlint // a wrapped EOF is not the clean end
 		m.Finish() // the next read returns the EOF again
 		return nil, nil
 	case err != nil:
@@ -66,7 +67,7 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 	first := s.cursor
 	for ; s.cursor < len(s.events); s.cursor++ {
 		e := &s.events[s.cursor]
-		if e.Offset >= s.liveOffset {
+		if e.Offset >= s.historyEnd {
 			m.Finish()
 			break
 		}

@@ -49,6 +49,7 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 			if err := s.resume(ctx); err != nil {
 				return nil, err
 			}
+			continue
 		}
 		var end *streamEnd
 		var err error

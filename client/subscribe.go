@@ -80,6 +80,10 @@ type SubscribeConfig struct {
 	OnShardRemoved func()
 
 	cacheFilter wire.CacheFilter
+	// onRebased and onRemoved report that the earlier offsets are void, because the subscription continues at position in
+	// a recreated stream, or because that stream lacks the shard. They precede OnRecreated and OnShardRemoved.
+	onRebased func(position uint64)
+	onRemoved func()
 }
 
 func (cfg *SubscribeConfig) retriesForever() bool {
@@ -119,7 +123,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	lifetime, cancel := context.WithCancel(context.Background())
 	sub := &Subscription{
 		client: c, target: t, cfg: cfg, startOffset: a.startOffset, liveOffset: a.liveOffset, hasOffsets: a.hasOffsets,
-		firstOffset: a.firstOffset, created: a.opened,
+		firstOffset: a.firstOffset, historyEnd: a.liveOffset, created: a.opened,
 		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
 		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, includeMetadata: cfg.Metadata},
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 	"sync"
 	"time"
 
@@ -34,15 +33,29 @@ type ShardEvent struct {
 // StreamSubscription reads all shards of a stream, including those that are added later. Its methods are safe for
 // concurrent use.
 type StreamSubscription struct {
-	events   chan ShardEvent
+	events   chan shardDelivery
 	lifetime context.Context // its cause is the error that ended the subscription
 	end      context.CancelCauseFunc
 	tasks    sync.WaitGroup
 	metadata bool // whether the caller asked for Event.Metadata
 
 	mu        sync.Mutex
-	positions []uint64
+	positions []shardPosition
 	open      int // number of shards that have not reported the stream's deletion
+}
+
+// shardPosition is where a shard of a StreamSubscription continues.
+type shardPosition struct {
+	offset  uint64
+	rebases uint32 // how often a recreation of the stream has replaced the offset
+	removed bool   // whether the recreated stream lacks the shard
+}
+
+// shardDelivery is an event that a shard's reader passes to Next. The reader can rebase the position before Next has
+// recorded the event's offset, which rebases reveals.
+type shardDelivery struct {
+	ShardEvent
+	rebases uint32
 }
 
 // SubscribeAll subscribes to every shard of a stream. Use it with SubscribeConfig.Keys to receive all records of a key,
@@ -56,7 +69,7 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 	if err != nil {
 		return nil, err
 	}
-	all := &StreamSubscription{events: make(chan ShardEvent), metadata: cfg.Metadata}
+	all := &StreamSubscription{events: make(chan shardDelivery), metadata: cfg.Metadata}
 	cfg.Metadata = cfg.Metadata || len(shards.Details.History()) > 0 // the merge needs keys and times
 	all.lifetime, all.end = context.WithCancelCause(context.Background())
 	var subs []*Subscription
@@ -104,11 +117,15 @@ func (a *StreamSubscription) shardConfig(cfg *StreamConfig, shard uint32) Subscr
 	one := cfg.SubscribeConfig
 	one.Shard = shard
 	one.OnPosition = func(position uint64) {
-		a.advance(shard, position)
+		a.update(shard, func(p *shardPosition) { p.offset = max(p.offset, position) })
 		if cfg.OnPosition != nil {
 			cfg.OnPosition(position)
 		}
 	}
+	one.onRebased = func(position uint64) {
+		a.update(shard, func(p *shardPosition) { *p = shardPosition{offset: position, rebases: p.rebases + 1} })
+	}
+	one.onRemoved = func() { a.update(shard, func(p *shardPosition) { p.removed = true }) }
 	return one
 }
 
@@ -134,7 +151,7 @@ func (a *StreamSubscription) subscribe(ctx context.Context, c *Client, s Stream,
 func (a *StreamSubscription) add(sub *Subscription) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.positions = append(a.positions, sub.Position())
+	a.positions = append(a.positions, shardPosition{offset: sub.Position()})
 	a.open++
 }
 
@@ -187,18 +204,21 @@ func (a *StreamSubscription) deliver(e Event, shard uint32) error {
 	if !a.metadata {
 		e.Metadata = nil
 	}
+	a.mu.Lock()
+	rebases := a.positions[shard].rebases
+	a.mu.Unlock()
 	select {
-	case a.events <- ShardEvent{e, shard}:
+	case a.events <- shardDelivery{ShardEvent{e, shard}, rebases}:
 		return nil
 	case <-a.lifetime.Done():
 		return a.lifetime.Err()
 	}
 }
 
-func (a *StreamSubscription) advance(shard uint32, position uint64) {
+func (a *StreamSubscription) update(shard uint32, change func(*shardPosition)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.positions[shard] = max(a.positions[shard], position)
+	change(&a.positions[shard])
 }
 
 // Next blocks until an event is available and returns it. Its errors are those of Subscription.Next. An error of one
@@ -206,8 +226,12 @@ func (a *StreamSubscription) advance(shard uint32, position uint64) {
 func (a *StreamSubscription) Next(ctx context.Context) (ShardEvent, error) {
 	select {
 	case e := <-a.events:
-		a.advance(e.Shard, e.Offset+1)
-		return e, nil
+		a.update(e.Shard, func(p *shardPosition) {
+			if p.rebases == e.rebases {
+				p.offset = max(p.offset, e.Offset+1)
+			}
+		})
+		return e.ShardEvent, nil
 	case <-a.lifetime.Done():
 		return ShardEvent{}, context.Cause(a.lifetime)
 	case <-ctx.Done():
@@ -216,10 +240,18 @@ func (a *StreamSubscription) Next(ctx context.Context) (ShardEvent, error) {
 }
 
 // Positions returns the offset at which each shard continues. Pass it in StreamConfig.Positions to resume later.
+// If the subscription continues in a recreated stream, offsets can decrease, and shards that the stream lacks are omitted.
 func (a *StreamSubscription) Positions() []uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Clone(a.positions)
+	offsets := make([]uint64, 0, len(a.positions))
+	for _, p := range a.positions {
+		if p.removed { // the stream lacks the higher shards too
+			break
+		}
+		offsets = append(offsets, p.offset)
+	}
+	return offsets
 }
 
 // Close unsubscribes from all shards and always returns nil. A concurrent Next returns ErrClosed. Do not call Close from

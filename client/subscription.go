@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -50,6 +49,7 @@ type Subscription struct {
 	events       []Event // events[cursor:] are decoded but not yet returned
 	frames       []Frame // the last result of NextFrames
 	cursor       int
+	historyEnd   uint64 // where a merge of stored records ends: liveOffset, or less in a recreated stream
 	retry        *backoff.Backoff
 	interruption *interruption // state of the resume in progress; nil while there is an event stream
 	finalErr     error         // the error that ended the subscription; every later read returns it
@@ -103,11 +103,12 @@ func (s *Subscription) advancePosition(last *Event) {
 
 // awaitEvents blocks until events[cursor] exists. It resumes the subscription if necessary.
 func (s *Subscription) awaitEvents(ctx context.Context) error {
-	return s.awaitEventsUntil(ctx, math.MaxUint64)
+	return s.awaitRecords(ctx, false)
 }
 
-// awaitEventsUntil is like awaitEvents, but returns errReached instead of waiting at or above the given position.
-func (s *Subscription) awaitEventsUntil(ctx context.Context, position uint64) error {
+// awaitRecords implements awaitEvents. If storedOnly is set, it returns errHistoryEnded instead of waiting for new
+// records or for a removed shard.
+func (s *Subscription) awaitRecords(ctx context.Context, storedOnly bool) error {
 	if s.cursor < len(s.events) {
 		return s.checkOpen(ctx)
 	}
@@ -117,9 +118,13 @@ func (s *Subscription) awaitEventsUntil(ctx context.Context, position uint64) er
 			return err
 		}
 		if s.current == nil {
+			if storedOnly && s.interruption.shardRemoved {
+				return errHistoryEnded
+			}
 			if err := s.resume(ctx); err != nil {
 				return err
 			}
+			continue
 		}
 		var end *streamEnd
 		var err error
@@ -137,8 +142,8 @@ func (s *Subscription) awaitEventsUntil(ctx context.Context, position uint64) er
 			return s.finish(err)
 		case end != nil:
 			s.handleEnd(end)
-		case s.Position() >= position:
-			return errReached
+		case storedOnly && s.Position() >= s.historyEnd:
+			return errHistoryEnded
 		default:
 			if err := s.fill(ctx); err != nil {
 				return err

@@ -9,9 +9,6 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// errShardRemoved ends the attempts to resume a subscription that must wait for its shard to be added again.
-var errShardRemoved = errors.New("the recreated stream lacks the shard")
-
 // skipsRecreation reports whether the subscription continues in a recreated stream that lacks its position.
 func (cfg *SubscribeConfig) skipsRecreation() bool { return cfg.SkipLost && !cfg.EndOnRecreated }
 
@@ -47,15 +44,21 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 }
 
 // rebasePosition moves the position to the first offset of a recreated stream's shard. The offsets below it never
-// belonged to that stream, so they are not a gap.
+// belonged to that stream, so they are not a gap. It also ends the history, which the new stream may never reach.
 func (s *Subscription) rebasePosition(a *attachment, restarted bool) {
-	if restarted || recreated(s.Incarnation(), a.incarnation) && a.firstOffset > s.Position() {
+	switch replaced := recreated(s.Incarnation(), a.incarnation); {
+	case restarted || replaced && a.firstOffset > s.Position():
 		first := a.startOffset
 		if a.incarnation != "" {
 			first = min(first, a.firstOffset)
 		}
-		s.dec.expected = first
+		s.dec.expected, s.historyEnd = first, 0
 		s.position.Store(first)
+		if s.cfg.onRebased != nil {
+			s.cfg.onRebased(first)
+		}
+	case replaced: // a restored stream keeps the offsets, but can be shorter
+		s.historyEnd = min(s.historyEnd, a.liveOffset)
 	}
 }
 
@@ -75,19 +78,22 @@ func (s *Subscription) lostShard(ctx context.Context, err error) bool {
 	return recreated(s.Incarnation(), probe.incarnation)
 }
 
-// handleLostShard ends the subscription or, with SkipLost, makes it wait for its shard and returns errShardRemoved.
+// handleLostShard ends the subscription or, with SkipLost, makes it wait for its shard.
 func (s *Subscription) handleLostShard() error {
 	if !s.cfg.skipsRecreation() {
 		return s.finish(fmt.Errorf("%w, and the new stream has no shard %d", ErrStreamRecreated, s.target.shard))
 	}
 	s.interruption.shardRemoved, s.interruption.awaitingShard = true, true
+	if s.cfg.onRemoved != nil {
+		s.cfg.onRemoved()
+	}
 	if s.cfg.OnShardRemoved != nil {
 		s.cfg.OnShardRemoved()
 	} else {
 		s.client.log.Warn("the stream was recreated with fewer shards; waiting for the shard to be added",
 			"stream", s.target.stream.String(), "shard", s.target.shard)
 	}
-	return errShardRemoved
+	return nil
 }
 
 // awaitShard waits until the stream has the subscription's shard again. ResumeTimeout does not limit the wait.

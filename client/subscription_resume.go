@@ -72,22 +72,12 @@ func (s *Subscription) detach(l *interruption) {
 	}
 }
 
-// resume opens a new event stream at the current position. A failure ends the subscription, unless ctx has ended.
+// resume opens a new event stream at the current position. A failure ends the subscription, unless ctx has ended. It
+// can return nil without an event stream if the shard was removed or added, so the caller must check s.current again.
 func (s *Subscription) resume(ctx context.Context) error {
-	for {
-		if s.interruption.awaitingShard {
-			if err := s.awaitShard(ctx); err != nil {
-				return err
-			}
-		}
-		if err := s.resumeWithinTimeout(ctx); !errors.Is(err, errShardRemoved) {
-			return err
-		}
-	}
-}
-
-func (s *Subscription) resumeWithinTimeout(ctx context.Context) error {
 	switch {
+	case s.interruption.awaitingShard:
+		return s.awaitShard(ctx)
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
 		return s.finish(s.interruption.lagged)
 	case s.cfg.NoReconnect || !s.dec.hasExpected:
