@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -80,6 +81,37 @@ func FuzzWatchEvents(f *testing.F) {
 			}
 			if w.cursor[last].Offset != []uint64{7, 98, 100}[i] || (e.ID == "") != (i == 0) || i != 1 && (c.Key != key || !bytes.Equal(c.ValueBase64, value)) {
 				t.Fatalf("write %d: got %+v with cursor %v", i, e, w.cursor)
+			}
+		}
+	})
+}
+
+// Every encoding of a key selects that key, and a query that names a key never selects every record.
+func FuzzKeyFilter(f *testing.F) {
+	f.Add("key=ann&key_prefix=a%2F&key_base64=_w", []byte("\xfb\xff\xfe"))
+	f.Add("key=&key_prefix_base64=+/8==", []byte{})
+	f.Add("key_base64=%25", bytes.Repeat([]byte("k"), wire.MaxFilterPrefix+1))
+	f.Fuzz(func(t *testing.T, raw string, key []byte) {
+		query, _ := url.ParseQuery(raw) // returns the well-formed parameters even with an error
+		if keys, err := parseKeyFilter(query); err != nil {
+			if retryable(err) {
+				t.Errorf("%q: the error is retryable: %v", raw, err)
+			}
+		} else if keys.Validate() != nil || keys.IsZero() == slices.ContainsFunc(keyParams, query.Has) {
+			t.Errorf("%q: got %v", raw, keys)
+		}
+		padded := base64.StdEncoding.EncodeToString(key)
+		for name, terms := range map[string][2][][]byte{"key": {{key}, nil}, "key_prefix": {nil, {key}}} {
+			want, wantErr := wire.NewKeyFilter(terms[0], terms[1])
+			for _, query := range []url.Values{
+				{name: {string(key)}},
+				{name + "_base64": {padded}},
+				{name + "_base64": {strings.ReplaceAll(padded, "+", " ")}},
+				{name + "_base64": {base64.RawURLEncoding.EncodeToString(key)}},
+			} {
+				if got, err := parseKeyFilter(query); (err == nil) != (wantErr == nil) || err == nil && !got.Equal(want) {
+					t.Errorf("%q: got %v, %v; want %v, %v", query, got, err, want, wantErr)
+				}
 			}
 		}
 	})
