@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -233,6 +234,34 @@ func TestHTTPHealthChecks(t *testing.T) {
 			s.check("GET "+path, "", 200, "ok", "Authorization:")
 			s.check("HEAD "+path, "", 200, "", "Authorization:")
 			s.check("POST "+path, "", 404, "unknown path")
+		}
+	})
+}
+
+func TestHTTPShardCountNamesTheIncarnation(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		awaitCount := func(shards int) (incarnation string) {
+			testkit.Eventually(t, "the shard count is reported", func() bool {
+				var got struct {
+					Shards      int
+					Incarnation string
+				}
+				testkit.Must(t, json.NewDecoder(httpRequest(t, s.c, s.at, "GET", "shards", "", "")).Decode(&got))
+				incarnation = got.Incarnation
+				return got.Shards == shards
+			})
+			return incarnation
+		}
+		s.create("Durable", 2)
+		first := awaitCount(2)
+		created, err := s.core.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+		testkit.Must(t, err)
+		if grown := awaitCount(3); first != created.Incarnation || grown != first {
+			t.Errorf("got %q and, after adding a shard, %q; want %q", first, grown, created.Incarnation)
+		}
+		s.recreate(1)
+		if awaitCount(1) == first {
+			t.Error("the recreated stream has the same incarnation")
 		}
 	})
 }

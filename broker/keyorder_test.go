@@ -126,14 +126,14 @@ func TestPinnedHTTPPublishIsDeduplicatedAfterShardsAreAdded(t *testing.T) {
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		const publish = "POST " + streamURL + "records?key=b/10&shards=" // the key moves to shard 1
 		s.create("Durable", 1)
-		s.check("GET "+streamURL+"shards", "", 200, `{"shards":1}`)
+		s.check("GET "+streamURL+"shards", "", 200, `{"shards":1,`)
 		s.check(publish+"1", "x", 200, `"shard":0`, "Idempotency-Key:a")
 		s.check(publish+"2", "x", 503, "shards_mismatch")
 		s.check(publish+"0", "x", 400, "shards")
 		_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(2))})
 		testkit.Must(t, err)
 		time.Sleep(2 * time.Second)
-		s.check("GET "+streamURL+"shards", "", 200, `{"shards":2}`)
+		s.check("GET "+streamURL+"shards", "", 200, `{"shards":2,`)
 		s.check(publish+"1", "x", 200, `"duplicate":true`, "Idempotency-Key:a")
 		s.check(publish+"2", "x", 200, `"shard":1`)
 	})

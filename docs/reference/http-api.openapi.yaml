@@ -94,7 +94,14 @@ paths:
           description: The stream's current shard count.
           content:
             application/json:
-              schema: {type: object, required: [shards], properties: {shards: {type: integer}}}
+              schema:
+                type: object
+                required: [shards]
+                properties:
+                  shards: {type: integer}
+                  incarnation:
+                    type: string
+                    description: Changes when the stream is deleted and recreated. Omitted if a relay's upstream is too old to report it.
         default:
           $ref: "#/components/responses/Error"
   /v1/streams/{tenant}/{namespace}/{stream}/events:

@@ -144,3 +144,27 @@ test("a keyed publish keeps its shard count after a lost response, and later pub
   await publish();
   assert.equal(pins.at(-1), "1");
 });
+
+test("a keyed publish keeps the higher shard count at a lagging broker, unless the stream was recreated or the lower count persists", async (t) => {
+  let stream = { shards: 3, incarnation: "a" };
+  let pin;
+  const { client, run } = setUp(t, ({ op, id, path }, socket) => {
+    pin = Number(/shards=(\d+)/.exec(path)?.[1]);
+    socket.data(id, op === "GET" ? JSON.stringify(stream) : '{"shard":0,"offset":1}');
+    socket.end(id);
+  });
+  for (const [afterMs, shards, incarnation, want] of [
+    [0, 3, "a", 3],
+    [2000, 2, "a", 3],
+    [40_000, 3, "a", 3],
+    [40_000, 2, "a", 3],
+    [40_000, 2, "a", 3],
+    [40_000, 2, "a", 2],
+    [2000, 1, "b", 1],
+  ]) {
+    await run(new Promise((resolve) => setTimeout(resolve, afterMs)));
+    stream = { shards, incarnation };
+    await run(client.stream("s").publish("x", { key: "k" }));
+    assert.equal(pin, want, `at ${Date.now()} ms`);
+  }
+});

@@ -714,8 +714,10 @@ var Connection = class {
 
 // src/shards.ts
 var MAX_AGE_MS = 1e3;
+var MAX_LAG_MS = 6e4;
 var ShardCounts = class {
   #lookUp;
+  #known = /* @__PURE__ */ new Map();
   #counts = /* @__PURE__ */ new Map();
   #clearedAt = 0;
   constructor(lookUp) {
@@ -728,11 +730,23 @@ var ShardCounts = class {
     }
     let count = this.#counts.get(stream);
     if (!count) {
-      count = this.#lookUp(stream);
+      count = this.#lookUp(stream).then((reported) => this.#adopt(stream, reported));
       this.#counts.set(stream, count);
       count.catch(() => this.#counts.delete(stream));
     }
     return count;
+  }
+  /** Returns the count to use. A lower count from a lagging broker would send a key's newer records to its previous shard. */
+  #adopt(stream, reported) {
+    const known = this.#known.get(stream);
+    if (known?.incarnation && known.incarnation === reported.incarnation && known.shards > reported.shards) {
+      known.contradictedAt ??= Date.now();
+      if (Date.now() - known.contradictedAt < MAX_LAG_MS) {
+        return known.shards;
+      }
+    }
+    this.#known.set(stream, reported);
+    return reported.shards;
   }
 };
 
@@ -747,7 +761,7 @@ var Requester = class {
   #shardCounts = new ShardCounts(async (stream) => {
     const controller = new AbortController();
     const { body } = await this.#connection.run(controller, () => this.#retry({ op: "GET", path: `${stream}/shards` }, true, Promise.resolve(), controller));
-    return JSON.parse(toText(body)).shards;
+    return JSON.parse(toText(body));
   });
   #pendingBytes = 0;
   constructor(connection, timeoutMs) {

@@ -9,6 +9,12 @@ import (
 	"felix.dev/felix/broker/internal/service"
 )
 
+type shardsBody struct {
+	Shards uint32 `json:"shards"`
+	// Incarnation distinguishes a recreated stream from a broker that lags behind an addition of shards.
+	Incarnation string `json:"incarnation,omitempty"`
+}
+
 // shards responds with the shard count, which a publisher pins so that its retries reach the same shard.
 func (h *handler) shards(w http.ResponseWriter, r *http.Request, _ url.Values) error {
 	ctx, abort := context.WithCancel(r.Context())
@@ -18,10 +24,10 @@ func (h *handler) shards(w http.ResponseWriter, r *http.Request, _ url.Values) e
 		return err
 	}
 	defer req.close()
-	st, err := h.svc.Lookup(service.StreamTarget(req.name))
-	if err != nil {
+	var body shardsBody
+	if body.Shards, body.Incarnation, err = h.svc.ShardCount(req.name); err != nil {
 		return service.AsError(err)
 	}
-	writeJSON(w, http.StatusOK, map[string]int{"shards": len(st.Places())})
+	writeJSON(w, http.StatusOK, body)
 	return nil
 }

@@ -47,6 +47,21 @@ func (s *Session) Describe(name stream.Name, via []string) (d Description, e *st
 	return d, ignoreNotFound(err)
 }
 
+// ShardCount returns a stream's shard count, and its incarnation or "" if that is unknown. The caller must have
+// authorized the request.
+func (s *Service) ShardCount(name stream.Name) (count uint32, incarnation string, err error) {
+	st, err := s.Lookup(StreamTarget(name))
+	if err != nil {
+		return 0, "", err
+	}
+	if s.Describe != nil { // on a relay, only the description has the upstream's incarnation
+		if d, err := s.Describe(name, nil); err != nil || d.Shards > 0 {
+			return d.Shards, d.Details.Incarnation, err
+		}
+	}
+	return uint32(len(st.Places())), "", nil
+}
+
 func relayLoopError() *stream.Error {
 	return retryAfter(wire.CodeShardUnavailable, "relay_loop", relayLoopRetry, "relay chain has a loop or is too long")
 }

@@ -1,7 +1,7 @@
 import type { Connection } from "./connection.js";
 import { concat, toText } from "./encoding.js";
 import { asError, clientError, FelixError, isTransient } from "./errors.js";
-import { ShardCounts } from "./shards.js";
+import { type ShardCount, ShardCounts } from "./shards.js";
 import type { End, Request } from "./socket.js";
 import { backoff, sleep, until } from "./wait.js";
 
@@ -28,7 +28,7 @@ export class Requester {
   readonly #shardCounts = new ShardCounts(async (stream) => {
     const controller = new AbortController();
     const { body } = await this.#connection.run(controller, () => this.#retry({ op: "GET", path: `${stream}/shards` }, true, Promise.resolve(), controller));
-    return (JSON.parse(toText(body)) as { shards: number }).shards;
+    return JSON.parse(toText(body)) as ShardCount;
   });
   #pendingBytes = 0;
 
