@@ -1,7 +1,9 @@
 package broker_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -18,13 +20,23 @@ import (
 
 const socketStream = "/v1/streams/dev/default/s/"
 
-func openWebSocket(t *testing.T, c *simcluster.Cluster, at *simcluster.Node) *wstest.Client {
+func httpTransport(t *testing.T, c *simcluster.Cluster) *http.Transport {
 	t.Helper()
 	transport, ok := c.HTTP().Transport.(*http.Transport)
 	if !ok {
 		t.Fatal("the cluster's HTTP client has no dialer")
 	}
-	socket, err := wstest.Dial(bounded(t), ws.Dialer{NetDial: transport.DialContext}, "ws://"+strings.TrimPrefix(at.Broker().HTTPURL(), "http://"), nil)
+	return transport
+}
+
+func openWebSocket(t *testing.T, c *simcluster.Cluster, at *simcluster.Node) *wstest.Client {
+	t.Helper()
+	return dialWebSocket(t, c, at, httpTransport(t, c).DialContext)
+}
+
+func dialWebSocket(t *testing.T, c *simcluster.Cluster, at *simcluster.Node, dial func(context.Context, string, string) (net.Conn, error)) *wstest.Client {
+	t.Helper()
+	socket, err := wstest.Dial(bounded(t), ws.Dialer{NetDial: dial}, "ws://"+strings.TrimPrefix(at.Broker().HTTPURL(), "http://"), nil)
 	testkit.Must(t, err)
 	t.Cleanup(socket.Close)
 	if end := socket.Authenticate("dev", c.Token); end.Status != http.StatusOK {

@@ -51,6 +51,7 @@ type socket struct {
 	principal atomic.Pointer[auth.Principal] // from the newest token; nil until authenticated
 	closing   atomic.Bool
 	alive     atomic.Bool    // whether a frame has arrived since the last ping
+	replying  atomic.Bool    // whether the reading goroutine is waiting to send, and so cannot receive a pong
 	tasks     sync.WaitGroup // requests that have not sent their End message
 
 	// Only the reading goroutine uses these fields.
@@ -128,7 +129,7 @@ func (s *socket) tick() {
 		s.close(ws.StatusPolicyViolation, newError(wire.CodeUnauthenticated, "", "the connection did not authenticate within %v", s.svc.AuthTimeout))
 	case p.Ended() != "" && !s.svc.KeepExpiredSessions:
 		s.close(ws.StatusPolicyViolation, service.CredentialsEnded(p.Ended()))
-	case !s.alive.Swap(false):
+	case !s.replying.Load() && !s.alive.Swap(false):
 		s.close(ws.StatusGoingAway, nil)
 	default:
 		s.out.Ping()
@@ -181,7 +182,18 @@ func (s *socket) Alive() {
 }
 
 // Ping implements wsapi.FrameHandler.
-func (s *socket) Ping(payload []byte) error { return s.out.Pong(s.ctx, payload) }
+func (s *socket) Ping(payload []byte) error {
+	return s.reply(func() error { return s.out.Pong(s.ctx, payload) })
+}
+
+// reply calls send on the reading goroutine. The wait does not count as the client's silence, because the write timeout
+// detects a dead client meanwhile.
+func (s *socket) reply(send func() error) error {
+	s.replying.Store(true)
+	defer s.replying.Store(false)
+	defer s.Alive()
+	return send()
+}
 
 // Reserve implements wsapi.FrameHandler.
 func (s *socket) Reserve(n int) bool {
@@ -258,10 +270,11 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 
 // respond ends a request that has no body. e is nil for success.
 func (s *socket) respond(id uint32, e *stream.Error) error {
+	end := socketEnd{Status: http.StatusOK}.encode()
 	if e != nil {
-		return s.out.Send(s.ctx, wsapi.End, id, failedEnd(e))
+		end = failedEnd(e)
 	}
-	return s.out.Send(s.ctx, wsapi.End, id, socketEnd{Status: http.StatusOK}.encode())
+	return s.reply(func() error { return s.out.Send(s.ctx, wsapi.End, id, end) })
 }
 
 // authenticate sets or renews the connection's token. Subscriptions switch to it when their own token ends.

@@ -65,11 +65,9 @@ func (w *Writer) SendNow(t Type, id uint32, body []byte) error {
 	return w.push(ws.OpBinary, prefix[:], body)
 }
 
-// Ping sends a ping, unless earlier frames are still waiting for the client.
+// Ping sends a ping without blocking, behind any frames that are still waiting for the client.
 func (w *Writer) Ping() {
-	if w.Writable() {
-		_ = w.push(ws.OpPing, nil, nil) // the reader notices a failed connection
-	}
+	_ = w.push(ws.OpPing, nil, nil) // the reader notices a failed connection
 }
 
 // Pong responds to a ping.
