@@ -2,9 +2,13 @@ package broker_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -63,6 +67,62 @@ func withLargeRecords(t *testing.T, n, size int, test func(*testing.T, *httpSite
 	})
 }
 
+func (s *httpSite) wantPage() {
+	s.t.Helper()
+	response := httpGet(s.t, s.c, s.at, "records?limit=1")
+	defer func() { _ = response.Body.Close() }()
+	if body, err := io.ReadAll(response.Body); response.StatusCode != http.StatusOK || err != nil {
+		s.t.Errorf("got status %d, %.200s, %v", response.StatusCode, body, err)
+	}
+}
+
+var pageRequest = wstest.Request{Op: "GET", Path: socketStream + "records?limit=1"}
+
+func TestSlowWebSocketBlocksNoOtherPageRead(t *testing.T) {
+	for _, size := range []int{200 << 10, 5 << 20} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			withLargeRecords(t, 1, size, func(_ *testing.T, s *httpSite) {
+				link := &slowLink{bytesPerSecond: 16 << 10}
+				socket := link.openSocket(s)
+				for range 100 {
+					socket.Start(pageRequest)
+				}
+				time.Sleep(time.Second)
+				s.wantPage()
+			})
+		})
+	}
+}
+
+func TestPipelinedPageReadsWaitTheirTurn(t *testing.T) {
+	withLargeRecords(t, 1, 100<<10, func(t *testing.T, s *httpSite) {
+		socket := (&slowLink{bytesPerSecond: 1 << 20}).openSocket(s)
+		var calls []*wstest.Call
+		for range 128 {
+			calls = append(calls, socket.Start(pageRequest))
+		}
+		for i, call := range calls {
+			if _, end := call.Wait(); end.Status != http.StatusOK {
+				t.Fatalf("page %d: %+v", i, end)
+			}
+		}
+	})
+}
+
+func TestWebSocketResponseHasADeadline(t *testing.T) {
+	withLargeRecords(t, 1, 900<<10, func(t *testing.T, s *httpSite) {
+		link := &slowLink{bytesPerSecond: 16 << 10}
+		socket := link.openSocket(s)
+		if _, end := socket.Start(pageRequest).Wait(); end.Error.Detail.Reason != "response_timeout" {
+			t.Errorf("got %+v, want response_timeout", end)
+		}
+		link.lifted.Store(true)
+		if _, end := socket.Start(pageRequest).Wait(); end.Status != http.StatusOK {
+			t.Errorf("the next request: %+v", end)
+		}
+	})
+}
+
 func TestCongestedWebSocketStaysOpen(t *testing.T) {
 	for name, tt := range map[string]struct {
 		subscriptions, records int
@@ -92,4 +152,47 @@ func TestCongestedWebSocketStaysOpen(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStalledHTTP2ResponsesBlockNoOtherPageRead(t *testing.T) {
+	withLargeRecords(t, 1, 200<<10, func(t *testing.T, s *httpSite) {
+		pem, err := os.ReadFile(s.c.CAFile)
+		testkit.Must(t, err)
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(pem)
+		newPageReader := func() func() (*http.Response, error) {
+			transport := &http.Transport{
+				DialContext: httpTransport(t, s.c).DialContext, TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "localhost"},
+				ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10},
+			}
+			t.Cleanup(transport.CloseIdleConnections)
+			return func() (*http.Response, error) {
+				r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.at.Broker().HTTPURL()+pageRequest.Path, nil)
+				r.Header.Set("Authorization", "Bearer "+s.c.Token)
+				return transport.RoundTrip(r)
+			}
+		}
+		wantPage := func(read func() (*http.Response, error)) {
+			response, err := read()
+			testkit.Must(t, err)
+			testkit.Must(t, response.Body.Close())
+			if response.StatusCode != http.StatusOK || response.ProtoMajor != 2 {
+				t.Errorf("got status %d over %s", response.StatusCode, response.Proto)
+			}
+		}
+		stalled := newPageReader() //nolint:bodyclose // its callers close the bodies
+		wantPage(stalled)          // opens the connection that the following requests share
+		var requests sync.WaitGroup
+		t.Cleanup(requests.Wait)
+		for range 100 {
+			requests.Go(func() {
+				if response, err := stalled(); err == nil {
+					<-t.Context().Done()
+					_ = response.Body.Close()
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		wantPage(newPageReader()) //nolint:bodyclose // wantPage closes it
+	}, func(cfg *broker.Config) { cfg.HTTP.Plaintext = false })
 }

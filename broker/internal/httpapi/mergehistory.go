@@ -147,7 +147,7 @@ func (f *follower) fill(b *backlog, maxBytes int) error {
 	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
 		from := wire.StartAt(b.next)
 		var encodeErr error
-		err := f.request.source.Read(uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
+		err := f.request.source.Read(f.out.ctx, uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
 		cursor, outside := errors.AsType[*stream.CursorError](err)
 		switch {
 		case f.replaced():

@@ -65,7 +65,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	if err != nil {
 		return err
 	}
-	return req.source.Read(uint32(shard), from[0], limit, func(p *service.Page) {
+	return req.source.Read(ctx, uint32(shard), from[0], limit, func(p *service.Page) {
 		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End}
 		for i := range p.Records {
 			body.Records[i] = recordOf(uint32(shard), &p.Records[i])

@@ -33,8 +33,9 @@ const (
 	// pingSlots is the number of instants in a ping interval at which pings are sent.
 	pingSlots = 500
 
-	reasonMalformed = "malformed_message"
-	reasonQueueFull = "request_queue_full"
+	reasonMalformed       = "malformed_message"
+	reasonQueueFull       = "request_queue_full"
+	reasonResponseTimeout = "response_timeout"
 )
 
 // socket is a WebSocket connection. It passes each request to the HTTP routes, and has no goroutine while it is idle.

@@ -53,8 +53,9 @@ type socketCall struct {
 
 	header     http.Header
 	status     int
-	failure    []byte // the body of an error response
-	subscribed bool   // whether a follower has taken over the response
+	failure    []byte    // the body of an error response
+	deadline   time.Time // limits Write; zero if there is none
+	subscribed bool      // whether a follower has taken over the response
 
 	credit   atomic.Int64
 	credited chan struct{} // signals added credit; capacity 1
@@ -174,12 +175,36 @@ func (c *socketCall) Write(b []byte) (int, error) {
 		c.failure = append(c.failure, b...)
 		return len(b), nil
 	}
+	ctx := c.socket.ctx
+	if !c.deadline.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, c.deadline)
+		defer cancel()
+	}
 	for sent := 0; sent < len(b); sent += wsapi.MaxData {
-		if err := c.out.Send(c.socket.ctx, wsapi.Data, c.id, b[sent:min(sent+wsapi.MaxData, len(b))]); err != nil {
+		if err := c.out.Send(ctx, wsapi.Data, c.id, b[sent:min(sent+wsapi.MaxData, len(b))]); err != nil {
+			c.abandonBody()
 			return sent, err
 		}
 	}
 	return len(b), nil
+}
+
+// SetWriteDeadline implements the method of http.ResponseController. It does not apply to a subscription's events.
+func (c *socketCall) SetWriteDeadline(t time.Time) error {
+	c.deadline = t
+	return nil
+}
+
+// abandonBody makes the End message report that the body is incomplete. Any other cause than the deadline has closed the
+// connection.
+func (c *socketCall) abandonBody() {
+	e := c.socket.svc.Overloaded(reasonResponseTimeout, "the client did not read the response in time")
+	if c.release != nil { // the write has been applied
+		e.Retry, e.RetryAfter = wire.RetryOutcomeUnknown, 0
+	}
+	c.header = http.Header{}
+	WriteError(c, e)
 }
 
 // orderedPlace lets a connection's next write start as soon as a publish is in its shard's queue.

@@ -179,16 +179,16 @@ func (s *Session) ReserveResponse(n int64) *stream.Error {
 func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unreadBudgets(), n) }
 
 // inFlightBudgets and unreadBudgets return the request budgets of the session's connection, tenant and broker.
-func (s *Session) inFlightBudgets() [3]*Budget {
-	return [...]*Budget{&s.conn.requests.InFlight, &s.home.requests.InFlight, &s.svc.Requests.InFlight}
+func (s *Session) inFlightBudgets() []*Budget {
+	return []*Budget{&s.conn.requests.InFlight, &s.home.requests.InFlight, &s.svc.Requests.InFlight}
 }
 
-func (s *Session) unreadBudgets() [3]*Budget {
-	return [...]*Budget{&s.conn.requests.Unread, &s.home.requests.Unread, &s.svc.Requests.Unread}
+func (s *Session) unreadBudgets() []*Budget {
+	return []*Budget{&s.conn.requests.Unread, &s.home.requests.Unread, &s.svc.Requests.Unread}
 }
 
 // acquireAll acquires n bytes of each budget, or of none. It does not block if wait is nil.
-func acquireAll(budgets [3]*Budget, n int64, wait *WaitBudget) bool {
+func acquireAll(budgets []*Budget, n int64, wait *WaitBudget) bool {
 	for i, b := range budgets {
 		if wait == nil && !b.TryAcquire(n) || wait != nil && !b.acquire(n, wait) {
 			for _, acquired := range budgets[:i] {
@@ -200,7 +200,7 @@ func acquireAll(budgets [3]*Budget, n int64, wait *WaitBudget) bool {
 	return true
 }
 
-func releaseAll(budgets [3]*Budget, n int64) {
+func releaseAll(budgets []*Budget, n int64) {
 	for _, b := range budgets {
 		b.Release(n)
 	}

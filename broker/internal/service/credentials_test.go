@@ -46,7 +46,7 @@ func newSource(t *testing.T, keepExpired bool, p *auth.Principal) (*Session, *So
 // wantRead reads a page. want is 0 for a success.
 func wantRead(t *testing.T, src *Source, want wire.Code) {
 	t.Helper()
-	err := src.Read(0, wire.Start{}, 1, func(*Page) {})
+	err := src.Read(t.Context(), 0, wire.Start{}, 1, func(*Page) {})
 	if (err == nil) != (want == 0) || err != nil && AsError(err).Code != want {
 		t.Errorf("read: %v, want code %d", err, want)
 	}

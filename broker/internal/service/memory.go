@@ -27,9 +27,9 @@ func (s *Service) shareMemory() {
 	s.Requests.Unread.chargeTo(s.Memory, memory.Egress)
 }
 
-// newTenantBlocked returns the limit on one tenant's waiting requests. The broker-wide limit charges their memory.
-func (s *Service) newTenantBlocked() Budget {
-	return Budget{limit: s.blocked.limit / 2, shared: &sharedMemory{budget: s.Memory}}
+// shareOf returns a part of a broker-wide budget, which shrinks with that budget. Only the whole charges the memory.
+func (s *Service) shareOf(whole *Budget, divisor int64) Budget {
+	return Budget{limit: whole.limit / divisor, shared: &sharedMemory{budget: s.Memory}}
 }
 
 // ReserveBuffers charges n bytes of optional buffers to the memory budget until the session is closed, and reports

@@ -33,17 +33,20 @@ type tenant struct {
 	partial     frameBudgets
 	requests    RequestBudgets
 	blocked     Budget
+	pages       Budget
 	connections int // number of open connections; guarded by tenants.mu
 
 	mu            sync.Mutex
 	subscriptions int
 	rate          byteRate
+	pageReaders   map[pageReaderID]*pageReader
 }
 
 func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
 	return &tenant{
 		name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2),
-		requests: newRequestBudgets(s.requestBytes() / 2), blocked: s.newTenantBlocked(),
+		requests: newRequestBudgets(s.requestBytes() / 2), blocked: s.shareOf(&s.blocked, 2),
+		pages: s.shareOf(&s.pages, 2), pageReaders: make(map[pageReaderID]*pageReader),
 	}
 }
 
