@@ -94,7 +94,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 		return nil
 	}
 	l.meanAppendBytes = (7*cmp.Or(l.meanAppendBytes, size) + size) / 8
-	l.wantsPrefill.Store(l.meanAppendBytes < bulkAppendBytes)
+	l.wantsPrefill.Store(l.meanAppendBytes < bulkAppendBytes && l.policy.Load().mode == FsyncAlways)
 	storeMax(&l.syncTarget, next)
 	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
 		l.flusher.wake()

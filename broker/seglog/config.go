@@ -47,8 +47,8 @@ type Config struct {
 	Fsync        Fsync         // defaults to FsyncAlways
 	FsyncEvery   time.Duration // the sync period of FsyncInterval; defaults to 1 s
 	// Prefill preallocates segments with zeros in the background, which makes syncs cheaper and uses up to 32
-	// MiB more disk. It has no effect on a small log, in FsyncManual mode, or while appends are very large or use
-	// the journal.
+	// MiB more disk. It applies only in FsyncAlways mode, and not to a small log or while appends are very large
+	// or use the journal.
 	Prefill bool
 
 	First       uint64   // the offset at which a new log starts

@@ -75,7 +75,7 @@ type Log struct {
 
 	journalDone     func(from, next uint64, err error) // l.onJournalResult, bound once to avoid an allocation per append
 	journalInFlight atomic.Int64                       // journaled appends whose result is pending
-	wantsPrefill    atomic.Bool                        // whether appends are small and the last one needed a segment sync
+	wantsPrefill    atomic.Bool                        // whether appends are small and the last one waited for a segment sync
 	meanAppendBytes int64                              // moving average of the appends that needed a segment sync; guarded by appendMu
 
 	features  [featureCount]atomic.Bool

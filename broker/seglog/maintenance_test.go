@@ -91,6 +91,21 @@ func TestBulkAppendsAreNotPrefilled(t *testing.T) {
 	})
 }
 
+func TestIntervalSyncsAreNotPrefilled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newDisk(t).config()
+		cfg.SegmentBytes, cfg.Fsync, cfg.Prefill, cfg.prefill = 64<<10, FsyncInterval, true, testPrefill
+		l, _ := mustOpen(t, cfg)
+		for range 8 {
+			mustAppend(t, l, batch(l.Next(), 1, 200))
+		}
+		if synctest.Wait(); l.active.Load().prefill.bytesAhead() > 0 {
+			t.Error("the log wrote zeros, although no append waits for a sync")
+		}
+		mustClose(t, l)
+	})
+}
+
 // When prefilling fails on a full disk, it backs off, and appends that fit still succeed.
 func TestPrefillBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
