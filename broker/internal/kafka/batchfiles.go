@@ -13,8 +13,9 @@ const (
 	batchFilesBytes = 8 << 20
 	// minFileBytes is the size from which sendfile is cheaper than a copy. It also limits the number of descriptors.
 	minFileBytes = 128 << 10
-	// popularFetches is the number of fetches after which a batch is worth the copy into a file.
-	popularFetches = 8
+	// popularFetches is the number of fetches after which a batch is worth the copy into a file. That copy costs about
+	// as much as sendfile saves in this many fetches.
+	popularFetches = 4
 )
 
 // batchFile is an immutable in-memory file of consecutive batches. It can be closed at any time.

@@ -22,6 +22,9 @@ type fileSpan struct {
 }
 
 func (v *vectoredFrame) addBytes(b []byte) {
+	if v.parts == nil {
+		v.parts = make(net.Buffers, 0, 8)
+	}
 	if len(b) > 0 {
 		v.parts, v.size = append(v.parts, b), v.size+len(b)
 	}
