@@ -71,6 +71,10 @@ func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
 	return b, nil
 }
 
+// ConfirmMark returns nil once the committed mark includes every write that completed before the call. Without it, the
+// mark of a deposed leader or of a database's mirror can be stale. It fails on a mirror of another broker's shard.
+func (s *Shard) ConfirmMark(ctx context.Context) error { return s.writer.confirmLeader(ctx) }
+
 // RemovedOnlyControl reports whether a reader at offset can continue at oldest, because the offsets between them are
 // known to have held only control records. It may read the disk.
 func (s *Shard) RemovedOnlyControl(offset, oldest uint64) bool {

@@ -76,10 +76,16 @@ type mirrorShard struct {
 	source History
 }
 
-func (m *mirrorShard) history() (History, bool)            { return m.source, true }
-func (m *mirrorShard) isRemote() bool                      { return true }
-func (m *mirrorShard) logStats() seglog.Stats              { return seglog.Stats{} }
-func (m *mirrorShard) confirmLeader(context.Context) error { return notDurableError() }
+func (m *mirrorShard) history() (History, bool) { return m.source, true }
+func (m *mirrorShard) isRemote() bool           { return true }
+func (m *mirrorShard) logStats() seglog.Stats   { return seglog.Stats{} }
+
+func (m *mirrorShard) confirmLeader(ctx context.Context) error {
+	if c, ok := m.proposer.(LeaderConfirmer); ok {
+		return c.ConfirmLeader(ctx)
+	}
+	return notDurableError()
+}
 
 func (m *mirrorShard) oldest() uint64 {
 	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmedBefore())

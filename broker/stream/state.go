@@ -29,7 +29,7 @@ type committedState struct {
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
 type LeaderConfirmer interface {
-	// ConfirmLeader returns nil if this replica has applied every write that completed before the call.
+	// ConfirmLeader returns nil if this replica or mirror has applied every write that completed before the call.
 	ConfirmLeader(ctx context.Context) error
 }
 

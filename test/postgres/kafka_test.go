@@ -67,3 +67,28 @@ func TestKafkaKeysNeedASchemaThatStoresThem(t *testing.T) {
 		t.Errorf("a record without a key: %+v, %v", r, err)
 	}
 }
+
+// Without notifications and polls, the broker is in the position of one whose tailer lags behind another broker's.
+func TestKafkaFetchAheadOfTheTailerIsInRange(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	b := startBroker(t, withoutListen, func(c *broker.Config) { c.Kafka = &broker.Kafka{Listen: "127.0.0.1:0"} })
+	topic := b.create(d).Spec.Stream
+	b.awaitFirstPoll()
+	c := d.connect()
+	appendTo(t, c, "read through another broker")
+	next := int64(appendTo(t, c, "unread"))
+	fetch := func(offset int64) kgo.Fetches {
+		cl, err := kgo.NewClient(kgo.SeedBrokers(b.KafkaAddr().String()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(offset)}}))
+		testkit.Must(t, err)
+		defer cl.Close()
+		return cl.PollFetches(bounded(t))
+	}
+	if got := fetch(next); got.NumRecords() != 1 || string(got.Records()[0].Value) != "unread" {
+		t.Errorf("got %v and error %v, want the unread record", got.Records(), got.Err())
+	}
+	if err := fetch(next + 2).Err(); !errors.Is(err, kerr.OffsetOutOfRange) {
+		t.Errorf("beyond the database's end: %v", err)
+	}
+}

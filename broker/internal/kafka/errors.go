@@ -50,6 +50,10 @@ func topicError(err error, retry *kerr.Error) *codedError {
 	return errorf(code, "%s", e.Message)
 }
 
+func isOutOfRange(err error) bool {
+	return err != nil && errors.Is(topicError(err, kerr.NotLeaderForPartition).code, kerr.OffsetOutOfRange)
+}
+
 // readErrorCode returns the code for a partition of a Fetch or ListOffsets response. Those cannot carry a message, so it
 // logs the connection's first POLICY_VIOLATION.
 func (c *conn) readErrorCode(topic string, err error) int16 {

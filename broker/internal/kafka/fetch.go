@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"net"
 	"time"
 
@@ -138,8 +137,8 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 		p := &f.partitions[(n+f.c.readers.fetches)%len(f.partitions)]
 		if p.reader != nil && !p.full {
 			err := f.collectPartition(ctx, p)
-			if err != nil && errors.Is(topicError(err, kerr.NotLeaderForPartition).code, kerr.OffsetOutOfRange) {
-				err = f.resumeAtOldest(ctx, p)
+			if isOutOfRange(err) {
+				err = f.recheckOffset(ctx, p)
 			}
 			if err != nil {
 				f.fail(p, err)
@@ -150,9 +149,9 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 	return full, failed
 }
 
-// resumeAtOldest continues after control records that retention has removed. With OFFSET_OUT_OF_RANGE, a consumer that
-// has missed nothing would by default skip to the end.
-func (f *fetch) resumeAtOldest(ctx context.Context, p *fetchedPartition) error {
+// recheckOffset asks the leader about an offset that is outside the local bounds. Those can be stale, or retention may
+// have removed only control records. With OFFSET_OUT_OF_RANGE, a consumer would by default skip to the end.
+func (f *fetch) recheckOffset(ctx context.Context, p *fetchedPartition) error {
 	name, err := f.c.streamName(p.topic)
 	if err != nil {
 		return err
@@ -161,11 +160,14 @@ func (f *fetch) resumeAtOldest(ctx context.Context, p *fetchedPartition) error {
 	if err != nil {
 		return err
 	}
-	if !readable || p.next >= leader.Oldest {
+	if !readable {
 		return errOutOfRange
 	}
-	p.next = leader.Oldest
-	return f.collectPartition(ctx, p)
+	p.next = max(p.next, leader.Oldest)
+	if err := f.collectPartition(ctx, p); !isOutOfRange(err) {
+		return err
+	}
+	return errorf(kerr.NotLeaderForPartition, "this broker's copy of the shard lacks the offset")
 }
 
 func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err error) {

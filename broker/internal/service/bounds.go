@@ -11,6 +11,11 @@ import (
 var _ = handle(TypedHandler[*wire.ShardBounds]{FeaturesHi: wire.FeatureHiRecordFields, Action: auth.StreamRead, Serve: shardBounds})
 
 func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Message, error) {
+	if m.Offset > c.Shard.Mark() { // with a stale mark, a consumer would reset a valid offset and skip records
+		if err := c.Shard.ConfirmMark(ctx); err != nil {
+			return nil, err
+		}
+	}
 	b, err := c.Shard.Bounds(ctx)
 	if err != nil {
 		return nil, err
