@@ -262,6 +262,9 @@ func (m *member) Forwarder() *route.Forwarder { return m.forwarder }
 // Propagate implements registry.Cluster.
 func (m *member) Propagate(ctx context.Context) { m.cluster.Spread(ctx) }
 
+// SyncCatalog implements registry.Cluster.
+func (m *member) SyncCatalog(ctx context.Context) error { return m.cluster.Sync(ctx) }
+
 // ClientAddr implements registry.Cluster.
 func (m *member) ClientAddr(node string) string {
 	broker, _ := m.cluster.State().Broker(node)

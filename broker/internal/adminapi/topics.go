@@ -24,10 +24,9 @@ func (t Topics) Get(ctx context.Context, name catalog.Name) (*catalog.Entry, err
 	if t.Relay {
 		return nil, errRelayTopics
 	}
-	if t.API.Peers != nil { // a change that is based on the entry must not undo one made through another broker
-		if err := errors.Join(t.API.Peers.Cluster.Sync(ctx), t.API.Registry.Sync(ctx)); err != nil {
-			return nil, topicsError(err)
-		}
+	// A change that is based on the entry must not undo one made through another broker.
+	if err := t.API.Registry.SyncCluster(ctx); err != nil {
+		return nil, topicsError(err)
 	}
 	if s := t.API.Registry.Get(name); s != nil {
 		return s.Entry, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -140,6 +141,9 @@ func (c *conn) topicsOfGroup(list *wire.KafkaGroupResult, group string) (topics 
 		if e != nil {
 			return nil, c.groupErrorCode(group, e, kerr.CoordinatorLoadInProgress)
 		}
+		if code := c.confirmShardCount(name, d.Shards, group); code != 0 {
+			return nil, code
+		}
 		t := kmsg.OffsetFetchRequestTopic{Topic: topic}
 		for p := range int32(d.Shards) {
 			t.Partitions = append(t.Partitions, p)
@@ -147,6 +151,20 @@ func (c *conn) topicsOfGroup(list *wire.KafkaGroupResult, group string) (topics 
 		topics = append(topics, t)
 	}
 	return topics, code
+}
+
+// confirmShardCount returns an error code unless a stream has at most the given number of shards. That number can be
+// stale, whereas a request for an offset fails as unknown only with a current catalog.
+func (c *conn) confirmShardCount(name stream.Name, shards uint32, group string) int16 {
+	_, err := c.session.Request(c.ctx, &wire.KafkaOffsetFetch{GroupRef: wire.GroupRef{StreamRef: name.Ref(), Shard: shards, Group: group}})
+	if err == nil {
+		c.svc.RefreshShards(name)
+		return kerr.CoordinatorLoadInProgress.Code
+	}
+	if code := c.groupErrorCode(group, err, kerr.CoordinatorLoadInProgress); code != kerr.UnknownTopicOrPartition.Code {
+		return code
+	}
+	return 0
 }
 
 func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {

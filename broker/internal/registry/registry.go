@@ -54,6 +54,8 @@ type Cluster interface {
 	ShardLost(key route.Key) bool
 	// Propagate waits until the reachable brokers have caught up with this broker's catalog, or until ctx ends.
 	Propagate(ctx context.Context)
+	// SyncCatalog waits until this broker's catalog includes every change that the metadata leader has applied.
+	SyncCatalog(ctx context.Context) error
 }
 
 // Registry holds the streams that a broker serves. It is safe for concurrent use.
@@ -134,6 +136,18 @@ func (r *Registry) Sync(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// SyncCluster waits until the registry reflects every change that was made through any broker before the call. Outside
+// a cluster it returns immediately.
+func (r *Registry) SyncCluster(ctx context.Context) error {
+	if r.cfg.Cluster == nil {
+		return nil
+	}
+	if err := r.cfg.Cluster.SyncCatalog(ctx); err != nil {
+		return err
+	}
+	return r.Sync(ctx)
 }
 
 // Requeue schedules a reconcile of a stream. It must not be called before Start.

@@ -102,7 +102,9 @@ func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
 		return c.forward(ctx)
 	}
 	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {
-		response, err = c.routeOnce(ctx)
+		if response, err = c.routeOnce(ctx); c.handler.confirmsMissing && isMissing(err) {
+			response, err = c.routeWithCurrentCatalog(ctx)
+		}
 		return c.AwaitsLeader(err)
 	})
 	switch {

@@ -29,6 +29,8 @@ type TypedHandler[M wire.ShardRequest] struct {
 	needsLog      bool          // whether the request is invalid for a Memory stream
 	responseBytes int64         // bytes reserved for the response while the request is in flight
 	validate      func(M) error // if set, checks the request before it is routed
+	// confirmsMissing is set if a stale catalog must not make the request report its stream or shard as missing.
+	confirmsMissing bool
 	// locate, if set, sets the Location of a request that no shard serves. Leader is nil if this broker serves it.
 	locate func(*Call) error
 	// filter, if set, removes the parts of a local or forwarded response that the session may not see.
@@ -44,7 +46,7 @@ type FinishFunc func(c *Call, response wire.Message, err error)
 func (h TypedHandler[M]) Untyped() *Handler {
 	untyped := &Handler{
 		Features: h.Features, FeaturesHi: h.FeaturesHi, Action: h.Action, ServeAll: h.ServeAll,
-		needsLog: h.needsLog, responseBytes: h.responseBytes, locate: h.locate, filter: h.filter,
+		needsLog: h.needsLog, confirmsMissing: h.confirmsMissing, responseBytes: h.responseBytes, locate: h.locate, filter: h.filter,
 		Serve: func(ctx context.Context, c *Call, m wire.ShardRequest) (response wire.Message, err error) {
 			if h.ServeAll == nil {
 				return h.Serve(ctx, c, As[M](m))

@@ -26,7 +26,7 @@ const offsetSearchTimeout = 3 * time.Second
 var (
 	_ = handle(TypedHandler[*wire.KafkaOffsetCommit]{Action: auth.GroupConsume, needsLog: true, validate: validateKafkaCommit, Serve: commitKafkaOffset})
 	_ = handle(TypedHandler[*wire.KafkaOffsetFetch]{
-		Action: auth.GroupConsume,
+		Action: auth.GroupConsume, confirmsMissing: true, // a consumer takes a missing shard to have no committed offset
 		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetFetch) (wire.Message, error) {
 			offsets, err := kafkagroups.Fetch(ctx, c.Shard, m.Group)
 			return &wire.KafkaOffsets{Offsets: offsets}, err

@@ -42,6 +42,7 @@ type Service struct {
 	partial                  partialFrames
 	tenants                  tenants
 	fences                   publishFences
+	catalogSyncs             catalogSyncs
 	checked                  subscriptionSet
 	grants                   grantSet
 	caches                   cache.Manager
@@ -69,6 +70,7 @@ func New(cfg *Config) *Service {
 		ingress: Budget{limit: cfg.IngressBytes},
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*Session]partialFrame)},
 	}
+	s.catalogSyncs.running = make(chan struct{}, 1)
 	s.shareMemory()
 	s.polls, s.endPolls = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())

@@ -1,0 +1,74 @@
+package kafka_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestStaleCatalogReportsNoOffsetAsMissing(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("grown", 1)
+		leader, stale := f.coordinator()
+		f.AddRelay("relay", []*simcluster.Node{stale}, withKafka).Start()
+		readers := []*groupMember{f.groupMember(stale.Name, f.Token), f.groupMember("relay", f.Token)}
+		for _, m := range readers {
+			m.wantOffset("missing", 0, -1)
+			m.wantOffset("grown", 1, -1)
+		}
+
+		f.cutOff(stale)
+		_, _, err := leader.Admin().CreateStream(t.Context(), admin.StreamSpec{Name: topicName("created"), Durability: "Quorum"}, "")
+		testkit.Must(t, err)
+		writer := f.groupMember(leader.Name, f.Token)
+		wantCode(t, writer.commit("created", 0, 7, ""), nil)
+		for _, m := range readers {
+			if resp := m.offsets("created", 0); resp.ErrorCode == 0 {
+				m.wantOffset("created", 0, 7) // a relay may have changed to another broker
+			} else {
+				wantCode(t, resp.ErrorCode, kerr.CoordinatorLoadInProgress)
+			}
+			if resp := m.offsets("grown", 1); m == readers[0] { // the broker cannot tell whether partitions were added
+				wantCode(t, resp.ErrorCode, kerr.CoordinatorLoadInProgress)
+			}
+		}
+
+		f.Net.HealAll()
+		f.AwaitInSync()
+		for _, node := range []string{stale.Name, "relay"} {
+			f.groupMember(node, f.Token).wantOffset("created", 0, 7)
+		}
+	})
+}
+
+// A relay caches the number of partitions, and a broker learns of added ones after the coordinator does.
+func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		leader, slow := f.coordinator()
+		f.AddRelay("relay", f.Members(), withKafka).Start()
+		writer := f.groupMember(leader.Name, f.Token)
+		readers := []*groupMember{f.groupMember(slow.Name, f.Token), f.groupMember("relay", f.Token)}
+		wantCode(t, writer.commit("orders", 0, 1, ""), nil)
+		for _, m := range readers {
+			equal(t, "partitions", len(m.offsets("").Topics[0].Partitions), 1)
+		}
+		_, err := leader.Admin().UpdateStream(t.Context(), topicName("orders"), admin.StreamChange{Shards: new(uint32(3))})
+		testkit.Must(t, err)
+		wantCode(t, writer.commit("orders", 2, 1, ""), nil)
+		for _, m := range readers {
+			resp := m.offsets("")
+			for retries := 0; resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code && retries < 20; retries++ {
+				time.Sleep(100 * time.Millisecond)
+				resp = m.offsets("")
+			}
+			wantCode(t, resp.ErrorCode, nil)
+			equal(t, "partitions", len(resp.Topics[0].Partitions), 2)
+		}
+	})
+}

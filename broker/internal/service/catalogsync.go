@@ -1,0 +1,60 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// catalogSyncTimeout limits a request's wait for the metadata leader's catalog.
+const catalogSyncTimeout = 3 * time.Second
+
+// catalogSyncs lets concurrent requests share one synchronization of the catalog.
+type catalogSyncs struct {
+	running   chan struct{} // has an element while a synchronization runs
+	started   atomic.Uint64 // number of synchronizations so far
+	succeeded uint64        // number of the last successful one; guarded by running
+}
+
+// run returns nil once a call of synchronize that began after the call of run has succeeded.
+func (s *catalogSyncs) run(ctx context.Context, synchronize func(context.Context) error) error {
+	before := s.started.Load()
+	select {
+	case s.running <- struct{}{}:
+		defer func() { <-s.running }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if s.succeeded > before {
+		return nil
+	}
+	number := s.started.Add(1)
+	if err := synchronize(ctx); err != nil {
+		return err
+	}
+	s.succeeded = number
+	return nil
+}
+
+// isMissing reports whether err means that a stream or shard does not exist.
+func isMissing(err error) bool {
+	e, ok := errors.AsType[*stream.Error](err)
+	return ok && (e.Code == wire.CodeNotFound || e.Reason == wire.ReasonUnknownShard)
+}
+
+// routeWithCurrentCatalog repeats a call that did not find its shard, after this broker has caught up with the catalog.
+func (c *Call) routeWithCurrentCatalog(ctx context.Context) (wire.Message, error) {
+	if directory, ok := c.svc.Directory.(interface{ SyncCluster(context.Context) error }); ok {
+		ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
+		defer cancel()
+		if c.svc.catalogSyncs.run(ctx, directory.SyncCluster) != nil {
+			return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
+				"this broker does not know the shard, and cannot confirm that its catalog is current")
+		}
+	}
+	return c.routeOnce(ctx)
+}
