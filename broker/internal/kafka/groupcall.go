@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync"
@@ -55,7 +56,7 @@ func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 		var r *wire.KafkaGroupResult
 		call, err := c.admitGroupCall(m)
 		if err == nil {
-			r, err = runGroupCall[*wire.KafkaGroupResult](c, call)
+			r, err = runGroupCall[*wire.KafkaGroupResult](c.ctx, call)
 		}
 		switch {
 		case err != nil:
@@ -81,8 +82,8 @@ func (c *conn) admitGroupCall(m wire.ShardRequest) (*service.Call, error) {
 }
 
 // runGroupCall runs an admitted call. It may be called from any goroutine.
-func runGroupCall[R wire.Message](c *conn, call *service.Call) (response R, _ error) {
-	m, err := call.Run(c.ctx)
+func runGroupCall[R wire.Message](ctx context.Context, call *service.Call) (response R, _ error) {
+	m, err := call.Run(ctx)
 	if err != nil {
 		return response, call.Classify(err)
 	}
@@ -114,9 +115,11 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 	return code.Code
 }
 
-// offsetCalls runs the shard requests of one Kafka request concurrently.
+// offsetCalls runs the shard requests of one Kafka request concurrently, with one deadline for all of them.
 type offsetCalls struct {
 	c       *conn
+	ctx     context.Context
+	cancel  context.CancelFunc
 	group   string
 	slots   chan struct{}
 	running sync.WaitGroup
@@ -130,7 +133,8 @@ type offsetCall struct {
 }
 
 func (c *conn) newOffsetCalls(group string) *offsetCalls {
-	return &offsetCalls{c: c, group: group, slots: make(chan struct{}, maxOffsetCalls)}
+	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
+	return &offsetCalls{c: c, ctx: ctx, cancel: cancel, group: group, slots: make(chan struct{}, maxOffsetCalls)}
 }
 
 // start sends the request that build returns for a partition. The done callback receives the group's offset, if the
@@ -144,6 +148,11 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	}
 	request := build(wire.GroupRef{StreamRef: name.Ref(), Shard: uint32(partition), Group: o.group})
 	fail := func(err error) { done(nil, o.errorCode(topic, request, err)) }
+	if o.ctx.Err() != nil { // a probe finds out whether the partition is available, so that the retry does not wait again
+		c.outages.add(topicPartition{topic, partition})
+		fail(errOutage)
+		return
+	}
 	if err := c.checkOutage(name, partition); err != nil {
 		fail(err)
 		return
@@ -158,7 +167,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	o.slots <- struct{}{}
 	o.running.Go(func() {
 		defer func() { <-o.slots }()
-		if r, err := runGroupCall[*wire.KafkaOffsets](c, call); err != nil {
+		if r, err := runGroupCall[*wire.KafkaOffsets](o.ctx, call); err != nil {
 			result.err = err
 			fail(err)
 		} else {
@@ -184,6 +193,7 @@ func (o *offsetCalls) errorCode(topic string, request wire.ShardRequest, err err
 // wait returns when every done callback has returned.
 func (o *offsetCalls) wait() {
 	o.running.Wait()
+	o.cancel()
 	for _, call := range o.started {
 		if isOutage(call.err) {
 			o.c.outages.add(call.topicPartition)

@@ -1,12 +1,15 @@
 package kafka_test
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -80,5 +83,47 @@ func TestStreamThatRejectsClientsIsNotReportedAsMissing(t *testing.T) {
 		}
 		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
 		wantCode(t, m.deleteGroup(), kerr.CoordinatorLoadInProgress)
+	})
+}
+
+func TestOffsetRequestsHaveOneDeadlineForAllPartitions(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		const topics, shards = 3, 200 // a third of them becomes unavailable
+		commit := &kmsg.OffsetCommitRequest{Version: 8, Group: "billing", Generation: -1}
+		fetch := &kmsg.OffsetFetchRequest{Version: 7, Group: "billing"}
+		for i := range topics {
+			topic := fmt.Sprint("orders", i)
+			f.createStream(topic, shards, func(s *admin.StreamSpec) { s.Durability = "Durable" })
+			commit.Topics = append(commit.Topics, kmsg.OffsetCommitRequestTopic{Topic: topic})
+			fetch.Topics = append(fetch.Topics, kmsg.OffsetFetchRequestTopic{Topic: topic})
+			for p := range int32(shards) {
+				commit.Topics[i].Partitions = append(commit.Topics[i].Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Offset: 1})
+				fetch.Topics[i].Partitions = append(fetch.Topics[i].Partitions, p)
+			}
+		}
+		coordinator, victim := f.coordinator()
+		victim.PowerOff()
+		for _, req := range []kmsg.Request{commit, fetch} {
+			c := f.login(coordinator.Name, f.Token)
+			var resp kmsg.Response
+			for _, limit := range []time.Duration{service.RequestTimeout + time.Second, time.Second, time.Second} {
+				began := time.Now()
+				if resp = call[kmsg.Response](c, req); time.Since(began) > limit {
+					t.Fatalf("%T took %v, want at most %v", req, time.Since(began), limit)
+				}
+				time.Sleep(2 * time.Second)
+			}
+			if r, ok := resp.(*kmsg.OffsetFetchResponse); ok {
+				st, err := coordinator.Admin().Stream(t.Context(), topicName(r.Topics[topics-1].Topic))
+				testkit.Must(t, err)
+				for i, p := range r.Topics[topics-1].Partitions {
+					if st.Shards[i].Owner == victim.Name {
+						wantCode(t, p.ErrorCode, kerr.CoordinatorLoadInProgress)
+					} else {
+						equal(t, "offset of an available partition", p.Offset, 1)
+					}
+				}
+			}
+		}
 	})
 }

@@ -12,8 +12,12 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// probePause is how long a connection does not wait for probes after one has taken longer than errorWait.
-const probePause = time.Second
+const (
+	// probePause is how long a connection does not wait for probes after one has taken longer than errorWait.
+	probePause = time.Second
+	// maxOutages limits a connection's outages, because a request can name any number of partitions.
+	maxOutages = 4096
+)
 
 var errOutage = service.NoLeaderError(&stream.Elsewhere{})
 
@@ -23,6 +27,7 @@ var errOutage = service.NoLeaderError(&stream.Elsewhere{})
 type outages struct {
 	known      map[topicPartition]*outage
 	pauseUntil time.Time
+	sweptAt    time.Time
 	probes     sync.WaitGroup
 }
 
@@ -48,13 +53,19 @@ func (o *outages) add(key topicPartition) {
 		o.known = make(map[topicPartition]*outage)
 	}
 	if o.known[key] == nil {
-		o.forgetUnused()
+		if o.forgetUnused(); len(o.known) >= maxOutages {
+			return
+		}
 		o.known[key] = &outage{usedAt: time.Now()}
 	}
 	o.known[key].suspected = false
 }
 
 func (o *outages) forgetUnused() {
+	if time.Since(o.sweptAt) < time.Second {
+		return
+	}
+	o.sweptAt = time.Now()
 	maps.DeleteFunc(o.known, func(_ topicPartition, p *outage) bool { return time.Since(p.usedAt) > time.Minute })
 }
 
@@ -62,7 +73,7 @@ func (o *outages) forgetUnused() {
 // pause, so that a healthy partition passes its probe without an error. Suspected partitions cause no further suspicion,
 // or probes over a slow link would never end.
 func (o *outages) suspect(key topicPartition) {
-	if o.forgetUnused(); o.known[key] != nil {
+	if o.forgetUnused(); o.known[key] != nil || len(o.known) >= maxOutages {
 		return
 	}
 	for _, other := range o.known {
@@ -110,7 +121,7 @@ func (c *conn) probe(name stream.Name, partition int32) chan error {
 		return result
 	}
 	c.outages.probes.Go(func() {
-		_, err := runGroupCall[*wire.ShardBoundsView](c, call)
+		_, err := runGroupCall[*wire.ShardBoundsView](c.ctx, call)
 		result <- err
 	})
 	return result

@@ -14,3 +14,14 @@ func TestSuspicionEndsWithTheOutage(t *testing.T) {
 		t.Error("a slow probe causes another")
 	}
 }
+
+func TestOutagesAreLimited(t *testing.T) {
+	var o outages
+	for p := range int32(2 * maxOutages) {
+		o.add(topicPartition{"t", p})
+		o.suspect(topicPartition{"u", p})
+	}
+	if len(o.known) != maxOutages {
+		t.Errorf("%d outages", len(o.known))
+	}
+}
