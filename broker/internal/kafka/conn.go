@@ -61,6 +61,8 @@ type conn struct {
 	readers  partitionReaders
 	outages  outages
 
+	memberStreams memberStreams
+
 	warnedOfList   bool // whether an incomplete list of topics was logged
 	requeriesStale bool // the result of requeriesStalePartitions
 

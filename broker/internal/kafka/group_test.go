@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"strings"
@@ -24,6 +25,7 @@ type groupMember struct {
 
 	id         string
 	generation int32
+	sessionMS  int32 // 10 minutes if 0
 }
 
 func (f *fixture) groupMember(node, token string) *groupMember {
@@ -32,7 +34,7 @@ func (f *fixture) groupMember(node, token string) *groupMember {
 
 func (m *groupMember) joinRequest(topics ...string) *kmsg.JoinGroupRequest {
 	return &kmsg.JoinGroupRequest{
-		Version: 7, Group: "billing", MemberID: m.id, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 60_000, ProtocolType: "consumer",
+		Version: 7, Group: "billing", MemberID: m.id, SessionTimeoutMillis: cmp.Or(m.sessionMS, 600_000), RebalanceTimeoutMillis: 60_000, ProtocolType: "consumer",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)}},
 	}
 }
@@ -305,6 +307,30 @@ func TestPatternSubscriptionsSeeOnlyPermittedTopics(t *testing.T) {
 			if topics := c.metadata().Topics; len(topics) != 1 || *topics[0].Topic != "orders" {
 				t.Errorf("%s: listed %+v, want only orders", action, topics)
 			}
+		}
+	})
+}
+
+func TestMemberThatLosesItsPermissionIsRemoved(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		f.AddRelay("r1", f.Members(), withKafka).Start()
+		observer := f.groupMember("n1", f.Token)
+		for _, node := range []string{"n1", "n2", "r1"} {
+			m := f.groupMember(node, f.Token)
+			m.sessionMS = 6000
+			m.joinAlone("orders")
+			wantCode(t, m.heartbeat(), nil)
+			m.rawConn = f.login(node, f.Mint("stream.read:*"))
+			for range 7 {
+				if code := m.heartbeat(); code != kerr.UnknownMemberID.Code {
+					wantCode(t, code, kerr.GroupAuthorizationFailed)
+				}
+				m.commit("orders", 0, 1, "")
+				call[*kmsg.SyncGroupResponse](m.rawConn, &kmsg.SyncGroupRequest{Version: 5, Group: "billing", MemberID: m.id, Generation: m.generation})
+				time.Sleep(time.Second)
+			}
+			equal(t, node+": members", len(observer.describe().Members), 0)
 		}
 	})
 }

@@ -47,10 +47,22 @@ func orNull(s string) *string {
 	return &s
 }
 
+// memberStreams is the subscription that the coordinator last reported for a member of the connection. Naming it in the
+// member's requests saves a round trip for each heartbeat and commit.
+type memberStreams struct {
+	member     string
+	generation int32
+	streams    []string
+}
+
 // coordinate sends a request to the coordinator and waits for its final result. The result's code reports any failure.
 func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 	if code := kafkagroups.Validate(m); code != 0 {
 		return &wire.KafkaGroupResult{Code: code}
+	}
+	known, renews := &c.memberStreams, kafkagroups.RenewsSession(m)
+	if renews && known.member == m.Member.ID && known.generation == m.Generation {
+		m.Granted = known.streams
 	}
 	for rounds := 0; rounds < maxGrantRounds && c.ctx.Err() == nil; {
 		var r *wire.KafkaGroupResult
@@ -64,7 +76,9 @@ func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 		case r.Pending:
 			m.Member.ID = r.MemberID
 		case r.Need != nil:
-			m.Granted = r.Need
+			if m.Granted = r.Need; renews {
+				*known = memberStreams{m.Member.ID, m.Generation, r.Need}
+			}
 			rounds++
 		default:
 			return r

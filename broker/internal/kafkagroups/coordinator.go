@@ -158,7 +158,7 @@ func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, chang
 			r = e.apply(m, input{now: now, free: c.free(e), newID: newMemberID})
 		}
 	})
-	if m.Op == wire.KafkaCommit && r.Code == 0 {
+	if m.Op == wire.KafkaCommit && r.Code == 0 && r.Need == nil {
 		r.Fence = wire.KafkaFence{Term: c.term, Epoch: e.epoch}
 	}
 	if r.Pending {
@@ -169,10 +169,19 @@ func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, chang
 
 func newMemberID(prefix string) string { return prefix + "-" + rand.Text() }
 
-// need returns the group's streams if a request that presents no member's ID lacks permission on one of them.
+// RenewsSession reports whether a request other than a join can keep its sender in the group.
+func RenewsSession(m *wire.KafkaGroup) bool {
+	return m.Op == wire.KafkaHeartbeat || m.Op == wire.KafkaSync || m.Op == wire.KafkaCommit
+}
+
+// need returns the streams that a request must be authorized for, or nil if it is. These are the group's streams for a
+// request without a member's ID. To stay in the group, a member needs its own streams.
 func (g *group) need(m *wire.KafkaGroup) []string {
-	if m.Op == wire.KafkaDescribe || m.Op == wire.KafkaLeave && m.Member.ID == "" || m.Op == wire.KafkaJoin && g.members[m.Member.ID] == nil {
+	switch k := g.members[m.Member.ID]; {
+	case m.Op == wire.KafkaDescribe, m.Op == wire.KafkaLeave && m.Member.ID == "", m.Op == wire.KafkaJoin && k == nil:
 		return Need(m, slices.Sorted(maps.Keys(g.streams)))
+	case k != nil && RenewsSession(m) && !slices.Equal(m.Granted, k.Streams):
+		return Need(m, k.Streams)
 	}
 	return nil
 }

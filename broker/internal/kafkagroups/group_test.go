@@ -29,6 +29,7 @@ func joinRequest(id, instance string, protocols ...string) *wire.KafkaGroup {
 // and the generation.
 func memberRequest(op wire.KafkaOp, joined *result) *wire.KafkaGroup {
 	m := &wire.KafkaGroup{TenantID: "t", Namespace: "n", Group: "g", Op: op, Member: wire.KafkaMember{ID: joined.MemberID}, Generation: joined.Info.Generation}
+	m.Granted = []string{"s"}
 	for _, k := range joined.Info.Members {
 		m.Assignments = append(m.Assignments, wire.KafkaBlob{Name: k.ID, Data: fmt.Append(nil, k.ID, m.Generation)})
 	}

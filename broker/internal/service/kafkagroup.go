@@ -2,15 +2,19 @@ package service
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
+
+// memberAuthorizerTimeout limits a heartbeat's wait for an external authorizer, so that the member's session does not
+// expire. The review continues, and a later heartbeat uses its result.
+const memberAuthorizerTimeout = 500 * time.Millisecond
 
 var _ = handle(TypedHandler[*wire.KafkaGroup]{Serve: serveKafkaGroup, locate: locateKafkaCoordinator, filter: filterKafkaGroups})
 
@@ -44,7 +48,7 @@ func locateKafkaCoordinator(c *Call) error {
 }
 
 // authorizeKafkaGroup checks the group's permission on each stream that a request names. The coordinator checks that
-// those streams include the group's own, unless the request presents the secret ID of a member.
+// those streams include the group's own or, if the request presents the secret ID of a member, that member's.
 func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 	if m.TenantID != s.principal.Tenant {
 		return forbiddenTenant()
@@ -61,36 +65,62 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 	default:
 		return Errorf(wire.CodeForbidden, "no permission allows the operation %q on a Kafka group", Truncate(string(m.Op), 64))
 	}
-	for _, name := range streams {
-		_, e := s.Authorize(action, wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Name: name, Group: m.Group})
-		if e != nil {
+	target := wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Group: m.Group}
+	if s.principal.Judged() && len(streams) > 0 {
+		timeout := authorizerTimeout
+		if kafkagroups.RenewsSession(m) {
+			timeout = memberAuthorizerTimeout
+		}
+		e := s.authorizeEach(action, target, streams, timeout)
+		if e != nil && e.Code == wire.CodeShardUnavailable && kafkagroups.RenewsSession(m) {
+			return nil // like a subscription, a member keeps its permission while the authorizer is unavailable
+		}
+		return e
+	}
+	for _, target.Name = range streams {
+		if _, e := s.Authorize(action, target); e != nil {
 			return e
 		}
 	}
 	return nil
 }
 
+// namedStreams returns the streams whose names a result would reveal.
+func namedStreams(r *wire.KafkaGroupResult) []string {
+	names := slices.AppendSeq(slices.Clone(r.Need), maps.Keys(r.Unread))
+	for i := range r.Groups {
+		names = append(names, r.Groups[i].Streams...)
+	}
+	return names
+}
+
 // filterKafkaGroups removes from a list the streams on which the session may neither consume nor manage the group, and
 // then the groups without streams. It rejects a result that would name such a stream as needed.
-func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err error) {
+func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) error {
 	r, ok := response.(*wire.KafkaGroupResult)
-	if !ok {
+	m := As[*wire.KafkaGroup](c.request)
+	if !ok || kafkagroups.RenewsSession(m) { // such a result names only the member's own subscription
 		return nil
 	}
-	allowed := func(action auth.Action, t *wire.Target) bool {
-		d, failure := decideTarget(ctx, c.principal, action, t)
-		if e, ok := errors.AsType[*stream.Error](failure); failure != nil && (!ok || e.Code != wire.CodeNotFound) {
-			err = undecidedError()
+	p, actions := c.principal, []auth.Action{auth.GroupConsume, auth.GroupManage}
+	permitted := make(map[string]bool)
+	if p.Judged() { // an external authorizer decides for all groups of a stream
+		if err := decideStreams(ctx, p, m.Namespace, namedStreams(r), actions, permitted); err != nil {
+			return reviewError(err)
 		}
-		return d.Allowed
 	}
 	hidden := func(group string) func(string) bool {
 		return func(name string) bool {
-			t := &wire.Target{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Name: name, Group: group}
-			return err != nil || !allowed(auth.GroupConsume, t) && !allowed(auth.GroupManage, t)
+			if p.Judged() {
+				return !permitted[name]
+			}
+			return !slices.ContainsFunc(actions, func(action auth.Action) bool {
+				d, err := p.DecideGroup(ctx, action, auth.Stream{Tenant: m.TenantID, Namespace: m.Namespace, Name: name}, group)
+				return err == nil && d.Allowed
+			})
 		}
 	}
-	if m, ok := c.request.(*wire.KafkaGroup); ok && slices.ContainsFunc(r.Need, hidden(m.Group)) && err == nil {
+	if slices.ContainsFunc(r.Need, hidden(m.Group)) {
 		return Errorf(wire.CodeForbidden, "the Kafka group has a stream on which the token has no permission for the group")
 	}
 	maps.DeleteFunc(r.Unread, func(name string, _ []uint32) bool { return hidden(c.Target.Group)(name) })
@@ -99,7 +129,7 @@ func filterKafkaGroups(ctx context.Context, c *Call, response wire.Message) (err
 		g.Streams = slices.DeleteFunc(g.Streams, hidden(g.Group))
 	}
 	r.Groups = slices.DeleteFunc(r.Groups, func(g wire.KafkaGroupInfo) bool { return len(g.Streams) == 0 })
-	return err
+	return nil
 }
 
 func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Message, error) {

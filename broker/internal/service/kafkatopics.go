@@ -92,30 +92,14 @@ func (s *Service) localTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
 // permittedTopics removes the topics that p has no permission for. A pattern subscription that matched such a topic would
 // fail as a whole. If some topics would need too many reviews, it also removes those and returns auth.ErrTooManyStreams.
 func permittedTopics(ctx context.Context, p *auth.Principal, namespace string, topics []wire.KafkaTopic) ([]wire.KafkaTopic, error) {
-	permitted, rest := make(map[string]bool), make([]auth.Stream, len(topics))
+	permitted, names := make(map[string]bool), make([]string, len(topics))
 	for i, t := range topics {
-		rest[i] = auth.Stream{Tenant: p.Tenant, Namespace: namespace, Name: t.Name}
-		permitted[t.Name] = p.GrantedKeys(auth.StreamPublish, rest[i]) != nil
+		names[i] = t.Name
+		permitted[t.Name] = p.GrantedKeys(auth.StreamPublish, auth.Stream{Tenant: p.Tenant, Namespace: namespace, Name: t.Name}) != nil
 	}
-	var tooMany error
-	for _, action := range []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage} {
-		if rest = slices.DeleteFunc(rest, func(s auth.Stream) bool { return permitted[s.Name] }); len(rest) == 0 {
-			break
-		}
-		allowed, err := p.DecideEach(ctx, action, rest)
-		if errors.Is(err, auth.ErrTooManyStreams) { // another action may be granted on the whole namespace
-			tooMany = err
-			continue
-		} else if err != nil {
-			return nil, undecidedError()
-		}
-		for i, s := range rest {
-			permitted[s.Name] = allowed[i]
-		}
+	err := decideStreams(ctx, p, namespace, names, []auth.Action{auth.StreamRead, auth.StreamPublish, auth.StreamManage}, permitted)
+	if err != nil && !errors.Is(err, auth.ErrTooManyStreams) {
+		return nil, undecidedError()
 	}
-	listed := slices.DeleteFunc(slices.Clone(topics), func(t wire.KafkaTopic) bool { return !permitted[t.Name] })
-	if len(listed) == len(topics) {
-		return listed, nil
-	}
-	return listed, tooMany
+	return slices.DeleteFunc(slices.Clone(topics), func(t wire.KafkaTopic) bool { return !permitted[t.Name] }), err
 }
