@@ -18,6 +18,10 @@ import (
 const (
 	// maxBytes limits the memory of all groups. A tenant can use half of it, and a small memory budget lowers it.
 	maxBytes = 256 << 20
+	// reservedShare is the fraction of that limit that is reserved for each tenant, as a divisor. The memory that tenants
+	// use beyond it is limited to three quarters, so the reserves of 16 tenants always fit. A share that shrank with the
+	// number of tenants would fail running groups, because each rebalance frees and charges their assignments again.
+	reservedShare = 64
 	// groupOverhead estimates the memory of a group without members.
 	groupOverhead = 2 << 10
 	// rejoinWindow is how long a cluster's new coordinator delays the rebalances of groups that were not stored. It is the
@@ -67,6 +71,7 @@ type Coordinator struct {
 	epoch     uint64    // the highest epoch so far
 	bytes     int64
 	tenants   map[string]int64 // bytes by tenant
+	shared    int64            // sum of the tenants' bytes beyond their reserves
 }
 
 // NewCoordinator returns a coordinator that serves groups while leads reports true and Run is running. The term of a
@@ -239,10 +244,13 @@ func (c *Coordinator) nextEpoch(now time.Time) uint64 {
 	return c.epoch
 }
 
+func (c *Coordinator) limit() int64 { return c.memory.Scale(maxBytes, 16) }
+
 // free returns the number of bytes by which a group may grow.
 func (c *Coordinator) free(e *entry) int64 {
-	limit := c.memory.Scale(maxBytes, 16)
-	free := min(limit-c.bytes, limit/2-c.tenants[e.key.Tenant], c.memory.LimitFor(memory.Subscriptions)-c.memory.Used(memory.Subscriptions))
+	limit, used := c.limit(), c.tenants[e.key.Tenant]
+	share := max(limit/reservedShare-used, 0) + max(limit/4*3-c.shared, 0)
+	free := min(share, limit-c.bytes, limit/2-used, c.memory.LimitFor(memory.Subscriptions)-c.memory.Used(memory.Subscriptions))
 	if e.charged == 0 {
 		free -= groupOverhead
 	}
@@ -293,6 +301,8 @@ func (c *Coordinator) charge(e *entry, size int64) {
 		return
 	}
 	e.charged, c.bytes = size, c.bytes+n
+	excess := c.tenants[e.key.Tenant] - c.limit()/reservedShare
+	c.shared += max(excess+n, 0) - max(excess, 0)
 	if c.tenants[e.key.Tenant] += n; c.tenants[e.key.Tenant] == 0 {
 		delete(c.tenants, e.key.Tenant)
 	}
