@@ -46,7 +46,7 @@ type group struct {
 
 	// notBefore is the earliest time at which a rebalance completes.
 	notBefore time.Time
-	// deadline is when members are removed for not joining or not syncing. It is zero if there is none.
+	// deadline is when the group stops waiting for members to join or to sync. It is zero if there is none or it has passed.
 	deadline time.Time
 	// due is zero or a time at which tick must be called. No timeout ends before it.
 	due time.Time
@@ -219,13 +219,17 @@ func (g *group) tick(now time.Time) {
 	}
 	before := len(g.members)
 	for _, k := range g.members {
-		missed := g.state == StatePreparing && !k.joined || g.state != StatePreparing && !k.synced
+		// As in Kafka, a static member that misses the join remains until its session expires or it misses the sync.
+		missed := g.state == StatePreparing && !k.joined && k.Instance == "" || g.state != StatePreparing && !k.synced
 		if late && missed || !g.waiting(k) && !now.Before(k.expires) {
 			g.remove(k)
 		}
 	}
 	if late {
 		g.deadline = time.Time{}
+		if g.state == StatePreparing && g.joined == 0 { // no member could lead the next generation
+			g.startDeadline(now)
+		}
 	}
 	if len(g.members) < before {
 		g.changes++

@@ -111,15 +111,53 @@ func TestSessionTimeoutStartsRebalance(t *testing.T) {
 	g.want(codeIllegalGeneration, memberRequest(wire.KafkaCommit, b))
 }
 
-func TestRebalanceTimeoutRemovesMemberThatOnlyHeartbeats(t *testing.T) {
-	g, a, b := stablePair(t)
-	g.want(0, joinRequest(a.MemberID, "a", "range"))
-	for range 6 {
-		g.want(codeRebalanceInProgress, memberRequest(wire.KafkaHeartbeat, b))
+// heartbeatFor passes time in which members only send heartbeats to a group that is preparing a rebalance.
+func (g *testGroup) heartbeatFor(d time.Duration, members ...*result) {
+	g.t.Helper()
+	for range d / (5 * time.Second) {
+		for _, k := range members {
+			g.want(codeRebalanceInProgress, memberRequest(wire.KafkaHeartbeat, k))
+		}
 		g.pass(5 * time.Second)
 	}
-	if r := g.want(0, joinRequest(a.MemberID, "a", "range")); len(r.Info.Members) != 1 {
+}
+
+func TestRebalanceTimeoutRemovesDynamicMemberThatOnlyHeartbeats(t *testing.T) {
+	g := newTestGroup(t)
+	absent := g.want(0, joinRequest("", "", "range"))
+	joining := g.want(0, joinRequest("", "", "range"))
+	g.heartbeatFor(30*time.Second, absent)
+	if r := g.want(0, joinRequest(joining.MemberID, "", "range")); len(r.Info.Members) != 1 {
 		t.Errorf("the leader received %+v", r)
+	}
+}
+
+func TestRebalanceTimeoutRetainsStaticMember(t *testing.T) {
+	g, a, b := stablePair(t)
+	g.want(0, joinRequest(b.MemberID, "b", "range"))
+	g.heartbeatFor(30*time.Second, a)
+	b = g.want(0, joinRequest(b.MemberID, "b", "range"))
+	if b.Info.Leader != b.MemberID || len(b.Info.Members) != 2 {
+		t.Fatalf("the member that joined received %+v", b)
+	}
+	g.want(0, memberRequest(wire.KafkaSync, b))
+	g.pass(9 * time.Second) // the rebalance has restarted the absent member's session
+	restarted := g.want(0, joinRequest("", "a", "range"))
+	if got := g.want(0, memberRequest(wire.KafkaSync, restarted)).Assignment; string(got) != fmt.Sprint(a.MemberID, b.Info.Generation) {
+		t.Errorf("the restarted member received the assignment %q", got)
+	}
+}
+
+func TestRebalanceWithoutJoinsWaitsForAnotherTimeout(t *testing.T) {
+	g, a, b := stablePair(t)
+	g.prepare(g.now)
+	g.heartbeatFor(35*time.Second, a, b)
+	if r := g.want(0, joinRequest(b.MemberID, "b", "range")); !r.Pending {
+		t.Fatalf("the first member to join received %+v", r)
+	}
+	g.heartbeatFor(25*time.Second, a)
+	if g.state != StateCompleting || g.leader != b.MemberID || len(g.members) != 2 {
+		t.Errorf("state %s, leader %s and %d members", g.state, g.leader, len(g.members))
 	}
 }
 

@@ -168,7 +168,7 @@ func (g *group) startDeadline(now time.Time) {
 	g.wakeAt(g.deadline)
 }
 
-// tryCompleteJoin starts the next generation if every member has joined.
+// tryCompleteJoin starts the next generation if every member has joined, or if the deadline has passed.
 func (g *group) tryCompleteJoin(now time.Time) {
 	switch {
 	case g.state != StatePreparing:
@@ -177,19 +177,21 @@ func (g *group) tryCompleteJoin(now time.Time) {
 		g.enter(StateEmpty, now)
 		g.protocol, g.leader, g.deadline = "", "", time.Time{}
 		return
-	case g.joined < len(g.members) || len(g.issued) > 0 || now.Before(g.notBefore):
+	case g.joined == 0, g.joined < len(g.members) && !g.deadline.IsZero(), len(g.issued) > 0, now.Before(g.notBefore):
 		return
+	}
+	if leader := g.members[g.leader]; leader == nil || !leader.joined {
+		members := g.sorted()
+		g.leader = members[slices.IndexFunc(members, func(k *member) bool { return k.joined })].ID
 	}
 	g.enter(StateCompleting, now)
 	g.startDeadline(now)
 	g.generation++
 	g.protocol = g.selectProtocol()
-	if g.members[g.leader] == nil {
-		g.leader = g.sorted()[0].ID
-	}
 	for _, k := range g.members {
 		g.bytes -= int64(len(k.Assignment))
 		k.Assignment, k.synced = nil, false
+		g.renew(k, now) // also for an absent static member, as in Kafka
 	}
 }
 
