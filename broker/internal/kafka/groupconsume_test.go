@@ -8,8 +8,10 @@ package kafka_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,4 +118,46 @@ func TestFranzGroupMissesNoRecordAcrossRebalancesAndLeaderKills(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each connection reaches another broker, so members' requests arrive at brokers that neither coordinate nor lead.
+func TestFranzGroupWorksThroughOneSharedAddress(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", orderShards)
+		brokers := f.Members()
+		var dials atomic.Int64
+		balanced := kgo.Dialer(func(ctx context.Context, protocol, _ string) (net.Conn, error) {
+			return f.dialTLS(ctx, protocol, brokers[int(dials.Add(1))%len(brokers)].Config.Kafka.Listen)
+		})
+		var seen sync.Map
+		producer, produced := f.client(balanced, kgo.RecordPartitioner(kgo.ManualPartitioner())), 0
+		produce := func() {
+			for shard := range int32(orderShards) {
+				testkit.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: shard, Value: []byte(strconv.Itoa(produced))}).FirstErr())
+				produced++
+			}
+			f.awaitNoLag()
+		}
+		defer f.startGroupConsumer(&seen, balanced)()
+		stopSecond := f.startGroupConsumer(&seen, balanced)
+		defer stopSecond()
+		produce()
+		for _, n := range brokers {
+			m := f.groupMember(n.Name, f.Token)
+			equal(t, n.Name+": listed groups", len(m.list()), 1)
+			equal(t, n.Name+": members", len(m.describe().Members), 2)
+		}
+		coordinator := f.leaderOf(-1)
+		coordinator.Kill()
+		coordinator.Start()
+		f.AwaitInSync()
+		produce()
+		stopSecond()
+		produce()
+		for i := range produced {
+			if _, ok := seen.Load(strconv.Itoa(i)); !ok {
+				t.Errorf("record %d was not delivered", i)
+			}
+		}
+	}, behindLoadBalancer)
 }
