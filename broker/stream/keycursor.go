@@ -7,8 +7,13 @@ import (
 	"felix.dev/felix/internal/prefetch"
 )
 
-// maxPieceMatches limits the matches that one piece takes from a feed.
-const maxPieceMatches = 128
+const (
+	// maxPieceMatches limits the matches that one piece takes from a feed.
+	maxPieceMatches = 128
+	// scansPerNotice is the number of scanned pages without a match after which a subscription reports its position. A
+	// client that stops waiting, such as a relay that serves a page, then continues from there.
+	scansPerNotice = 16
+)
 
 // matchScratch recycles the buffers of filtered subscriptions, which keep none while they are idle.
 var matchScratch = sync.Pool{New: func() any { return new([]byte) }}
@@ -23,6 +28,7 @@ type keyCursor struct {
 	inFeed   bool // whether the feed covers the cursor; otherwise the subscription scans the ring or the log
 	caughtUp bool // whether the feed covers the cursor and has no match for it
 	closed   bool
+	scans    int // pages scanned since the last record or position notice
 	written  progress
 	pending  progress // replaces written when the last piece has been sent
 	scratch  *[]byte  // the pool's holder for Subscription.scratch, or nil
@@ -196,6 +202,7 @@ func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Pie
 			return Piece{}, s.enterIdle(limit)
 		}
 		before := s.next.Load()
+		k.scans++
 		p, st, ok := s.step(maxBytes, pageBytes)
 		switch moved := s.next.Load() != before; {
 		case ok && (st != Idle || !moved):
@@ -207,15 +214,15 @@ func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Pie
 	}
 }
 
-// positionNotice returns a frame without records that reports the cursor, if one is due: once in each round, on reaching
-// the live offset, and before the subscription ends.
+// positionNotice returns a frame without records that reports the cursor, if one is due: once in each round, during a
+// long scan, on reaching the live offset, and before the subscription ends.
 func (s *Subscription) positionNotice(round uint64) (Piece, bool) {
 	k, next := s.keys, s.next.Load()
 	if next <= k.written.reported {
 		k.written.round = round
 		return Piece{}, false
 	}
-	due := round != k.written.round || k.written.reported < s.liveOffset && next >= s.liveOffset || k.caughtUp && s.stopReason.Load() != 0
+	due := round != k.written.round || k.scans >= scansPerNotice || k.written.reported < s.liveOffset && next >= s.liveOffset || k.caughtUp && s.stopReason.Load() != 0
 	if !due || k.pending.recordsEnd != k.written.recordsEnd && !k.caughtUp { // nothing may interrupt a partly written frame
 		return Piece{}, false
 	}
@@ -225,7 +232,7 @@ func (s *Subscription) positionNotice(round uint64) (Piece, bool) {
 		return Piece{}, false
 	}
 	s.scratch, k.pending = notice, k.written
-	k.pending.reported, k.pending.round = next, round
+	k.pending.reported, k.pending.round, k.scans = next, round, 0
 	s.beginWrite(State(s.state.Load()))
 	return Piece{Bytes: notice, Next: next}, true
 }
@@ -309,7 +316,7 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position
 		p.Bytes = out
 	}
 	p.Next, p.Records = base+uint64(f.Records.Count), p.Records+int(f.Records.Count)
-	sent.recordsEnd, sent.reported, s.scratch = p.Next, p.Next, p.Bytes
+	sent.recordsEnd, sent.reported, s.scratch, s.keys.scans = p.Next, p.Next, p.Bytes, 0
 	if p.Next < run.end() {
 		return false
 	}

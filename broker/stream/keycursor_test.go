@@ -606,3 +606,17 @@ func TestFilteredScanReadsTheHistorySequentially(t *testing.T) {
 		testkit.Must(t, log.Close())
 	}
 }
+
+func TestLongScanReportsItsProgress(t *testing.T) {
+	const records = 4 * scansPerNotice
+	s := openShard(t, Config{TailBytes: 2 * records * maxChunkBytes}, nil)
+	for range records { // a scan reads one chunk at a time
+		publishRecords(t, s, keyedBatch(strings.Repeat("x", maxChunkBytes*3/4), "other"))
+	}
+	c := subscribeKeys(t, s, 1, at(0), "mine")
+	for c.position == 0 && c.read(t, 1, 4<<10) == Ready {
+	}
+	if c.position == 0 || c.position > records/2 {
+		t.Errorf("the first position notice was at offset %d of %d", c.position, records)
+	}
+}
