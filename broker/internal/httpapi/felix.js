@@ -715,6 +715,7 @@ var Connection = class {
 // src/shards.ts
 var MAX_AGE_MS = 1e3;
 var MAX_LAG_MS = 6e4;
+var MAX_KNOWN = 1e4;
 var ShardCounts = class {
   #lookUp;
   #known = /* @__PURE__ */ new Map();
@@ -739,14 +740,22 @@ var ShardCounts = class {
   /** Returns the count to use. A lower count from a lagging broker would send a key's newer records to its previous shard. */
   #adopt(stream, reported) {
     const known = this.#known.get(stream);
+    let adopted = reported;
     if (known?.incarnation && known.incarnation === reported.incarnation && known.shards > reported.shards) {
       known.contradictedAt ??= Date.now();
       if (Date.now() - known.contradictedAt < MAX_LAG_MS) {
-        return known.shards;
+        adopted = known;
       }
     }
-    this.#known.set(stream, reported);
-    return reported.shards;
+    this.#known.delete(stream);
+    this.#known.set(stream, adopted);
+    for (const oldest of this.#known.keys()) {
+      if (this.#known.size <= MAX_KNOWN) {
+        break;
+      }
+      this.#known.delete(oldest);
+    }
+    return adopted.shards;
   }
 };
 

@@ -2,6 +2,8 @@
 const MAX_AGE_MS = 1000;
 /** How long brokers must report a lower count of the same stream before it is used. A forced recovery can lose added shards. */
 const MAX_LAG_MS = 60_000;
+/** The number of streams whose counts are remembered. The least recently used is dropped. */
+const MAX_KNOWN = 10_000;
 
 /** @internal The response of `GET /shards`. */
 export interface ShardCount {
@@ -42,13 +44,21 @@ export class ShardCounts {
   /** Returns the count to use. A lower count from a lagging broker would send a key's newer records to its previous shard. */
   #adopt(stream: string, reported: ShardCount): number {
     const known = this.#known.get(stream);
+    let adopted = reported;
     if (known?.incarnation && known.incarnation === reported.incarnation && known.shards > reported.shards) {
       known.contradictedAt ??= Date.now();
       if (Date.now() - known.contradictedAt < MAX_LAG_MS) {
-        return known.shards;
+        adopted = known;
       }
     }
-    this.#known.set(stream, reported);
-    return reported.shards;
+    this.#known.delete(stream); // a Map keeps the order of insertion
+    this.#known.set(stream, adopted);
+    for (const oldest of this.#known.keys()) {
+      if (this.#known.size <= MAX_KNOWN) {
+        break;
+      }
+      this.#known.delete(oldest);
+    }
+    return adopted.shards;
   }
 }
