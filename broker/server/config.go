@@ -124,7 +124,7 @@ type Config struct {
 	AuthTimeout time.Duration
 	// IdleTimeout is the time after which a connection that receives nothing is closed. The server sends keep-alives
 	// after a third of this time, and assigns probe intervals below that. If it is unset, it is 30 s, but up to 78 s
-	// for QUIC connections and for TCP connections with a long probe interval.
+	// for QUIC connections, and up to 156 s for TCP connections with a long probe interval.
 	IdleTimeout time.Duration
 	// EventStreamWait is how long a subscribe request waits to open an event stream and write its first frame, before
 	// the request fails. Defaults to 5 s.

@@ -222,6 +222,58 @@ func TestProbeIntervalFollowsConnectionCount(t *testing.T) {
 	})
 }
 
+func TestBrokerWithOnlyTCPClientsAnnouncesIntervals(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		f := newLinkFixture(t, client.TransportTCP, 1, 0)
+		c := f.dialFrom("client")
+		probes := func() int {
+			time.Sleep(time.Minute)
+			before := f.Net.Writes("client")
+			time.Sleep(130 * time.Second)
+			return f.Net.Writes("client") - before
+		}
+		var crowd []*client.Client
+		for range 135 {
+			crowd = append(crowd, f.dialFrom("crowd", func(c *client.Config) { c.Device = true }))
+		}
+		crowded := probes()
+		for _, c := range crowd {
+			testkit.Must(t, c.Close())
+		}
+		if alone := probes(); crowded > 80 || alone < 95 {
+			t.Errorf("the client sent %d packets among many connections and %d afterwards, want about 60 and 100", crowded, alone)
+		}
+		testkit.Must(t, c.Close())
+	})
+}
+
+func TestTCPSubscriberWithLongIntervalSendsFewHeartbeats(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		f := newLinkFixture(t, client.TransportTCP, 1, 0)
+		r := f.follow(f.dialFrom("device", func(c *client.Config) { c.Device = true }))
+		receive := func(records int) {
+			for range records {
+				time.Sleep(5 * time.Second)
+				f.publish(10)
+			}
+			f.await(r, time.Second)
+		}
+		receive(10)
+		before := f.Net.Writes("device")
+		if receive(120); f.Net.Writes("device")-before > 20 || r.lost.Load() != nil {
+			t.Errorf("the subscriber sent %d packets in 10 minutes, want a heartbeat every 78 s and not every 10 s; interrupted: %t", f.Net.Writes("device")-before, r.lost.Load() != nil)
+		}
+		f.Net.Isolate("device")
+		time.Sleep(157 * time.Second)
+		list, err := f.Node("n1").Admin().Subscriptions(t.Context(), admin.SubscriptionQuery{})
+		if testkit.Must(t, err); list.Total > 0 {
+			t.Error("the broker still has the subscription of an unreachable client")
+		}
+	})
+}
+
 func TestWindowGrowsOnLongLink(t *testing.T) {
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
