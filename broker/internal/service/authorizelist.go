@@ -24,7 +24,7 @@ func decideStreams(ctx context.Context, p *auth.Principal, namespace string, nam
 		if rest = slices.DeleteFunc(rest, isPermitted); len(rest) == 0 {
 			break
 		}
-		allowed, err := decideExisting(ctx, p, action, rest)
+		allowed, err := p.DecideEach(ctx, action, rest)
 		if errors.Is(err, auth.ErrTooManyStreams) { // another action may be granted on the whole namespace
 			tooMany = err
 			continue
@@ -39,29 +39,6 @@ func decideStreams(ctx context.Context, p *auth.Principal, namespace string, nam
 		return nil
 	}
 	return tooMany
-}
-
-// maxSingleDecisions limits the streams that decideExisting decides one at a time.
-const maxSingleDecisions = 256
-
-// decideExisting is like Principal.DecideEach, but denies a stream that the authorizer does not find instead of failing.
-func decideExisting(ctx context.Context, p *auth.Principal, action auth.Action, all []auth.Stream) ([]bool, error) {
-	allowed, err := p.DecideEach(ctx, action, all)
-	if !isMissing(err) {
-		return allowed, err
-	}
-	if len(all) > maxSingleDecisions {
-		return nil, auth.ErrTooManyStreams
-	}
-	allowed = make([]bool, len(all))
-	for i, s := range all {
-		d, err := p.Decide(ctx, action, s)
-		if err != nil && !isMissing(err) {
-			return nil, err
-		}
-		allowed[i] = d.Allowed
-	}
-	return allowed, nil
 }
 
 // reviewError converts an error of decideStreams.

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// groupAuthorizer is a limitedAuthorizer that also decides single streams, and does not find the stream "missing".
+// groupAuthorizer is a limitedAuthorizer that also decides single streams.
 type groupAuthorizer struct {
 	limitedAuthorizer
 
@@ -29,9 +29,6 @@ func (a *groupAuthorizer) JudgeStreams(ctx context.Context, action auth.Action, 
 	if a.hangs {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}
-	if slices.ContainsFunc(all, func(s auth.Stream) bool { return s.Name == "missing" }) {
-		return nil, Errorf(wire.CodeNotFound, "there is no such stream")
 	}
 	return a.limitedAuthorizer.JudgeStreams(ctx, action, all)
 }
@@ -61,7 +58,6 @@ func TestGroupListRespectsTheLimitOnReviews(t *testing.T) {
 		"at the limit":             {numberedStreams(50), auth.TenantManage, 2, 50 + 49, 0},
 		"above the limit":          {numberedStreams(51), auth.TenantManage, 0, 0, wire.CodeLimitExceeded},
 		"granted on the namespace": {numberedStreams(100), auth.GroupManage, 100, 0, 0},
-		"missing stream":           {[]string{"20", "missing"}, auth.TenantManage, 1, 1, 0},
 	} {
 		a := &groupAuthorizer{limitedAuthorizer: limitedAuthorizer{onNamespace: c.onNamespace, grants: grants}}
 		s := newSession(t, Config{}, auth.NewJudged("u", "t", "", a))
