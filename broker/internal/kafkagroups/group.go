@@ -228,7 +228,7 @@ func (g *group) tick(now time.Time) {
 	if late {
 		g.deadline = time.Time{}
 		if g.state == StatePreparing && g.joined == 0 { // no member could lead the next generation
-			g.startDeadline(now)
+			g.startDeadline(now, minSession) // repeating a shorter timeout would keep the coordinator busy
 		}
 	}
 	if len(g.members) < before {

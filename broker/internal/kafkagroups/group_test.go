@@ -161,6 +161,20 @@ func TestRebalanceWithoutJoinsWaitsForAnotherTimeout(t *testing.T) {
 	}
 }
 
+func TestRebalanceWithoutJoinsLimitsItsWakeUps(t *testing.T) {
+	g, join := newTestGroup(t), joinRequest("", "a", "range")
+	join.RebalanceMS = 1
+	g.want(0, memberRequest(wire.KafkaSync, g.want(0, join)))
+	g.prepare(g.now)
+	wakeUps := 0
+	for ; len(g.members) > 0; wakeUps++ {
+		g.pass(g.due.Sub(g.now))
+	}
+	if limit := 1 + int(millis(join.SessionMS)/minSession); wakeUps > limit {
+		t.Errorf("%d wake-ups until the session expired, want at most %d", wakeUps, limit)
+	}
+}
+
 func TestInvalidRequestsLeaveGroupStable(t *testing.T) {
 	g, _, _ := stablePair(t)
 	large := joinRequest("", "", "range")

@@ -137,7 +137,7 @@ func (g *group) rebalance(now time.Time) {
 
 func (g *group) prepare(now time.Time) {
 	g.enter(StatePreparing, now)
-	g.startDeadline(now)
+	g.startDeadline(now, 0)
 	if now.Before(g.notBefore) {
 		g.wakeAt(g.notBefore)
 	}
@@ -155,9 +155,9 @@ func (g *group) enter(state string, now time.Time) {
 	g.changes++
 }
 
-// startDeadline gives the members the longest of their rebalance timeouts to join or to sync.
-func (g *group) startDeadline(now time.Time) {
-	var longest time.Duration
+// startDeadline gives the members the longest of their rebalance timeouts to join or to sync, but at least minimum.
+func (g *group) startDeadline(now time.Time, minimum time.Duration) {
+	longest := minimum
 	for _, k := range g.members {
 		longest = max(longest, k.rebalance)
 	}
@@ -185,7 +185,7 @@ func (g *group) tryCompleteJoin(now time.Time) {
 		g.leader = members[slices.IndexFunc(members, func(k *member) bool { return k.joined })].ID
 	}
 	g.enter(StateCompleting, now)
-	g.startDeadline(now)
+	g.startDeadline(now, 0)
 	g.generation++
 	g.protocol = g.selectProtocol()
 	for _, k := range g.members {

@@ -79,7 +79,7 @@ func restoreGroup(data []byte, now time.Time) (*group, error) {
 		g.renew(k, now)
 	}
 	if g.state != StateStable {
-		g.startDeadline(now)
+		g.startDeadline(now, 0)
 	}
 	return g, nil
 }
