@@ -107,6 +107,7 @@ func (c *conn) serve() {
 	defer c.abort()
 	c.session = c.client.NewSession()
 	c.session.ProtocolChecksCredentials, c.session.Interrupt = true, c.abort
+	c.session.ProtocolNamesMemberStreams = true
 	defer c.session.Close()
 	defer c.outages.probes.Wait()
 	defer c.cancel() // ends the probes

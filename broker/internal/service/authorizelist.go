@@ -49,29 +49,24 @@ func reviewError(err error) *stream.Error {
 	return undecidedError()
 }
 
-// authorizeEach is like Authorize for several streams of t's namespace, but limits the number of reviews. The session's
-// principal must have an external authorizer and t's tenant.
-func (s *Session) authorizeEach(action auth.Action, t wire.Target, names []string, timeout time.Duration) *stream.Error {
+// decideEach returns the streams of a namespace on which the session may perform an action, with a limited number of
+// reviews. The session's principal must have an external authorizer.
+func (s *Session) decideEach(action auth.Action, namespace string, names []string, timeout time.Duration) (map[string]bool, *stream.Error) {
 	if time.Now().Before(s.undecidedUntil) {
-		return undecidedError()
+		return nil, undecidedError()
 	}
 	ctx, cancel := context.WithTimeout(s.conn.ctx, timeout)
 	defer cancel()
 	permitted := make(map[string]bool)
-	if err := decideStreams(ctx, s.principal, t.Namespace, names, []auth.Action{action}, permitted); err != nil {
+	if err := decideStreams(ctx, s.principal, namespace, names, []auth.Action{action}, permitted); err != nil {
 		if e, ok := errors.AsType[*stream.Error](err); ok { // a stream's lookup failed, not the authorizer
-			return e
+			return nil, e
 		}
 		// A shortened wait does not show that the authorizer would fail other requests.
 		if !errors.Is(err, auth.ErrTooManyStreams) && timeout >= authorizerTimeout {
 			s.undecidedUntil = time.Now().Add(authorizerBackoff)
 		}
-		return reviewError(err)
+		return nil, reviewError(err)
 	}
-	for _, t.Name = range names {
-		if !permitted[t.Name] {
-			return notGrantedError(s.principal, action, &t)
-		}
-	}
-	return s.joinTenant()
+	return permitted, nil
 }

@@ -16,6 +16,9 @@ import (
 // expire. The review continues, and a later heartbeat uses its result.
 const memberAuthorizerTimeout = 500 * time.Millisecond
 
+// maxMemberDenials limits Session.memberDenials. A revoked member needs one entry.
+const maxMemberDenials = 32
+
 var _ = handle(TypedHandler[*wire.KafkaGroup]{Serve: serveKafkaGroup, locate: locateKafkaCoordinator, filter: filterKafkaGroups})
 
 // coordinatorRoute takes the place of a stream in a redirect to the coordinator, which clients cache as a single shard.
@@ -67,15 +70,10 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 	}
 	target := wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Group: m.Group}
 	if s.principal.Judged() && len(streams) > 0 {
-		timeout := authorizerTimeout
 		if kafkagroups.RenewsSession(m) {
-			timeout = memberAuthorizerTimeout
+			return s.reviewKafkaMember(target, streams)
 		}
-		e := s.authorizeEach(action, target, streams, timeout)
-		if e != nil && e.Code == wire.CodeShardUnavailable && kafkagroups.RenewsSession(m) {
-			return nil // like a subscription, a member keeps its permission while the authorizer is unavailable
-		}
-		return e
+		return s.reviewKafkaGroup(action, target, streams)
 	}
 	for _, target.Name = range streams {
 		if _, e := s.Authorize(action, target); e != nil {
@@ -83,6 +81,70 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 		}
 	}
 	return nil
+}
+
+// reviewKafkaGroup returns an error unless the external authorizer allows an action on t's group for all streams.
+func (s *Session) reviewKafkaGroup(action auth.Action, t wire.Target, streams []string) *stream.Error {
+	permitted, e := s.decideEach(action, t.Namespace, streams, authorizerTimeout)
+	if e != nil {
+		return e
+	}
+	if action == auth.GroupConsume {
+		s.forgetDenials(t.Namespace, permitted)
+	}
+	for _, t.Name = range streams {
+		if !permitted[t.Name] {
+			return notGrantedError(s.principal, action, &t)
+		}
+	}
+	return s.joinTenant()
+}
+
+// reviewKafkaMember is like reviewKafkaGroup for a request that renews a member's session. While the authorizer is slow
+// or unavailable, its last decision applies. A member needs no permission on a stream that has been deleted.
+func (s *Session) reviewKafkaMember(t wire.Target, streams []string) *stream.Error {
+	permitted, e := s.decideEach(auth.GroupConsume, t.Namespace, streams, memberAuthorizerTimeout)
+	if e != nil && e.Code != wire.CodeShardUnavailable {
+		return e
+	}
+	s.forgetDenials(t.Namespace, permitted)
+	for _, t.Name = range streams {
+		name := stream.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}
+		if permitted[t.Name] || e != nil && !slices.Contains(s.memberDenials, name) || s.isDeleted(name) {
+			continue
+		}
+		s.rememberDenial(name)
+		return notGrantedError(s.principal, auth.GroupConsume, &t)
+	}
+	if e != nil {
+		return nil //nolint:nilerr // like a subscription, a member keeps its permission while the authorizer is unavailable
+	}
+	return s.joinTenant()
+}
+
+// rememberDenial adds a stream to s.memberDenials, and evicts the oldest one at the limit.
+func (s *Session) rememberDenial(name stream.Name) {
+	if !kafkagroups.ValidName(name.Namespace) || !kafkagroups.ValidName(name.Stream) || slices.Contains(s.memberDenials, name) {
+		return
+	}
+	if len(s.memberDenials) == maxMemberDenials {
+		s.memberDenials = slices.Delete(s.memberDenials, 0, 1)
+	}
+	s.memberDenials = append(s.memberDenials, name)
+}
+
+func (s *Session) forgetDenials(namespace string, permitted map[string]bool) {
+	s.memberDenials = slices.DeleteFunc(s.memberDenials, func(n stream.Name) bool { return n.Namespace == namespace && permitted[n.Stream] })
+}
+
+// isDeleted reports whether a member's stream is known not to exist. The object that granted the permission is then
+// unknown. It returns false for a client that could use the result to probe the streams of another tenant.
+func (s *Session) isDeleted(name stream.Name) bool {
+	if name.Stream == wire.KafkaAnyStream || s.svc.Describe == nil || !s.ProtocolNamesMemberStreams && !s.principal.AtHome() {
+		return false
+	}
+	d, err := s.svc.Describe(name, nil)
+	return d.Shards == 0 && ignoreNotFound(err) == nil
 }
 
 // namedStreams returns the streams whose names a result would reveal.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
@@ -141,5 +142,69 @@ func TestMemberOutlastsAnAuthorizerOutageButNotARevocation(t *testing.T) {
 		if err := heartbeat(wire.KafkaHeartbeat); codeOf(err) != wire.CodeForbidden {
 			t.Errorf("a heartbeat after the revocation: %v", err)
 		}
+	})
+}
+
+// wantGroupCode authorizes a request for some streams and checks the code of its error, which is 0 for none.
+func wantGroupCode(t *testing.T, s *Session, want wire.Code, op wire.KafkaOp, streams ...string) {
+	t.Helper()
+	var code wire.Code
+	if e := s.authorizeKafkaGroup(&wire.KafkaGroup{TenantID: "t", Namespace: "n", Group: "g", Op: op, Granted: streams}); e != nil {
+		code = e.Code
+	}
+	if code != want {
+		t.Errorf("%s for %v: got code %q, want %q", op, streams, code, want)
+	}
+}
+
+func TestSlowReviewDoesNotUndoARevocation(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		a := &groupAuthorizer{limitedAuthorizer: limitedAuthorizer{grants: map[string]auth.Action{"kept": auth.GroupConsume}}}
+		s := newSession(t, Config{}, auth.NewJudged("u", "t", "", a))
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaHeartbeat, "a")
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaHeartbeat, "b") // members can share a session
+		wantGroupCode(t, s, 0, wire.KafkaHeartbeat, "kept")
+		a.hangs = true
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaHeartbeat, "kept", "a")
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaCommit, "b")
+		wantGroupCode(t, s, 0, wire.KafkaHeartbeat, "kept")
+
+		a.hangs, a.grants["a"] = false, auth.GroupConsume
+		wantGroupCode(t, s, 0, wire.KafkaJoin, "a")
+		a.hangs = true
+		wantGroupCode(t, s, 0, wire.KafkaHeartbeat, "a")
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaHeartbeat, "b")
+
+		a.hangs = false
+		for _, name := range numberedStreams(100) {
+			wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaHeartbeat, name)
+		}
+		if len(s.memberDenials) != maxMemberDenials {
+			t.Errorf("the session stores %d denials", len(s.memberDenials))
+		}
+	})
+}
+
+func TestMemberNeedsNoPermissionOnADeletedStream(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		a := &groupAuthorizer{limitedAuthorizer: limitedAuthorizer{grants: map[string]auth.Action{"kept": auth.GroupConsume}}}
+		cfg := Config{Describe: func(name stream.Name, _ []string) (Description, error) {
+			if name.Stream == "kept" || name.Stream == "revoked" {
+				return Description{Shards: 1}, nil
+			}
+			return Description{}, Errorf(wire.CodeNotFound, "there is no such stream")
+		}}
+		s := newSession(t, cfg, auth.NewJudged("u", "t", "t", a))
+		for _, op := range []wire.KafkaOp{wire.KafkaHeartbeat, wire.KafkaSync, wire.KafkaCommit} {
+			wantGroupCode(t, s, 0, op, "deleted", "kept")
+			wantGroupCode(t, s, wire.CodeForbidden, op, "deleted", "revoked")
+			wantGroupCode(t, s, wire.CodeForbidden, op, wire.KafkaAnyStream)
+		}
+		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaJoin, "deleted")
+
+		foreign := newSession(t, cfg, auth.NewJudged("u", "t", "other", a)) // may not probe which streams exist
+		wantGroupCode(t, foreign, wire.CodeForbidden, wire.KafkaHeartbeat, "deleted")
+		foreign.ProtocolNamesMemberStreams = true
+		wantGroupCode(t, foreign, 0, wire.KafkaHeartbeat, "deleted")
 	})
 }

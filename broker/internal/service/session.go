@@ -25,6 +25,9 @@ type Session struct {
 	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request and ends the
 	// session if that fails. Operations then skip their own check, whose failure would leave the session open.
 	ProtocolChecksCredentials bool
+	// ProtocolNamesMemberStreams is set by a protocol that takes wire.KafkaGroup.Granted from the coordinator's responses
+	// and never from the client.
+	ProtocolNamesMemberStreams bool
 	// Wait limits how long the current request waits for capacity.
 	Wait WaitBudget
 	// Interrupt is set by the protocol. It aborts a read in progress in Receive, and may be called from any goroutine.
@@ -40,6 +43,7 @@ type Session struct {
 	routes          routeCache
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
+	memberDenials   []stream.Name          // streams whose last review denied a Kafka group member, oldest first
 	credentialRound uint64                 // Service.credentialRound (a count of periodic checks) at the last token check
 	fence           *publishFence          // nil until SetPublisherEpoch
 	epoch           uint64
