@@ -25,7 +25,10 @@ func (t Topics) Get(ctx context.Context, name catalog.Name) (*catalog.Entry, err
 		return nil, errRelayTopics
 	}
 	// A change that is based on the entry must not undo one made through another broker.
-	if err := t.API.Registry.SyncCluster(ctx); err != nil {
+	if err := t.API.Registry.SyncCatalog(ctx); err != nil {
+		return nil, topicsError(err)
+	}
+	if err := t.API.Registry.SyncStream(ctx, name); err != nil {
 		return nil, topicsError(err)
 	}
 	if s := t.API.Registry.Get(name); s != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/internal/kafkagroups"
-	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -50,7 +49,7 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 		resp.Topics, resp.ErrorCode = c.allOffsets(req.Group)
 		return resp
 	}
-	resp.Topics = c.fetchOffsets(req.Group, req.Topics, resp.ErrorCode)
+	resp.Topics = c.newOffsetCalls(req.Group).fetch(req.Topics, resp.ErrorCode)
 	for _, t := range resp.Topics {
 		for i, p := range t.Partitions {
 			// The only error of a partition that consumers retry is the one that RequireStable allows.
@@ -75,7 +74,15 @@ func (c *conn) allOffsets(group string) (all []kmsg.OffsetFetchResponseTopic, co
 	if code != 0 {
 		return nil, code
 	}
-	for _, t := range c.fetchOffsets(group, topics, 0) {
+	calls, confirmed := c.newOffsetCalls(group), make([]int16, len(topics))
+	for i, t := range topics {
+		calls.confirmPartitionCount(t.Topic, int32(len(t.Partitions)), &confirmed[i])
+	}
+	fetched := calls.fetch(topics, 0)
+	if code := cmp.Or(confirmed...); code != 0 {
+		return nil, code
+	}
+	for _, t := range fetched {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
 				return nil, p.ErrorCode
@@ -94,14 +101,15 @@ func (c *conn) allOffsets(group string) (all []kmsg.OffsetFetchResponseTopic, co
 		}
 		unread = append(unread, t)
 	}
-	return append(all, c.fetchOffsets(group, unread, kerr.CoordinatorLoadInProgress.Code)...), 0
+	return append(all, c.newOffsetCalls(group).fetch(unread, kerr.CoordinatorLoadInProgress.Code)...), 0
 }
 
-// fetchOffsets returns an entry for each partition, with offset -1 if it has no commit or does not exist. If failure is
-// not 0, every entry has that code. A partition that is named again is omitted, so that metadata is never multiplied.
-func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic, failure int16) (all []kmsg.OffsetFetchResponseTopic) {
-	calls, seen := c.newOffsetCalls(group), make(map[topicPartition]bool)
-	defer calls.wait()
+// fetch returns an entry for each partition, with offset -1 if it has no commit or does not exist. If failure is not 0,
+// every entry has that code. A partition that is named again is omitted, so that metadata is never multiplied. It waits
+// for all calls, including those that were started earlier.
+func (o *offsetCalls) fetch(topics []kmsg.OffsetFetchRequestTopic, failure int16) (all []kmsg.OffsetFetchResponseTopic) {
+	seen := make(map[topicPartition]bool)
+	defer o.wait()
 	for _, t := range topics {
 		partitions := make([]kmsg.OffsetFetchResponseTopicPartition, 0, len(t.Partitions))
 		for _, p := range t.Partitions {
@@ -111,7 +119,7 @@ func (c *conn) fetchOffsets(group string, topics []kmsg.OffsetFetchRequestTopic,
 			seen[topicPartition{t.Topic, p}] = true
 			partitions = append(partitions, kmsg.OffsetFetchResponseTopicPartition{Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: failure})
 			if out := &partitions[len(partitions)-1]; failure == 0 {
-				calls.start(t.Topic, p, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetFetch{GroupRef: ref} },
+				o.start(t.Topic, p, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetFetch{GroupRef: ref} },
 					func(offsets []wire.KafkaOffset, code int16) {
 						if len(offsets) > 0 {
 							out.Offset, *out.Metadata = offsets[0].Offset, string(offsets[0].Metadata)
@@ -141,9 +149,6 @@ func (c *conn) topicsOfGroup(list *wire.KafkaGroupResult, group string) (topics 
 		if e != nil {
 			return nil, c.groupErrorCode(group, e, kerr.CoordinatorLoadInProgress)
 		}
-		if code := c.confirmShardCount(name, d.Shards, group); code != 0 {
-			return nil, code
-		}
 		t := kmsg.OffsetFetchRequestTopic{Topic: topic}
 		for p := range int32(d.Shards) {
 			t.Partitions = append(t.Partitions, p)
@@ -153,18 +158,19 @@ func (c *conn) topicsOfGroup(list *wire.KafkaGroupResult, group string) (topics 
 	return topics, code
 }
 
-// confirmShardCount returns an error code unless a stream has at most the given number of shards. That number can be
-// stale, whereas a request for an offset fails as unknown only with a current catalog.
-func (c *conn) confirmShardCount(name stream.Name, shards uint32, group string) int16 {
-	_, err := c.session.Request(c.ctx, &wire.KafkaOffsetFetch{GroupRef: wire.GroupRef{StreamRef: name.Ref(), Shard: shards, Group: group}})
-	if err == nil {
-		c.svc.RefreshShards(name)
-		return kerr.CoordinatorLoadInProgress.Code
-	}
-	if code := c.groupErrorCode(group, err, kerr.CoordinatorLoadInProgress); code != kerr.UnknownTopicOrPartition.Code {
-		return code
-	}
-	return 0
+// confirmPartitionCount starts a call that sets *result to an error code unless a topic has at most count partitions.
+// The count can be stale, whereas a request for an offset fails as unknown only with a current catalog.
+func (o *offsetCalls) confirmPartitionCount(topic string, count int32, result *int16) {
+	o.start(topic, count, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetFetch{GroupRef: ref} },
+		func(_ []wire.KafkaOffset, code int16) {
+			if code == 0 {
+				name, _ := o.c.streamName(topic) // start has validated the topic
+				o.c.svc.RefreshShards(name)
+				*result = kerr.CoordinatorLoadInProgress.Code
+			} else if code != kerr.UnknownTopicOrPartition.Code {
+				*result = code
+			}
+		})
 }
 
 func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -70,5 +71,26 @@ func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
 			wantCode(t, resp.ErrorCode, nil)
 			equal(t, "partitions", len(resp.Topics[0].Partitions), 2)
 		}
+	})
+}
+
+func TestAllOffsetsConfirmTopicsConcurrently(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		const topics, delay = 40, 25 * time.Millisecond
+		leader, follower := f.coordinator()
+		writer := f.groupMember(leader.Name, f.Token)
+		for i := range topics {
+			f.createStream(fmt.Sprint("orders", i), 1)
+			wantCode(t, writer.commit(fmt.Sprint("orders", i), 0, 1, ""), nil)
+		}
+		reader := f.groupMember(follower.Name, f.Token)
+		f.Net.Delay(follower.Name, leader.Name, delay, 0)
+		began := time.Now()
+		resp := reader.offsets("")
+		if took := time.Since(began); took > topics*delay/2 {
+			t.Errorf("the request took %v", took)
+		}
+		wantCode(t, resp.ErrorCode, nil)
+		equal(t, "topics", len(resp.Topics), topics)
 	})
 }

@@ -138,16 +138,27 @@ func (r *Registry) Sync(ctx context.Context) error {
 	return nil
 }
 
-// SyncCluster waits until the registry reflects every change that was made through any broker before the call. Outside
-// a cluster it returns immediately.
-func (r *Registry) SyncCluster(ctx context.Context) error {
+// SyncCatalog waits until the store has every change that was made through any broker before the call. Outside a cluster
+// it returns immediately.
+func (r *Registry) SyncCatalog(ctx context.Context) error {
 	if r.cfg.Cluster == nil {
 		return nil
 	}
-	if err := r.cfg.Cluster.SyncCatalog(ctx); err != nil {
+	return r.cfg.Cluster.SyncCatalog(ctx)
+}
+
+// SyncStream waits until Get reflects a stream's entry in the store. Outside a cluster it returns immediately.
+func (r *Registry) SyncStream(ctx context.Context, name catalog.Name) error {
+	if r.cfg.Cluster == nil {
+		return nil
+	}
+	if err := r.awaitStart(ctx); err != nil {
 		return err
 	}
-	return r.Sync(ctx)
+	if desired, s := r.cfg.Store.Lookup(name), r.Get(name); s == nil && desired == nil || s != nil && s.Entry == desired {
+		return nil
+	}
+	return r.queue.add(name).wait(ctx)
 }
 
 // Requeue schedules a reconcile of a stream. It must not be called before Start.

@@ -6,12 +6,19 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 // catalogSyncTimeout limits a request's wait for the metadata leader's catalog.
 const catalogSyncTimeout = 3 * time.Second
+
+// clusterDirectory is a Directory that can catch up with the metadata leader, first in its catalog and then for a stream.
+type clusterDirectory interface {
+	SyncCatalog(context.Context) error
+	SyncStream(context.Context, catalog.Name) error
+}
 
 // catalogSyncs lets concurrent requests share one synchronization of the catalog.
 type catalogSyncs struct {
@@ -48,10 +55,11 @@ func isMissing(err error) bool {
 
 // routeWithCurrentCatalog repeats a call that did not find its shard, after this broker has caught up with the catalog.
 func (c *Call) routeWithCurrentCatalog(ctx context.Context) (wire.Message, error) {
-	if directory, ok := c.svc.Directory.(interface{ SyncCluster(context.Context) error }); ok {
+	if directory, ok := c.svc.Directory.(clusterDirectory); ok {
 		ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
 		defer cancel()
-		if c.svc.catalogSyncs.run(ctx, directory.SyncCluster) != nil {
+		name := catalog.Name{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Stream: c.Target.Name}
+		if c.svc.catalogSyncs.run(ctx, directory.SyncCatalog) != nil || directory.SyncStream(ctx, name) != nil {
 			return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
 				"this broker does not know the shard, and cannot confirm that its catalog is current")
 		}
