@@ -102,7 +102,7 @@ func TestSubscribeNamesRelaysMissingPermission(t *testing.T) {
 	testkit.Must(t, err)
 	defer func() { _ = pod.Close() }()
 	_, err = pod.Subscribe(core.ctx(), streamOf("demo"), client.SubscribeConfig{})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "upstream_forbidden" || !strings.Contains(e.Message, "subscribe permission") {
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "upstream_forbidden" || !strings.Contains(e.Message, "stream.subscribe") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -199,7 +199,7 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 		case isA[*ConnectError](err) && lastAddr == "": // every known address was tried and is unreachable
 			return nil, err
 		// A retry cannot succeed until an administrator grants the relay access to its upstream.
-		case refused && e.Reason == "upstream_forbidden":
+		case refused && (e.Reason == wire.ReasonUpstreamForbidden || e.Reason == wire.ReasonUpstreamTokenRejected):
 			return nil, err
 		// Do not wait for the stream to appear, because a wrong name is more likely than a newly created stream.
 		case refused && e.Code == wire.CodeNotFound:

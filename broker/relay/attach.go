@@ -45,9 +45,13 @@ func (sh *shard) ensureFeed(ctx context.Context, wanted *uint64) error {
 		}
 		select {
 		case <-wait:
-			if !stopped {
-				return f.err
+			if stopped {
+				continue
 			}
+			if denial := sh.feedDenial.Load(); denial != nil {
+				return denial
+			}
+			return f.err
 		case <-ctx.Done():
 			return unreachableError(context.Cause(ctx))
 		}
@@ -240,6 +244,7 @@ func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys
 		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
 	})
 	if err != nil {
+		r.logDenial(sh.stream.Name.Tenant, err)
 		return nil, err
 	}
 	if !sub.HasOffsets() {

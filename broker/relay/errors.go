@@ -2,6 +2,7 @@ package relay
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -11,9 +12,6 @@ import (
 
 // ReasonUpstream is the Reason of an error that is caused by an unreachable upstream.
 const ReasonUpstream = "upstream_unavailable"
-
-// reasonForbidden is the Reason of an error that is caused by the relay's lack of upstream credentials or permissions.
-const reasonForbidden = "upstream_forbidden"
 
 // errHistoryFull reports that a wait for a history slot was cancelled or timed out.
 var errHistoryFull = errors.New("relay: all history slots are in use")
@@ -54,9 +52,13 @@ func toStreamError(err error) *stream.Error {
 		return unreachableError(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
-	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // upstream rejected the credentials of the relay, not of the client
-		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
-		out.Message = "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it"
+	if e.Code == wire.CodeForbidden { // this code and the next concern the credentials of the relay, not of the client
+		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamForbidden, time.Second
+		out.Message = "the relay's own token or ServiceAccount lacks a permission upstream: " + strings.TrimPrefix(e.Message, "forbidden: ")
+	}
+	if e.Code == wire.CodeUnauthenticated {
+		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamTokenRejected, time.Second
+		out.Message = "upstream rejected the relay's own token, which is invalid or has expired"
 	}
 	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // these describe an upstream broker, so report only that the shard is moving
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving

@@ -27,10 +27,17 @@ func TestClientErrors(t *testing.T) {
 			&stream.Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Reason: "r", RetryAfter: time.Second, Message: "m"},
 		},
 		"of the relay": {
-			&client.Error{Code: wire.CodeForbidden, Retry: wire.RetryFatal, Message: "m"},
+			&client.Error{Code: wire.CodeForbidden, Retry: wire.RetryFatal, Message: "forbidden: m"},
 			&stream.Error{
 				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_forbidden", RetryAfter: time.Second,
-				Message: "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it",
+				Message: "the relay's own token or ServiceAccount lacks a permission upstream: m",
+			},
+		},
+		"expired token of the relay": {
+			&client.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Reason: wire.ReasonTokenExpired, Message: "m"},
+			&stream.Error{
+				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_token_rejected", RetryAfter: time.Second,
+				Message: "upstream rejected the relay's own token, which is invalid or has expired",
 			},
 		},
 		"of a broker of upstream": {

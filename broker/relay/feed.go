@@ -27,6 +27,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 	delay := minRetryDelay
 	buffer := feedMemory{account: sh.stream.relay.cfg.Shard.Memory.Account(memory.Ingress, 0)}
 	defer buffer.account.Clear()
+	defer sh.feedDenial.Store(nil)
 	for {
 		frames, err := sub.NextFrames(ctx)
 		if err == nil {
@@ -60,6 +61,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 			}
 			delay = min(2*delay, maxRetryDelay)
 			sub, err = sh.subscribe(ctx, client.At(sh.mirror.Mark()))
+			sh.feedDenial.Store(asDenial(err))
 		}
 		sh.observeMark(sub.LiveOffset())
 		sh.liveFrom.Store(sub.LiveOffset())

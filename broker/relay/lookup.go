@@ -114,6 +114,7 @@ func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 	c, err := r.client(ctx, name.Tenant)
 	if err == nil {
 		l.description, err = c.Describe(ctx, upstreamName(name), append(slices.Clone(via), r.cfg.Self))
+		r.logDenial(name.Tenant, err)
 	}
 	if err != nil {
 		l.err = toStreamError(err)

@@ -32,6 +32,7 @@ func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 				return
 			}
 			if err != nil {
+				sh.stream.relay.logDenial(sh.stream.Name.Tenant, err)
 				p.Done(stream.Result{Err: publishError(err)})
 				return
 			}

@@ -34,6 +34,7 @@ type Relay struct {
 	tenantLookups   map[string]int // lookups in flight by tenant
 
 	refreshing atomic.Bool // whether refreshStreams is running
+	denials    denialLog
 }
 
 // streamEntry is a stream that is being opened or is open.

@@ -25,6 +25,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 		}
 	}
 	if err != nil {
+		r.logDenial(tenant, err)
 		return nil, toStreamError(err)
 	}
 	return response, nil

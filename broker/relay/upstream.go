@@ -48,7 +48,7 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	cfg, err := r.cfg.Client(tenant)
 	if err != nil {
 		err = &stream.Error{
-			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: reasonForbidden,
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: wire.ReasonUpstreamForbidden,
 			Message: "the relay has no upstream credentials for the tenant", Err: err,
 		}
 	} else {

@@ -20,3 +20,11 @@ const ReasonUnknownShard = "unknown_shard"
 
 // ReasonNotDurable is the error reason for a request that the stream's durability, such as Memory, does not support.
 const ReasonNotDurable = "not_durable"
+
+// Reasons for a CodeShardUnavailable error that is caused by a relay's own credentials.
+const (
+	// ReasonUpstreamForbidden means that the relay has no token for the tenant, or that its token lacks a permission.
+	ReasonUpstreamForbidden = "upstream_forbidden"
+	// ReasonUpstreamTokenRejected means that the relay's token is invalid, for example because it awaits renewal.
+	ReasonUpstreamTokenRejected = "upstream_token_rejected"
+)

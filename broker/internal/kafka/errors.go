@@ -35,7 +35,7 @@ func topicError(err error, retry *kerr.Error) *codedError {
 	}
 	e, code := service.AsError(err), retry
 	switch {
-	case e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated:
+	case isDenied(e):
 		code = kerr.TopicAuthorizationFailed
 	case e.Code == wire.CodeNotFound || e.Reason == wire.ReasonUnknownShard:
 		code = kerr.UnknownTopicOrPartition
@@ -48,6 +48,12 @@ func topicError(err error, retry *kerr.Error) *codedError {
 		code = kerr.UnknownServerError
 	}
 	return errorf(code, "%s", e.Message)
+}
+
+// isDenied reports whether the client, or a relay between it and the shard, lacks a permission. A relay's rejected token
+// does not count, because the relay may be about to load a new one.
+func isDenied(e *stream.Error) bool {
+	return e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated || e.Reason == wire.ReasonUpstreamForbidden
 }
 
 func isOutOfRange(err error) bool {

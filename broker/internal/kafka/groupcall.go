@@ -114,7 +114,7 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
 	case !ok:
-	case e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated:
+	case isDenied(e):
 		return kerr.GroupAuthorizationFailed.Code
 	case e.Reason == wire.ReasonKafkaFenced:
 		return kerr.IllegalGeneration.Code

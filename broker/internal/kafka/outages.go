@@ -44,7 +44,7 @@ func isOutage(err error) bool {
 		return false
 	}
 	e, ok := errors.AsType[*stream.Error](err)
-	return ok && e.Code == wire.CodeShardUnavailable && e.Retry != wire.RetryFatal || errors.Is(err, context.DeadlineExceeded)
+	return ok && e.Code == wire.CodeShardUnavailable && e.Retry != wire.RetryFatal && !isDenied(e) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // add makes checkOutage probe a partition. It forgets the partitions that the client no longer uses.
