@@ -106,6 +106,11 @@ func (d relayDirectory) Cache(name stream.Name) (*stream.Stream, error) {
 	return d.open(stream.Name(catalog.CacheName(name.Tenant, name.Namespace, name.Stream)))
 }
 
+// UpstreamIncarnation returns the group incarnation that an open stream has upstream, or "" if it is unknown.
+func (d relayDirectory) UpstreamIncarnation(name stream.Name) string {
+	return d.upstream.Relay.GroupIncarnation(name)
+}
+
 func (d relayDirectory) open(name stream.Name) (*stream.Stream, error) {
 	if s, err := d.Entry(name); err == nil {
 		return s, nil

@@ -233,7 +233,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 		out.Details = wire.StreamDetails{
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			Compress:     spec.Compression == catalog.CompressionZstd,
-			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation,
+			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation, GroupIncarnation: st.GroupIncarnation,
 		}
 		if len(st.History) > 0 {
 			out.Details.ShardHistory = new(st.History)

@@ -150,6 +150,16 @@ func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (c
 	return r.describeCached(ctx, name, descriptionTTL, via)
 }
 
+// GroupIncarnation returns the value that upstream last reported for an open stream, or "" if there is none.
+func (r *Relay) GroupIncarnation(name stream.Name) string {
+	if s := r.findOpen(name); s != nil {
+		if d := s.details.Load(); d != nil {
+			return d.GroupIncarnation
+		}
+	}
+	return ""
+}
+
 // Object returns the FelixStream resource against which upstream authorizes access to a stream, so that the relay
 // grants the same permissions. It contacts upstream only if the stream is not open. An error is a *stream.Error.
 func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object string, err error) {

@@ -76,6 +76,9 @@ type StreamDetails struct {
 	ShardHistory *ShardHistory `json:"shard_history,omitempty"`
 	// Incarnation changes when the stream is deleted and recreated.
 	Incarnation string `json:"incarnation,omitempty"`
+	// GroupIncarnation is like Incarnation, but is the same on all standalone brokers that serve one Postgres stream.
+	// Kafka topic IDs are derived from it.
+	GroupIncarnation string `json:"group_incarnation,omitempty"`
 }
 
 // History returns the stream's shard history. d may be nil.

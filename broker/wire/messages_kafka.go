@@ -226,6 +226,8 @@ func (m *KafkaTopicList) Target() Target {
 type KafkaTopic struct {
 	Name   string `json:"name"`
 	Shards uint32 `json:"shards"`
+	// GroupIncarnation is as in StreamDetails. It is empty if it is unknown.
+	GroupIncarnation string `json:"group_incarnation,omitempty"`
 }
 
 // KafkaTopics is the response to KafkaTopicList, ordered by name.

@@ -9,5 +9,5 @@ var _ = examples(
 	&KafkaOffsetSweep{StreamRef: exampleGroup.StreamRef, Expire: true, Active: []string{"g"}},
 	&KafkaOffsets{Offsets: []KafkaOffset{{Group: "g"}}},
 	&KafkaTopicList{TenantID: "t", Namespace: "n"},
-	&KafkaTopics{Topics: []KafkaTopic{{"s", 2}}},
+	&KafkaTopics{Topics: []KafkaTopic{{"s", 2, "i"}}},
 )

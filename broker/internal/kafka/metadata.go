@@ -44,20 +44,53 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	}
 	refreshUntil := time.Now().Add(relayRefreshTime)
 	create := c.createsTopics() && (req.AllowAutoTopicCreation || req.Version < 4)
-	seen := make(map[string]bool) // repeating a topic must not multiply the response
+	describe := func(topic string, create bool) kmsg.MetadataResponseTopic {
+		c.refreshTopic(topic, time.Now().Before(refreshUntil))
+		return c.topicMetadata(ctx, topic, create, view)
+	}
+	var names map[[16]byte]string
+	seen, seenIDs := make(map[string]bool), make(map[[16]byte]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Topics {
-		switch {
-		case wanted.Topic == nil:
-			t := kmsg.NewMetadataResponseTopic()
-			t.TopicID, t.ErrorCode = wanted.TopicID, kerr.UnknownTopicID.Code
-			resp.Topics = append(resp.Topics, t)
-		case !seen[*wanted.Topic]:
-			seen[*wanted.Topic] = true
-			c.refreshTopic(*wanted.Topic, time.Now().Before(refreshUntil))
-			resp.Topics = append(resp.Topics, c.topicMetadata(ctx, *wanted.Topic, create, view))
+		switch id := wanted.TopicID; {
+		case wanted.Topic != nil && (*wanted.Topic != "" || id == [16]byte{}): // Java sends an empty name with an ID
+			if !seen[*wanted.Topic] {
+				seen[*wanted.Topic] = true
+				resp.Topics = append(resp.Topics, describe(*wanted.Topic, create))
+			}
+		case !seenIDs[id]:
+			if seenIDs[id] = true; names == nil {
+				names = c.topicNamesByID(ctx)
+			}
+			var t kmsg.MetadataResponseTopic
+			if name, ok := names[id]; ok {
+				t = describe(name, false)
+			}
+			resp.Topics = append(resp.Topics, resultForID(id, &t))
 		}
 	}
 	return resp
+}
+
+func (c *conn) topicNamesByID(ctx context.Context) map[[16]byte]string {
+	names := make(map[[16]byte]string)
+	for _, topic := range c.session.KafkaTopicCandidates(ctx, c.namespace) {
+		if topic.GroupIncarnation != "" {
+			names[topicID(topic.Name, topic.GroupIncarnation)] = topic.Name
+		}
+	}
+	return names
+}
+
+// resultForID returns t if it describes the topic with the ID. Otherwise it returns an error that reveals no name.
+func resultForID(id [16]byte, t *kmsg.MetadataResponseTopic) kmsg.MetadataResponseTopic {
+	if t.Topic != nil && t.TopicID == id {
+		return *t
+	}
+	failed := kmsg.NewMetadataResponseTopic()
+	if failed.TopicID, failed.ErrorCode = id, t.ErrorCode; t.ErrorCode == 0 || t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+		failed.ErrorCode = kerr.UnknownTopicID.Code
+	}
+	return failed
 }
 
 // allTopics describes the topics that the session has a permission for. A relay does not open them.
@@ -73,7 +106,7 @@ func (c *conn) allTopics(ctx context.Context, view brokerView) (all []kmsg.Metad
 		t := kmsg.NewMetadataResponseTopic()
 		if c.isRelay() {
 			c.refreshTopic(topic.Name, false)
-			t.Topic = &topic.Name
+			t.Topic, t.TopicID = &topic.Name, topicID(topic.Name, topic.GroupIncarnation)
 			for i := range int(min(topic.Shards, catalog.MaxShards)) {
 				t.Partitions = append(t.Partitions, partitionMetadata(i, view.self.id))
 			}
@@ -130,9 +163,7 @@ func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, vie
 		t.ErrorCode = topicError(err, kerr.LeaderNotAvailable).code.Code
 		return t
 	}
-	if !c.isRelay() { // a relay's incarnations are its own, and a changed ID tells clients that the topic was recreated
-		t.TopicID = topicID(st.GroupIncarnation)
-	}
+	t.TopicID = topicID(topic, c.svc.TopicIncarnation(st))
 	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(st.Places()))
 	for i, place := range st.Places() {
 		leader := view.self
@@ -148,7 +179,12 @@ func (c *conn) isRelay() bool { return c.svc.RelayID != "" }
 
 func (c *conn) createsTopics() bool { return c.srv.cfg.AutoCreateTopics && !c.isRelay() }
 
-func topicID(incarnation string) [16]byte {
-	sum := sha256.Sum256([]byte(incarnation))
+// topicID returns a topic's ID, or zero if the incarnation is unknown. Postgres streams can have equal incarnations, so
+// the ID also depends on the name.
+func topicID(topic, incarnation string) [16]byte {
+	if incarnation == "" {
+		return [16]byte{}
+	}
+	sum := sha256.Sum256([]byte(topic + "/" + incarnation))
 	return [16]byte(sum[:16])
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -65,5 +68,43 @@ func TestRelayReportsAddedPartitions(t *testing.T) {
 		wantCode(t, f.login("n1", f.Token).growTopic("orders", 3), nil)
 		time.Sleep(time.Second)
 		equal(t, "partitions after a second", c.partitionCounts("orders")["orders"], 3)
+	})
+}
+
+func TestMetadataFindsTopicsByID(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 2)
+		f.createStream("other", 1)
+		direct := f.login("n1", f.Token)
+		nodes, id := append(f.addRelayChain(), "n1"), direct.metadata("orders").Topics[0].TopicID
+		byID := func(c *rawConn, version int16, name *string, id [16]byte) kmsg.MetadataResponseTopic {
+			wanted := kmsg.MetadataRequestTopic{Topic: name, TopicID: id}
+			topics := call[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{wanted, wanted}}).Topics
+			equal(t, "topics", len(topics), 1)
+			equal(t, "ID", topics[0].TopicID, id)
+			return topics[0]
+		}
+		for _, node := range nodes {
+			c := f.login(node, f.Mint(grant("stream.read", "other"))) // as by name, any token of the tenant is enough
+			for version := int16(10); version <= 12; version++ {
+				for _, name := range []*string{nil, new("")} {
+					found := byID(c, version, name, id)
+					wantCode(t, found.ErrorCode, nil)
+					equal(t, "topic", []any{*found.Topic, len(found.Partitions)}, []any{"orders", 2})
+					wantCode(t, byID(c, version, name, [16]byte{1}).ErrorCode, kerr.UnknownTopicID)
+				}
+			}
+			equal(t, "ID by name", c.metadata("orders").Topics[0].TopicID, id)
+			equal(t, "ID in the list", f.login(node, f.Token).metadata().Topics[0].TopicID, id)
+		}
+		wantCode(t, direct.deleteTopic("orders"), nil)
+		f.createStream("orders", 2)
+		recreated := direct.metadata("orders").Topics[0].TopicID
+		for _, node := range nodes {
+			c := f.login(node, f.Token)
+			time.Sleep(2 * time.Second) // a relay caches descriptions for a second
+			wantCode(t, byID(c, 12, nil, id).ErrorCode, kerr.UnknownTopicID)
+			wantCode(t, byID(c, 12, nil, recreated).ErrorCode, nil)
+		}
 	})
 }

@@ -181,7 +181,7 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 			return exists
 		}
 		c.logChange("stream created", name)
-		result.TopicID = topicID(e.Incarnation)
+		result.TopicID = topicID(t.Topic, e.Incarnation)
 	}
 	result.NumPartitions, result.ReplicationFactor = int32(spec.Shards), 1 // as in Metadata, which lists only the leader
 	for _, config := range c.topicConfigs(&spec) {

@@ -53,6 +53,24 @@ func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.Kaf
 	return permittedTopics(ctx, s.principal, namespace, s.svc.localTopics(m))
 }
 
+// KafkaTopicCandidates returns the streams of a namespace regardless of permissions, so that a topic can be found by its
+// ID. A relay can return several entries for a name. The caller must authorize the session before it reveals an entry.
+func (s *Session) KafkaTopicCandidates(ctx context.Context, namespace string) []wire.KafkaTopic {
+	if s.svc.isRelay() {
+		_, _ = s.KafkaTopics(ctx, namespace) // updates the stored upstream list, which also applies after an error
+	}
+	return s.svc.knownTopics(&wire.KafkaTopicList{TenantID: s.principal.Tenant, Namespace: namespace})
+}
+
+// TopicIncarnation returns the value that identifies a stream as a Kafka topic on every broker and relay. It returns ""
+// on a relay whose upstream does not report that value.
+func (s *Service) TopicIncarnation(st *stream.Stream) string {
+	if relay, ok := s.Directory.(interface{ UpstreamIncarnation(stream.Name) string }); ok {
+		return relay.UpstreamIncarnation(st.Name)
+	}
+	return st.GroupIncarnation
+}
+
 // rememberTopics stores the list that a relay's upstream has returned. It stores no empty list, because a client can name
 // any namespace.
 func (s *Service) rememberTopics(m wire.KafkaTopicList, topics []wire.KafkaTopic) {
@@ -73,16 +91,22 @@ func (s *Service) existingStreams(yield func(*stream.Stream) bool) {
 	}
 }
 
-// localTopics returns the existing streams of a namespace, and on a relay also those of the last upstream list.
-func (s *Service) localTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
+// knownTopics returns the existing streams of a namespace, preceded on a relay by those of the last upstream list.
+func (s *Service) knownTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
 	last, _ := s.upstreamTopics.Load(wire.KafkaTopicList{TenantID: m.TenantID, Namespace: m.Namespace})
 	topics, _ := last.([]wire.KafkaTopic)
 	topics = slices.Clone(topics)
 	for st := range s.existingStreams {
 		if st.Name.Tenant == m.TenantID && st.Name.Namespace == m.Namespace {
-			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places()))})
+			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places())), GroupIncarnation: s.TopicIncarnation(st)})
 		}
 	}
+	return topics
+}
+
+// localTopics is like knownTopics, but returns one entry for each name, in order.
+func (s *Service) localTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
+	topics := s.knownTopics(m)
 	slices.SortFunc(topics, func(a, b wire.KafkaTopic) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(b.Shards, a.Shards)) // the higher count is newer
 	})
