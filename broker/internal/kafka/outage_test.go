@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -93,4 +94,78 @@ func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluste
 			t.Fatalf("after the restart, the codes are %v", codes)
 		}
 	}
+}
+
+func TestProduceToAnUnavailableShardDoesNotDelayOtherPartitions(t *testing.T) {
+	t.Parallel()
+	ends := map[string]func(*simcluster.Node){"killed": (*simcluster.Node).Kill, "powered off": (*simcluster.Node).PowerOff}
+	for _, site := range []string{"broker", "relay"} {
+		for how, end := range ends {
+			t.Run(site+"/"+how, func(t *testing.T) {
+				simulate(t, 3, func(t *testing.T, f *fixture) { testProduceOutage(t, f, site == "relay", end) })
+			})
+		}
+	}
+}
+
+func testProduceOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluster.Node)) {
+	const shards = 6
+	f.createStream("orders", shards, func(s *admin.StreamSpec) { s.Durability = "Durable" })
+	at, victim := f.coordinator()
+	var down [shards]bool
+	for p := range down {
+		down[p] = f.leaderOf(p) == victim
+	}
+	if relayed {
+		at = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
+	}
+	c := f.login(at.Name, f.Mint(grant("stream.publish", "orders"))) // the probes must not need stream.read
+	request := func(p int, sequence int32) *kmsg.ProduceRequest {
+		req := produceRequest("orders", one(fmt.Sprint(sequence), sequenced(0, sequence)))
+		req.Topics[0].Partitions[0].Partition = int32(p)
+		return req
+	}
+	// round pipelines one request for each partition, as librdkafka does.
+	round := func(sequence func(p int) int32) (took time.Duration, codes [shards]int16) {
+		time.Sleep(200 * time.Millisecond)
+		began := time.Now()
+		for p := range shards {
+			c.send(request(p, sequence(p)))
+		}
+		for p := range shards {
+			codes[p] = receive[*kmsg.ProduceResponse](c, request(p, 0)).Topics[0].Partitions[0].ErrorCode
+		}
+		return time.Since(began), codes
+	}
+	c.metadata("orders")
+	end(victim)
+	round(func(int) int32 { return 0 })
+	const rounds = 50
+	var total time.Duration
+	for i := range int32(rounds) {
+		took, codes := round(func(p int) int32 {
+			if down[p] {
+				return 0
+			}
+			return i + 1
+		})
+		total += took
+		for p, code := range codes {
+			if down[p] != (code != 0) || down[p] && !kerr.IsRetriable(kerr.ErrorForCode(code)) {
+				t.Fatalf("partition %d (down: %v) got code %d", p, down[p], code)
+			}
+		}
+	}
+	if total/rounds > 50*time.Millisecond {
+		t.Errorf("a round took %v on average", total/rounds)
+	}
+	victim.Start()
+	time.Sleep(15 * time.Second)
+	p := slices.Index(down[:], true)
+	produce := func(sequence int32) int16 {
+		return call[*kmsg.ProduceResponse](c, request(p, sequence)).Topics[0].Partitions[0].ErrorCode
+	}
+	wantCode(t, produce(1), kerr.NotEnoughReplicas) // it must not overtake the rejected batch
+	wantCode(t, produce(0), nil)
+	wantCode(t, produce(1), nil)
 }

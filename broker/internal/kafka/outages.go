@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/internal/service"
@@ -23,12 +24,16 @@ var errOutage = service.NoLeaderError(&stream.Elsewhere{})
 
 // outages are the partitions whose leaders a connection has waited for in vain. Responses are sent in order, so another
 // wait would delay the client's other partitions. Requests for these partitions therefore fail at once, until a probe
-// in the background reaches the leader. Only the connection's goroutine calls the methods.
+// in the background reaches the leader. Only the connection's goroutine calls the methods, except report.
 type outages struct {
 	known      map[topicPartition]*outage
 	pauseUntil time.Time
 	sweptAt    time.Time
 	probes     sync.WaitGroup
+
+	mu          sync.Mutex
+	reported    map[topicPartition]bool // partitions that addReported has yet to add; guarded by mu
+	hasReported atomic.Bool
 }
 
 type outage struct {
@@ -61,6 +66,32 @@ func (o *outages) add(key topicPartition) {
 	o.known[key].suspected = false
 }
 
+// report is like add, but may be called from any goroutine. It takes effect at the next call of addReported.
+func (o *outages) report(key topicPartition) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.reported == nil {
+		o.reported = make(map[topicPartition]bool)
+	}
+	if len(o.reported) < maxOutages {
+		o.reported[key] = true
+	}
+	o.hasReported.Store(true)
+}
+
+func (o *outages) addReported() {
+	if !o.hasReported.Load() {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for key := range o.reported {
+		o.add(key)
+	}
+	o.reported = nil
+	o.hasReported.Store(false)
+}
+
 func (o *outages) forgetUnused() {
 	if time.Since(o.sweptAt) < time.Second {
 		return
@@ -86,6 +117,18 @@ func (o *outages) suspect(key topicPartition) {
 
 // checkOutage returns an error if the partition is in c.outages and no probe has reached its leader since.
 func (c *conn) checkOutage(name stream.Name, partition int32) error {
+	return c.probeOutage(name, partition, false)
+}
+
+// checkProduceOutage is like checkOutage for a client that may publish, but possibly not read.
+func (c *conn) checkProduceOutage(name stream.Name, partition int32) error {
+	if c.outages.addReported(); len(c.outages.known) == 0 {
+		return nil
+	}
+	return c.probeOutage(name, partition, true)
+}
+
+func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool) error {
 	o, key := &c.outages, topicPartition{name.Stream, partition}
 	p := o.known[key]
 	if p == nil {
@@ -96,7 +139,7 @@ func (c *conn) checkOutage(name stream.Name, partition int32) error {
 		return errOutage
 	}
 	if p.probe == nil || isOutage(<-p.probe) {
-		if p.probe = c.probe(name, partition); time.Now().Before(o.pauseUntil) {
+		if p.probe = c.probe(name, partition, forPublisher); time.Now().Before(o.pauseUntil) {
 			return errOutage
 		}
 		select {
@@ -113,10 +156,11 @@ func (c *conn) checkOutage(name stream.Name, partition int32) error {
 	return nil
 }
 
-func (c *conn) probe(name stream.Name, partition int32) chan error {
+func (c *conn) probe(name stream.Name, partition int32, forPublisher bool) chan error {
 	result := make(chan error, 1)
-	call, err := c.admitGroupCall(&wire.ShardBounds{StreamRef: name.Ref(), Shard: uint32(partition)})
-	if err != nil {
+	call := c.session.NewLeaderProbe(name, uint32(partition), forPublisher)
+	c.session.Wait.Reset()
+	if _, err := call.Admit(nil); err != nil { // the request has no immediate response
 		result <- err
 		return result
 	}

@@ -165,7 +165,11 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 		if sequenced {
 			c.pipeline.End(id, r.Err)
 		}
-		c.svc.Metrics.Publish.Ack.Observe(time.Since(b.received).Seconds())
+		took := time.Since(b.received)
+		if r.Err != nil && took > errorWait && (isOutage(r.Err) || errors.Is(r.Err, stream.ErrOutcomeUnknown)) {
+			c.outages.report(topicPartition{b.topic, b.partition})
+		}
+		c.svc.Metrics.Publish.Ack.Observe(took.Seconds())
 		c.svc.CountResult(p.Records, &r)
 		p.Release()
 		b.done(r.Offset, r.Err)
@@ -195,6 +199,11 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 	}
 	if err := c.checkPartition(st, b.partition); err != nil {
 		return err
+	}
+	if b.acks != 0 { // with acks=0, no response is delayed, and an error would close the connection
+		if err := c.checkProduceOutage(name, b.partition); err != nil {
+			return err
+		}
 	}
 	keepTimes := st.Durability != stream.Postgres // its table has no column for them
 	decode := func(records []byte) (err error) {

@@ -57,6 +57,10 @@ func (a *readAccess) decide(ctx context.Context, p *auth.Principal) (auth.Decisi
 
 // authorize checks the call's permission. A grant by key allows only the request types that are named here.
 func (c *Call) authorize() (e *stream.Error) {
+	if c.forPublisher {
+		_, e = c.session.publishRoute([]byte(c.Target.Tenant), []byte(c.Target.Namespace), []byte(c.Target.Name))
+		return e
+	}
 	switch m := c.request.(type) {
 	case *wire.StreamRead:
 		_, e = c.session.authorizeRead(&c.Target, m.KeyFilter)

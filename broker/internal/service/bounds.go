@@ -26,6 +26,15 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	}, nil
 }
 
+// NewLeaderProbe returns a call that succeeds once a shard's leader is reachable. It needs the permission to read the
+// stream or, with forPublisher, to publish to it. The client must not receive the response.
+func (s *Session) NewLeaderProbe(name stream.Name, shard uint32, forPublisher bool) *Call {
+	m := &wire.ShardBounds{StreamRef: name.Ref(), Shard: shard}
+	c := s.NewCall(Handlers[m.MessageType()], m, 0)
+	c.forPublisher = forPublisher
+	return c
+}
+
 // LeaderBounds returns a shard's bounds according to its leader, which may be another broker or a relay's upstream. Call
 // it on the session's goroutine. The error is a *stream.Error.
 func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint32) (stream.Bounds, error) {

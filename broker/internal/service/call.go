@@ -53,6 +53,8 @@ type Call struct {
 	request   wire.ShardRequest
 	size      uint32
 	cost      int64
+	// forPublisher is set on a call that needs the permission to publish instead of its handler's action.
+	forPublisher bool
 }
 
 // NewCall returns the call for a request of size bytes. h is the request's entry in Handlers.
