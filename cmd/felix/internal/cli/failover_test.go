@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -91,6 +92,36 @@ func TestGroupCommandsContinuePastAnUnavailableShard(t *testing.T) {
 		runSimCommand(t, c, "group dead-letters s g", 1, unavailable, `(?m)^ *2 +0 .*gave up`)
 		runSimCommand(t, c, "group redrive s g --all", 1, "redrove 2 dead letters, but "+unavailable)
 		runSimCommand(t, c, "group delete s g", 1, "deleted the group on 2 shards.*"+unavailable)
+	})
+}
+
+func TestKafkaGroupIsDescribedWithoutWaitingForAnUnavailableShard(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
+		runSimCommand(t, c, "stream create s --durability Durable --shards 3", 0)
+		records := c.Nodes()[0].Client()
+		leaders := groupLeaders(t, c, records.Group(s, "g"), client.GroupConfig{})
+		for shard := range uint32(3) {
+			ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: simcluster.Tenant, Namespace: s.Namespace, Stream: s.Name}, Shard: shard, Group: "billing"}
+			testkit.Retry(t, "the offset is committed", time.Second, func(ctx context.Context) error {
+				_, err := records.Request(ctx, &wire.KafkaOffsetCommit{GroupRef: ref}, nil)
+				return err
+			})
+		}
+		runSimCommand(t, c, "group delete s kafka:billing", 1, `^felix: 'felix group' only .* use Kafka's tools to reset or delete them\n$`)
+		runSimCommand(t, c, "group describe s kafka:typo", 1, `"kafka:typo" not found.*felix group list`)
+		down := slices.IndexFunc(leaders, func(n *simcluster.Node) bool { return n != c.Nodes()[0] }) // not the last shard
+		leaders[down].Kill()
+		began, unavailable := time.Now(), fmt.Sprintf("shard %d is unavailable", down)
+		runSimCommand(t, c, "group list s", 0, "kafka:billing")
+		listTime := time.Since(began)
+		runSimCommand(t, c, "group describe s kafka:billing", 0, "warning: "+unavailable, `(?m)^ *2 +\d+ `)
+		if took := time.Since(began) - listTime; took > listTime+time.Second {
+			t.Errorf("describing took %v, and listing %v", took, listTime)
+		}
+		runSimCommand(t, c, "group describe s billing", 0, "warning: "+unavailable, `(?m)^ *2 +\d+ `)
+		runSimCommand(t, c, fmt.Sprint("group describe s kafka:billing --shard ", down), 1, unavailable)
+		runSimCommand(t, c, "group describe s kafka:typo", 1, "some shards are unavailable")
 	})
 }
 

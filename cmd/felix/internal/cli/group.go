@@ -77,10 +77,14 @@ type unavailableShardsError struct {
 }
 
 func (e *unavailableShardsError) Error() string {
-	if len(e.shards) == 1 {
-		return fmt.Sprintf("shard %s is unavailable: %v", e.shards[0], e.err)
+	return fmt.Sprintf("%s: %v", describeUnavailable(e.shards), e.err)
+}
+
+func describeUnavailable(shards []string) string {
+	if len(shards) == 1 {
+		return "shard " + shards[0] + " is unavailable"
 	}
-	return fmt.Sprintf("shards %s are unavailable: %v", strings.Join(e.shards, ", "), e.err)
+	return "shards " + strings.Join(shards, ", ") + " are unavailable"
 }
 
 func (e *unavailableShardsError) Unwrap() error { return e.err }
@@ -170,11 +174,17 @@ func (g selectedGroup) requireExistsAsManager(ctx context.Context) error {
 	return nil
 }
 
+// notFoundError returns the error for a name that no native group has.
 func (g selectedGroup) notFoundError(ctx context.Context) error {
+	if g.hasKafkaPrefix() {
+		return errKafkaGroup
+	}
+	return g.noGroupError(ctx)
+}
+
+func (g selectedGroup) noGroupError(ctx context.Context) error {
 	message := fmt.Sprintf("consumer group %q not found", g.name)
-	if strings.HasPrefix(g.name, admin.KafkaGroupPrefix) {
-		message += "; 'felix group' only lists and describes Kafka groups, so change them with Kafka's tools"
-	} else if similar := g.similarNames(ctx); len(similar) > 0 {
+	if similar := g.similarNames(ctx); len(similar) > 0 {
 		message += ", did you mean " + strings.Join(similar, " or ") + "?"
 	}
 	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: message}

@@ -86,8 +86,11 @@ records that retention or a trim removed before the group finished them.`,
 	}
 	output := outputFlag(cmd)
 	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
-		if err := g.requireExists(ctx); err != nil {
-			return g.describeKafkaGroup(ctx, output.value, err)
+		switch kafka, err := g.findForDescribe(ctx); {
+		case err != nil:
+			return err
+		case kafka != nil:
+			return g.describeKafkaGroup(output.value, kafka)
 		}
 		rows := []groupShard{}
 		var settings client.GroupSettings
