@@ -25,7 +25,7 @@ var (
 
 const configCleanup, configRetentionTime, configRetentionBytes = "cleanup.policy", "retention.ms", "retention.bytes"
 
-const configMaxMessage = "max.message.bytes"
+const configMaxMessage, configTimestampType, configDurability = "max.message.bytes", "message.timestamp.type", "felix.durability"
 
 // ignoredConfigs tune Kafka's storage and have no equivalent. They are accepted, because applications commonly set them.
 var ignoredConfigs = []string{
@@ -70,9 +70,16 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			if n, err := strconv.Atoi(orEmpty(value)); value != nil && (err != nil || n < 0) {
 				return r, errorf(kerr.InvalidConfig, "%s %q: must be a number of bytes", name, *value)
 			}
-		case name == "message.timestamp.type" && (value == nil || *value == "CreateTime"):
+		case name == configTimestampType:
+			if value != nil && *value != "CreateTime" {
+				return r, errorf(kerr.InvalidConfig, "%s %q: only CreateTime is supported", name, *value)
+			}
+		case name == configDurability:
+			if value != nil && *value != string(spec.Durability) {
+				return r, errorf(kerr.InvalidConfig, "%s %q: only %s is supported for this topic; create other streams with 'felix stream create'", name, *value, spec.Durability)
+			}
 		case !slices.Contains(ignoredConfigs, name):
-			return r, errorf(kerr.InvalidConfig, "the topic setting %q, or its value, is not supported", name)
+			return r, errorf(kerr.InvalidConfig, "the topic setting %q is unknown to Felix", name)
 		}
 	}
 	if r.Compact { // as in Kafka, the limits do not apply to a compacted topic
@@ -130,8 +137,8 @@ func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
 		topicConfig(configRetentionTime, formatLimit(r.MaxAge.Milliseconds()), "-1", kmsg.ConfigTypeLong),
 		topicConfig(configRetentionBytes, formatLimit(r.MaxBytes/int64(spec.Shards)), "-1", kmsg.ConfigTypeLong),
 		fixedConfig(configMaxMessage, strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
-		fixedConfig("message.timestamp.type", "CreateTime", kmsg.ConfigTypeString),
-		fixedConfig("felix.durability", string(spec.Durability), kmsg.ConfigTypeString),
+		fixedConfig(configTimestampType, "CreateTime", kmsg.ConfigTypeString),
+		fixedConfig(configDurability, string(spec.Durability), kmsg.ConfigTypeString),
 	}
 }
 

@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"cmp"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,6 +71,8 @@ func TestTopicLifecycle(t *testing.T) {
 
 		wantCode(t, a.setConfig("t", "cleanup.policy", "compact"), nil)
 		equal(t, "settings", b.retention("t"), []string{"compact", "-1", "-1"})
+		wantCode(t, a.setConfig("t", "cleanup.policy", "delete"), nil)
+		equal(t, "settings", b.retention("t"), []string{"delete", "-1", "-1"})
 
 		testkit.Must(t, f.client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("old")}).FirstErr())
 		consume(t, f.client(kgo.ConsumeTopics("t")), 1)
@@ -134,5 +137,34 @@ func TestFullStreamAsksProducersToRetry(t *testing.T) {
 			code = call[*kmsg.ProduceResponse](c, produceRequest("t", one(string(make([]byte, 50<<10))))).Topics[0].Partitions[0].ErrorCode
 		}
 		wantCode(t, code, kerr.NotEnoughReplicas)
+	})
+}
+
+func TestDescribedSettingsCreateACopy(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c, topic := f.login("n1", f.Token), kmsg.CreateTopicsRequestTopic{Topic: "copy"}
+		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Retention.MaxAge = admin.Duration(time.Hour) })
+		for _, config := range call[*kmsg.DescribeConfigsResponse](c, &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"},
+		}}).Resources[0].Configs {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config.Name, Value: config.Value})
+			wantCode(t, c.setConfig("t", config.Name, *config.Value), nil)
+		}
+		wantCode(t, c.createTopic(topic), nil)
+		equal(t, "settings", c.retention("copy"), []string{"delete", "3600000", "-1"})
+	})
+}
+
+func TestUnknownSettingsAndUnsupportedValuesHaveDifferentMessages(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		for name, want := range map[string]string{"typo": "is unknown", "message.timestamp.type": "only CreateTime", "felix.durability": "only Durable"} {
+			got := call[*kmsg.CreateTopicsResponse](c, &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{
+				{Topic: "t", NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: name, Value: new("Memory")}}},
+			}}).Topics[0]
+			if wantCode(t, got.ErrorCode, kerr.InvalidConfig); !strings.Contains(*got.ErrorMessage, want) {
+				t.Errorf("%s: message %q", name, *got.ErrorMessage)
+			}
+		}
 	})
 }
