@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -62,6 +63,8 @@ type conn struct {
 	outages  outages
 
 	memberStreams memberStreams
+
+	loggedRejections sync.Map // the groupRejections that were logged; safe for concurrent use
 
 	warnedOfList   bool // whether an incomplete list of topics was logged
 	requeriesStale bool // the result of requeriesStalePartitions

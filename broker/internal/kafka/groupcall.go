@@ -108,6 +108,12 @@ func runGroupCall[R wire.Message](ctx context.Context, call *service.Call) (resp
 	return response, nil
 }
 
+// groupRejection is a kind of error that a connection logs only once, because consumers repeat their commits.
+type groupRejection struct {
+	code   int16
+	reason string
+}
+
 // groupErrorCode returns the Kafka code for the error of a group request, which is retry for a transient error. These
 // responses cannot carry a message, so it logs the errors whose code does not explain them.
 func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 {
@@ -123,7 +129,10 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 	if ok && e.Reason == wire.ReasonNotDurable {
 		code = kerr.PolicyViolation
 	}
-	if !code.Retriable {
+	if code.Retriable {
+		return code.Code
+	}
+	if _, logged := c.loggedRejections.LoadOrStore(groupRejection{code.Code, service.AsError(err).Reason}, true); !logged {
 		c.svc.Log.Warn("rejected a request of a Kafka group", slog.String("group", group), slog.String("remote", c.client.Remote), slog.Any("error", err))
 	}
 	return code.Code

@@ -45,3 +45,15 @@ func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
 		cfg.Log, cfg.Limits.MemoryBytes = slog.New(slog.NewTextHandler(log, nil)), 16<<20
 	})
 }
+
+func TestRejectedCommitsAreLoggedOncePerConnection(t *testing.T) {
+	logged, count := captureLog(t)
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
+		m := f.groupMember("n1", f.Token)
+		for range 5 {
+			wantCode(t, m.commit("orders", 0, 0, ""), kerr.PolicyViolation)
+		}
+		equal(t, "warnings", count("rejected a request of a Kafka group"), 1)
+	}, logged)
+}
