@@ -6,10 +6,9 @@ const apacheKafka = "Apache Kafka"
 // long warm-up of one JVM.
 var _ = addCases(func(s settings, p *plan) {
 	const name = comparePrefix + "Kafka"
-	ours, theirs := s, s
-	ours.warmup, ours.duration = 3*s.duration, 4*s.duration
-	theirs.warmup, theirs.duration = 70*s.duration, ours.duration
-	p.addGroup(name, ours.peerCommand(felixName, "kafka", "--felix", s.binary), theirs.peerCommand(apacheKafka, "kafka"))
+	// Felix needs the warm-up too: in a virtual machine, the first use of each page of memory or page cache is slow.
+	s.warmup, s.duration = 70*s.duration, 4*s.duration
+	p.addGroup(name, s.peerCommand(felixName, "kafka", "--felix", s.binary), s.peerCommand(apacheKafka, "kafka"))
 	for _, c := range []struct {
 		label, workload string
 		metric          metricSpec
