@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
@@ -268,5 +270,77 @@ func TestPublisherKeepsItsShardCountAtALaggingBroker(t *testing.T) {
 		if old, _, err := cl.Read(ctx, streamOf("s"), client.ReadConfig{}); err != nil || len(old) > 0 {
 			t.Errorf("the key's previous shard has %d records; error %v", len(old), err)
 		}
+	})
+}
+
+// movedKeySite returns a cluster and a relay with the Durable stream s, which has grown from one shard to four. The key
+// "k" has the records 1 and 2 in shard 0, and 3 and 4 in a shard of the site's core broker. first owns shard 0, and
+// the remaining broker owns only added shards.
+func movedKeySite(t *testing.T) (s *httpSite, first, remaining *simcluster.Node) {
+	t.Helper()
+	c := simcluster.Start(t, 3, withHTTP)
+	a := c.Members()[0]
+	createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Durable"})
+	produce := func(shard uint32, payloads ...string) {
+		for _, payload := range payloads {
+			fieldtest.Produce(t, a.Client(), streamOf("s"), shard, "k", payload)
+		}
+	}
+	produce(0, "1", "2")
+	_, err := a.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(4))})
+	testkit.Must(t, err)
+	time.Sleep(time.Second)
+	st, err := a.Admin().Stream(t.Context(), named("s"))
+	testkit.Must(t, err)
+	moved := slices.IndexFunc(st.Shards, func(sh admin.Shard) bool { return sh.Owner != st.Shards[0].Owner })
+	produce(uint32(moved), "3", "4")
+	s, first = &httpSite{t: t, c: c, core: c.Node(st.Shards[moved].Owner)}, c.Node(st.Shards[0].Owner)
+	remaining = slices.DeleteFunc(c.Members(), func(n *simcluster.Node) bool { return n == first || n == s.core })[0]
+	s.at = c.AddRelay("relay", c.Members(), withHTTP).Start()
+	return s, first, remaining
+}
+
+func TestKeyHistoryWaitsForAnUnavailableEarlierShard(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, first, _ := movedKeySite(t)
+		sites := []*simcluster.Node{s.core, s.at}
+		first.Kill()
+		for _, s.at = range sites {
+			s.check("GET "+streamURL+"events?key=k&from=earliest", "", 503, "shard 0: ")
+			s.check("GET "+streamURL+"events?key_prefix=k", "", 503, "shard 0: ", "Last-Event-ID:1,0,0,0")
+		}
+		cl := s.core.Client()
+		if _, err := cl.SubscribeAll(t.Context(), streamOf("s"), keyedFrom(client.Earliest(), "k")); !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("SubscribeAll: got %v, want ErrUnavailable", err)
+		}
+		first.Start()
+		for _, s.at = range sites {
+			if got, _ := s.follow("key=k&from", "earliest", 4); got != "1234" {
+				t.Errorf("at %s, the history is %q", s.at.Name, got)
+			}
+		}
+		wantPayloads(t, subscribeAll(t, cl, keyedFrom(client.Earliest(), "k")), "1", "2", "3", "4")
+	})
+}
+
+func TestKeyHistorySkipsAnUnavailableShardWithoutOlderRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, first, remaining := movedKeySite(t)
+		sites := []*simcluster.Node{s.core, s.at}
+		expect := func(from, want string) {
+			for _, s.at = range sites {
+				if got, _ := s.follow("key=k&from", from, len(want)); got != want {
+					t.Errorf("at %s from %s, the history is %q, want %q", s.at.Name, from, got, want)
+				}
+			}
+		}
+		remaining.Kill()
+		expect("earliest", "1234")
+		remaining.Start()
+		time.Sleep(wire.AdoptionWindow)
+		first.Kill()
+		expect("2,0,0,0", "34")
 	})
 }

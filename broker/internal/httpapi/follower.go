@@ -64,7 +64,8 @@ func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
 // subscribeAll fills in f.from and subscribes at those positions. It returns a nil subscription for an unavailable
 // shard, so that the other shards can start. The request fails instead if the unavailable shard must start at the latest
-// offset, which an event id cannot express, or if the shard's first offset is needed to report a recreation.
+// offset, which an event id cannot express, if the shard's first offset is needed to report a recreation, or if the
+// shard can have a selected key's older records.
 func (f *follower) subscribeAll() ([]*subscription, error) {
 	st, err := f.request.source.Stream()
 	if err != nil {
@@ -97,9 +98,10 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 			return nil, nameShard(err, f.shardAt(i))
 		}
 	}
+	history, historyKnown := wire.ShardHistory(nil), true
 	if shards > 1 && !f.request.keys.IsZero() {
 		f.turns = make([]*historyTurn, shards)
-		if history := f.request.shardHistory(st); len(history) > 0 {
+		if history, historyKnown = f.request.shardHistory(st); len(history) > 0 {
 			f.merge = wire.NewMerge(history, st.Routing, uint32(shards))
 		}
 	}
@@ -108,9 +110,9 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
 	}
 	f.tasks.Wait()
-	partial := f.others == earliest && !f.recreated && slices.Contains(errs, nil)
-	for _, err := range errs {
-		if err == nil || partial && unavailable(err) {
+	partial := f.others == earliest && !f.recreated && historyKnown && slices.Contains(errs, nil)
+	for i, err := range errs {
+		if err == nil || partial && unavailable(err) && !mayHaveOlderRecords(history, f.id.cursor, i, time.Now()) {
 			continue
 		}
 		for _, sub := range subs {

@@ -13,14 +13,32 @@ import (
 // mergeBytes limits the events that a merge buffers for all shards. Each shard can exceed its share by one event.
 const mergeBytes = 1 << 20
 
-// shardHistory returns the additions of shards to a stream.
-func (r *request) shardHistory(st *stream.Stream) wire.ShardHistory {
-	if st.FirstOffsets == nil { // a relay has the history only in the stream's description
-		if d, e := r.Describe(r.name, nil); e == nil {
-			return d.Details.History()
-		}
+// shardHistory returns the additions of shards to a stream, and whether they could be determined.
+func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {
+	if st.FirstOffsets != nil {
+		return st.History, true
 	}
-	return st.History
+	d, e := r.Describe(r.name, nil) // a relay has the history only in the stream's description
+	if e != nil {
+		return st.History, false
+	}
+	return d.Details.History(), true
+}
+
+// mayHaveOlderRecords reports whether a shard can have unread records of a key that has since moved to another shard.
+// It ignores the filter's keys, because a Kafka producer can have stored any key in any shard.
+func mayHaveOlderRecords(history wire.ShardHistory, at cursor, shard int, now time.Time) bool {
+	if len(history) == 0 {
+		return false
+	}
+	switch last := history[len(history)-1]; {
+	case shard >= int(last.From): // no key has left this shard
+		return false
+	case len(at) < int(last.To), at[shard].Kind != wire.StartOffset, len(last.Tails) == 0:
+		return true
+	default: // publishers that adopt the count late store older records beyond the tail
+		return at[shard].Offset < last.Tail(uint32(shard)) || now.Sub(time.UnixMicro(last.TimeMicros)) < wire.AdoptionWindow
+	}
 }
 
 // backlog is the part of a shard's stored records that a merge has not sent.
