@@ -64,8 +64,12 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(")")
 	if e.Err != nil {
+		cause := e.Err.Error()
+		if e.Retry == wire.RetryOutcomeUnknown { // a broker's rejection describes only one attempt
+			cause = strings.ReplaceAll(cause, "nothing was written", "another attempt may be stored")
+		}
 		b.WriteString(": ")
-		b.WriteString(e.Err.Error())
+		b.WriteString(cause)
 	}
 	return b.String()
 }

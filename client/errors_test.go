@@ -22,6 +22,11 @@ func TestErrorTexts(t *testing.T) {
 			&Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "full", Reason: "publish_queue_full", RetryAfter: time.Second},
 			"felix: full (overloaded, publish_queue_full, retry_after 1s)",
 		},
+		{
+			unknownOutcome(afterRejection(cause, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "no leader; nothing was written"})),
+			"felix: the records were sent but not acknowledged (unacknowledged, outcome_unknown): idle timeout; " +
+				"last response: felix: no leader; another attempt may be stored (shard_unavailable, retry)",
+		},
 		{&CursorError{Reason: "too_old", Requested: 3, Available: 7}, "felix: offset 3 is no longer retained (too_old); subscribe at offset 7 or later"},
 		{&CursorError{Reason: "in_future", Requested: 9, Available: 7}, "felix: offset 9 is past the end of the stream; subscribe at offset 7 or earlier"},
 		{&LaggedError{ResumeFrom: 5}, "felix: the broker disconnected the subscriber because it was too slow; subscribe again at offset 5"},

@@ -105,6 +105,18 @@ test("a publish without a response times out with an unknown outcome, and the on
   assert.deepEqual(results.map(({ reason }) => `${reason.code} ${reason.retry}`), ["timeout outcome_unknown", "timeout retry"]);
 });
 
+test("a publish that is rejected after an unknown outcome reports that the record may be stored", async (t) => {
+  let attempts = 0;
+  const { client, run } = setUp(t, ({ id }, socket) => {
+    const error = attempts++ === 0
+      ? { code: "unacknowledged", retry: "outcome_unknown", message: "no response from the owner" }
+      : { code: "shard_unavailable", retry: "retry", message: "no owner; nothing was written" };
+    socket.data(id, JSON.stringify({ status: 503, error }), 2);
+  });
+  await assert.rejects(run(client.stream("s").publish("x")), { retry: "outcome_unknown", message: /ms: no owner; the record may be stored$/ });
+  await assert.rejects(run(client.stream("s").publish("x")), { retry: "retry", message: /ms: no owner; nothing was written$/ });
+});
+
 test("an unresponsive connection is replaced, and a quiet one is kept", async (t) => {
   const { client, sockets, run } = setUp(t, ({ op, id }, socket) => op === "ping" && socket !== sockets[0] && socket.end(id));
   client.stream("s").subscribe();

@@ -92,9 +92,10 @@ export class Requester {
         }
       }
     } catch (error) {
-      // The last error's class does not account for earlier attempts.
+      // The last error's class and message do not account for earlier attempts.
       if (possiblyApplied && request.op !== "GET" && error instanceof FelixError && error.retry !== "outcome_unknown") {
-        throw new FelixError({ code: error.code, message: error.message, retry: "outcome_unknown", detail: { reason: error.reason } }, error.status);
+        const message = `${error.message.replace("; nothing was written", "")}; the ${request.op === "POST" ? "record" : "change"} may be stored`;
+        throw new FelixError({ code: error.code, message, retry: "outcome_unknown", detail: { reason: error.reason } }, error.status);
       }
       throw asError(error);
     } finally {
