@@ -180,3 +180,24 @@ test("a keyed publish keeps the higher shard count at a lagging broker, unless t
     assert.equal(pin, want, `at ${Date.now()} ms`);
   }
 });
+
+test("onError reports a shard that ends a started subscription, but not a routine end", async (t) => {
+  const ends = [
+    { code: "overloaded", retry: "retry_after", message: "lagged", detail: { reason: "lagged" } },
+    { code: "shard_unavailable", retry: "retry", message: "recreated", detail: { reason: "recreated" } },
+    { code: "shard_unavailable", retry: "retry", message: "shard 0: offset 999999 is out of range" },
+    { code: "storage", retry: "retry", message: "the broker could not read the log" },
+    { code: "draining", retry: "retry", message: "draining" },
+  ];
+  const errors = [];
+  const serve = ({ op, id }, socket) => {
+    if (op === "GET" && ends.length > 0) {
+      socket.data(id, `event: start\ndata: {"shards":2}\n\nevent: end\ndata: ${JSON.stringify(ends.shift())}\n\n`);
+      socket.end(id);
+    }
+  };
+  const { client, run } = setUp(t, serve, { onError: (error) => errors.push(error.message) });
+  client.stream("s").subscribe({ after: "999999,17" });
+  await run(new Promise((resolve) => setTimeout(resolve, 10_000)));
+  assert.deepEqual([ends, errors], [[], ["shard 0: offset 999999 is out of range", "the broker could not read the log"]]);
+});

@@ -163,6 +163,7 @@ var Condition = class {
 };
 
 // src/subscription.ts
+var ROUTINE_ENDS = ["disconnected", "draining", "unauthenticated", "lagged", "recreated"];
 var Subscription = class {
   /** Resolves once the broker has fixed the start position. Rejects if the subscription ends before that. */
   ready;
@@ -279,7 +280,7 @@ var Subscription = class {
         }
         this.#connection.observe(socket, error);
         retryAfterMs = error.retryAfterMs;
-        if (error.status !== void 0 && this.#starts === starts) {
+        if (this.#starts > starts ? !ROUTINE_ENDS.some((end) => end === error.code || end === error.reason) : error.status !== void 0) {
           this.#connection.report(error);
         }
       }

@@ -14,7 +14,7 @@ export interface ClientOptions {
   timeoutMs?: number | undefined;
   onConnect?: (() => void) | undefined;
   onDisconnect?: ((cause: Error) => void) | undefined;
-  /** Receives each failure to connect or to renew the token, and each temporary refusal to start or resume a subscription. */
+  /** Receives each failure to connect or to renew the token, and each temporary failure of a subscription or one of its shards. */
   onError?: ((error: Error) => void) | undefined;
 }
 

@@ -24,6 +24,9 @@ interface Entry<T> {
   returnCredit?: () => void;
 }
 
+/** Codes and reasons that end a started subscription without a fault of its shards. */
+const ROUTINE_ENDS = ["disconnected", "draining", "unauthenticated", "lagged", "recreated"];
+
 /** Events of a stream or cache. It resumes after failures, and iteration throws only errors that a retry cannot fix. */
 export class Subscription<T> implements AsyncIterableIterator<T> {
   /** Resolves once the broker has fixed the start position. Rejects if the subscription ends before that. */
@@ -152,7 +155,8 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
         }
         this.#connection.observe(socket, error);
         retryAfterMs = error.retryAfterMs;
-        if (error.status !== undefined && this.#starts === starts) {
+        // A subscription to several shards starts without an unavailable one, and later ends with that shard's error.
+        if (this.#starts > starts ? !ROUTINE_ENDS.some((end) => end === error.code || end === error.reason) : error.status !== undefined) {
           this.#connection.report(error);
         }
       }
