@@ -218,6 +218,26 @@ func (e *UnsupportedError) Error() string {
 	return "felix: the broker does not support " + e.What
 }
 
+// LeaderError reports that a subscription failed because the shard's leader could not be reached, although another
+// broker responded. A retry may succeed.
+type LeaderError struct {
+	Shard uint32
+	// Leader is the node ID of the broker that leads or owns the shard.
+	Leader string
+	// Err is the *ConnectError for the leader's address, or the *Error of a broker that tried to proxy to the leader.
+	Err error
+}
+
+func (e *LeaderError) Error() string {
+	cause := strings.ReplaceAll(e.Err.Error(), noBrokerPrefix, "")
+	return fmt.Sprintf("felix: shard %d is unavailable: its leader, broker %s, cannot be reached: %s", e.Shard, e.Leader, cause)
+}
+
+// Unwrap returns Err.
+func (e *LeaderError) Unwrap() error { return e.Err }
+
+const noBrokerPrefix = "felix: no broker can be reached: "
+
 // ConnectError reports that no broker could be reached. Errs has one error per address, in the order tried. A retry
 // may succeed unless an address is wrong or certificate verification failed.
 type ConnectError struct {
@@ -225,7 +245,7 @@ type ConnectError struct {
 }
 
 func (e *ConnectError) Error() string {
-	return fmt.Sprintf("felix: no broker can be reached: %v", errors.Join(e.Errs...))
+	return fmt.Sprintf("%s%v", noBrokerPrefix, errors.Join(e.Errs...))
 }
 
 // Unwrap returns the error for each address.

@@ -76,9 +76,28 @@ func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, add
 			return nil, lastAddr, redirectError("too many redirects", moved)
 		}
 		seen[moved.NodeID] = true
+		leader := moved.NodeID
 		a, lastAddr, moved, err = c.followRedirect(ctx, t, start, lastAddr, moved)
+		if isA[*ConnectError](err) || isProxyFailure(err) {
+			err = &LeaderError{Shard: t.shard, Leader: leader, Err: err}
+		}
 	}
 	return a, lastAddr, err
+}
+
+// isProxyFailure reports whether a broker could not reach the leader that it was asked to proxy to.
+func isProxyFailure(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Reason == "upstream_unavailable"
+}
+
+// errorToReport returns err, unless it is a failed dial to the single address lastAddr that follows a *LeaderError. It
+// then returns the previous error, because failing over tries the unreachable leader's address too.
+func errorToReport(previous, err error, lastAddr string) error {
+	if lastAddr != "" && isA[*ConnectError](err) && !isA[*LeaderError](err) && isA[*LeaderError](previous) {
+		return previous
+	}
+	return err
 }
 
 // redirectError returns the error for a redirect that cannot be followed. The error is retryable, because a leader
@@ -181,11 +200,13 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 	begin := time.Now()
 	addr := ""
 	policy := c.newRetryPolicy(cfg.ResumeTimeout, 0)
+	var reported error
 	for {
 		a, lastAddr, err := c.attach(ctx, t, cfg.Start, addr)
 		if err == nil {
 			return a, nil
 		}
+		reported = errorToReport(reported, err, lastAddr)
 		e, refused := errors.AsType[*Error](err)
 		switch {
 		case cfg.NoReconnect || ctx.Err() != nil:
@@ -195,7 +216,7 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 				return nil, c.explainExpiry(err)
 			}
 		case !retryable(err) || time.Since(begin) > c.cfg.RequestTimeout:
-			return nil, err
+			return nil, reported
 		case isA[*ConnectError](err) && lastAddr == "": // every known address was tried and is unreachable
 			return nil, err
 		// A retry cannot succeed until an administrator grants the relay access to its upstream.
@@ -206,7 +227,7 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 			return nil, err
 		}
 		if cfg.OnRetry != nil {
-			cfg.OnRetry(err)
+			cfg.OnRetry(reported)
 		}
 		addr = c.nextBroker(lastAddr, err)
 		if waitErr := r.Wait(ctx, retryAfterOf(err)); waitErr != nil {

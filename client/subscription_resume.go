@@ -163,14 +163,15 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	s.interruption.due = nil
 	if err != nil {
-		s.interruption.lastErr, s.interruption.addr = err, s.client.nextBroker(lastAddr, err)
+		s.interruption.lastErr = errorToReport(s.interruption.lastErr, err, lastAddr)
+		s.interruption.addr = s.client.nextBroker(lastAddr, err)
 		if lastAddr != "" && s.interruption.policy.shardUnknown(err) {
 			s.interruption.addr = s.client.pool.FailOver(lastAddr)
 		}
 		if lastAddr != "" && (shouldFailOver(err) || isA[*ConnectError](err)) && time.Since(s.interruption.since) < electionGrace {
 			s.retry.ResetDelay()
 		}
-		return err
+		return s.interruption.lastErr
 	}
 	if !a.hasOffsets {
 		a.close()

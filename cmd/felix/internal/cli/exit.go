@@ -239,6 +239,8 @@ func remedy(err error) string {
 		return "close other connections or raise that limit on the broker"
 	case transport.IsRefused(err):
 		return "the broker may be at a connection limit or shutting down, so check its log or " + retry
+	case errors.As(err, new(*client.LeaderError)):
+		return "check that broker with 'felix cluster status', or " + retry
 	case errors.As(err, new(*client.ConnectError)):
 		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):

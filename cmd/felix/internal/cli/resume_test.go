@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -236,5 +237,38 @@ func TestShardedSubAfterOutage(t *testing.T) {
 		expiring.expect(t, time.Minute, 1, "a\nb\n", "--shard 0 --from 0, --shard 1 --from 2")
 		onDevice("sub kept --shard 1 --from 2 --timeout 1s").expect(t, time.Minute, 0, "")
 		watch.expect(t, time.Minute, 1, "", "the cache no longer exists")
+	})
+}
+
+func TestSubNamesAnUnavailableShardAndItsOwner(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		var addrs []string
+		for _, n := range c.Members() {
+			addrs = append(addrs, n.Config.Listen)
+		}
+		sub := func(flags string) *simCommand {
+			return startSimCommand(t, c, simcluster.ClientHost, "sub s --addr "+strings.Join(addrs, ",")+" "+flags)
+		}
+		if status := <-startSimCommand(t, c, simcluster.ClientHost, "stream create s --shards 3").status; status != 0 {
+			t.Fatalf("stream create: status %d", status)
+		}
+		st, err := c.Members()[0].Admin().Stream(t.Context(), admin.Name{Tenant: simcluster.Tenant, Namespace: "default", Stream: "s"})
+		testkit.Must(t, err)
+		owner := st.Shards[1].Owner
+		commands := []*simCommand{sub("")}
+		time.Sleep(time.Second)
+		c.Node(owner).Kill()
+		for range 5 { // the last attempt can be at any broker
+			commands = append(commands, sub("--key k --from earliest --to-end"))
+			time.Sleep(3 * time.Second)
+		}
+		for _, cmd := range commands {
+			cmd.expect(t, 2*time.Minute, 1, "")
+			notices, failure, _ := strings.Cut(cmd.err.String(), "felix: ")
+			if !strings.Contains(failure, "shard 1 is unavailable: its leader, broker "+owner) || strings.Contains(failure, "--addr") || strings.Contains(failure, unreachablePrefix) {
+				t.Errorf("felix %s printed:\n%s%s", cmd.args, notices, failure)
+			}
+		}
 	})
 }
