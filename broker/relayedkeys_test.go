@@ -170,3 +170,15 @@ func TestRelayFindsRecentMatchesWithoutUpstream(t *testing.T) {
 		}
 	})
 }
+
+func TestRelayNamesASlowSearchAndItsRemedy(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		_, c, core := startCore(t)
+		s := &httpSite{t: t, c: c, core: core, at: c.AddRelay("relay", []*simcluster.Node{core}, withHTTP, withShortBackfill).Start()}
+		publishSparseKey(t, core.Client(), "a")
+		s.check("GET "+streamURL+"records?last=1", "", 200, "other") // starts the feed
+		c.Net.Cut("relay", core.Name)                                // to the relay, this is like a search that has not finished
+		s.check("GET "+streamURL+"events?key_prefix=zz&last=3", "", 503, "is too slow; to avoid the search, start at an offset or a time")
+	})
+}

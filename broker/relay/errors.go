@@ -73,6 +73,20 @@ func unreachableError(err error) *stream.Error {
 	}
 }
 
+// searchError is like clientError for upstream's search for the last records. A slow search times out like a request to
+// an unreachable upstream, so the message names both causes.
+func searchError(err error) error {
+	err = clientError(err)
+	e, ok := errors.AsType[*stream.Error](err)
+	if !ok || e.Reason != ReasonUpstream {
+		return err
+	}
+	e = unreachableError(e.Err)
+	e.Message += ", or its search for the last matching records is too slow; " +
+		"to avoid the search, start at an offset or a time, or name exact keys"
+	return e
+}
+
 func closingError() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the relay is shutting down"}
 }
