@@ -103,6 +103,9 @@ func TestHTTPCacheAppliesKeyPermissions(t *testing.T) {
 		} {
 			s.check(strings.Replace(request, " ", " "+cacheURL, 1), "", 403, "forbidden", "Authorization:Bearer "+reader)
 		}
+		for query, want := range map[string]string{"key=user": `on key \"user\" of`, "prefix=user": `on key prefix \"user\" of`, "": "on all keys of"} {
+			s.check("GET "+cacheURL+"events?"+query, "", 403, want, "Authorization:Bearer "+reader)
+		}
 		w := &cacheCopy{site: s, query: "prefix=user/&snapshot=true", token: reader}
 		w.await(map[string]string{"user/1": "a"})
 		s.check("PUT "+valueURL+"secret", "t", 200, "")

@@ -100,6 +100,10 @@ func (s *Session) Authorize(action auth.Action, t wire.Target) (auth.Decision, *
 func describeTarget(t *wire.Target) string {
 	name := t.Tenant + "/" + t.Namespace + "/" + t.Name
 	switch {
+	case t.Cache && t.Prefix && t.Key == "":
+		return "all keys of cache " + name
+	case t.Cache && t.Prefix:
+		return fmt.Sprintf("key prefix %q of cache %s", Truncate(t.Key, 64), name)
 	case t.Cache:
 		return fmt.Sprintf("key %q of cache %s", Truncate(t.Key, 64), name)
 	case t.Group != "":
