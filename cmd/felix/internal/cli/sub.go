@@ -107,8 +107,8 @@ Output formats:
 			if f.Changed("from") || f.Changed("since") {
 				return usagef("--last cannot be combined with --from or --since")
 			}
-			if o.last > wire.MaxLastRecords {
-				return usagef("--last %d: the limit is %d", o.last, wire.MaxLastRecords)
+			if o.last == 0 || o.last > wire.MaxLastRecords {
+				return usagef("--last %d: must be from 1 to %d", o.last, wire.MaxLastRecords)
 			}
 			o.from = client.Last(o.last)
 		}

@@ -88,6 +88,7 @@ func TestSubByKey(t *testing.T) {
 		}
 	}
 	h.run(t, 2, "", "sub", "inbox", "--key", "a", "--group", "g").wantStderr(t, "cannot be used with --group")
+	h.run(t, 2, "", "sub", "inbox", "--last", "0").wantStderr(t, "must be from 1 to 10000")
 	h.run(t, 2, "", "sub", "inbox", "--last", "1", "--from", "earliest").wantStderr(t, "cannot be combined")
 }
 
