@@ -22,10 +22,11 @@ func TestKeyGrantRenewalEndsOnlyUncoveredSubscriptions(t *testing.T) {
 		lost := c.Start(wstest.Request{Op: "GET", Path: socketStreams + "s/events?key=bob"})
 		time.Sleep(time.Second)
 		c.wantEnd(c.Start(wstest.Request{Op: "auth", Tenant: testTenant, Token: "second"}), 200, "")
-		time.Sleep(10 * time.Second)
-		if body, end := lost.Wait(); !strings.Contains(fmt.Sprint(body, end), "token_expired") && !strings.Contains(fmt.Sprint(body, end), "forbidden") {
-			t.Errorf("the uncovered subscription ended with %q, %+v", body, end)
+		renewed := time.Now()
+		if body, end := lost.Wait(); !strings.Contains(fmt.Sprint(body, end), "token_expired") || time.Since(renewed) < 3*time.Second {
+			t.Errorf("the uncovered subscription ended %v after the renewal with %q, %+v", time.Since(renewed), body, end)
 		}
+		time.Sleep(5 * time.Second)
 		c.wantEnd(c.Start(wstest.Request{Op: "POST", Path: socketStreams + "s/records?key=ann"}), 200, "")
 		kept.want("", "", "1")
 	})
