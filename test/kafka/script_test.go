@@ -95,7 +95,8 @@ func (c connection) topicScript() {
 
 	c.do("topics", metadata(false, "admin", "admin", "checked", "twice", "bad name"))
 	c.do("no topics", metadata(false))
-	c.do("unknown ID", &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(""), TopicID: [16]byte{1}}}}) // as Java sends it
+	// Java sends an empty name with an ID.
+	c.do("unknown ID", &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(""), TopicID: [16]byte{1}}}})
 	c.do("", metadata(true, "automatic")) // Apache Kafka responds before it has created the topic
 	c.awaitPartitions("automatic", 1)
 	for v := int16(1); v <= c.versions[kmsg.Metadata.Int16()]; v++ {
