@@ -115,11 +115,11 @@ func TestKafkaGroupIsDescribedWithoutWaitingForAnUnavailableShard(t *testing.T) 
 		began, unavailable := time.Now(), fmt.Sprintf("shard %d is unavailable", down)
 		runSimCommand(t, c, "group list s", 0, "kafka:billing")
 		listTime := time.Since(began)
-		runSimCommand(t, c, "group describe s kafka:billing", 0, "warning: "+unavailable, `(?m)^ *2 +\d+ `)
+		runSimCommand(t, c, "group describe s kafka:billing", 1, unavailable, `(?m)^ *2 +\d+ `)
 		if took := time.Since(began) - listTime; took > listTime+time.Second {
 			t.Errorf("describing took %v, and listing %v", took, listTime)
 		}
-		runSimCommand(t, c, "group describe s billing", 0, "warning: "+unavailable, `(?m)^ *2 +\d+ `)
+		runSimCommand(t, c, "group describe s billing", 1, unavailable, `(?m)^ *2 +\d+ `)
 		runSimCommand(t, c, fmt.Sprint("group describe s kafka:billing --shard ", down), 1, unavailable)
 		runSimCommand(t, c, "group describe s kafka:typo", 1, "some shards are unavailable")
 	})

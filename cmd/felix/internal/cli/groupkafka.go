@@ -66,7 +66,7 @@ func (g selectedGroup) findListed(ctx context.Context) (_ *admin.ConsumerGroup, 
 	return &list.Groups[found], list.MissingShards > 0, nil
 }
 
-// describeKafkaGroup prints the selected shards of a Kafka group. It fails if none of them is available.
+// describeKafkaGroup prints the selected shards of a Kafka group. It then fails if one of them is unavailable.
 func (g selectedGroup) describeKafkaGroup(format string, group *admin.ConsumerGroup) error {
 	rows, t := []groupShard{}, term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG")
 	var missing []string
@@ -84,8 +84,8 @@ func (g selectedGroup) describeKafkaGroup(format string, group *admin.ConsumerGr
 	if len(rows) == 0 {
 		return errors.New(describeUnavailable(missing))
 	}
-	if len(missing) > 0 {
-		fmt.Fprintf(g.app.env.Stderr, "warning: %s\n", describeUnavailable(missing))
+	if err := printAs(g.app.env.Stdout, format, rows, func() *term.Table { return t }); err != nil || len(missing) == 0 {
+		return err
 	}
-	return printAs(g.app.env.Stdout, format, rows, func() *term.Table { return t })
+	return errors.New(describeUnavailable(missing))
 }
