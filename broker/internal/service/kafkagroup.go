@@ -110,10 +110,16 @@ func (s *Session) reviewKafkaMember(t wire.Target, streams []string) *stream.Err
 	s.forgetDenials(t.Namespace, permitted)
 	for _, t.Name = range streams {
 		name := stream.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}
-		if permitted[t.Name] || e != nil && !slices.Contains(s.memberDenials, name) || s.isDeleted(name) {
+		if permitted[t.Name] || e != nil && !slices.Contains(s.memberDenials, name) {
 			continue
 		}
-		s.rememberDenial(name)
+		deleted, lookupErr := s.isDeleted(name)
+		if deleted {
+			continue
+		}
+		if s.rememberDenial(name); lookupErr != nil { // the member retries, whereas a denial would be fatal
+			return lookupErr
+		}
 		return notGrantedError(s.principal, auth.GroupConsume, &t)
 	}
 	if e != nil {
@@ -139,12 +145,13 @@ func (s *Session) forgetDenials(namespace string, permitted map[string]bool) {
 
 // isDeleted reports whether a member's stream is known not to exist. The object that granted the permission is then
 // unknown. It returns false for a client that could use the result to probe the streams of another tenant.
-func (s *Session) isDeleted(name stream.Name) bool {
+func (s *Session) isDeleted(name stream.Name) (bool, *stream.Error) {
 	if name.Stream == wire.KafkaAnyStream || s.svc.Describe == nil || !s.ProtocolNamesMemberStreams && !s.principal.AtHome() {
-		return false
+		return false, nil
 	}
 	d, err := s.svc.Describe(name, nil)
-	return d.Shards == 0 && ignoreNotFound(err) == nil
+	e := ignoreNotFound(err)
+	return d.Shards == 0 && e == nil, e
 }
 
 // namedStreams returns the streams whose names a result would reveal.

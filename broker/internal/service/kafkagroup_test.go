@@ -192,6 +192,9 @@ func TestMemberNeedsNoPermissionOnADeletedStream(t *testing.T) {
 			if name.Stream == "kept" || name.Stream == "revoked" {
 				return Description{Shards: 1}, nil
 			}
+			if name.Stream == "unreachable" {
+				return Description{}, Errorf(wire.CodeShardUnavailable, "upstream cannot be reached")
+			}
 			return Description{}, Errorf(wire.CodeNotFound, "there is no such stream")
 		}}
 		s := newSession(t, cfg, auth.NewJudged("u", "t", "t", a))
@@ -199,6 +202,7 @@ func TestMemberNeedsNoPermissionOnADeletedStream(t *testing.T) {
 			wantGroupCode(t, s, 0, op, "deleted", "kept")
 			wantGroupCode(t, s, wire.CodeForbidden, op, "deleted", "revoked")
 			wantGroupCode(t, s, wire.CodeForbidden, op, wire.KafkaAnyStream)
+			wantGroupCode(t, s, wire.CodeShardUnavailable, op, "unreachable")
 		}
 		wantGroupCode(t, s, wire.CodeForbidden, wire.KafkaJoin, "deleted")
 
