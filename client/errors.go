@@ -226,6 +226,8 @@ type LeaderError struct {
 	Leader string
 	// Err is the *ConnectError for the leader's address, or the *Error of a broker that tried to proxy to the leader.
 	Err error
+
+	addr string // the leader's address
 }
 
 func (e *LeaderError) Error() string {

@@ -76,10 +76,10 @@ func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, add
 			return nil, lastAddr, redirectError("too many redirects", moved)
 		}
 		seen[moved.NodeID] = true
-		leader := moved.NodeID
+		leader := moved
 		a, lastAddr, moved, err = c.followRedirect(ctx, t, start, lastAddr, moved)
 		if isA[*ConnectError](err) || isProxyFailure(err) {
-			err = &LeaderError{Shard: t.shard, Leader: leader, Err: err}
+			err = &LeaderError{Shard: t.shard, Leader: leader.NodeID, Err: err, addr: leader.Addr}
 		}
 	}
 	return a, lastAddr, err
@@ -91,10 +91,10 @@ func isProxyFailure(err error) bool {
 	return ok && e.Reason == "upstream_unavailable"
 }
 
-// errorToReport returns err, unless it is a failed dial to the single address lastAddr that follows a *LeaderError. It
-// then returns the previous error, because failing over tries the unreachable leader's address too.
+// errorToReport returns err, unless it is a failed dial to the leader that the previous error names. Failing over tries
+// that address too.
 func errorToReport(previous, err error, lastAddr string) error {
-	if lastAddr != "" && isA[*ConnectError](err) && !isA[*LeaderError](err) && isA[*LeaderError](previous) {
+	if e, ok := errors.AsType[*LeaderError](previous); ok && e.addr == lastAddr && isA[*ConnectError](err) && !isA[*LeaderError](err) {
 		return previous
 	}
 	return err
@@ -220,7 +220,7 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 		case isA[*ConnectError](err) && lastAddr == "": // every known address was tried and is unreachable
 			return nil, err
 		// A retry cannot succeed until an administrator grants the relay access to its upstream.
-		case refused && (e.Reason == wire.ReasonUpstreamForbidden || e.Reason == wire.ReasonUpstreamTokenRejected):
+		case refused && e.Reason == wire.ReasonUpstreamForbidden:
 			return nil, err
 		// Do not wait for the stream to appear, because a wrong name is more likely than a newly created stream.
 		case refused && e.Code == wire.CodeNotFound:
