@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/broker/wire"
 )
 
 // A relay logs each distinct denial once per denialLogInterval, and at most maxLoggedDenials of them in that time.
@@ -40,7 +39,7 @@ func asDenial(err error) *stream.Error {
 	if err == nil {
 		return nil
 	}
-	if e := toStreamError(err); e.Reason == wire.ReasonUpstreamForbidden {
+	if e := toStreamError(err); e.IsUpstreamDenial() {
 		return e
 	}
 	return nil

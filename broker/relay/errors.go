@@ -54,10 +54,10 @@ func toStreamError(err error) *stream.Error {
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
 	if e.Code == wire.CodeForbidden { // this code and the next concern the credentials of the relay, not of the client
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamForbidden, time.Second
-		out.Message = "the relay's own token or ServiceAccount lacks a permission upstream: " + strings.TrimPrefix(e.Message, "forbidden: ")
+		out.Message = "the relay's own token or ServiceAccount " + wire.UpstreamDenialText + ": " + strings.TrimPrefix(e.Message, "forbidden: ")
 	}
 	if e.Code == wire.CodeUnauthenticated {
-		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamTokenRejected, time.Second
+		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamForbidden, time.Second
 		out.Message = "upstream rejected the relay's own token, which is invalid or has expired"
 	}
 	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // these describe an upstream broker, so report only that the shard is moving

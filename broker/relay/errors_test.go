@@ -36,7 +36,7 @@ func TestClientErrors(t *testing.T) {
 		"expired token of the relay": {
 			&client.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Reason: wire.ReasonTokenExpired, Message: "m"},
 			&stream.Error{
-				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_token_rejected", RetryAfter: time.Second,
+				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_forbidden", RetryAfter: time.Second,
 				Message: "upstream rejected the relay's own token, which is invalid or has expired",
 			},
 		},

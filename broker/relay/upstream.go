@@ -49,7 +49,7 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	if err != nil {
 		err = &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: wire.ReasonUpstreamForbidden,
-			Message: "the relay has no upstream credentials for the tenant", Err: err,
+			Message: "the relay " + wire.UpstreamDenialText + ": it has no upstream credentials for the tenant", Err: err,
 		}
 	} else {
 		u.client, err = client.Dial(ctx, cfg)

@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -136,4 +137,9 @@ func invalidRequest(reason, format string, args ...any) *Error {
 
 func limitExceeded(format string, args ...any) *Error {
 	return &Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: fmt.Sprintf(format, args...)}
+}
+
+// IsUpstreamDenial reports whether a relay lacks a permission upstream. Unlike an expired token, that does not end soon.
+func (e *Error) IsUpstreamDenial() bool {
+	return e.Reason == wire.ReasonUpstreamForbidden && strings.Contains(e.Message, wire.UpstreamDenialText)
 }

@@ -21,10 +21,9 @@ const ReasonUnknownShard = "unknown_shard"
 // ReasonNotDurable is the error reason for a request that the stream's durability, such as Memory, does not support.
 const ReasonNotDurable = "not_durable"
 
-// Reasons for a CodeShardUnavailable error that is caused by a relay's own credentials.
-const (
-	// ReasonUpstreamForbidden means that the relay has no token for the tenant, or that its token lacks a permission.
-	ReasonUpstreamForbidden = "upstream_forbidden"
-	// ReasonUpstreamTokenRejected means that the relay's token is invalid, for example because it awaits renewal.
-	ReasonUpstreamTokenRejected = "upstream_token_rejected"
-)
+// ReasonUpstreamForbidden is the error reason for a relay whose own credentials are missing, invalid or insufficient.
+const ReasonUpstreamForbidden = "upstream_forbidden"
+
+// UpstreamDenialText occurs in the message of a ReasonUpstreamForbidden error unless the relay's token is merely invalid,
+// for example because it awaits renewal. Released clients rely on one reason for both cases.
+const UpstreamDenialText = "lacks a permission upstream"

@@ -53,7 +53,7 @@ func topicError(err error, retry *kerr.Error) *codedError {
 // isDenied reports whether the client, or a relay between it and the shard, lacks a permission. A relay's rejected token
 // does not count, because the relay may be about to load a new one.
 func isDenied(e *stream.Error) bool {
-	return e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated || e.Reason == wire.ReasonUpstreamForbidden
+	return e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated || e.IsUpstreamDenial()
 }
 
 func isOutOfRange(err error) bool {
