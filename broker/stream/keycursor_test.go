@@ -614,7 +614,8 @@ func TestLongScanReportsItsProgress(t *testing.T) {
 		publishRecords(t, s, keyedBatch(strings.Repeat("x", maxChunkBytes*3/4), "other"))
 	}
 	c := subscribeKeys(t, s, 1, at(0), "mine")
-	for c.position == 0 && c.read(t, 1, 4<<10) == Ready {
+	for status := Ready; c.position == 0 && status == Ready; {
+		status = c.read(t, 1, 4<<10)
 	}
 	if c.position == 0 || c.position > records/2 {
 		t.Errorf("the first position notice was at offset %d of %d", c.position, records)
