@@ -57,7 +57,7 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 // whose node id is registered has lost its volume. Such a broker replaces the registered instance, unless that instance
 // is still running.
 func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if err := c.awaitMetadataReady(ctx); err != nil {
+	if err := c.confirmCatalog(ctx); err != nil {
 		return joinResponse{}, err
 	}
 	st := c.State()
@@ -132,23 +132,39 @@ func nodeTakenError(registered, joining catalog.Broker) error {
 		registered.NodeID, registered.Peer, registered.Instance, joining.Peer)
 }
 
-// awaitMetadataReady waits until this broker, as the metadata leader, has applied all entries of earlier terms.
-func (c *Cluster) awaitMetadataReady(ctx context.Context) error {
+// awaitMetadataReady waits until this broker, as the metadata leader, has applied all entries that it knows to be
+// committed, including those of earlier terms. It returns the term, which may have ended without this broker's knowledge.
+func (c *Cluster) awaitMetadataReady(ctx context.Context) (term uint64, _ error) {
 	meta := c.meta.Load()
 	if meta == nil {
-		return retryableError(CodeNoLeader, "broker %s has not joined yet", c.cfg.Self.Node)
+		return 0, retryableError(CodeNoLeader, "broker %s has not joined yet", c.cfg.Self.Node)
 	}
 	st := meta.State()
 	if !st.Leading {
-		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
+		return 0, retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	}
-	if c.readyTerm.Load() == st.Term {
-		return nil
+	if c.readyTerm.Load() == st.Term && st.Applied >= st.Commit {
+		return st.Term, nil
 	}
 	if err := meta.Ready(ctx); err != nil {
-		return retryableError(CodeNoLeader, "broker %s is not ready to lead the metadata group yet: %v", c.cfg.Self.Node, err)
+		return 0, retryableError(CodeNoLeader, "broker %s is not ready to lead the metadata group yet: %v", c.cfg.Self.Node, err)
 	}
 	c.readyTerm.Store(st.Term)
+	return st.Term, nil
+}
+
+// confirmCatalog returns nil if this broker leads the metadata group and its catalog includes every change committed
+// before the call. It asks a majority, because a paused or partitioned leader does not know that it has been replaced.
+func (c *Cluster) confirmCatalog(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
+	defer cancel()
+	term, err := c.awaitMetadataReady(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.meta.Load().ConfirmLeader(ctx, term); err != nil {
+		return retryableError(CodeNoLeader, "broker %s cannot confirm that it still leads the metadata group: %v", c.cfg.Self.Node, err)
+	}
 	return nil
 }
 

@@ -230,7 +230,7 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 		if err := a.cluster.openMetadata(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		w.waitUntil("a leads the metadata group", func() error { return a.cluster.awaitMetadataReady(t.Context()) })
+		w.waitUntil("a leads the metadata group", func() error { return a.cluster.confirmCatalog(t.Context()) })
 		if _, err := a.cluster.admitBroker(t.Context(), joinRequest{Protocol: protocolVersion, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
 			t.Errorf("got %v, want a retryable error", err)
 		}

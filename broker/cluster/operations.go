@@ -101,7 +101,7 @@ func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage)
 }
 
 func (c *Cluster) runOperationLocally(ctx context.Context, op operation) error {
-	if err := c.awaitMetadataReady(ctx); err != nil {
+	if err := c.confirmCatalog(ctx); err != nil {
 		return err
 	}
 	switch op.Name {

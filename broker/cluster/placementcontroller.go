@@ -98,7 +98,7 @@ func (s *placementController) reconcile(ctx context.Context) (unsettled bool, er
 	s.leaderlessSince = time.Time{}
 	ready, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
-	if err := c.awaitMetadataReady(ready); err != nil {
+	if _, err := c.awaitMetadataReady(ready); err != nil {
 		return true, err
 	}
 	if c.State().Importing() {

@@ -37,22 +37,22 @@ func (c *Cluster) registerHandlers() {
 
 // onBarrier returns the metadata leader's applied catalog index.
 func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
-	if err := c.awaitMetadataReady(ctx); err != nil {
+	if err := c.confirmCatalog(ctx); err != nil {
 		return nil, err
 	}
 	index, _ := c.machine.appliedIndex()
 	return barrierResponse{Index: index}, nil
 }
 
-// Sync waits until this broker's catalog includes every change that the metadata leader had applied when Sync was
-// called.
+// Sync waits until this broker's catalog includes every change committed before the call. It fails unless the metadata
+// leader can reach a majority of the voters.
 func (c *Cluster) Sync(ctx context.Context) error {
 	var a barrierResponse
 	switch leader, ok := c.metadataLeader(); {
 	case !ok:
 		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	case leader == c.cfg.Self.Node:
-		return c.awaitMetadataReady(ctx)
+		return c.confirmCatalog(ctx)
 	default:
 		if err := fromPeerError(c.cfg.Peer.Call(ctx, leader, methodBarrier, struct{}{}, &a)); err != nil {
 			return err

@@ -34,6 +34,8 @@ const dataDir = "/data"
 type testCluster struct {
 	t   *testing.T
 	net *simpeer.Network
+	// leases has the Raft lease and election timeout of the brokers that do not use the default.
+	leases map[string]time.Duration
 
 	mu    sync.Mutex
 	names map[string]string // address by stable name
@@ -115,9 +117,10 @@ func (h *testBroker) open(change ...func(*Config)) error {
 		t.Fatal(err)
 	}
 	self := quorum.Server{Node: h.node, Instance: h.instance}
+	lease := h.w.leases[h.node]
 	node, err := quorum.NewNode(quorum.NodeConfig{
 		Self: self, Dir: filepath.Join(dataDir, "groups"), FS: h.disk, State: quorum.FileState(h.disk), WAL: l, Peer: tr, Log: log,
-		Timings: quorum.Timings{Commit: 100 * time.Millisecond},
+		Timings: quorum.Timings{Commit: 100 * time.Millisecond, Heartbeat: lease, Election: lease, Lease: lease},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -20,7 +20,13 @@ func (f *fixture) cutOff(n *simcluster.Node) {
 	}
 }
 
-// A long lease stands in for a paused process: n3 still acts as the leader after the others have replaced it.
+// withLongLeaseOnN3 stands in for a paused process: n3 still acts as a leader after the others have replaced it.
+func withLongLeaseOnN3(cfg *broker.Config) {
+	if cfg.NodeID == "n3" {
+		cfg.Cluster.Heartbeat, cfg.Cluster.Election, cfg.Cluster.Lease = broker.Duration(time.Minute), broker.Duration(time.Minute), broker.Duration(time.Minute)
+	}
+}
+
 func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
@@ -48,9 +54,5 @@ func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
 		f.Net.HealAll()
 		f.AwaitInSync()
 		equal(t, "records", valuesOf(t, f.login("n3", f.Token).fetch("orders", last)), "c")
-	}, func(cfg *broker.Config) {
-		if cfg.NodeID == "n3" {
-			cfg.Cluster.Heartbeat, cfg.Cluster.Election, cfg.Cluster.Lease = broker.Duration(time.Minute), broker.Duration(time.Minute), broker.Duration(time.Minute)
-		}
-	})
+	}, withLongLeaseOnN3)
 }

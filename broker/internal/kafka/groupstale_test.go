@@ -47,6 +47,37 @@ func TestStaleCatalogReportsNoOffsetAsMissing(t *testing.T) {
 	})
 }
 
+func TestDeposedCoordinatorReportsNoOffsetAsMissing(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		if leader, _ := f.coordinator(); leader.Name != "n3" {
+			testkit.Must(t, leader.Admin().TransferLeader(t.Context(), 0, "n3", ""))
+		}
+		reader := f.groupMember("n3", f.Token)
+		reader.wantOffset("orders", 0, -1)
+		equal(t, "groups", len(reader.list()), 0)
+		equal(t, "coordinator", f.leaderOf(-1).Name, "n3")
+
+		f.cutOff(f.Node("n3"))
+		time.Sleep(5 * time.Second)
+		f.createStream("orders", 1)
+		wantCode(t, f.groupMember("n1", f.Token).commit("orders", 0, 7, ""), nil)
+		for request, code := range map[string]int16{
+			"named partition": reader.offsets("orders", 0).ErrorCode,
+			"all topics":      reader.offsets("").ErrorCode,
+			"describe":        reader.describe().ErrorCode,
+			"delete":          reader.deleteGroup(),
+		} {
+			if code != kerr.CoordinatorLoadInProgress.Code {
+				t.Errorf("%s: got error %v", request, kerr.ErrorForCode(code))
+			}
+		}
+
+		f.Net.HealAll()
+		f.AwaitInSync()
+		f.groupMember("n3", f.Token).wantOffset("orders", 0, 7)
+	}, withLongLeaseOnN3)
+}
+
 // A relay caches the number of partitions, and a broker learns of added ones after the coordinator does.
 func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
 	simulate(t, 3, func(t *testing.T, f *fixture) {

@@ -54,7 +54,7 @@ type Cluster interface {
 	ShardLost(key route.Key) bool
 	// Propagate waits until the reachable brokers have caught up with this broker's catalog, or until ctx ends.
 	Propagate(ctx context.Context)
-	// SyncCatalog waits until this broker's catalog includes every change that the metadata leader has applied.
+	// SyncCatalog waits until this broker's catalog includes every change committed before the call.
 	SyncCatalog(ctx context.Context) error
 }
 

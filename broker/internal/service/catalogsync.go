@@ -53,13 +53,25 @@ func isMissing(err error) bool {
 	return ok && (e.Code == wire.CodeNotFound || e.Reason == wire.ReasonUnknownShard)
 }
 
+// catalogIsCurrent waits until this broker's catalog includes every change committed before the call, and reports whether
+// it could confirm that.
+func (s *Service) catalogIsCurrent(ctx context.Context) bool {
+	directory, ok := s.Directory.(clusterDirectory)
+	if !ok {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
+	defer cancel()
+	return s.catalogSyncs.run(ctx, directory.SyncCatalog) == nil
+}
+
 // routeWithCurrentCatalog repeats a call that did not find its shard, after this broker has caught up with the catalog.
 func (c *Call) routeWithCurrentCatalog(ctx context.Context) (wire.Message, error) {
 	if directory, ok := c.svc.Directory.(clusterDirectory); ok {
 		ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
 		defer cancel()
 		name := catalog.Name{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Stream: c.Target.Name}
-		if c.svc.catalogSyncs.run(ctx, directory.SyncCatalog) != nil || directory.SyncStream(ctx, name) != nil {
+		if !c.svc.catalogIsCurrent(ctx) || directory.SyncStream(ctx, name) != nil {
 			return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
 				"this broker does not know the shard, and cannot confirm that its catalog is current")
 		}

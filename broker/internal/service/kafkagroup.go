@@ -205,13 +205,15 @@ func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Mes
 	if code := kafkagroups.Validate(m); code != 0 {
 		return &wire.KafkaGroupResult{Code: code}, nil
 	}
-	switch m.Op {
-	case wire.KafkaList:
-		return c.svc.listKafkaGroups(ctx, m)
-	case wire.KafkaDelete:
-		return c.svc.deleteKafkaGroup(ctx, m)
-	default:
+	switch {
+	case m.Op != wire.KafkaList && m.Op != wire.KafkaDelete:
 		return c.svc.kafkaGroups.Serve(ctx, m), nil
+	case !c.svc.catalogIsCurrent(ctx): // the search for offsets would omit the streams that the catalog lacks
+		return &wire.KafkaGroupResult{Code: kafkagroups.CodeLoadInProgress}, nil
+	case m.Op == wire.KafkaList:
+		return c.svc.listKafkaGroups(ctx, m)
+	default:
+		return c.svc.deleteKafkaGroup(ctx, m)
 	}
 }
 
