@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/internal/service"
@@ -24,23 +23,22 @@ var errOutage = service.NoLeaderError(&stream.Elsewhere{})
 
 // outages are the partitions whose leaders a connection has waited for in vain. Responses are sent in order, so another
 // wait would delay the client's other partitions. Requests for these partitions therefore fail at once, until a probe
-// in the background reaches the leader. Only the connection's goroutine calls the methods, except report.
+// in the background reaches the leader. Only the connection's goroutine calls the methods, except add.
 type outages struct {
-	known      map[topicPartition]*outage
 	pauseUntil time.Time
-	sweptAt    time.Time
 	probes     sync.WaitGroup
 
-	mu          sync.Mutex
-	reported    map[topicPartition]bool // partitions that addReported has yet to add; guarded by mu
-	hasReported atomic.Bool
+	mu      sync.Mutex
+	known   map[topicPartition]*outage
+	sweptAt time.Time
 }
 
 type outage struct {
-	usedAt time.Time
-	probe  chan error // receives the result of the last probe; nil before the first
-	// suspected is set until a request for the partition has failed.
-	suspected bool
+	probe chan error // receives the result of the last probe; nil before the first
+
+	// outages.mu guards these fields.
+	usedAt    time.Time
+	suspected bool // set until a request for the partition has failed
 }
 
 // isOutage reports whether err means that a shard's leader is unavailable for now.
@@ -54,6 +52,8 @@ func isOutage(err error) bool {
 
 // add makes checkOutage probe a partition. It forgets the partitions that the client no longer uses.
 func (o *outages) add(key topicPartition) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if o.known == nil {
 		o.known = make(map[topicPartition]*outage)
 	}
@@ -66,32 +66,24 @@ func (o *outages) add(key topicPartition) {
 	o.known[key].suspected = false
 }
 
-// report is like add, but may be called from any goroutine. It takes effect at the next call of addReported.
-func (o *outages) report(key topicPartition) {
+// use returns a partition's outage and marks it as used. It returns nil if there is none.
+func (o *outages) use(key topicPartition) *outage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.reported == nil {
-		o.reported = make(map[topicPartition]bool)
+	p := o.known[key]
+	if p != nil {
+		p.usedAt = time.Now()
 	}
-	if len(o.reported) < maxOutages {
-		o.reported[key] = true
-	}
-	o.hasReported.Store(true)
+	return p
 }
 
-func (o *outages) addReported() {
-	if !o.hasReported.Load() {
-		return
-	}
+func (o *outages) remove(key topicPartition) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for key := range o.reported {
-		o.add(key)
-	}
-	o.reported = nil
-	o.hasReported.Store(false)
+	delete(o.known, key)
 }
 
+// forgetUnused requires mu.
 func (o *outages) forgetUnused() {
 	if time.Since(o.sweptAt) < time.Second {
 		return
@@ -104,6 +96,8 @@ func (o *outages) forgetUnused() {
 // pause, so that a healthy partition passes its probe without an error. Suspected partitions cause no further suspicion,
 // or probes over a slow link would never end.
 func (o *outages) suspect(key topicPartition) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if o.forgetUnused(); o.known[key] != nil || len(o.known) >= maxOutages {
 		return
 	}
@@ -122,19 +116,15 @@ func (c *conn) checkOutage(name stream.Name, partition int32) error {
 
 // checkProduceOutage is like checkOutage for a client that may publish, but possibly not read.
 func (c *conn) checkProduceOutage(name stream.Name, partition int32) error {
-	if c.outages.addReported(); len(c.outages.known) == 0 {
-		return nil
-	}
 	return c.probeOutage(name, partition, true)
 }
 
 func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool) error {
 	o, key := &c.outages, topicPartition{name.Stream, partition}
-	p := o.known[key]
+	p := o.use(key)
 	if p == nil {
 		return nil
 	}
-	p.usedAt = time.Now()
 	if p.probe != nil && len(p.probe) == 0 {
 		return errOutage
 	}
@@ -152,7 +142,7 @@ func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool)
 			return errOutage
 		}
 	}
-	delete(o.known, key) // the request itself reports any other error of the probe
+	o.remove(key) // the request itself reports any other error of the probe
 	return nil
 }
 

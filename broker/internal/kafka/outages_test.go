@@ -9,7 +9,7 @@ func TestSuspicionEndsWithTheOutage(t *testing.T) {
 	if o.suspect(second); o.known[second] == nil {
 		t.Error("a partition is not probed during an outage")
 	}
-	delete(o.known, down) // its probe has succeeded
+	o.remove(down) // its probe has succeeded
 	if o.suspect(third); o.known[third] != nil {
 		t.Error("a slow probe causes another")
 	}

@@ -167,7 +167,7 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 		}
 		took := time.Since(b.received)
 		if r.Err != nil && took > errorWait && (isOutage(r.Err) || errors.Is(r.Err, stream.ErrOutcomeUnknown)) {
-			c.outages.report(topicPartition{b.topic, b.partition})
+			c.outages.add(topicPartition{b.topic, b.partition})
 		}
 		c.svc.Metrics.Publish.Ack.Observe(took.Seconds())
 		c.svc.CountResult(p.Records, &r)
