@@ -66,9 +66,9 @@ func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 	}
 	for rounds := 0; rounds < maxGrantRounds && c.ctx.Err() == nil; {
 		var r *wire.KafkaGroupResult
-		call, err := c.admitGroupCall(m)
+		call, err := c.admit(c.newCall(m))
 		if err == nil {
-			r, err = runGroupCall[*wire.KafkaGroupResult](c.ctx, call)
+			r, err = runCall[*wire.KafkaGroupResult](c.ctx, call)
 		}
 		switch {
 		case err != nil:
@@ -87,16 +87,20 @@ func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 	return &wire.KafkaGroupResult{Code: kerr.CoordinatorNotAvailable.Code}
 }
 
-// admitGroupCall authorizes and admits a request, whose own memory the connection has already charged.
-func (c *conn) admitGroupCall(m wire.ShardRequest) (*service.Call, error) {
+// newCall returns the call for a request whose own memory the connection has already charged.
+func (c *conn) newCall(m wire.ShardRequest) *service.Call {
+	return c.session.NewCall(service.Handlers[m.MessageType()], m, 0)
+}
+
+// admit authorizes and admits a call that has no immediate response, and returns the call.
+func (c *conn) admit(call *service.Call) (*service.Call, error) {
 	c.session.Wait.Reset()
-	call := c.session.NewCall(service.Handlers[m.MessageType()], m, 0)
-	_, err := call.Admit(nil) // these requests have no immediate response
+	_, err := call.Admit(nil)
 	return call, err
 }
 
-// runGroupCall runs an admitted call. It may be called from any goroutine.
-func runGroupCall[R wire.Message](ctx context.Context, call *service.Call) (response R, _ error) {
+// runCall runs an admitted call. It may be called from any goroutine.
+func runCall[R wire.Message](ctx context.Context, call *service.Call) (response R, _ error) {
 	m, err := call.Run(ctx)
 	if err != nil {
 		return response, call.Classify(err)
@@ -180,7 +184,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 		fail(err)
 		return
 	}
-	call, err := c.admitGroupCall(request)
+	call, err := c.admit(c.newCall(request))
 	if err != nil {
 		fail(err)
 		return
@@ -190,7 +194,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	o.slots <- struct{}{}
 	o.running.Go(func() {
 		defer func() { <-o.slots }()
-		if r, err := runGroupCall[*wire.KafkaOffsets](o.ctx, call); err != nil {
+		if r, err := runCall[*wire.KafkaOffsets](o.ctx, call); err != nil {
 			result.err = err
 			fail(err)
 		} else {

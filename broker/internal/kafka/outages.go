@@ -148,14 +148,13 @@ func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool)
 
 func (c *conn) probe(name stream.Name, partition int32, forPublisher bool) chan error {
 	result := make(chan error, 1)
-	call := c.session.NewLeaderProbe(name, uint32(partition), forPublisher)
-	c.session.Wait.Reset()
-	if _, err := call.Admit(nil); err != nil { // the request has no immediate response
+	call, err := c.admit(c.session.NewLeaderProbe(name, uint32(partition), forPublisher))
+	if err != nil {
 		result <- err
 		return result
 	}
 	c.outages.probes.Go(func() {
-		_, err := runGroupCall[*wire.ShardBoundsView](c.ctx, call)
+		_, err := runCall[*wire.ShardBoundsView](c.ctx, call)
 		result <- err
 	})
 	return result
