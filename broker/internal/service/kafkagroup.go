@@ -70,10 +70,7 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 	}
 	target := wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Group: m.Group}
 	if s.principal.Judged() && len(streams) > 0 {
-		if kafkagroups.RenewsSession(m) {
-			return s.reviewKafkaMember(target, streams)
-		}
-		return s.reviewKafkaGroup(action, target, streams)
+		return s.reviewKafkaGroup(action, target, streams, kafkagroups.RenewsSession(m))
 	}
 	for _, target.Name = range streams {
 		if _, e := s.Authorize(action, target); e != nil {
@@ -83,47 +80,40 @@ func (s *Session) authorizeKafkaGroup(m *wire.KafkaGroup) *stream.Error {
 	return nil
 }
 
-// reviewKafkaGroup returns an error unless the external authorizer allows an action on t's group for all streams.
-func (s *Session) reviewKafkaGroup(action auth.Action, t wire.Target, streams []string) *stream.Error {
-	permitted, e := s.decideEach(action, t.Namespace, streams, authorizerTimeout)
-	if e != nil {
+// reviewKafkaGroup returns an error unless the external authorizer allows an action on t's group for all streams. If the
+// request renews a member's session, the last decision applies while the authorizer is slow or unavailable, and a
+// deleted stream needs no permission.
+func (s *Session) reviewKafkaGroup(action auth.Action, t wire.Target, streams []string, renews bool) *stream.Error {
+	timeout := authorizerTimeout
+	if renews {
+		timeout = memberAuthorizerTimeout
+	}
+	permitted, e := s.decideEach(action, t.Namespace, streams, timeout)
+	undecided := renews && e != nil && e.Code == wire.CodeShardUnavailable
+	if e != nil && !undecided {
 		return e
 	}
 	if action == auth.GroupConsume {
 		s.forgetDenials(t.Namespace, permitted)
 	}
 	for _, t.Name = range streams {
-		if !permitted[t.Name] {
-			return notGrantedError(s.principal, action, &t)
-		}
-	}
-	return s.joinTenant()
-}
-
-// reviewKafkaMember is like reviewKafkaGroup for a request that renews a member's session. While the authorizer is slow
-// or unavailable, its last decision applies. A member needs no permission on a stream that has been deleted.
-func (s *Session) reviewKafkaMember(t wire.Target, streams []string) *stream.Error {
-	permitted, e := s.decideEach(auth.GroupConsume, t.Namespace, streams, memberAuthorizerTimeout)
-	if e != nil && e.Code != wire.CodeShardUnavailable {
-		return e
-	}
-	s.forgetDenials(t.Namespace, permitted)
-	for _, t.Name = range streams {
 		name := stream.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}
-		if permitted[t.Name] || e != nil && !slices.Contains(s.memberDenials, name) {
+		if permitted[t.Name] || undecided && !slices.Contains(s.memberDenials, name) {
 			continue
 		}
-		deleted, lookupErr := s.isDeleted(name)
-		if deleted {
-			continue
+		if renews {
+			deleted, lookupErr := s.isDeleted(name)
+			if deleted {
+				continue
+			}
+			if s.rememberDenial(name); lookupErr != nil { // the member retries, whereas a denial would be fatal
+				return lookupErr
+			}
 		}
-		if s.rememberDenial(name); lookupErr != nil { // the member retries, whereas a denial would be fatal
-			return lookupErr
-		}
-		return notGrantedError(s.principal, auth.GroupConsume, &t)
+		return notGrantedError(s.principal, action, &t)
 	}
-	if e != nil {
-		return nil //nolint:nilerr // like a subscription, a member keeps its permission while the authorizer is unavailable
+	if undecided { // like a subscription, a member keeps its permission while the authorizer is unavailable
+		return nil
 	}
 	return s.joinTenant()
 }
