@@ -13,32 +13,50 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// Responses are sent in order, and librdkafka retries a failed partition on the connection that serves the others.
-func TestRetriesForAnUnavailableShardDoNotDelayOtherPartitions(t *testing.T) {
+// shardOutage is a topic "orders" of Durable shards, one of whose owners a test stops.
+type shardOutage struct {
+	broker, victim *simcluster.Node
+	site           *simcluster.Node // broker, or its relay
+	down           []bool           // whether victim owns each partition
+	stop           func()           // stops victim
+}
+
+// forEachOutage runs a test through a broker and through a relay, with a victim that is killed or powered off.
+func forEachOutage(t *testing.T, shards int, test func(*testing.T, *fixture, shardOutage)) {
+	t.Helper()
 	t.Parallel()
 	ends := map[string]func(*simcluster.Node){"killed": (*simcluster.Node).Kill, "powered off": (*simcluster.Node).PowerOff}
 	for _, site := range []string{"broker", "relay"} {
 		for how, end := range ends {
 			t.Run(site+"/"+how, func(t *testing.T) {
-				simulate(t, 3, func(t *testing.T, f *fixture) { testShardOutage(t, f, site == "relay", end) })
+				simulate(t, 3, func(t *testing.T, f *fixture) {
+					f.createStream("orders", uint32(shards), func(s *admin.StreamSpec) { s.Durability = "Durable" })
+					at, victim := f.coordinator()
+					o := shardOutage{broker: at, victim: victim, site: at, stop: func() { end(victim) }}
+					for p := range shards {
+						o.down = append(o.down, f.leaderOf(p) == victim)
+					}
+					if site == "relay" {
+						o.site = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
+					}
+					test(t, f, o)
+				})
 			})
 		}
 	}
 }
 
-func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluster.Node)) {
-	const shards = 12
-	f.createStream("orders", shards, func(s *admin.StreamSpec) { s.Durability = "Durable" })
-	at, victim := f.coordinator()
-	var down [shards]bool
-	for p := range down {
-		down[p] = f.leaderOf(p) == victim
-	}
-	producer := f.login(at.Name, f.Token)
-	if relayed {
-		at = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
-	}
-	m := f.groupMember(at.Name, f.Token)
+// Responses are sent in order, and librdkafka retries a failed partition on the connection that serves the others.
+func TestRetriesForAnUnavailableShardDoNotDelayOtherPartitions(t *testing.T) {
+	forEachOutage(t, consumedShards, testShardOutage)
+}
+
+const consumedShards, producedShards = 12, 6
+
+func testShardOutage(t *testing.T, f *fixture, o shardOutage) {
+	const shards = consumedShards
+	producer := f.login(o.broker.Name, f.Token)
+	m := f.groupMember(o.site.Name, f.Token)
 	fetch := fetchRequest("orders", 0, 500*time.Millisecond)
 	fetch.Topics[0].Partitions = nil
 	for p := range int32(shards) {
@@ -65,7 +83,7 @@ func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluste
 		}
 		return time.Since(began), codes
 	}
-	end(victim)
+	o.stop()
 	if took, _ := round(); took > 10*time.Second {
 		t.Errorf("the first round took %v", took)
 	}
@@ -77,7 +95,7 @@ func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluste
 		total += took
 		for p, got := range codes {
 			var want [3]int16
-			if down[p] {
+			if o.down[p] {
 				want = [3]int16{kerr.NotLeaderForPartition.Code, kerr.CoordinatorLoadInProgress.Code, kerr.NotLeaderForPartition.Code}
 			}
 			equal(t, fmt.Sprint("codes of partition ", p), got, want)
@@ -86,7 +104,7 @@ func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluste
 	if total/rounds > 200*time.Millisecond {
 		t.Errorf("a round took %v on average", total/rounds)
 	}
-	victim.Start()
+	o.victim.Start()
 	for deadline := time.Now().Add(30 * time.Second); ; {
 		if _, codes := round(); codes == [shards][3]int16{} {
 			return
@@ -97,29 +115,12 @@ func testShardOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluste
 }
 
 func TestProduceToAnUnavailableShardDoesNotDelayOtherPartitions(t *testing.T) {
-	t.Parallel()
-	ends := map[string]func(*simcluster.Node){"killed": (*simcluster.Node).Kill, "powered off": (*simcluster.Node).PowerOff}
-	for _, site := range []string{"broker", "relay"} {
-		for how, end := range ends {
-			t.Run(site+"/"+how, func(t *testing.T) {
-				simulate(t, 3, func(t *testing.T, f *fixture) { testProduceOutage(t, f, site == "relay", end) })
-			})
-		}
-	}
+	forEachOutage(t, producedShards, testProduceOutage)
 }
 
-func testProduceOutage(t *testing.T, f *fixture, relayed bool, end func(*simcluster.Node)) {
-	const shards = 6
-	f.createStream("orders", shards, func(s *admin.StreamSpec) { s.Durability = "Durable" })
-	at, victim := f.coordinator()
-	var down [shards]bool
-	for p := range down {
-		down[p] = f.leaderOf(p) == victim
-	}
-	if relayed {
-		at = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
-	}
-	c := f.login(at.Name, f.Mint(grant("stream.publish", "orders"))) // the probes must not need stream.read
+func testProduceOutage(t *testing.T, f *fixture, o shardOutage) {
+	const shards = producedShards
+	c := f.login(o.site.Name, f.Mint(grant("stream.publish", "orders"))) // the probes must not need stream.read
 	request := func(p int, sequence int32) *kmsg.ProduceRequest {
 		req := produceRequest("orders", one(fmt.Sprint(sequence), sequenced(0, sequence)))
 		req.Topics[0].Partitions[0].Partition = int32(p)
@@ -138,30 +139,30 @@ func testProduceOutage(t *testing.T, f *fixture, relayed bool, end func(*simclus
 		return time.Since(began), codes
 	}
 	c.metadata("orders")
-	end(victim)
+	o.stop()
 	round(func(int) int32 { return 0 })
 	const rounds = 50
 	var total time.Duration
 	for i := range int32(rounds) {
 		took, codes := round(func(p int) int32 {
-			if down[p] {
+			if o.down[p] {
 				return 0
 			}
 			return i + 1
 		})
 		total += took
 		for p, code := range codes {
-			if down[p] != (code != 0) || down[p] && !kerr.IsRetriable(kerr.ErrorForCode(code)) {
-				t.Fatalf("partition %d (down: %v) got code %d", p, down[p], code)
+			if o.down[p] != (code != 0) || o.down[p] && !kerr.IsRetriable(kerr.ErrorForCode(code)) {
+				t.Fatalf("partition %d (down: %v) got code %d", p, o.down[p], code)
 			}
 		}
 	}
 	if total/rounds > 50*time.Millisecond {
 		t.Errorf("a round took %v on average", total/rounds)
 	}
-	victim.Start()
+	o.victim.Start()
 	time.Sleep(15 * time.Second)
-	p := slices.Index(down[:], true)
+	p := slices.Index(o.down, true)
 	produce := func(sequence int32) int16 {
 		return call[*kmsg.ProduceResponse](c, request(p, sequence)).Topics[0].Partitions[0].ErrorCode
 	}
