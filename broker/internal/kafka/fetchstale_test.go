@@ -45,11 +45,14 @@ func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
 
 		f.cutOff(f.Node("n3"))
 		time.Sleep(5 * time.Second)
-		producer := f.login("n1", f.Token)
+		producer, since := f.login("n1", f.Token), time.Now().UnixMilli()
 		producer.produce("orders", one("b"), nil)
 		last := producer.produce("orders", one("c"), nil)
 		wantCode(t, relayed.fetch("orders", last).ErrorCode, kerr.NotLeaderForPartition)
 		wantCode(t, direct.fetch("orders", last).ErrorCode, kerr.NotLeaderForPartition)
+		for _, node := range []string{"n3", "relay"} { // a consumer that finds no record since a time starts at the end
+			wantCode(t, f.login(node, f.Token).listOffset("orders", since).ErrorCode, kerr.NotLeaderForPartition)
+		}
 
 		f.Net.HealAll()
 		f.AwaitInSync()

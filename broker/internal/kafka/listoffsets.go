@@ -54,7 +54,9 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	if err != nil {
 		return err
 	}
-	b, err := c.leaderBounds(ctx, name, p.Partition)
+	// A search by time does not use the bounds, but needs a confirmed leader. A deposed one would miss the newest records,
+	// and the consumer would then start after them.
+	b, err := c.leaderBounds(ctx, name, p.Partition, millis >= 0)
 	switch {
 	case err != nil:
 		return err
@@ -79,8 +81,9 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	return err
 }
 
-// leaderBounds returns a partition's bounds. It waits only briefly for a leader.
-func (c *conn) leaderBounds(ctx context.Context, name stream.Name, partition int32) (stream.Bounds, error) {
+// leaderBounds returns a partition's bounds. It waits only briefly for a leader. With confirm, it fails if that leader has
+// been replaced.
+func (c *conn) leaderBounds(ctx context.Context, name stream.Name, partition int32, confirm bool) (stream.Bounds, error) {
 	key := topicPartition{name.Stream, partition}
 	c.outages.suspect(key)
 	if err := c.checkOutage(name, partition); err != nil {
@@ -88,7 +91,11 @@ func (c *conn) leaderBounds(ctx context.Context, name stream.Name, partition int
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
-	b, err := c.session.LeaderBounds(ctx, name, uint32(partition))
+	var offset uint64
+	if confirm {
+		offset = math.MaxInt64 // a leader confirms its term before it reports that an offset is beyond its committed mark
+	}
+	b, _, err := c.session.CheckLeaderOffset(ctx, name, uint32(partition), offset)
 	if isOutage(err) {
 		c.outages.add(key)
 	}
