@@ -70,6 +70,10 @@ type conn struct {
 	requeriesStale bool // the result of requeriesStalePartitions
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
+	longPoll          *longPoll     // nil until the first fetch
+
+	readDeadline  sharedDeadline
+	writeDeadline sharedDeadline // belongs to the acknowledger while it has unsent responses
 
 	disconnectCheck *time.Timer
 	checkEnded      chan struct{}
@@ -115,6 +119,7 @@ func (c *conn) serve() {
 	defer c.outages.probes.Wait()
 	defer c.cancel() // ends the probes
 	defer c.readers.closeAll()
+	defer func() { c.longPoll.close() }()
 	defer c.acks.close()
 	c.svc.Metrics.Kafka.Connections.Inc()
 	defer c.svc.Metrics.Kafka.Connections.Dec()
@@ -144,7 +149,7 @@ func (c *conn) serve() {
 // serveRequest reads and handles one request. An error closes the connection.
 func (c *conn) serveRequest() error {
 	if c.authenticated() {
-		if err := c.socket.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
+		if err := c.readDeadline.renew(idleTimeout, c.socket.SetReadDeadline); err != nil {
 			return err
 		}
 	}
@@ -310,6 +315,7 @@ func (c *conn) stopWatching() {
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 	<-c.checkEnded
 	_ = c.socket.SetReadDeadline(time.Now().Add(c.svc.AuthTimeout))
+	c.readDeadline = sharedDeadline{}
 }
 
 // waitContext returns a context for a handler that waits. It ends with the connection, or when the shutdown begins.
@@ -351,7 +357,7 @@ func (c *conn) respond(correlationID int32, response kmsg.Response) error {
 
 func (c *conn) write(frame []byte) error {
 	if c.authenticated() { // otherwise the deadline for authentication applies
-		if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
+		if err := c.writeDeadline.renew(c.srv.cfg.WriteTimeout, c.socket.SetWriteDeadline); err != nil {
 			return err
 		}
 	}
@@ -361,7 +367,7 @@ func (c *conn) write(frame []byte) error {
 
 // writeVectored writes a frame to an authenticated plaintext connection.
 func (c *conn) writeVectored(frame *vectoredFrame) error {
-	if err := c.socket.SetWriteDeadline(time.Now().Add(c.srv.cfg.WriteTimeout)); err != nil {
+	if err := c.writeDeadline.renew(c.srv.cfg.WriteTimeout, c.socket.SetWriteDeadline); err != nil {
 		return err
 	}
 	return frame.writeTo(c.raw)

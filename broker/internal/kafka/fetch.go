@@ -49,6 +49,9 @@ func (f *fetch) fail(p *fetchedPartition, err error) {
 	if isOutage(err) && time.Since(f.began) > errorWait {
 		f.c.outages.add(topicPartition{p.topic, p.index})
 	}
+	if p.reader != nil {
+		p.reader.waiter.Store(nil)
+	}
 	if p.reader = nil; len(p.batches) == 0 { // otherwise the next fetch reports the error
 		p.code = f.c.readErrorCode(p.topic, err)
 	}
@@ -58,7 +61,6 @@ func (f *fetch) fail(p *fetchedPartition, err error) {
 type fetch struct {
 	c          *conn
 	partitions []fetchedPartition // in the order of the request
-	wake       chan struct{}
 	began      time.Time
 
 	bytes, maxBytes int
@@ -72,7 +74,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp
 	}
-	f := &fetch{c: c, wake: make(chan struct{}, 1), began: time.Now(), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	f := &fetch{c: c, began: time.Now(), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
 	defer func() {
 		if f.reserved > 0 {
 			c.session.ReleaseResponse(f.reserved)
@@ -103,31 +105,28 @@ func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
 
 // poll collects records until there are minBytes of them, a partition has failed or the wait has passed.
 func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
-	for i := range f.partitions {
-		if r := f.partitions[i].reader; r != nil {
-			r.waiter.Store(f)
-			defer r.waiter.Store(nil)
-		}
+	c := f.c
+	if c.longPoll == nil {
+		c.longPoll = newLongPoll(c.ctx, c.svc.Polls())
 	}
-	began := time.Now()
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	for {
+	f.setWaiter(c.longPoll)
+	defer f.setWaiter(nil)
+	for began := time.Now(); ; {
 		full, failed := f.collect(ctx)
-		if full || f.bytes >= minBytes || wait <= 0 {
+		if failed {
+			wait = min(wait, errorWait)
+		}
+		if full || f.bytes >= minBytes || !c.longPoll.wait(began.Add(wait)) {
 			return
 		}
-		if failed {
-			timer.Reset(min(wait, errorWait) - time.Since(began))
+	}
+}
+
+func (f *fetch) setWaiter(waiter *longPoll) {
+	for i := range f.partitions {
+		if r := f.partitions[i].reader; r != nil {
+			r.waiter.Store(waiter)
 		}
-		select {
-		case <-f.wake:
-			continue
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-f.c.svc.Polls().Done():
-		}
-		return
 	}
 }
 

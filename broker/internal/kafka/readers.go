@@ -45,16 +45,13 @@ type partitionReader struct {
 	leader   stream.Bounds
 
 	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
-	waiter atomic.Pointer[fetch] // nil unless a fetch is collecting records
+	waiter atomic.Pointer[longPoll] // nil unless a fetch is collecting records
 }
 
 // Wake implements stream.Waker.
 func (r *partitionReader) Wake() {
-	if f := r.waiter.Load(); f != nil {
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+	if p := r.waiter.Load(); p != nil {
+		p.wake()
 	}
 }
 

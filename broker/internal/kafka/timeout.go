@@ -25,3 +25,18 @@ func (s *sharedTimeout) get(parent context.Context, timeout time.Duration) conte
 	s.ctx, s.cancel = context.WithDeadline(parent, s.deadline)
 	return s.ctx
 }
+
+// deadlineSlack is the time by which a sharedDeadline can be late.
+const deadlineSlack = time.Second
+
+// sharedDeadline lets consecutive requests share a socket deadline, because setting one modifies a timer.
+type sharedDeadline struct{ at time.Time }
+
+// renew ensures that at least timeout is left. All calls must pass the same timeout and setter.
+func (d *sharedDeadline) renew(timeout time.Duration, set func(time.Time) error) error {
+	if time.Until(d.at) >= timeout {
+		return nil
+	}
+	d.at = time.Now().Add(timeout + min(timeout/8, deadlineSlack))
+	return set(d.at)
+}

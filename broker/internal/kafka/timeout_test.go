@@ -18,3 +18,23 @@ func TestSharedTimeoutIsRenewed(t *testing.T) {
 		}
 	})
 }
+
+func TestSharedDeadlineIsNeverEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			d     sharedDeadline
+			at    time.Time
+			calls int
+		)
+		for range 100 {
+			time.Sleep(100 * time.Millisecond)
+			err := d.renew(time.Minute, func(deadline time.Time) error { at, calls = deadline, calls+1; return nil })
+			if left := time.Until(at); err != nil || left < time.Minute || left > time.Minute+deadlineSlack {
+				t.Fatalf("%v left, error %v", left, err)
+			}
+		}
+		if calls != 10 {
+			t.Errorf("the deadline was set %d times in 10 s", calls)
+		}
+	})
+}
