@@ -82,7 +82,8 @@ func (c *batchCache) get(ctx context.Context, at position, oldest uint64, load f
 	for {
 		c.mu.Lock()
 		batches, end := c.byShard[at.shard], uint64(0)
-		if i := search(batches, at.offset); i < len(batches) {
+		i := search(batches, at.offset)
+		if i < len(batches) {
 			switch b := batches[i]; {
 			case b.from > at.offset:
 				end = b.from
@@ -93,6 +94,7 @@ func (c *batchCache) get(ctx context.Context, at position, oldest uint64, load f
 				return []*encodedBatch{b}, nil
 			}
 		}
+		popular := i > 0 && batches[i-1].next == at.offset && batches[i-1].fetches.Load() >= popularFetches
 		loaded, inProgress := c.loading[at]
 		if !inProgress {
 			loaded = make(chan struct{})
@@ -101,6 +103,9 @@ func (c *batchCache) get(ctx context.Context, at position, oldest uint64, load f
 		c.mu.Unlock()
 		if !inProgress {
 			batches, err := load(end)
+			if popular { // the fetchers of the preceding batch are about to need these
+				c.files.store(batches)
+			}
 			c.add(at, batches)
 			close(loaded)
 			return batches, err

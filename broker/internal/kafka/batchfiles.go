@@ -57,19 +57,27 @@ func (f *batchFiles) close() {
 // noteFetch counts a fetch of the batches, and stores those that have just become popular.
 func (f *batchFiles) noteFetch(batches []*encodedBatch) {
 	var popular []*encodedBatch
-	size := int64(0)
 	for _, b := range batches {
-		if len(b.data) >= minVectoredBytes && b.fetches.Add(1) == popularFetches {
-			popular, size = append(popular, b), size+int64(len(b.data))
+		if b.fetches.Add(1) == popularFetches && b.position.Load() == nil {
+			popular = append(popular, b)
 		}
 	}
-	if size >= minFileBytes && size <= f.limit && !f.budget.Exhausted() {
-		f.store(popular)
-	}
+	f.store(popular)
 }
 
-// store ignores errors, because a batch without a file is sent from the cache.
-func (f *batchFiles) store(batches []*encodedBatch) {
+// store copies the large batches into a new file, if that is worthwhile. It ignores errors, because a batch without a
+// file is sent from the cache.
+func (f *batchFiles) store(candidates []*encodedBatch) {
+	var batches []*encodedBatch
+	size := int64(0)
+	for _, b := range candidates {
+		if len(b.data) >= minVectoredBytes {
+			batches, size = append(batches, b), size+int64(len(b.data))
+		}
+	}
+	if size < minFileBytes || size > f.limit || f.budget.Exhausted() {
+		return
+	}
 	handle, err := createMemoryFile()
 	if err != nil {
 		return

@@ -68,3 +68,27 @@ func TestVectoredFrameIsIntactWhenFilesAreClosed(t *testing.T) {
 		}
 	}
 }
+
+func TestBatchesThatFollowAPopularOneAreStoredAtOnce(t *testing.T) {
+	cache := newBatchCache(nil)
+	defer cache.close()
+	// Each step reads the next batch with a number of fetchers.
+	for offset, step := range []struct {
+		fetchers            int
+		atFirst, afterwards bool
+	}{{popularFetches, false, true}, {popularFetches, true, true}, {1, true, true}, {1, false, false}} {
+		from := uint64(offset)
+		batches, err := cache.get(t.Context(), position{offset: from}, 0, func(uint64) ([]*encodedBatch, error) {
+			return []*encodedBatch{{from: from, next: from + 1, data: make([]byte, minFileBytes)}}, nil
+		})
+		testkit.Must(t, err)
+		first := batches[0].position.Load()
+		for range step.fetchers {
+			cache.files.noteFetch(batches)
+		}
+		last := batches[0].position.Load()
+		if (first != nil) != step.atFirst || (last != nil) != step.afterwards || first != nil && first != last {
+			t.Errorf("batch %d was in file %v at first, and in %v after its fetches", offset, first, last)
+		}
+	}
+}
