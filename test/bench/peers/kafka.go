@@ -6,11 +6,16 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
+
+// generatorGCPercent is the load generator's GOGC. With the default, its small heap is collected so often that this takes
+// much of the CPU time which it shares with the broker.
+const generatorGCPercent = 400
 
 // kafkaLoad runs for about the given time. It returns the number of acknowledged or delivered records, with none in
 // flight.
@@ -41,6 +46,7 @@ var _ = register("kafka", func(f *flag.FlagSet) scenario {
 	only := regexp.MustCompile("")
 	f.TextVar(only, "only", only, "run only workloads whose name matches this regular expression")
 	return func(ctx context.Context, o options) (metrics, error) {
+		defer debug.SetGCPercent(debug.SetGCPercent(generatorGCPercent))
 		var s kafkaServer
 		defer s.stop()
 		if err := s.start(ctx, o.dir, *felix, *jars); err != nil {
