@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -9,12 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
+	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/wstest"
 )
 
 func TestGroupDeliversRecordAboveTheRequestBudget(t *testing.T) {
@@ -63,21 +67,79 @@ func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
 	})
 }
 
+// largeKeyHistory returns a broker whose stream s has grown from one shard to the given count. Each shard has perShard
+// records of the key "k", which are numbered from 0 and padded to size.
+func largeKeyHistory(t *testing.T, shards uint32, perShard, size int, change ...func(*broker.Config)) *httpSite {
+	t.Helper()
+	s := &httpSite{t: t, c: newCluster(t)}
+	s.core = s.c.AddStandalone("core", append(change, withHTTP)...).Start()
+	s.at = s.core
+	s.create("Durable", 1)
+	_, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: &shards})
+	testkit.Must(t, err)
+	c := s.core.Client()
+	for i := range int(shards) * perShard {
+		fieldtest.Produce(t, c, streamOf("s"), uint32(i/perShard), "k", fmt.Sprintf("%-*d", size, i))
+	}
+	return s
+}
+
+func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
+	for name, tt := range map[string]struct {
+		shards                    uint32
+		perShard, size, responses int
+	}{
+		"many responses": {shards: 4, perShard: 20, size: 16 << 10, responses: 12},
+		"large records":  {shards: 16, perShard: 1, size: 512 << 10, responses: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				s := largeKeyHistory(t, tt.shards, tt.perShard, tt.size)
+				open := func(socket *wstest.Client) *ssetest.Reader {
+					return ssetest.NewReader(socket.Start(wstest.Request{Op: "GET", Path: socketStream + "events?key=k&from=earliest", Credit: 1 << 30}))
+				}
+				wantHistory := func(events *ssetest.Reader) {
+					for next := 0; next < int(tt.shards)*tt.perShard; {
+						switch e, err := events.Next(); {
+						case err == nil && e.Type == "start":
+						case err == nil && e.Type == "" && strings.TrimSpace(e.Data) == fmt.Sprint(next):
+							next++
+						default:
+							t.Errorf("got event %q with %.200s and error %v, want record %d", e.Type, e.Data, err, next)
+							return
+						}
+					}
+				}
+				budget, link := s.core.Broker().Env().Memory, &slowLink{bytesPerSecond: 16 << 10}
+				s.c.Net.SetTCPWindow(64 << 10)
+				slow := link.openSocket(s)
+				var readers sync.WaitGroup
+				for range tt.responses {
+					events := open(slow)
+					readers.Go(func() { wantHistory(events) })
+				}
+				time.Sleep(2 * time.Second)
+				if used := budget.Used(memory.Egress); used > 4<<20 {
+					t.Errorf("one connection has reserved %d bytes", used)
+				}
+				wantHistory(open(dialWebSocket(t, s.c, s.at, httpTransport(t, s.c).DialContext)))
+				link.lifted.Store(true)
+				readers.Wait()
+				testkit.Eventually(t, "the memory is released", func() bool { return budget.Used(memory.Egress) < 512<<10 })
+			})
+		})
+	}
+}
+
 func TestMergedHistoryOverHTTPStaysWithinTheMemoryBudget(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		const shards, size = 16, 512 << 10
-		c := newCluster(t)
-		n := c.AddStandalone("core", withHTTP, withMemory(64<<20)).Start()
-		createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: "Durable"})
-		_, err := n.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(shards))})
-		testkit.Must(t, err)
-		for shard := range uint32(shards) {
-			fieldtest.Produce(t, n.Client(), streamOf("s"), shard, "k", strings.Repeat("x", size))
-		}
-		budget := n.Broker().Env().Memory
+		const size = 512 << 10
+		s := largeKeyHistory(t, 16, 1, size, withMemory(64<<20))
+		c, n, budget := s.c, s.core, s.core.Broker().Env().Memory
 		var stalled []io.Closer
-		for budget.Refusals(memory.Egress) == 0 && len(stalled) < 10 {
+		for budget.Refusals(memory.Egress) == 0 && len(stalled) < 50 {
 			stalled = append(stalled, httpGet(t, c, n, "events?key=k&from=earliest").Body) //nolint:bodyclose // closed below
 			time.Sleep(100 * time.Millisecond)
 		}

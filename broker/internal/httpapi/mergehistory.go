@@ -10,8 +10,12 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// mergeBytes limits the events that a merge buffers for all shards. Each shard can exceed its share by one event.
-const mergeBytes = 1 << 20
+const (
+	// mergeBytes is divided among the shards of a merge. Each shard can exceed its share by one event.
+	mergeBytes = 1 << 20
+	// maxMergeBytes limits the buffers of a merge, unless the selected shard's buffer alone is larger.
+	maxMergeBytes = 2 * mergeBytes
+)
 
 // shardHistory returns the additions of shards to a stream, and whether they could be determined.
 func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {
@@ -66,8 +70,17 @@ func (b *backlog) discard(budget *memory.Budget) {
 	b.encoded, b.events, b.reserved = nil, nil, 0
 }
 
+// rewind discards the unsent events, so that they are read again when they are due. The merge retains their first rank.
+func (b *backlog) rewind(budget *memory.Budget) {
+	if len(b.events) > 0 {
+		b.next = b.events[0].from
+	}
+	b.discard(budget)
+}
+
 type rankedEvent struct {
 	rank wire.Rank
+	from uint64 // the offset at which to read the event again
 	size int
 }
 
@@ -121,6 +134,8 @@ func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
 }
 
 func (f *follower) sendMerged(backlogs []backlog) (err error) {
+	buffer := f.request.source.OpenPageBuffer()
+	defer buffer.Close()
 	defer func() {
 		for i := range backlogs {
 			backlogs[i].discard(f.svc.Memory)
@@ -136,13 +151,33 @@ func (f *follower) sendMerged(backlogs []backlog) (err error) {
 			}
 		case b.next < b.live:
 			if err = f.fill(b, mergeBytes/len(backlogs)); err == nil {
-				err = b.reserve(f.svc.Memory)
+				err = f.retain(b, backlogs, buffer)
 			}
 		default:
 			f.merge.Finish()
 		}
 	}
 	return err
+}
+
+// retain counts a backlog that was just filled against the limits, and rewinds other backlogs if necessary. At the
+// connection's limit it rewinds all of them and waits, so that merges cannot deadlock.
+func (f *follower) retain(filled *backlog, backlogs []backlog, buffer *service.PageBuffer) error {
+	size := int64(cap(filled.encoded))
+	for i := range backlogs {
+		b := &backlogs[i]
+		if b.reserved > 0 && size+b.reserved > maxMergeBytes {
+			b.rewind(f.svc.Memory)
+		}
+		size += b.reserved
+	}
+	if buffer.TryGrow(size) {
+		return filled.reserve(f.svc.Memory)
+	}
+	for i := range backlogs {
+		backlogs[i].rewind(f.svc.Memory)
+	}
+	return buffer.Await(f.out.ctx, max(size, mergeBytes))
 }
 
 func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
@@ -199,7 +234,7 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 		} else if b.encoded, err = (jsonShape{uint32(b.index), f.tag}).appendEvent(b.encoded, r); err != nil {
 			return err
 		}
-		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), len(b.encoded) - size})
+		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
 		reported = r.Offset + 1
 	}
 	if len(b.events) > 0 {
@@ -207,7 +242,7 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 	}
 	if size := len(b.encoded); b.next > reported { // move the event id past the records of other keys
 		b.encoded = appendID(b.encoded, b.next, f.tag)
-		b.events = append(b.events, rankedEvent{size: len(b.encoded) - size})
+		b.events = append(b.events, rankedEvent{from: reported, size: len(b.encoded) - size})
 	}
 	return nil
 }

@@ -30,8 +30,8 @@ type Page struct {
 // interrupts a wait for memory.
 func (src *Source) Read(ctx context.Context, index uint32, from wire.Start, limit int, respond func(*Page)) error {
 	a := &src.opened
-	svc, id := a.conn.svc, pageReaderID{a.conn.Remote, a.principal.Subject}
-	hold := pageHold{budgets: [...]*Budget{a.tenant.joinPageReader(svc, id), &a.tenant.pages, &svc.pages}}
+	svc, id := a.conn.svc, a.pageReaderID()
+	hold := pageHold{budgets: [...]*Budget{&a.tenant.joinPageReader(svc, id).pages, &a.tenant.pages, &svc.pages}}
 	defer a.tenant.leavePageReader(id)
 	defer hold.release()
 	for size := int64(pageBytes); hold.await(ctx, svc, size); {
@@ -91,22 +91,27 @@ func (h *pageHold) release() {
 // its own. The subject separates the users of a proxy's connection.
 type pageReaderID struct{ remote, subject string }
 
-type pageReader struct {
-	budget Budget
-	reads  int // guarded by tenant.mu
+func (a *readAccess) pageReaderID() pageReaderID {
+	return pageReaderID{a.conn.Remote, a.principal.Subject}
 }
 
-// joinPageReader returns the budget of a reader, which exists until every read has called leavePageReader.
-func (t *tenant) joinPageReader(s *Service, id pageReaderID) *Budget {
+type pageReader struct {
+	// buffers is separate from pages, because the holder of a PageBuffer waits for further pages.
+	pages, buffers Budget
+	reads          int // guarded by tenant.mu
+}
+
+// joinPageReader returns the budgets of a reader, which exist until every read has called leavePageReader.
+func (t *tenant) joinPageReader(s *Service, id pageReaderID) *pageReader {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.pageReaders[id]
 	if r == nil {
-		r = &pageReader{budget: s.shareOf(&s.pages, pageReaderDivisor)}
+		r = &pageReader{pages: s.shareOf(&s.pages, pageReaderDivisor), buffers: s.shareOf(&s.pages, pageReaderDivisor)}
 		t.pageReaders[id] = r
 	}
 	r.reads++
-	return &r.budget
+	return r
 }
 
 func (t *tenant) leavePageReader(id pageReaderID) {
