@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -327,20 +329,45 @@ func TestKeyHistoryWaitsForAnUnavailableEarlierShard(t *testing.T) {
 func TestKeyHistorySkipsAnUnavailableShardWithoutOlderRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s, first, remaining := movedKeySite(t)
-		sites := []*simcluster.Node{s.core, s.at}
-		expect := func(from, want string) {
-			for _, s.at = range sites {
-				if got, _ := s.follow("key=k&from", from, len(want)); got != want {
-					t.Errorf("at %s from %s, the history is %q, want %q", s.at.Name, from, got, want)
-				}
+		s, _, remaining := movedKeySite(t)
+		remaining.Kill()
+		for _, s.at = range []*simcluster.Node{s.core, s.at} {
+			if got, _ := s.follow("key=k&from", "earliest", 4); got != "1234" {
+				t.Errorf("at %s, the history is %q", s.at.Name, got)
 			}
 		}
-		remaining.Kill()
-		expect("earliest", "1234")
-		remaining.Start()
+	})
+}
+
+func TestLateResumeWaitsForTheShardOfALatePublisher(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, first, _ := movedKeySite(t)
+		st, err := s.core.Admin().Stream(t.Context(), named("s"))
+		testkit.Must(t, err)
+		moved := slices.IndexFunc(st.Shards, func(sh admin.Shard) bool { return sh.Owner == s.core.Name })
+		fieldtest.Produce(t, first.Client(), streamOf("s"), 0, "late", "a") // beyond shard 0's tail at the addition
+		fieldtest.Produce(t, first.Client(), streamOf("s"), uint32(moved), "late", "b")
 		time.Sleep(wire.AdoptionWindow)
 		first.Kill()
-		expect("2,0,0,0", "34")
+		for _, s.at = range []*simcluster.Node{s.core, s.at} {
+			s.wantUnavailable("key=late&from=2,0,0,0", "shard 0: ")
+		}
+		first.Start()
+		if got, _ := s.follow("key=late&from", "2,0,0,0", 2); got != "ab" {
+			t.Errorf("the history is %q", got)
+		}
 	})
+}
+
+// wantUnavailable verifies that an event stream fails to start, with an error that contains text.
+func (s *httpSite) wantUnavailable(query, text string) {
+	s.t.Helper()
+	response := httpGet(s.t, s.c, s.at, "events?"+query)
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusServiceUnavailable {
+		s.t.Errorf("%s at %s: got status %d, want 503", query, s.at.Name, response.StatusCode)
+	} else if body, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(body), text) {
+		s.t.Errorf("%s at %s: got %s, %v; want %q", query, s.at.Name, body, err, text)
+	}
 }

@@ -112,7 +112,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	f.tasks.Wait()
 	partial := f.others == earliest && !f.recreated && historyKnown && slices.Contains(errs, nil)
 	for i, err := range errs {
-		if err == nil || partial && unavailable(err) && !mayHaveOlderRecords(history, f.id.cursor, i, time.Now()) {
+		if err == nil || partial && unavailable(err) && !mayHaveOlderRecords(history, i) {
 			continue
 		}
 		for _, sub := range subs {

@@ -30,19 +30,10 @@ func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {
 }
 
 // mayHaveOlderRecords reports whether a shard can have unread records of a key that has since moved to another shard.
-// It ignores the filter's keys, because a Kafka producer can have stored any key in any shard.
-func mayHaveOlderRecords(history wire.ShardHistory, at cursor, shard int, now time.Time) bool {
-	if len(history) == 0 {
-		return false
-	}
-	switch last := history[len(history)-1]; {
-	case shard >= int(last.From): // no key has left this shard
-		return false
-	case len(at) < int(last.To), at[shard].Kind != wire.StartOffset, len(last.Tails) == 0:
-		return true
-	default: // publishers that adopt the count late store older records beyond the tail
-		return at[shard].Offset < last.Tail(uint32(shard)) || now.Sub(time.UnixMicro(last.TimeMicros)) < wire.AdoptionWindow
-	}
+// It ignores the filter's keys, because a Kafka producer can have stored any key in any shard. It ignores the position,
+// because publishers that adopt a count late store older records at offsets that only the shard knows.
+func mayHaveOlderRecords(history wire.ShardHistory, shard int) bool {
+	return len(history) > 0 && shard < int(history[len(history)-1].From)
 }
 
 // backlog is the part of a shard's stored records that a merge has not sent.
