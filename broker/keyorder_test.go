@@ -371,3 +371,97 @@ func (s *httpSite) wantUnavailable(query, text string) {
 		s.t.Errorf("%s at %s: got %s, %v; want %q", query, s.at.Name, body, err, text)
 	}
 }
+
+// moveKey grows the stream s from two shards to three. The key "k" has the record 1 in one shard before the addition,
+// and the record 2 in another shard after it.
+func (s *httpSite) moveKey(from, to uint32) {
+	s.t.Helper()
+	c := s.core.Client()
+	fieldtest.Produce(s.t, c, streamOf("s"), from, "k", "1")
+	_, err := s.core.Admin().UpdateStream(s.t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+	testkit.Must(s.t, err)
+	fieldtest.Produce(s.t, c, streamOf("s"), to, "k", "2")
+}
+
+// openAtRelay returns a relay that has opened the Durable stream s of two shards.
+func openAtRelay(t *testing.T) *httpSite {
+	t.Helper()
+	s := &httpSite{t: t, c: newCluster(t)}
+	s.core = s.c.AddStandalone("core", withHTTP).Start()
+	s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, withHTTP).Start()
+	s.create("Durable", 2)
+	s.check("GET "+streamURL+"records?shard=0", "", 200, "")
+	return s
+}
+
+func TestKeyHistoryAtARelayThatHasNotSeenTheAddition(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := openAtRelay(t)
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 1, "k", strings.Repeat(" ", 900<<10)) // delays the next record
+		s.moveKey(1, 2)
+		time.Sleep(2 * time.Second)
+		s.c.Net.SetTCPWindow(64 << 10)
+		s.c.Net.Delay("relay", "client", 50*time.Millisecond, 0)
+		if got, _ := s.follow("key=k&from", "earliest", 3); strings.TrimSpace(got) != "12" {
+			t.Errorf("the history is %q", strings.ReplaceAll(got, " ", ""))
+		}
+	})
+}
+
+func TestKeyHistoryResumesAtADistantRelayThatHasNotSeenTheAddition(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := openAtRelay(t)
+		s.moveKey(1, 0)
+		_, id := (&httpSite{t, s.c, s.core, s.core}).follow("key=k&from", "earliest", 1)
+		time.Sleep(2 * time.Second)
+		s.c.Net.Delay("core", "relay", 400*time.Millisecond, 0) // longer than the relay waits for a description
+		if got, _ := s.follow("key=k&from", "0,0,0"+strings.TrimPrefix(id, offsetsOf(id)), 2); got != "12" {
+			t.Errorf("the history is %q", got)
+		}
+	})
+}
+
+// laggingSite returns a cluster with the Quorum stream s of two shards. The site's core broker leads the metadata and
+// shard 0, another broker leads shard 1, and the site's requests go to the third.
+func laggingSite(t *testing.T) *httpSite {
+	t.Helper()
+	c, ctx := simcluster.Start(t, 3, withHTTP), t.Context()
+	status, err := c.Members()[0].Admin().ClusterStatus(ctx)
+	testkit.Must(t, err)
+	s := &httpSite{t: t, c: c, core: c.Node(status.Leader)}
+	others := slices.DeleteFunc(c.Members(), func(n *simcluster.Node) bool { return n == s.core })
+	s.at = others[1]
+	s.create("Quorum", 2)
+	st, err := s.core.Admin().Stream(ctx, named("s"))
+	testkit.Must(t, err)
+	for i, leader := range []*simcluster.Node{s.core, others[0]} {
+		testkit.Must(t, s.core.Admin().PinLeader(ctx, st.Shards[i].Group, leader.Name, ""))
+	}
+	time.Sleep(3 * time.Second)
+	return s
+}
+
+func TestKeyHistoryAtABrokerThatHasNotSeenTheAddition(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := laggingSite(t)
+		s.c.Net.Cut(s.core.Name, s.at.Name)
+		s.moveKey(1, 0)
+		defer time.AfterFunc(100*time.Millisecond, s.c.Net.HealAll).Stop()
+		if got, _ := s.follow("key=k&from", "earliest", 2); got != "12" {
+			t.Errorf("the history is %q", got)
+		}
+	})
+}
+
+func TestKeyHistoryNeedsEveryShardAtABrokerWithoutTheMetadataLeader(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := laggingSite(t)
+		s.c.Net.Cut(s.core.Name, s.at.Name)
+		s.moveKey(0, 1)
+		s.wantUnavailable("key=k&from=earliest", "shard 0: ")
+	})
+}

@@ -65,8 +65,9 @@ func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 // subscribeAll fills in f.from and subscribes at those positions. It returns a nil subscription for an unavailable
 // shard, so that the other shards can start. The request fails instead if the unavailable shard must start at the latest
 // offset, which an event id cannot express, if the shard's first offset is needed to report a recreation, or if the
-// shard can have a selected key's older records.
+// shard can have a selected key's older records. Any shard can if the shard count is unconfirmed.
 func (f *follower) subscribeAll() ([]*subscription, error) {
+	countKnown := !f.mergesKeys() || f.syncShardCount()
 	st, err := f.request.source.Stream()
 	if err != nil {
 		return nil, err
@@ -92,6 +93,10 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	f.from = f.from.extend(shards, f.others)
 	if len(f.from) > shards && f.keys == nil { // the cursor has shards unknown here; addShards subscribes to them once they appear
 		f.svc.RefreshShards(f.request.name)
+		// Without a matching tag, the id may be from an earlier stream that had more shards.
+		if f.mergesKeys() && f.id.tag != "" && f.id.tag == tagOf(f.identity) {
+			return nil, newError(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, "this broker has not learned of the added shards yet")
+		}
 	}
 	for i := 0; f.since != nil && i < shards; i++ {
 		if f.from[i], err = f.request.startAtTime(f.out.ctx, f.shardAt(i), *f.since); err != nil {
@@ -110,7 +115,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
 	}
 	f.tasks.Wait()
-	partial := f.others == earliest && !f.recreated && historyKnown && slices.Contains(errs, nil)
+	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && slices.Contains(errs, nil)
 	for i, err := range errs {
 		if err == nil || partial && unavailable(err) && !mayHaveOlderRecords(history, i) {
 			continue

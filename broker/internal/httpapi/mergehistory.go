@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -16,6 +17,25 @@ const (
 	// maxMergeBytes limits the buffers of a merge, unless the selected shard's buffer alone is larger.
 	maxMergeBytes = 2 * mergeBytes
 )
+
+// shardCountWait limits the wait for the metadata leader, so that subscriptions can start without it.
+const shardCountWait = time.Second
+
+// mergesKeys reports whether the response can have a key's stored records from several shards.
+func (f *follower) mergesKeys() bool {
+	return f.shard == allShards && !f.request.keys.IsZero() && (f.others.Kind != wire.StartLatest || f.since != nil)
+}
+
+// syncShardCount makes this broker learn of added shards. It returns false if the count is known to be unconfirmed.
+func (f *follower) syncShardCount() bool {
+	if f.svc.RelayID != "" { // a relay first refreshes an old description
+		_, e := f.request.Describe(f.request.name, nil)
+		return e == nil
+	}
+	ctx, cancel := context.WithTimeout(f.out.ctx, shardCountWait)
+	defer cancel()
+	return f.svc.SyncStream(ctx, f.request.target)
+}
 
 // shardHistory returns the additions of shards to a stream, and whether they could be determined.
 func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {

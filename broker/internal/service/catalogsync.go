@@ -65,16 +65,23 @@ func (s *Service) catalogIsCurrent(ctx context.Context) bool {
 	return s.catalogSyncs.run(ctx, directory.SyncCatalog) == nil
 }
 
+// SyncStream waits until Lookup reflects the metadata leader's entry for a stream, and reports whether it succeeded.
+// Outside a cluster it returns true immediately.
+func (s *Service) SyncStream(ctx context.Context, t wire.Target) bool {
+	directory, ok := s.Directory.(clusterDirectory)
+	if !ok {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
+	defer cancel()
+	return s.catalogIsCurrent(ctx) && directory.SyncStream(ctx, catalog.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}) == nil
+}
+
 // routeWithCurrentCatalog repeats a call that did not find its shard, after this broker has caught up with the catalog.
 func (c *Call) routeWithCurrentCatalog(ctx context.Context) (wire.Message, error) {
-	if directory, ok := c.svc.Directory.(clusterDirectory); ok {
-		ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
-		defer cancel()
-		name := catalog.Name{Tenant: c.Target.Tenant, Namespace: c.Target.Namespace, Stream: c.Target.Name}
-		if !c.svc.catalogIsCurrent(ctx) || directory.SyncStream(ctx, name) != nil {
-			return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
-				"this broker does not know the shard, and cannot confirm that its catalog is current")
-		}
+	if !c.svc.SyncStream(ctx, c.Target) {
+		return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
+			"this broker does not know the shard, and cannot confirm that its catalog is current")
 	}
 	return c.routeOnce(ctx)
 }
