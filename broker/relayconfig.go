@@ -140,7 +140,7 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 }
 
 // Timeouts for upstream requests. They are below the client defaults, so that a relay responds before its own clients
-// time out.
+// time out. Requests must outlast upstream's search for the last records.
 const (
 	relayPublishTimeout = 20 * time.Second
 	relayRequestTimeout = 6 * time.Second

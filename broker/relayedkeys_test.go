@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -171,14 +172,45 @@ func TestRelayFindsRecentMatchesWithoutUpstream(t *testing.T) {
 	})
 }
 
-func TestRelayNamesASlowSearchAndItsRemedy(t *testing.T) {
-	t.Parallel()
-	testkit.Simulate(t, func(t *testing.T) {
-		_, c, core := startCore(t)
-		s := &httpSite{t: t, c: c, core: core, at: c.AddRelay("relay", []*simcluster.Node{core}, withHTTP, withShortBackfill).Start()}
-		publishSparseKey(t, core.Client(), "a")
-		s.check("GET "+streamURL+"records?last=1", "", 200, "other") // starts the feed
-		c.Net.Cut("relay", core.Name)                                // to the relay, this is like a search that has not finished
-		s.check("GET "+streamURL+"events?key_prefix=zz&last=3", "", 503, "is too slow; to avoid the search, start at an offset or a time")
-	})
+func TestSlowSearchThroughAMirrorIsNotRetryable(t *testing.T) {
+	smallRing := func(cfg *broker.Config) { cfg.Streams.TailBytes = 1 << 20 }
+	for name, start := range map[string]func(*testing.T) (*httpSite, *client.Client){
+		"relays": func(t *testing.T) (*httpSite, *client.Client) {
+			s := &httpSite{t: t, c: newCluster(t)}
+			s.core = s.c.AddStandalone("core", smallRing).Start()
+			near := s.c.AddRelay("near", []*simcluster.Node{s.core}, withShortBackfill).Start()
+			s.at = s.c.AddRelay("far", []*simcluster.Node{near}, withShortBackfill, withHTTP).Start()
+			s.create("Durable", 1)
+			return s, s.at.Client()
+		},
+		"proxy": func(t *testing.T) (*httpSite, *client.Client) {
+			c := newHiddenCluster(t, withHTTP, smallRing)
+			c.create("s", "Quorum", 1)
+			c.lead(c.z)
+			return &httpSite{t, c.Cluster, c.z, c.a}, c.client()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				s, through := start(t)
+				for range 20 {
+					_, err := through.Publish(t.Context(), streamOf("s"), client.Message{Key: []byte("k"), Payload: make([]byte, 200<<10)})
+					testkit.Must(t, err)
+				}
+				s.check("GET "+streamURL+"records?last=1", "", 200, `"offset"`) // starts the feed
+				time.Sleep(time.Second)
+				s.core.Disk().SetReadLatency(700 * time.Millisecond)
+				defer s.core.Disk().Heal()
+				_, err := through.Subscribe(t.Context(), streamOf("s"), client.SubscribeConfig{
+					Start: client.Last(3), Keys: client.KeyPrefixes("zz"),
+					OnRetry: func(err error) { t.Errorf("the client repeats the search after: %v", err) },
+				})
+				if reasonOf(err) != wire.ReasonKeyFilter || errors.Is(err, client.ErrRetryable) {
+					t.Errorf("got %v, want a permanent key_filter error", err)
+				}
+				s.check("GET "+streamURL+"events?key_prefix=zz&last=3", "", 400, "timed out; start at an offset or a time")
+			})
+		})
+	}
 }

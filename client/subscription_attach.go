@@ -88,7 +88,7 @@ func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, add
 // isProxyFailure reports whether a broker could not reach the leader that it was asked to proxy to.
 func isProxyFailure(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && e.Reason == "upstream_unavailable"
+	return ok && e.Reason == wire.ReasonUpstreamUnavailable
 }
 
 // errorToReport returns err, unless it is a failed dial to the leader that the previous error names. Failing over tries

@@ -11,7 +11,7 @@ import (
 )
 
 // ReasonUpstream is the Reason of an error that is caused by an unreachable upstream.
-const ReasonUpstream = "upstream_unavailable"
+const ReasonUpstream = wire.ReasonUpstreamUnavailable
 
 // errHistoryFull reports that a wait for a history slot was cancelled or timed out.
 var errHistoryFull = errors.New("relay: all history slots are in use")
@@ -71,20 +71,6 @@ func unreachableError(err error) *stream.Error {
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream,
 		Message: "upstream cannot be reached", Err: err,
 	}
-}
-
-// searchError is like clientError for upstream's search for the last records. A slow search times out like a request to
-// an unreachable upstream, so the message names both causes.
-func searchError(err error) error {
-	err = clientError(err)
-	e, ok := errors.AsType[*stream.Error](err)
-	if !ok || e.Reason != ReasonUpstream {
-		return err
-	}
-	e = unreachableError(e.Err)
-	e.Message += ", or its search for the last matching records is too slow; " +
-		"to avoid the search, start at an offset or a time, or name exact keys"
-	return e
 }
 
 func closingError() *stream.Error {

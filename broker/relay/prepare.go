@@ -59,9 +59,6 @@ func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wir
 	if start.Kind == wire.StartLast && isUnsupported(err) {
 		return stream.Prepared{}, errors.ErrUnsupported
 	}
-	if start.Kind == wire.StartLast && !keys.IsZero() && err != nil {
-		return stream.Prepared{}, searchError(err)
-	}
 	if err != nil {
 		return stream.Prepared{}, clientError(err)
 	}

@@ -21,6 +21,10 @@ const ReasonUnknownShard = "unknown_shard"
 // ReasonNotDurable is the error reason for a request that the stream's durability, such as Memory, does not support.
 const ReasonNotDurable = "not_durable"
 
+// ReasonUpstreamUnavailable is the error reason for a relay that cannot reach its upstream, and for a broker that cannot
+// reach the leader that it proxies to.
+const ReasonUpstreamUnavailable = "upstream_unavailable"
+
 // ReasonUpstreamForbidden is the error reason for a relay whose own credentials are missing, invalid or insufficient.
 const ReasonUpstreamForbidden = "upstream_forbidden"
 

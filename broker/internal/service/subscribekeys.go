@@ -92,7 +92,8 @@ func (c *Conn) subscribeAtFound(at *Location, o stream.SubscribeOptions, offset,
 }
 
 // lastSearchTimeout limits a search for the last matching records, which scans the shard unless it can use an index.
-const lastSearchTimeout = 8 * time.Second
+// It is below a relay's timeout for upstream requests, so that the relay can tell a slow search from an outage.
+const lastSearchTimeout = 5 * time.Second
 
 var errLastSearch = errors.New("the search for the last matching records timed out; start at an offset or a time, or name exact keys")
 

@@ -20,8 +20,9 @@ const (
 type Disk struct {
 	*faultfs.FS
 
-	capacity atomic.Int64
-	latency  atomic.Int64
+	capacity    atomic.Int64
+	latency     atomic.Int64
+	readLatency atomic.Int64
 }
 
 // New returns an empty disk.
@@ -48,6 +49,9 @@ func (d *Disk) With(contents *faultfs.FS) *Disk {
 // SetSyncLatency sets the duration of later syncs.
 func (d *Disk) SetSyncLatency(latency time.Duration) { d.latency.Store(int64(latency)) }
 
+// SetReadLatency sets the duration of later reads, which is 0 on a healthy disk.
+func (d *Disk) SetReadLatency(latency time.Duration) { d.readLatency.Store(int64(latency)) }
+
 // SetFree sets the free space, as if another program had used the rest.
 func (d *Disk) SetFree(bytes int64) { d.setCapacity(d.Used() + bytes) }
 
@@ -59,6 +63,7 @@ func (d *Disk) setCapacity(capacity int64) {
 // Heal removes injected faults, and restores the free space and the latency.
 func (d *Disk) Heal() {
 	d.FS.Heal()
+	d.SetReadLatency(0)
 	d.capacity.Store(Capacity)
 	d.SetSyncLatency(SyncLatency)
 }
@@ -94,6 +99,11 @@ type file struct {
 func (f file) Datasync() error {
 	f.disk.sleepForSync()
 	return f.File.Datasync()
+}
+
+func (f file) ReadAt(p []byte, offset int64) (int, error) {
+	time.Sleep(time.Duration(f.disk.readLatency.Load()))
+	return f.File.ReadAt(p, offset)
 }
 
 func (f file) PunchHole(offset, length int64) error { return vfs.PunchHole(f.File, offset, length) }
