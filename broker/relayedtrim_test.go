@@ -126,6 +126,23 @@ func TestRelayAttachesAgainIfItCannotReadTheOldestOffset(t *testing.T) {
 	})
 }
 
+func TestRelayReadsEndWhileItsOldestOffsetIsOutdated(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		s := &httpSite{t, c, core, c.AddRelay("relay", []*simcluster.Node{core}, withHTTP).Start()}
+		live, err := s.at.Client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		testkit.Must(t, err)
+		publishNumbers(t, core.Client(), "s", 0, 5)
+		expectNumbers(t, live, 0, 5)
+		trimEverything(t, core.Client(), 5)
+		c.Net.Delay("core", "relay", 2100*time.Millisecond, 0) // every request for the oldest offset times out
+		for _, start := range []string{"from=earliest", "from=4", "from=5", "last=1"} {
+			s.check("GET "+streamURL+"records?"+start, "", 200, `"next":5,"end":5`)
+		}
+	})
+}
+
 func TestRelayPassesControlRecordsRemovedDuringItsBackfill(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
