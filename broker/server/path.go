@@ -18,7 +18,8 @@ func (s *Server) watchPaths() {
 		case <-s.closing:
 			return
 		case now := <-tick.C:
-			if s.checkProbes(); !s.connLimiter.hasQUIC() {
+			hasQUIC := s.connLimiter.hasQUIC()
+			if s.checkProbes(hasQUIC); !hasQUIC {
 				continue
 			}
 			for _, c := range s.connections() {

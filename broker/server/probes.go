@@ -65,7 +65,6 @@ type probeSchedule struct {
 	spread    time.Duration
 	spreadAge int  // the number of sweeps since spread was computed
 	stopping  bool // see beginShutdown
-	quicConns int
 	// settled is set while every connection knows the interval and the spread. Only QUIC connections then need a sweep.
 	settled bool
 }
@@ -98,7 +97,6 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 		st = &probeState{wanted: wanted, spread: p.spread}
 		if q, ok := c.Conn.(transport.QUIC); ok {
 			st.quic = q.Conn
-			p.quicConns++
 		}
 		p.conns[c], p.settled = st, false
 		p.interval = probeInterval(len(p.conns), p.interval)
@@ -114,9 +112,6 @@ func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterv
 func (p *probeSchedule) remove(c *connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if st := p.conns[c]; st != nil && st.quic != nil {
-		p.quicConns--
-	}
 	delete(p.conns, c)
 }
 
@@ -136,7 +131,7 @@ func (c *connection) expectProbes(interval time.Duration) {
 
 // sweep returns the QUIC connections whose probes have stopped, and the connections that need a new interval or
 // spread. Call it every udp.PathWatchInterval.
-func (p *probeSchedule) sweep() (silent, outdated []*connection) {
+func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	interval, spread := p.interval, p.spread
@@ -149,7 +144,7 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(len(p.conns)/spreadConnsPerSweep, maxSpreadAge)) {
 		p.spread, p.spreadAge = p.currentSpread(), 0
 	}
-	if p.settled && p.interval == interval && p.spread == spread && p.quicConns == 0 {
+	if p.settled && p.interval == interval && p.spread == spread && !hasQUIC {
 		return nil, nil
 	}
 	p.settled = true
@@ -178,8 +173,8 @@ func (p *probeSchedule) sweep() (silent, outdated []*connection) {
 }
 
 // checkProbes closes the connections whose probes have stopped, and announces a changed interval.
-func (s *Server) checkProbes() {
-	silent, outdated := s.cfg.probes.sweep()
+func (s *Server) checkProbes(hasQUIC bool) {
+	silent, outdated := s.cfg.probes.sweep(hasQUIC)
 	for _, c := range silent {
 		s.cfg.Log.Debug("connection closed: the client's probes have stopped", slog.String("remote", c.RemoteAddr().String()))
 		c.close(closeUnresponsive, "no probe received")
