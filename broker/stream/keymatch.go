@@ -14,8 +14,10 @@ const maxLookups = 16
 // frameMatcher gives the runs of one frame to the feeds that match them. Its user holds dispatcher.mu.
 type frameMatcher struct {
 	*dispatcher
-	base   uint64
-	micros int64
+	chunk     *chunk
+	base      uint64
+	micros    int64
+	hasMicros bool
 
 	queued  int
 	lookups [maxLookups]termLookup
@@ -33,7 +35,7 @@ func (d *dispatcher) dispatchFrames(r visibleRange) {
 	for frames := r.chunk.buf[r.from:r.to]; len(frames) > 0; {
 		info, err := wire.PeekOffsetFrame(frames)
 		if err == nil && info.HasMetadata {
-			err = d.dispatchFrame(frames[:info.Size], info.Base, d.shard.tail.timeAt(r.chunk, info.Base))
+			err = d.dispatchFrame(r.chunk, frames[:info.Size], info.Base)
 		}
 		if err != nil { // the subscriptions scan the frame themselves, and report the error
 			for _, f := range d.feeds {
@@ -46,13 +48,13 @@ func (d *dispatcher) dispatchFrames(r visibleRange) {
 	}
 }
 
-func (d *dispatcher) dispatchFrame(frame []byte, base uint64, micros int64) error {
+func (d *dispatcher) dispatchFrame(c *chunk, frame []byte, base uint64) error {
 	records, err := wire.FrameRecords(frame)
 	if err != nil {
 		return err
 	}
 	m, _ := frameMatchers.Get().(*frameMatcher)
-	m.dispatcher, m.base, m.micros = d, base, micros
+	m.dispatcher, m.chunk, m.base, m.hasMicros = d, c, base, false
 	for run := range records.KeyRuns() {
 		m.lookUp(&d.byKey, run.Key, run)
 		for _, p := range d.prefixLengths {
@@ -63,7 +65,7 @@ func (d *dispatcher) dispatchFrame(frame []byte, base uint64, micros int64) erro
 		}
 	}
 	m.flush()
-	m.dispatcher, m.owner = nil, nil
+	m.dispatcher, m.chunk, m.owner = nil, nil, nil
 	frameMatchers.Put(m)
 	return nil
 }
@@ -116,11 +118,19 @@ func (m *frameMatcher) newMatch(run *wire.KeyRun) *match {
 	}
 	buf := append(o.buf[:0], run.Bytes...)
 	o.own = keyRun{
-		base: base, micros: m.micros,
+		base: base, micros: m.appendTime(),
 		records: wire.Records{Count: run.Count, Bytes: slices.Clip(buf), Meta: wire.Metadata(buf[len(buf):]).Append(run.Count, run.Attributes)},
 	}
 	o.keyRun, m.owner = &o.own, o
 	return o
+}
+
+// appendTime returns the frame's append time. The lookup takes the ring's lock, so it waits for the first match.
+func (m *frameMatcher) appendTime() int64 {
+	if !m.hasMicros {
+		m.micros, m.hasMicros = m.shard.tail.timeAt(m.chunk, m.base), true
+	}
+	return m.micros
 }
 
 // recycle makes a dropped match available for another run, unless another feed has used its copy. No subscription may
