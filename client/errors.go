@@ -64,12 +64,11 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(")")
 	if e.Err != nil {
-		cause := e.Err.Error()
-		if e.Retry == wire.RetryOutcomeUnknown { // a broker's rejection describes only one attempt
-			cause = strings.ReplaceAll(cause, "nothing was written", "another attempt may be stored")
-		}
 		b.WriteString(": ")
-		b.WriteString(cause)
+		b.WriteString(e.Err.Error())
+		if e.Retry == wire.RetryOutcomeUnknown && quotesAttempt(e.Err) {
+			b.WriteString("; that applies to one attempt, and another attempt may be stored")
+		}
 	}
 	return b.String()
 }

@@ -73,11 +73,13 @@ func (e *Error) hasCause(target error) bool {
 	return target != nil && (target == sentinelByCode[e.Code] || target == sentinelByReason[e.Reason]) //nolint:errorlint // as above
 }
 
-// retriesError is the error that ended a publisher's retries. It also matches the sentinels of the broker's last
-// rejection. It does not wrap that rejection, whose retry class does not apply to an unknown outcome.
+// retriesError is the error that ended a publisher's retries. It quotes the error of one attempt, but does not wrap it,
+// because that retry class does not apply to an unknown outcome.
 type retriesError struct {
 	err       error
-	rejection *Error
+	label     string
+	attempt   error
+	rejection *Error // if set, its sentinels also match
 }
 
 // afterRejection adds the broker's last rejection to err. It returns err if rejection is nil.
@@ -85,20 +87,32 @@ func afterRejection(err error, rejection *Error) error {
 	if rejection == nil {
 		return err
 	}
-	return &retriesError{err, rejection}
+	return &retriesError{err, "last response", rejection, rejection}
 }
 
 func (e *retriesError) Error() string {
-	text, last := e.err.Error(), e.rejection.Error()
+	text, last := e.err.Error(), e.attempt.Error()
 	if strings.Contains(text, last) {
 		return text
 	}
-	return text + "; last response: " + last
+	return text + "; " + e.label + ": " + last
 }
 
 func (e *retriesError) Unwrap() error { return e.err }
 
-func (e *retriesError) Is(target error) bool { return e.rejection.hasCause(target) }
+func (e *retriesError) Is(target error) bool {
+	return e.rejection != nil && e.rejection.hasCause(target)
+}
+
+// quotesAttempt reports whether the text of err has a broker's rejection of one attempt, which can state that nothing
+// was written.
+func quotesAttempt(err error) bool {
+	if r, ok := errors.AsType[*retriesError](err); ok {
+		return quotesAttempt(r.attempt) || quotesAttempt(r.err)
+	}
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code != 0 && e.Retry != wire.RetryOutcomeUnknown
+}
 
 // Is reports whether target is ErrUnsupported, which every UnsupportedError matches.
 func (e *UnsupportedError) Is(target error) bool { return target == ErrUnsupported }

@@ -12,6 +12,11 @@ import (
 
 func TestErrorTexts(t *testing.T) {
 	cause := errors.New("idle timeout")
+	rejection := &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "no leader; nothing was written"}
+	const (
+		unknown  = "felix: the records were sent but not acknowledged (unacknowledged, outcome_unknown): "
+		rejected = "felix: no leader; nothing was written (shard_unavailable, retry); that applies to one attempt, and another attempt may be stored"
+	)
 	tests := []struct {
 		err  error
 		want string
@@ -22,11 +27,10 @@ func TestErrorTexts(t *testing.T) {
 			&Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "full", Reason: "publish_queue_full", RetryAfter: time.Second},
 			"felix: full (overloaded, publish_queue_full, retry_after 1s)",
 		},
-		{
-			unknownOutcome(afterRejection(cause, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "no leader; nothing was written"})),
-			"felix: the records were sent but not acknowledged (unacknowledged, outcome_unknown): idle timeout; " +
-				"last response: felix: no leader; another attempt may be stored (shard_unavailable, retry)",
-		},
+		{unknownOutcome(cause), unknown + "idle timeout"},
+		{unknownOutcome(rejection), unknown + rejected},
+		{unknownOutcome(afterRejection(cause, rejection)), unknown + "idle timeout; last response: " + rejected},
+		{unknownOutcome((&publishQueue{lastErr: rejection}).withLastFailure(cause)), unknown + "idle timeout; last failure: " + rejected},
 		{&CursorError{Reason: "too_old", Requested: 3, Available: 7}, "felix: offset 3 is no longer retained (too_old); subscribe at offset 7 or later"},
 		{&CursorError{Reason: "in_future", Requested: 9, Available: 7}, "felix: offset 9 is past the end of the stream; subscribe at offset 7 or earlier"},
 		{&LaggedError{ResumeFrom: 5}, "felix: the broker disconnected the subscriber because it was too slow; subscribe again at offset 5"},

@@ -430,7 +430,7 @@ func (q *publishQueue) withLastFailure(err error) error {
 	if q.lastErr == nil {
 		return err
 	}
-	return fmt.Errorf("%w; last failure: %s", err, q.lastErr.Error())
+	return &retriesError{err: err, label: "last failure", attempt: q.lastErr}
 }
 
 // queueIndex returns the index of b in batches, or -1 if b is finished.

@@ -113,7 +113,7 @@ test("a publish that is rejected after an unknown outcome reports that the recor
       : { code: "shard_unavailable", retry: "retry", message: "no owner; nothing was written" };
     socket.data(id, JSON.stringify({ status: 503, error }), 2);
   });
-  await assert.rejects(run(client.stream("s").publish("x")), { retry: "outcome_unknown", message: /ms: no owner; the record may be stored$/ });
+  await assert.rejects(run(client.stream("s").publish("x")), { retry: "outcome_unknown", message: /ms: no owner; nothing was written; that applies to one attempt, and the record may be stored$/ });
   await assert.rejects(run(client.stream("s").publish("x")), { retry: "retry", message: /ms: no owner; nothing was written$/ });
 });
 

@@ -832,7 +832,8 @@ var Requester = class {
       }
     } catch (error) {
       if (possiblyApplied && request.op !== "GET" && error instanceof FelixError && error.retry !== "outcome_unknown") {
-        const message = `${error.message.replace("; nothing was written", "")}; the ${request.op === "POST" ? "record" : "change"} may be stored`;
+        const scope = lastError?.status !== void 0 && lastError.retry !== "outcome_unknown" ? "that applies to one attempt, and " : "";
+        const message = `${error.message}; ${scope}the ${request.op === "POST" ? "record" : "change"} may be stored`;
         throw new FelixError({ code: error.code, message, retry: "outcome_unknown", detail: { reason: error.reason } }, error.status);
       }
       throw asError(error);

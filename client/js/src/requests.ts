@@ -94,7 +94,8 @@ export class Requester {
     } catch (error) {
       // The last error's class and message do not account for earlier attempts.
       if (possiblyApplied && request.op !== "GET" && error instanceof FelixError && error.retry !== "outcome_unknown") {
-        const message = `${error.message.replace("; nothing was written", "")}; the ${request.op === "POST" ? "record" : "change"} may be stored`;
+        const scope = lastError?.status !== undefined && lastError.retry !== "outcome_unknown" ? "that applies to one attempt, and " : "";
+        const message = `${error.message}; ${scope}the ${request.op === "POST" ? "record" : "change"} may be stored`;
         throw new FelixError({ code: error.code, message, retry: "outcome_unknown", detail: { reason: error.reason } }, error.status);
       }
       throw asError(error);
