@@ -71,7 +71,7 @@ func (f *batchFiles) store(candidates []*encodedBatch) {
 	var batches []*encodedBatch
 	size := int64(0)
 	for _, b := range candidates {
-		if len(b.data) >= minVectoredBytes {
+		if b.vectored() {
 			batches, size = append(batches, b), size+int64(len(b.data))
 		}
 	}

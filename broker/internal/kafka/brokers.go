@@ -3,7 +3,6 @@ package kafka
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"hash/fnv"
 	"net"
 	"slices"
@@ -59,7 +58,7 @@ func (c *conn) brokers() brokerView {
 // dialedAddr returns the address that the client connected to, as far as the broker can tell.
 func (c *conn) dialedAddr() string {
 	host, port, _ := net.SplitHostPort(c.raw.LocalAddr().String())
-	if secure, ok := c.socket.(*tls.Conn); ok {
+	if secure, ok := c.socket.(*tlsSocket); ok {
 		host = cmp.Or(secure.ConnectionState().ServerName, host)
 	}
 	return net.JoinHostPort(host, port)

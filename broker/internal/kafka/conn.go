@@ -91,7 +91,7 @@ func newConn(s *Server, accepted net.Conn) *conn {
 	c := &conn{srv: s, svc: s.svc, raw: raw, socket: raw, checkEnded: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if s.cfg.TLS != nil {
-		c.socket = tls.Server(raw, s.cfg.TLS)
+		c.socket = newTLSSocket(raw, s.cfg.TLS)
 	}
 	c.in = bufio.NewReader(c.socket)
 	return c
@@ -365,10 +365,14 @@ func (c *conn) write(frame []byte) error {
 	return err
 }
 
-// writeVectored writes a frame to an authenticated plaintext connection.
+// writeVectored sets a frame's size and writes it to an authenticated connection.
 func (c *conn) writeVectored(frame *vectoredFrame) error {
 	if err := c.writeDeadline.renew(c.srv.cfg.WriteTimeout, c.socket.SetWriteDeadline); err != nil {
 		return err
+	}
+	binary.BigEndian.PutUint32(frame.parts[0], uint32(frame.size-4))
+	if secure, ok := c.socket.(*tlsSocket); ok {
+		return secure.writeFrame(frame)
 	}
 	return frame.writeTo(c.raw)
 }

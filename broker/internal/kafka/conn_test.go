@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 )
@@ -113,4 +114,10 @@ func TestMetadataNamesTheLeaders(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestStandaloneBrokerAdvertisesTheTLSServerName(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		equal(t, "host", f.login("n1", f.Token).metadata().Brokers[0].Host, "localhost")
+	}, func(cfg *broker.Config) { cfg.Kafka.Advertise = "" })
 }

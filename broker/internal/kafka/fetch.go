@@ -201,7 +201,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			}
 			p.batches, p.bytes, f.bytes = append(p.batches, b), p.bytes+size, f.bytes+size
 			p.next, r.next = b.next, b.next
-			if f.vectored(b) {
+			if b.vectored() {
 				f.vectoredBytes += size
 			}
 		}
@@ -209,10 +209,8 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 	return nil
 }
 
-// vectored reports whether b is written without a copy. TLS has no vectored write, so it would need more system calls.
-func (f *fetch) vectored(b *encodedBatch) bool {
-	return f.c.srv.cfg.TLS == nil && len(b.data) >= minVectoredBytes
-}
+// vectored reports whether b is written from the cache, instead of being copied into the response buffer.
+func (b *encodedBatch) vectored() bool { return len(b.data) >= minVectoredBytes }
 
 // respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
 func (f *fetch) respond(req *kmsg.FetchRequest) error {
@@ -261,7 +259,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 				f.c.srv.batches.files.noteFetch(p.batches)
 			}
 			for _, b := range p.batches {
-				if f.vectored(b) {
+				if b.vectored() {
 					frame.addBytes(out)
 					frame.addBatch(b)
 					out = out[len(out):]
@@ -274,7 +272,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		out, rest = append(out, noTags...), rest[len(topic.Partitions):]
 	}
 	f.c.svc.Metrics.Kafka.FetchedBytes.Add(float64(f.bytes))
-	if out = append(out, noTags...); frame.size == 0 {
+	if out = append(out, noTags...); frame.size == 0 && len(out) <= maxTLSRecordBytes {
 		return f.c.write(setSize(out))
 	}
 	frame.addBytes(out)

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"encoding/binary"
 	"net"
 
 	"felix.dev/felix/internal/transport/rawio"
@@ -44,9 +43,8 @@ func (v *vectoredFrame) addBatch(b *encodedBatch) {
 	v.spans = append(v.spans, fileSpan{*at, i, i + 1, len(b.data)})
 }
 
-// writeTo sets the frame's size and writes the frame. It sends from the parts whatever it cannot send from a file.
+// writeTo writes the frame without TLS. It sends from the parts whatever it cannot send from a file.
 func (v *vectoredFrame) writeTo(socket *rawio.Socket) error {
-	binary.BigEndian.PutUint32(v.parts[0], uint32(v.size-4))
 	next := 0 // the first part with unsent bytes
 	if tcp, ok := socket.Conn.(*net.TCPConn); ok && len(v.spans) > 0 {
 		raw, err := tcp.SyscallConn()

@@ -51,7 +51,7 @@ func TestVectoredFrameIsIntactWhenFilesAreClosed(t *testing.T) {
 				frame.addBatch(b)
 			}
 		}
-		want := setSize(bytes.Join(frame.parts, nil))
+		want := bytes.Join(frame.parts, nil)
 		written := make(chan error, 1)
 		var socket rawio.Socket
 		socket.Init(server)
