@@ -2,13 +2,18 @@ package main
 
 const apacheKafka = "Apache Kafka"
 
-// These cases drive Felix's Kafka listener and Apache Kafka with franz-go. They form one group, so that they share the
-// long warm-up of one JVM.
+// These cases drive Felix's Kafka listener and Apache Kafka with franz-go.
 var _ = addCases(func(s settings, p *plan) {
-	const name = comparePrefix + "Kafka"
+	addKafkaCases(s, p, "Kafka over TLS", "--tls=true")
+	addKafkaCases(s, p, "Kafka in plaintext", "--tls=false")
+})
+
+// addKafkaCases adds one group, so that its cases share the long warm-up of one JVM.
+func addKafkaCases(s settings, p *plan, title, transportFlag string) {
+	name := comparePrefix + title
 	// Felix needs the warm-up too: in a virtual machine, the first use of each page of memory or page cache is slow.
 	s.warmup, s.duration = 70*s.duration, 4*s.duration
-	p.addGroup(name, s.peerCommand(felixName, "kafka", "--felix", s.binary), s.peerCommand(apacheKafka, "kafka"))
+	p.addGroup(name, s.peerCommand(felixName, "kafka", transportFlag, "--felix", s.binary), s.peerCommand(apacheKafka, "kafka", transportFlag))
 	for _, c := range []struct {
 		label, workload string
 		metric          metricSpec
@@ -24,7 +29,7 @@ var _ = addCases(func(s settings, p *plan) {
 		{"all cases", "all", metricSpec{"peak server RSS", "bytes", "broker_peak_rss_bytes", false, atMost}, 1.0 / 3},
 	} {
 		m, key := c.metric, c.workload+"."+c.metric.key
-		p.addRatioCell(name, "Kafka, "+c.label+": "+m.name, m.unit,
+		p.addRatioCell(name, title+", "+c.label+": "+m.name, m.unit,
 			metricRef{felixName, key, m.invert}, metricRef{apacheKafka, key, m.invert}, m.relation, c.limit)
 	}
-})
+}

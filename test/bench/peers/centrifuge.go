@@ -48,7 +48,7 @@ var _ = register(centrifugeCommand, func(f *flag.FlagSet) scenario {
 			}
 		})
 		server := &http.Server{Addr: *addr, Handler: mux, ReadHeaderTimeout: timeout}
-		return nil, server.ListenAndServeTLS(sseCertFile, sseKeyFile)
+		return nil, server.ListenAndServeTLS(certFile, keyFile)
 	}
 })
 

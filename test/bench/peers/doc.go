@@ -1,6 +1,6 @@
 // Command peers applies the loads of `felix bench` to the systems that Felix is compared with. Each NATS server runs
-// in a child process, whose CPU time and memory are measured, and all connections except Kafka's use TLS 1.3. It
-// needs Linux.
+// in a child process, whose CPU time and memory are measured, and connections use TLS 1.3, except in Kafka's
+// plaintext cases. It needs Linux.
 //
 //	peers fanout --size 4096 --fanout 100              # saturated
 //	peers fanout --size 256 --fanout 1000 --rate 10    # paced

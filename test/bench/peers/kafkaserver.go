@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 // stockJVMFlags are the heap and performance options of kafka-server-start.sh and kafka-run-class.sh.
@@ -25,21 +26,34 @@ const kafkaProperties = `process.roles=broker,controller
 node.id=1
 controller.quorum.voters=1@%[2]s
 controller.listener.names=CONTROLLER
-listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
+inter.broker.listener.name=%[3]s
+listeners=%[3]s://%[1]s,CONTROLLER://%[2]s
 log.dirs=data
 offsets.topic.replication.factor=1
 group.initial.rebalance.delay.ms=0
 log.segment.delete.delay.ms=100
 `
 
-// kafkaServer is a Felix or Apache Kafka process that serves Kafka clients on loopback, without TLS or SASL.
+// kafkaTLSProperties selects the cipher that Felix uses, which is cheaper than Java's first choice.
+const kafkaTLSProperties = `ssl.keystore.type=PEM
+ssl.keystore.location=` + keystoreFile + `
+ssl.truststore.type=PEM
+ssl.truststore.location=` + certFile + `
+ssl.cipher.suites=TLS_AES_128_GCM_SHA256
+listener.security.protocol.map=SSL:SSL,CONTROLLER:PLAINTEXT
+`
+
+// kafkaServer is a Felix or Apache Kafka process that serves Kafka clients on loopback.
 type kafkaServer struct {
 	program
 
-	addr       string
-	felixAdmin string      // address of Felix's admin API; empty for Apache Kafka
-	client     *kgo.Client // for administration
-	topics     int         // number of topics created
+	secure        bool // whether clients use TLS, and SASL with Felix
+	addr          string
+	options       []kgo.Opt   // with which clients connect
+	tenant, token string      // for Felix
+	felixAdmin    string      // address of Felix's admin API; empty for Apache Kafka
+	client        *kgo.Client // for administration
+	topics        int         // number of topics created
 }
 
 // start runs the Felix binary at the path felix, or Apache Kafka if that path is empty. The caller must call stop even
@@ -52,7 +66,15 @@ func (s *kafkaServer) start(ctx context.Context, parent, felix, jars string) (er
 	if err != nil {
 		return err
 	}
-	if s.addr = localAddr(ports[0]); felix != "" {
+	s.addr = localAddr(ports[0])
+	if s.options = []kgo.Opt{kgo.SeedBrokers(s.addr)}; s.secure {
+		conf, err := s.writeIdentity()
+		if err != nil {
+			return err
+		}
+		s.options = append(s.options, kgo.DialTLSConfig(conf))
+	}
+	if felix != "" {
 		err = s.startFelix(ctx, felix, localAddr(ports[1]), localAddr(ports[2]))
 	} else {
 		err = s.startApacheKafka(ctx, jars, localAddr(ports[1]))
@@ -60,7 +82,7 @@ func (s *kafkaServer) start(ctx context.Context, parent, felix, jars string) (er
 	if err != nil {
 		return err
 	}
-	if s.client, err = kgo.NewClient(kgo.SeedBrokers(s.addr)); err != nil {
+	if s.client, err = kgo.NewClient(s.options...); err != nil {
 		return err
 	}
 	return pollUntil("the broker to respond", func() bool {
@@ -82,13 +104,34 @@ func (s *kafkaServer) startFelix(ctx context.Context, felix, native, admin strin
 		return err
 	}
 	s.felixAdmin = admin
-	return s.launch(ctx, felix, "serve", "--dev", "--data", "data", "--log-level", "error", "--listen", native, "--admin", admin, "--kafka", s.addr)
+	args := []string{"serve", "--data", "data", "--log-level", "error", "--listen", native, "--admin", admin, "--kafka", s.addr}
+	if s.secure {
+		if s.token, err = s.mintToken(ctx, felix); err != nil {
+			return err
+		}
+		s.tenant = "b"
+		s.options = append(s.options, kgo.SASL(plain.Auth{User: s.tenant, Pass: s.token}.AsMechanism()))
+		return s.launch(ctx, felix, append(args, "--keys", "b=b.jwks", "--tls-cert", certFile, "--tls-key", keyFile)...)
+	}
+	s.tenant = "dev"
+	if err := s.launch(ctx, felix, append(args, "--dev")...); err != nil {
+		return err
+	}
+	return pollUntil("the development token", func() bool {
+		token, _ := os.ReadFile(filepath.Join(s.dir, "data", "dev", "token")) // the broker writes it after it has started
+		s.token = string(bytes.TrimSpace(token))
+		return s.token != ""
+	})
 }
 
 func (s *kafkaServer) startApacheKafka(ctx context.Context, jars, controller string) error {
 	const config = "server.properties"
+	properties := fmt.Sprintf(kafkaProperties, s.addr, controller, "PLAINTEXT")
+	if s.secure {
+		properties = fmt.Sprintf(kafkaProperties, s.addr, controller, "SSL") + kafkaTLSProperties
+	}
 	jars, err := filepath.Abs(jars)
-	if err = errors.Join(err, s.writeFile(config, fmt.Appendf(nil, kafkaProperties, s.addr, controller))); err != nil {
+	if err = errors.Join(err, s.writeFile(config, []byte(properties))); err != nil {
 		return err
 	}
 	java := func(flags string, args ...string) []string {
@@ -103,20 +146,12 @@ func (s *kafkaServer) startApacheKafka(ctx context.Context, jars, controller str
 
 // createFelixStream uses the admin API, because no Kafka topic setting selects Felix's fsync policy.
 func (s *kafkaServer) createFelixStream(ctx context.Context, name string, fsync bool) error {
-	var token []byte
-	err := pollUntil("the development token", func() bool {
-		token, _ = os.ReadFile(filepath.Join(s.dir, "data", "dev", "token")) // the broker writes it after it has started
-		return len(token) > 0
-	})
-	if err != nil {
-		return err
-	}
 	mode := "Interval"
 	if fsync {
 		mode = "Always"
 	}
-	return post(ctx, http.DefaultClient, string(bytes.TrimSpace(token)), "http://"+s.felixAdmin+"/v1/streams", "application/json",
-		fmt.Appendf(nil, `{"spec":{"tenant":"dev","stream":%q,"durability":"Durable","fsync":{"mode":%q}}}`, name, mode))
+	return post(ctx, http.DefaultClient, s.token, "http://"+s.felixAdmin+"/v1/streams", "application/json",
+		fmt.Appendf(nil, `{"spec":{"tenant":%q,"stream":%q,"durability":"Durable","fsync":{"mode":%q}}}`, s.tenant, name, mode))
 }
 
 // compilerTime returns the CPU time of a JVM's live compiler threads, and 0 for Felix.

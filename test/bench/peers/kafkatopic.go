@@ -60,7 +60,7 @@ func (t *kafkaTopic) nextRecord() *kgo.Record {
 }
 
 func (t *kafkaTopic) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(t.server.addr))...)
+	c, err := kgo.NewClient(append(opts, t.server.options...)...)
 	if err == nil {
 		t.clients = append(t.clients, c)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -13,10 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 )
-
-const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
 
 // sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
 type sseServer struct {
@@ -36,20 +32,13 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	if s.dir, err = os.MkdirTemp(parent, "sse"); err != nil {
 		return err
 	}
-	id, err := newIdentity()
-	if err != nil {
-		return err
-	}
-	if s.tls, err = id.config(); err != nil {
+	if s.tls, err = s.writeIdentity(); err != nil {
 		return err
 	}
 	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // X25519 speeds up the handshakes, which are not measured
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls}, Timeout: timeout}
 	ports, err := freePorts(3)
-	if err = errors.Join(err,
-		s.writeFile(sseCertFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.Certificate})),
-		s.writeFile(sseKeyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: id.Key})),
-	); err != nil {
+	if err != nil {
 		return err
 	}
 	if s.addr, s.nativeAddr = localAddr(ports[0]), localAddr(ports[2]); felix != "" {
@@ -68,16 +57,12 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 	if err = errors.Join(err, s.writeFile("felix.yaml", []byte("limits: {connections: 40000}\n"))); err != nil {
 		return err
 	}
-	for _, args := range []string{"token keygen --out b.pem --jwks b.jwks", "token mint --key b.pem --tenant b"} {
-		out, err := s.command(ctx, felix, strings.Fields(args)...).Output()
-		if err != nil {
-			return fmt.Errorf("felix %s: %w", args, err)
-		}
-		s.token = strings.TrimSpace(string(out))
+	if s.token, err = s.mintToken(ctx, felix); err != nil {
+		return err
 	}
 	s.publishPath, s.subscribePath = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
 	err = s.run(ctx, felix, "serve", "--config", "felix.yaml", "--data", "", "--keys", "b=b.jwks", "--log-level", "error",
-		"--tls-cert", sseCertFile, "--tls-key", sseKeyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr)
+		"--tls-cert", certFile, "--tls-key", keyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr)
 	if err != nil {
 		return err
 	}
