@@ -264,6 +264,19 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	return err
 }
 
+// RetryCause returns the most recent error for which the publisher is retrying pending records, or nil if there is none.
+// Use it to explain a wait before Config.PublishTimeout ends it. The error is not the outcome of any record.
+func (p *Publisher) RetryCause() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, q := range p.queues {
+		if err := q.retryCause(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Close flushes and stops the publisher, and returns the error from Flush. If ctx ends first, the pending publishes
 // fail. Those that may have been stored fail with ErrOutcomeUnknown.
 func (p *Publisher) Close(ctx context.Context) error {

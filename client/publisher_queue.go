@@ -424,6 +424,23 @@ func (q *publishQueue) expire(since time.Time) {
 	}
 }
 
+// retryCause returns the error that delays the queue's oldest batch, or nil. The caller holds q.p.mu.
+func (q *publishQueue) retryCause() error {
+	if len(q.batches) == 0 {
+		return nil
+	}
+	if q.failures > 0 && !isA[*redirectCause](q.lastErr) {
+		if restart, ok := errors.AsType[*restartCause](q.lastErr); ok {
+			return restart.cause
+		}
+		return q.lastErr
+	}
+	if rejection := q.batches[0].rejection; rejection != nil {
+		return rejection
+	}
+	return nil
+}
+
 // withLastFailure appends the text of q.lastErr to err. It does not wrap q.lastErr, whose retry class does not apply to
 // an unknown outcome.
 func (q *publishQueue) withLastFailure(err error) error {

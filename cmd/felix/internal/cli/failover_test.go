@@ -165,3 +165,25 @@ func TestBrokerCrashIsNotBlamedOnTheClient(t *testing.T) {
 		}
 	})
 }
+
+func TestPubReportsWhyItRetries(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.New(t, testkit.Seed(t))
+		n := c.AddStandalone("n1").Start()
+		runSimCommand(t, c, "stream create s", 0)
+		n.Disk().SetFree(0)
+		time.Sleep(time.Minute)
+		pub := startSimCommand(t, c, simcluster.ClientHost, "pub s --id a x")
+		quiet := startSimCommand(t, c, simcluster.ClientHost, "pub s --id b --quiet x")
+		time.Sleep(2 * time.Second)
+		if got := pub.err.String(); !regexp.MustCompile(`^# retrying: the disk is full.*\n$`).MatchString(got) {
+			t.Errorf("standard error after 2s: %q", got)
+		}
+		time.Sleep(5 * time.Second)
+		n.Disk().SetFree(1 << 40)
+		pub.expect(t, time.Minute, 0, "", "retrying", "published 1 record")
+		if quiet.expect(t, time.Minute, 0, ""); quiet.err.String() != "" {
+			t.Errorf("standard error with --quiet: %q", quiet.err.String())
+		}
+	})
+}

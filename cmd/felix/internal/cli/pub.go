@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -156,6 +157,10 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 
 	t := newPubRun(progress)
 	t.firstPublisher = probe
+	var reporting sync.WaitGroup
+	if !o.quiet {
+		reporting.Go(func() { t.reportRetries(p, a.notice) })
+	}
 	err = t.publishInput(ctx, p, o)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
@@ -164,6 +169,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 		closeErr = errors.Join(closeErr, probe.Close(closing))
 	}
 	t.wait()
+	reporting.Wait()
 	progress.Done()
 	if !o.quiet && (t.acked > 0 || t.failed == 0 && err == nil) {
 		fmt.Fprintln(a.env.Stderr, t.summary(stream, o))

@@ -154,6 +154,27 @@ func (t *pubRun) collectAcks() {
 	}
 }
 
+// reportRetries prints why the publisher is retrying, until every record is acknowledged or has failed.
+func (t *pubRun) reportRetries(p *client.Publisher, notice func(format string, args ...any)) {
+	notices := retryNotices{print: func(format string, args ...any) {
+		t.progress.Suspend(func() { notice(format, args...) })
+	}}
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-t.done:
+			return
+		}
+		if err := p.RetryCause(); err != nil {
+			notices.failed(err)
+		} else {
+			notices.reset()
+		}
+	}
+}
+
 // wait blocks until every record is acknowledged or has failed.
 func (t *pubRun) wait() { <-t.done }
 

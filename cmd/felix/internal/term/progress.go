@@ -79,12 +79,17 @@ func (p *Progress) Add(n int) {
 	}
 }
 
-// Done removes the line and stops further output.
-func (p *Progress) Done() {
+// Suspend removes the line and calls write, which may print complete lines. The line returns when the progress advances.
+func (p *Progress) Suspend(write func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.bar != nil && p.out.written {
 		_ = p.bar.Clear() // a write error on the terminal cannot be reported
 	}
-	p.bar, p.log = nil, nil
+	write()
+}
+
+// Done removes the line and stops further output.
+func (p *Progress) Done() {
+	p.Suspend(func() { p.bar, p.log = nil, nil })
 }
