@@ -100,7 +100,7 @@ func awaitOperation[S any](
 	}
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	lastLine, printedAt := "", time.Time{}
+	latest, printed, printedAt := "", "", time.Time{}
 	for {
 		st, line, done, err := pollProgress(ctx, fetch, progress)
 		switch {
@@ -108,15 +108,16 @@ func awaitOperation[S any](
 			return st, fmt.Errorf("%s: %w", operation, err)
 		case done:
 			return st, nil
-		// If --timeout interrupted the request, line describes that error instead of progress, so it is not printed.
-		case ctx.Err() == nil && isNews(line, lastLine, time.Since(printedAt)):
-			lastLine, printedAt = line, time.Now()
-			fmt.Fprintln(a.env.Stderr, line)
+		case ctx.Err() == nil: // if --timeout interrupted the request, line describes that error instead of progress
+			if latest = line; isNews(line, printed, time.Since(printedAt)) {
+				printed, printedAt = line, time.Now()
+				fmt.Fprintln(a.env.Stderr, line)
+			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return st, inProgressError(ctx, operation, lastLine)
+			return st, inProgressError(ctx, operation, latest)
 		}
 	}
 }

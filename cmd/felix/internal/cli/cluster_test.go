@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fakeAdmin is the admin API of a cluster whose status changes with each request.
@@ -243,4 +245,14 @@ func TestProgressThatChangesOnlyItsNumbersIsPrintedRarely(t *testing.T) {
 			t.Errorf("%q after %v: %t", c.line, c.since, got)
 		}
 	}
+}
+
+func TestTimedOutWaitQuotesTheLatestProgress(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		a, left := &app{env: Env{Stderr: io.Discard}}, 10
+		_, err := awaitOperation(t.Context(), a, &clusterWait{timeout: 3*pollInterval + pollInterval/2}, "the drain",
+			func(context.Context) (int, error) { left--; return left, nil },
+			func(n int) (string, bool) { return fmt.Sprint(n, " shards left"), false })
+		wantContains(t, fmt.Sprint(err), "(6 shards left)")
+	})
 }
