@@ -159,6 +159,28 @@ func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
 	})
 }
 
+// At this rate, fetching the owner's log would take more than a minute.
+func TestMoveBackFromEarlierReleaseComparesTheLastRecordFirst(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		f.fill(5 << 20)
+		var snapshot *faultfs.FS
+		m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
+		m.to.Stop()
+		f.restoreShard(m.to, snapshot)
+		m.to.Launch()
+		m.from.Config.Cluster.MoveBytesPerSecond = 64 << 10
+		f.expectKept(m.from)
+		failCalls(m.to, "shard.verify")
+		clear(f.records)
+		f.fill(6 << 20)
+		back := f.beginTo(m.from)
+		time.Sleep(5 * time.Second)
+		if err := f.progress(back.to).Err; err == nil || !strings.Contains(err.Error(), "different record") {
+			t.Errorf("the move back is not refused: %v", err)
+		}
+	})
+}
+
 // restoreShard replaces the shard's files and the inventory of a stopped broker with those of a snapshot.
 func (f *moveFixture) restoreShard(n *simcluster.Node, snapshot *faultfs.FS) {
 	f.t.Helper()

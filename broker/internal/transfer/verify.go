@@ -86,21 +86,33 @@ func (c *copier) confirmReplaceable(ctx context.Context, extent datadir.Extent) 
 	return err
 }
 
-// verifyByReading replaces verify for an owner of an earlier release, which cannot check its own shard. It fetches the
-// owner's records up to the extent's end. It does not compare the revision of the state.
+// verifyByReading replaces verify for an owner of an earlier release, which cannot check its own shard. It compares the
+// extent's last record, and then fetches the owner's records up to there, which fails if they are corrupt. It does not
+// compare the revision of the state.
 func (c *copier) verifyByReading(ctx context.Context, extent datadir.Extent) error {
+	if extent.End == 0 {
+		return nil
+	}
 	behind := func(format string, args ...any) error {
 		return &refusal{verifyResponse{Refusal: local.ErrBehind.Error() + ": " + fmt.Sprintf(format, args...), Behind: true}}
 	}
 	c.Env.Memory.Charge(memory.Replication, maxPageBytes)
 	defer c.Env.Memory.Release(memory.Replication, maxPageBytes)
+	switch last, err := c.src.read(ctx, extent.End-1, 1); {
+	case err != nil:
+		return err
+	case last.Next < extent.End:
+		return behind("its log ends at offset %d instead of %d", last.Next, extent.End)
+	case last.Oldest >= extent.End:
+		return nil
+	case extent.Last != 0 && (len(last.Records) == 0 || local.Checksum(&last.Records[0]) != extent.Last):
+		return behind("it has a different record at offset %d", extent.End-1)
+	}
 	for from := uint64(0); from < extent.End; {
 		page, err := c.src.read(ctx, from, maxPageBytes)
 		switch {
 		case err != nil:
 			return err
-		case page.Next < extent.End:
-			return behind("its log ends at offset %d instead of %d", page.Next, extent.End)
 		case page.Oldest > from:
 			from = page.Oldest
 			continue
@@ -110,13 +122,9 @@ func (c *copier) verifyByReading(ctx context.Context, extent datadir.Extent) err
 		var size int64
 		for i := range page.Records {
 			r := &page.Records[i]
-			if from, size = r.Next(), size+int64(len(r.Frame)); from < extent.End {
-				continue
+			if from, size = r.Next(), size+int64(len(r.Frame)); from >= extent.End {
+				return nil
 			}
-			if extent.Last != 0 && local.Checksum(r) != extent.Last {
-				return behind("it has a different record at offset %d", extent.End-1)
-			}
-			return nil
 		}
 		if err := waitUntil(ctx, c.throttle.charge(time.Now(), size), c.src.keepAlive); err != nil {
 			return err
