@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -145,20 +144,8 @@ func (g *group) completeRedriveCheck(c *redriveCheck) bool {
 // runRedriveCheck sends a check to the other shards, and reports whether it released a record. A failure needs no
 // report, because a later poll checks again.
 func (r *request) runRedriveCheck(ctx context.Context, c *redriveCheck, timeout time.Duration) (released bool) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var mu sync.Mutex
-	err := r.syncSiblings(ctx, c.shards, wire.GroupSync{Check: &c.request}, func(s *wire.GroupSettings) error {
-		mu.Lock()
-		defer mu.Unlock()
-		c.add(s.Busy)
-		return nil
-	})
-	if err == nil {
-		err = r.run(ctx, writeOperation, func(g *group) error {
-			released = g.completeRedriveCheck(c)
-			return nil
-		})
-	}
+	err := r.consultSiblings(ctx, timeout, c.shards, wire.GroupSync{Check: &c.request},
+		func(s *wire.GroupSettings) { c.add(s.Busy) },
+		func(g *group) { released = g.completeRedriveCheck(c) })
 	return err == nil && released
 }

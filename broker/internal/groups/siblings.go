@@ -121,6 +121,29 @@ func (r *request) configure(ctx context.Context, m *wire.GroupConfigure) (respon
 	return response, r.pushSettings(ctx, pull)
 }
 
+// consultSiblings sends m to the other shards below the given count, and passes their responses to add, one at a time.
+// If all of them respond, it commits the change that complete makes to the group. The timeout covers both steps.
+func (r *request) consultSiblings(
+	ctx context.Context, timeout time.Duration, shards uint32, m wire.GroupSync, add func(*wire.GroupSettings), complete func(*group),
+) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var mu sync.Mutex
+	err := r.syncSiblings(ctx, shards, m, func(s *wire.GroupSettings) error {
+		mu.Lock()
+		defer mu.Unlock()
+		add(s)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return r.run(ctx, writeOperation, func(g *group) error {
+		complete(g)
+		return nil
+	})
+}
+
 // runCheck fetches the other shards' frontiers, releases the records that they clear, and returns the time until the
 // poll should try again. A failure needs no report, because a later poll checks again.
 func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Duration {
@@ -128,22 +151,10 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 	if busy {
 		timeout = busyCheckTimeout
 	}
-	checkCtx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var mu sync.Mutex
-	err := r.syncSiblings(checkCtx, c.shards, wire.GroupSync{Frontier: true}, func(s *wire.GroupSettings) error {
-		mu.Lock()
-		defer mu.Unlock()
-		c.add(cmp.Or(s.Frontier, new(wire.GroupFrontier)))
-		return nil
-	})
 	var delayMS uint64
-	if err == nil {
-		err = r.run(checkCtx, writeOperation, func(g *group) error {
-			delayMS = g.completeCheck(c)
-			return nil
-		})
-	}
+	err := r.consultSiblings(ctx, timeout, c.shards, wire.GroupSync{Frontier: true},
+		func(s *wire.GroupSettings) { c.add(cmp.Or(s.Frontier, new(wire.GroupFrontier))) },
+		func(g *group) { delayMS = g.completeCheck(c) })
 	switch {
 	case err != nil:
 		delayMS = handoverCheckMS
