@@ -84,6 +84,62 @@ func largeKeyHistory(t *testing.T, shards uint32, perShard, size int, change ...
 	return s
 }
 
+func openKeyHistory(socket *wstest.Client, key string, credit int) *ssetest.Reader {
+	return ssetest.NewReader(socket.Start(wstest.Request{Op: "GET", Path: socketStream + "events?from=earliest&key=" + key, Credit: credit}))
+}
+
+// wantKeyHistory reads the records that are numbered from 0 to n-1.
+func wantKeyHistory(t *testing.T, events *ssetest.Reader, n int) {
+	for next := 0; next < n; {
+		switch e, err := events.Next(); {
+		case err == nil && e.Type == "start":
+		case err == nil && e.Type == "" && strings.TrimSpace(e.Data) == fmt.Sprint(next):
+			next++
+		default:
+			t.Errorf("got event %q with %.200s and error %v, want record %d", e.Type, e.Data, err, next)
+			return
+		}
+	}
+}
+
+// The last responses wait for longer than the slow consumer timeout. A small history does not wait for them.
+func TestMergedHistoriesTakeTurnsOnASlowConnection(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := largeKeyHistory(t, 4, 40, 16<<10)
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 0, "small", "0")
+		s.c.Net.SetTCPWindow(64 << 10)
+		slow := (&slowLink{bytesPerSecond: 256 << 10}).openSocket(s)
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		for range 10 {
+			events := openKeyHistory(slow, "k", 1<<30)
+			readers.Go(func() { wantKeyHistory(t, events, 4*40) })
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		if wantKeyHistory(t, openKeyHistory(slow, "small", 1<<30), 1); time.Since(began) > 20*time.Second {
+			t.Errorf("a history of one small record took %v", time.Since(began))
+		}
+	})
+}
+
+func TestStalledMergedHistoriesGiveUpTheirTurn(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := largeKeyHistory(t, 4, 20, 16<<10)
+		socket := dialWebSocket(t, s.c, s.at, httpTransport(t, s.c).DialContext)
+		for range 6 {
+			openKeyHistory(socket, "k", 32<<10)
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		if wantKeyHistory(t, openKeyHistory(socket, "k", 1<<30), 4*20); time.Since(began) < time.Second {
+			t.Error("the stalled responses did not fill the connection's limit")
+		}
+	})
+}
+
 func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
 	for name, tt := range map[string]struct {
 		shards                    uint32
@@ -96,34 +152,20 @@ func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
 				s := largeKeyHistory(t, tt.shards, tt.perShard, tt.size)
-				open := func(socket *wstest.Client) *ssetest.Reader {
-					return ssetest.NewReader(socket.Start(wstest.Request{Op: "GET", Path: socketStream + "events?key=k&from=earliest", Credit: 1 << 30}))
-				}
-				wantHistory := func(events *ssetest.Reader) {
-					for next := 0; next < int(tt.shards)*tt.perShard; {
-						switch e, err := events.Next(); {
-						case err == nil && e.Type == "start":
-						case err == nil && e.Type == "" && strings.TrimSpace(e.Data) == fmt.Sprint(next):
-							next++
-						default:
-							t.Errorf("got event %q with %.200s and error %v, want record %d", e.Type, e.Data, err, next)
-							return
-						}
-					}
-				}
+				records := int(tt.shards) * tt.perShard
 				budget, link := s.core.Broker().Env().Memory, &slowLink{bytesPerSecond: 16 << 10}
 				s.c.Net.SetTCPWindow(64 << 10)
 				slow := link.openSocket(s)
 				var readers sync.WaitGroup
 				for range tt.responses {
-					events := open(slow)
-					readers.Go(func() { wantHistory(events) })
+					events := openKeyHistory(slow, "k", 1<<30)
+					readers.Go(func() { wantKeyHistory(t, events, records) })
 				}
 				time.Sleep(2 * time.Second)
 				if used := budget.Used(memory.Egress); used > 4<<20 {
 					t.Errorf("one connection has reserved %d bytes", used)
 				}
-				wantHistory(open(dialWebSocket(t, s.c, s.at, httpTransport(t, s.c).DialContext)))
+				wantKeyHistory(t, openKeyHistory(dialWebSocket(t, s.c, s.at, httpTransport(t, s.c).DialContext), "k", 1<<30), records)
 				link.lifted.Store(true)
 				readers.Wait()
 				testkit.Eventually(t, "the memory is released", func() bool { return budget.Used(memory.Egress) < 512<<10 })

@@ -17,8 +17,9 @@ func (src *Source) OpenPageBuffer() *PageBuffer {
 }
 
 // TryGrow enlarges the buffer to at least n bytes, without waiting. If it returns false, the buffer is empty.
+// A few small records are not counted, so that they do not wait for a long history.
 func (b *PageBuffer) TryGrow(n int64) bool {
-	if n <= b.held {
+	if n <= max(b.held, RequestOverhead) {
 		return true
 	}
 	if b.release(); b.budget.TryAcquire(n) {
@@ -27,14 +28,11 @@ func (b *PageBuffer) TryGrow(n int64) bool {
 	return b.held > 0
 }
 
-// Await acquires n bytes for an empty buffer. It waits for the connection's other buffers as long as Read waits for the
-// connection's other pages.
+// Await acquires n bytes for an empty buffer, or fails when ctx ends. The deadlines of the other buffers' holders limit
+// the wait: a holder whose reads or writes make no progress ends.
 func (b *PageBuffer) Await(ctx context.Context, n int64) error {
-	svc := b.access.conn.svc
-	turn := WaitBudget{limit: svc.Egress.SlowConsumerTimeout(), canceled: ctx.Done()}
-	defer turn.stop()
-	if !b.budget.acquire(n, &turn) {
-		return svc.Overloaded("page_reads", "the connection's other subscriptions have too many unread stored records")
+	if !b.budget.acquire(n, &WaitBudget{canceled: ctx.Done()}) {
+		return ctx.Err()
 	}
 	b.held = n
 	return nil
