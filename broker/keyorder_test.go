@@ -423,6 +423,17 @@ func TestKeyHistoryResumesAtADistantRelayThatHasNotSeenTheAddition(t *testing.T)
 	})
 }
 
+func TestKeyHistoryRejectsAnIDWithShardsThatDoNotExist(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := openAtRelay(t)
+		s.at = s.core
+		s.moveKey(1, 0)
+		_, id := s.follow("key=k&from", "earliest", 1)
+		s.check("GET "+streamURL+"events?key=k&from=0,0,0,0"+strings.TrimPrefix(id, offsetsOf(id)), "", 400, "there is no shard 3")
+	})
+}
+
 // laggingSite returns a cluster with the Quorum stream s of two shards. The site's core broker leads the metadata and
 // shard 0, another broker leads shard 1, and the site's requests go to the third.
 func laggingSite(t *testing.T) *httpSite {

@@ -95,6 +95,9 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 		f.svc.RefreshShards(f.request.name)
 		// Without a matching tag, the id may be from an earlier stream that had more shards.
 		if f.mergesKeys() && f.id.tag != "" && f.id.tag == tagOf(f.identity) {
+			if countKnown && f.svc.RelayID == "" { // a relay's count can be old even after a refresh
+				return nil, noSuchShard(len(f.from)-1, total)
+			}
 			return nil, newError(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, "this broker has not learned of the added shards yet")
 		}
 	}
