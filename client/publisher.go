@@ -264,7 +264,7 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	return err
 }
 
-// RetryCause returns the most recent error for which the publisher is retrying pending records, or nil if there is none.
+// RetryCause returns an error for which the publisher is retrying pending records, or nil if there is none.
 // Use it to explain a wait before Config.PublishTimeout ends it. The error is not the outcome of any record.
 func (p *Publisher) RetryCause() error {
 	p.mu.Lock()

@@ -154,7 +154,7 @@ func (c *Cluster) awaitMetadataReady(ctx context.Context) (term uint64, _ error)
 }
 
 // confirmCatalog returns nil if this broker leads the metadata group and its catalog includes every change committed
-// before the call. It asks a majority, because a paused or partitioned leader does not know that it has been replaced.
+// before the call. A majority must confirm the term, because a paused or partitioned leader may have been replaced.
 func (c *Cluster) confirmCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()

@@ -54,8 +54,8 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	if err != nil {
 		return err
 	}
-	// A search by time does not use the bounds, but needs a confirmed leader. A deposed one would miss the newest records,
-	// and the consumer would then start after them.
+	// A search by time does not use the bounds. It can take long, so they first show within locateTimeout whether the
+	// shard has a leader that has not been replaced.
 	b, err := c.leaderBounds(ctx, name, p.Partition, millis >= 0)
 	switch {
 	case err != nil:
