@@ -12,7 +12,7 @@ import (
 
 // Consecutive polls have unrelated deadlines, and some end early, so the timer is often left from an earlier one.
 func TestLongPollEndsAtItsDeadlineOrWakeUp(t *testing.T) {
-	rng := rand.New(rand.NewPCG(uint64(testkit.Seed(t)), 0))
+	rng := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	synctest.Test(t, func(t *testing.T) {
 		p := newLongPoll(t.Context())
 		defer p.close()
