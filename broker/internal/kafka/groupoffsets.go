@@ -71,6 +71,9 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 func (c *conn) allOffsets(group string) (all []kmsg.OffsetFetchResponseTopic, code int16) {
 	list := c.coordinate(c.groupRequest(wire.KafkaList, group))
 	topics, code := c.topicsOfGroup(list, group)
+	if code == kerr.CoordinatorNotAvailable.Code || code == kerr.NotCoordinator.Code { // librdkafka's admin client crashes on these
+		return nil, kerr.CoordinatorLoadInProgress.Code
+	}
 	if code != 0 {
 		return nil, code
 	}

@@ -125,3 +125,15 @@ func TestAllOffsetsConfirmTopicsConcurrently(t *testing.T) {
 		equal(t, "topics", len(resp.Topics), topics)
 	})
 }
+
+// librdkafka's admin client crashes if this request reports that the coordinator is unavailable or has moved.
+func TestAllOffsetsAreLoadingWithoutACoordinator(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		leader, follower := f.coordinator()
+		m := f.groupMember(follower.Name, f.Token)
+		wantCode(t, f.groupMember(leader.Name, f.Token).commit("orders", 0, 1, ""), nil)
+		f.cutOff(follower)
+		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
+	})
+}
