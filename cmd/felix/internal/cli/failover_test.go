@@ -176,7 +176,7 @@ func TestPubReportsWhyItRetries(t *testing.T) {
 		pub := startSimCommand(t, c, simcluster.ClientHost, "pub s --id a x")
 		quiet := startSimCommand(t, c, simcluster.ClientHost, "pub s --id b --quiet x")
 		time.Sleep(2 * time.Second)
-		if got := pub.err.String(); !regexp.MustCompile(`^# retrying: the disk is full.*\n$`).MatchString(got) {
+		if got := pub.err.String(); !regexp.MustCompile(`^# retrying: one attempt failed: the disk is full.*\n$`).MatchString(got) {
 			t.Errorf("standard error after 2s: %q", got)
 		}
 		time.Sleep(5 * time.Second)

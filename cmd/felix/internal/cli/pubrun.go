@@ -168,7 +168,7 @@ func (t *pubRun) reportRetries(p *client.Publisher, notice func(format string, a
 			return
 		}
 		if err := p.RetryCause(); err != nil {
-			notices.failed(err)
+			notices.failed(fmt.Errorf("one attempt failed: %w", err)) // another attempt may have stored the record
 		} else {
 			notices.reset()
 		}
