@@ -21,7 +21,8 @@ import (
 
 var callStream = wire.StreamRef{TenantID: testTenant, Namespace: "default", Stream: "s"}
 
-// replaceHandler serves a request type with serve until the test ends. The test must not be parallel.
+// replaceHandler serves a request type with serve until the test ends. The test must not be parallel. Call it
+// before start, so that the server has stopped when the handler is restored.
 func replaceHandler[M wire.ShardRequest](t *testing.T, serve func(context.Context, *service.Call, M) (wire.Message, error)) {
 	installHandler(t, service.TypedHandler[M]{Action: auth.StreamPublish, Serve: serve})
 }
@@ -164,7 +165,7 @@ func TestShardRequestsReachTheLeader(t *testing.T) {
 
 func TestOnlyReadsAreResentAfterALostConnection(t *testing.T) {
 	var reads, writes atomic.Int32
-	h := start(t, nil)
+	var h *harness
 	disconnect := func() {
 		for _, c := range h.server.connections() {
 			c.close(closeShutdown, "test")
@@ -182,6 +183,7 @@ func TestOnlyReadsAreResentAfterALostConnection(t *testing.T) {
 		}
 		return nil, context.DeadlineExceeded
 	})
+	h = start(t, nil)
 	h.memory("s", 1, nil)
 	c := h.goClient(goclient.TransportQUIC)
 	wantEcho(t, c, "k")
