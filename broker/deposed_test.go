@@ -4,24 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// withLongLeaseOnN3 stands in for a paused process: n3 still acts as a leader after the others have replaced it.
-func withLongLeaseOnN3(cfg *broker.Config) {
-	if long := broker.Duration(time.Minute); cfg.NodeID == "n3" {
-		cfg.Cluster.Heartbeat, cfg.Cluster.Election, cfg.Cluster.Lease = long, long, long
-	}
-}
-
 func TestDeposedLeaderHidesNoRecordFromASearchByTime(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3, withLongLeaseOnN3)
+		c := simcluster.Start(t, 3, simcluster.WithLongLease("n3"))
 		n1, n3, s := c.Node("n1"), c.Node("n3"), streamOf("s")
 		createStream(t, n1, admin.StreamSpec{Name: named("s"), Shards: 1, Durability: "Quorum"})
 		c.AwaitInSync()

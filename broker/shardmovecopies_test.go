@@ -138,11 +138,7 @@ func TestOldCopyIsKeptIfTheOwnerLostRecords(t *testing.T) {
 func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(256 << 10)
-		var snapshot *faultfs.FS
-		m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
-		m.to.Stop()
-		f.restoreShard(m.to, snapshot)
-		m.to.Launch()
+		m := f.moveAndRollBackOwner()
 		f.expectKept(m.from)
 		failCalls(m.to, "shard.verify")
 		back := f.beginTo(m.from)
@@ -163,11 +159,7 @@ func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
 func TestMoveBackFromEarlierReleaseComparesTheLastRecordFirst(t *testing.T) {
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(5 << 20)
-		var snapshot *faultfs.FS
-		m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
-		m.to.Stop()
-		f.restoreShard(m.to, snapshot)
-		m.to.Launch()
+		m := f.moveAndRollBackOwner()
 		m.from.Config.Cluster.MoveBytesPerSecond = 64 << 10
 		f.expectKept(m.from)
 		failCalls(m.to, "shard.verify")
@@ -179,6 +171,16 @@ func TestMoveBackFromEarlierReleaseComparesTheLastRecordFirst(t *testing.T) {
 			t.Errorf("the move back is not refused: %v", err)
 		}
 	})
+}
+
+// moveAndRollBackOwner is like moveAndStopFormerOwner, and then restarts the owner with an earlier copy of the shard.
+func (f *moveFixture) moveAndRollBackOwner() testMove {
+	var snapshot *faultfs.FS
+	m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
+	m.to.Stop()
+	f.restoreShard(m.to, snapshot)
+	m.to.Launch()
+	return m
 }
 
 // restoreShard replaces the shard's files and the inventory of a stopped broker with those of a snapshot.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"felix.dev/felix/broker"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -17,13 +16,6 @@ func (f *fixture) cutOff(n *simcluster.Node) {
 		if other != n {
 			f.Net.Cut(n.Name, other.Name)
 		}
-	}
-}
-
-// withLongLeaseOnN3 stands in for a paused process: n3 still acts as a leader after the others have replaced it.
-func withLongLeaseOnN3(cfg *broker.Config) {
-	if cfg.NodeID == "n3" {
-		cfg.Cluster.Heartbeat, cfg.Cluster.Election, cfg.Cluster.Lease = broker.Duration(time.Minute), broker.Duration(time.Minute), broker.Duration(time.Minute)
 	}
 }
 
@@ -57,5 +49,5 @@ func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
 		f.Net.HealAll()
 		f.AwaitInSync()
 		equal(t, "records", valuesOf(t, f.login("n3", f.Token).fetch("orders", last)), "c")
-	}, withLongLeaseOnN3)
+	}, simcluster.WithLongLease("n3"))
 }

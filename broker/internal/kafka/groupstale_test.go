@@ -75,7 +75,7 @@ func TestDeposedCoordinatorReportsNoOffsetAsMissing(t *testing.T) {
 		f.Net.HealAll()
 		f.AwaitInSync()
 		f.groupMember("n3", f.Token).wantOffset("orders", 0, 7)
-	}, withLongLeaseOnN3)
+	}, simcluster.WithLongLease("n3"))
 }
 
 // A relay caches the number of partitions, and a broker learns of added ones after the coordinator does.
