@@ -12,7 +12,7 @@ const (
 	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.
-	Latest Version = 7
+	Latest Version = 8
 
 	// testVersion is far above any release, so that no release accepts data that a test build finalized.
 	testVersion Version = 1000
