@@ -56,7 +56,7 @@ func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
 			})
 		})
 
-		z.Broker().Env().Memory.Charge(memory.State, 1<<20) // leaves no free byte
+		z.Broker().Env().Memory.Charge(memory.State, 2<<20) // leaves no free byte
 		time.Sleep(5 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()

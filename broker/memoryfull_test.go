@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -16,7 +17,7 @@ import (
 // exhaustStateMemory leaves a broker no memory for shard state, until the returned function is called.
 func exhaustStateMemory(n *simcluster.Node) (release func()) {
 	budget := n.Broker().Env().Memory
-	size := budget.StoredLimit()
+	size := budget.StoredLimit() + statemem.Reserve(budget.StoredLimit())
 	budget.Charge(memory.State, size)
 	return func() { budget.Release(memory.State, size) }
 }

@@ -157,9 +157,9 @@ func TestFullBrokerRefusesOnlyNewState(t *testing.T) {
 		if used := stateMemory(n); used > budget.StoredLimit() || used < budget.StoredLimit()/2 {
 			t.Fatalf("%d bytes of state with a limit of %d", used, budget.StoredLimit())
 		}
-		expectReason(t, commit(client.StateChange{Key: "new", Value: value}), stream.ReasonMemoryFull)
 
-		budget.Charge(memory.State, 1<<20) // leaves no free byte
+		budget.Charge(memory.State, 2<<20) // leaves no free byte in the reserve
+		expectReason(t, commit(client.StateChange{Key: "new", Value: value}), stream.ReasonMemoryFull)
 		_, _, err = cl.Group(streamOf("s"), "new").Create(ctx, 0, client.Earliest())
 		expectReason(t, err, stream.ReasonMemoryFull)
 		_, err = cache.Add(ctx, "counter", 1)

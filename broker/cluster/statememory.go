@@ -11,18 +11,22 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// AdmitState returns a *statemem.FullError if another reachable member of a group has reported less than need bytes of free
-// memory for shard state. A member with a blocked write-ahead log counts as unreachable. AdmitState takes no lock while
-// every peer has that much.
+// AdmitState is AdmitDemand for an owner without state.
 func (c *Cluster) AdmitState(group uint32, need int64) error {
-	if least := c.peers.leastStateMemory.Load(); least == nil || need <= *least {
+	return c.AdmitDemand(group, statemem.Demand{Need: need})
+}
+
+// AdmitDemand returns a *statemem.FullError if the last report of another reachable member of a group does not admit d. A
+// member with a blocked write-ahead log counts as unreachable. AdmitDemand takes no lock unless a peer needs its reserve.
+func (c *Cluster) AdmitDemand(group uint32, d statemem.Demand) error {
+	if least := c.peers.leastStateMemory.Load(); least == nil || d.Need <= *least {
 		return nil
 	}
 	g, _ := c.State().Group(group)
 	for _, m := range g.Members {
 		u := c.peers.stateMemory(m.Node)
-		if u != nil && !u.WALBlocked && need > u.Free() && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
-			return &statemem.FullError{Node: m.Node, Need: need, Usage: *u}
+		if u != nil && !u.WALBlocked && !u.Admits(d) && c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}) {
+			return &statemem.FullError{Node: m.Node, Demand: d, Usage: *u}
 		}
 	}
 	return nil

@@ -158,12 +158,15 @@ func (b *Batch) set(id Table, key string, e *hashedEntry) (old *hashedEntry) {
 		old, _ = t.tree.Set(key, e)
 		t.bytes += int64(len(key) + len(e.Value) + EntryOverhead)
 		b.state.sum += e.hash
-		b.state.memory += EntryMemory(len(key), len(e.Value))
+		added := EntryMemory(len(key), len(e.Value))
+		t.memory += added
+		b.state.memory += added
 	}
 	if old != nil {
 		t.bytes -= int64(len(key) + len(old.Value) + EntryOverhead)
 		b.state.sum -= old.hash
 		freed := EntryMemory(len(key), len(old.Value))
+		t.memory -= freed
 		b.state.memory -= freed
 		b.state.retired += freed
 	}

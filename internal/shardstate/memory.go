@@ -51,6 +51,9 @@ func (s *State) Memory() int64 {
 	return s.memory
 }
 
+// TableMemory returns a table's part of Memory.
+func (s *State) TableMemory(t Table) int64 { return s.table(t).memory }
+
 // KeyMemory returns the heap that a key's entry uses, or 0 if the key does not exist.
 func (s *State) KeyMemory(t Table, key string) int64 {
 	if e, ok := s.Get(t, key); ok {

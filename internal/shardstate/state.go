@@ -83,8 +83,9 @@ type hashedEntry struct {
 }
 
 type table struct {
-	tree  *btree.Map[string, *hashedEntry] // the table's entries; nil until the first write
-	bytes int64
+	tree   *btree.Map[string, *hashedEntry] // the table's entries; nil until the first write
+	bytes  int64
+	memory int64 // see State.TableMemory
 }
 
 // State is an immutable set of tables that is safe for concurrent use. Nil is the empty state.

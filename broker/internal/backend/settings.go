@@ -52,12 +52,17 @@ func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
 	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), metrics: env.Metrics, reserve: env.Reserve}
 }
 
+// NewAccount returns an account for the state of one shard of a stream.
+func (env *Env) NewAccount(name catalog.Name) *statemem.Account {
+	return env.StateMemory.NewAccount(statemem.Owner{Tenant: name.Tenant, Stream: name.String()})
+}
+
 // ShardConfig combines a stream's settings with the defaults.
 func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Clock, cfg.Memory = stream.Name(spec.Name), uint32(shard), env.Clock, env.Memory
-	cfg.StateMemory = env.StateMemory.NewAccount()
+	cfg.StateMemory = env.NewAccount(spec.Name)
 	if !spec.Name.IsCache() { // a cache needs no check, because creating it already required this format version
 		cfg.StateEnabled = func() bool { return env.Capabilities.Require(capability.ShardState) == nil }
 	}

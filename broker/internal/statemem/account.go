@@ -1,7 +1,6 @@
 package statemem
 
 import (
-	"errors"
 	"slices"
 	"sync"
 
@@ -11,19 +10,24 @@ import (
 
 // Account charges the state of one shard. It is safe for concurrent use.
 type Account struct {
-	pool *Pool
-	// AdmitReplicas, if set, returns an error if another replica of the shard cannot store need more bytes. It must not
+	pool  *Pool
+	owner Owner
+	// AdmitReplicas, if set, returns an error if another replica of the shard cannot meet the demand. It must not
 	// block, and must be set before the account is used.
-	AdmitReplicas func(need int64) error
+	AdmitReplicas func(Demand) error
 
-	mu      sync.Mutex
-	current int64 // memory of the current state
-	retired int64 // State.Retired of the current state
-	loading int64 // reserved for a state that is being loaded
-	pins    []*pin
-	pinned  int64 // memory that only the pinned states use
-	charged int64
-	closed  bool
+	mu        sync.Mutex
+	current   int64     // memory of the current state
+	tables    breakdown // the same by kind
+	producers int64
+	retired   int64 // State.Retired of the current state
+	loading   int64 // reserved for a state that is being loaded
+	pins      []*pin
+	pinned    int64 // memory that only the pinned states use
+	charged   breakdown
+	closed    bool
+
+	stream, tenant *tally // nil until the account is used
 }
 
 // pin is an earlier state that is still in use.
@@ -33,11 +37,11 @@ type pin struct {
 }
 
 // NewAccount returns an empty account, which needs no Close until it is used.
-func (p *Pool) NewAccount() *Account {
+func (p *Pool) NewAccount(owner Owner) *Account {
 	if p == nil {
 		return nil
 	}
-	return &Account{pool: p}
+	return &Account{pool: p, owner: owner}
 }
 
 // update runs change under the lock, and charges or releases the difference that it makes.
@@ -49,16 +53,42 @@ func (a *Account) update(change func()) {
 	defer a.mu.Unlock()
 	change()
 	if a.closed {
-		a.current, a.loading, a.pins = 0, 0, nil
+		a.current, a.tables, a.producers, a.loading, a.pins = 0, breakdown{}, 0, 0, nil
 	}
 	if pinned := a.pinnedMemory(); pinned != a.pinned {
 		a.pool.pinned.Add(pinned - a.pinned)
 		a.pinned = pinned
 	}
-	if total := a.current + a.loading + a.pinned; total != a.charged {
-		a.pool.budget.Charge(memory.State, total-a.charged)
-		a.charged = total
+	next, total := a.tables, int64(0)
+	next[kindProducers], next[kindSnapshots] = a.producers, a.loading+a.pinned
+	for k, n := range next {
+		if n -= a.charged[k]; n != 0 {
+			a.pool.kinds[k].Add(n)
+			total += n
+		}
+	}
+	if a.charged = next; total != 0 {
+		a.charge(total)
 		a.pool.signalChange()
+	}
+}
+
+// charge adds n bytes to the budget and to the account's owners. The caller must hold mu.
+func (a *Account) charge(n int64) {
+	a.attach()
+	a.stream.bytes.Add(n)
+	a.tenant.bytes.Add(n)
+	a.pool.budget.Charge(memory.State, n)
+}
+
+// attach finds the tallies of the account's owners. The caller must hold mu.
+func (a *Account) attach() {
+	switch {
+	case a.stream != nil:
+	case a.closed: // nothing would release them
+		a.stream, a.tenant = new(tally), new(tally)
+	default:
+		a.stream, a.tenant = a.pool.streams.acquire(a.owner.Stream), a.pool.tenants.acquire(a.owner.Tenant)
 	}
 }
 
@@ -78,13 +108,16 @@ func (a *Account) pinnedMemory() int64 {
 
 // Set charges a state that derives from the previous one. It never fails, because replicas must apply every command.
 func (a *Account) Set(s *shardstate.State) {
-	a.update(func() { a.current, a.retired = s.Memory(), s.Retired() })
+	a.update(func() { a.current, a.tables, a.retired = s.Memory(), breakdownOf(s), s.Retired() })
 }
+
+// SetProducers charges the memory of the shard's idempotent producers. It never fails.
+func (a *Account) SetProducers(bytes int64) { a.update(func() { a.producers = bytes }) }
 
 // Replace charges a state that was loaded, or nil for one that was unloaded. It ends the reservation of ReserveLoad.
 func (a *Account) Replace(s *shardstate.State) {
 	a.update(func() {
-		a.current, a.retired, a.loading = s.Memory(), s.Retired(), 0
+		a.current, a.tables, a.retired, a.loading = s.Memory(), breakdownOf(s), s.Retired(), 0
 		for _, p := range a.pins {
 			p.unrelated = true
 		}
@@ -155,43 +188,13 @@ func (a *Account) PinsExcess() bool {
 	return a.pinned > 0
 }
 
-// Admit reserves the memory that a command may add to the current state. It fails if this broker or another replica
-// lacks that memory. The caller must pass the result to Done when the command has completed.
-func (a *Account) Admit(c shardstate.Command, current *shardstate.State) (reserved int64, _ error) {
-	if a == nil {
-		return 0, nil
-	}
-	// The upper bound needs no lookup, and suffices unless memory is short.
-	need := c.Growth(nil)
-	if need > 0 && (need > a.pool.usage().Free() || a.admitReplicas(need) != nil) {
-		need = c.Growth(current)
-	}
-	if need == 0 {
-		return 0, nil
-	}
-	if e, refused := errors.AsType[*memory.Error](a.pool.budget.Reserve(memory.State, need)); refused {
-		return 0, &FullError{Node: a.pool.node, Need: need, Usage: Usage{Used: e.Used, Limit: e.Limit}}
-	}
-	if err := a.admitReplicas(need); err != nil {
-		a.Done(need)
-		return 0, err
-	}
-	return need, nil
-}
-
-func (a *Account) admitReplicas(need int64) error {
-	if a.AdmitReplicas == nil {
-		return nil
-	}
-	return a.AdmitReplicas(need)
-}
-
-// Done releases a reservation of Admit.
-func (a *Account) Done(reserved int64) {
-	if reserved != 0 {
-		a.pool.budget.Release(memory.State, reserved)
-	}
-}
-
 // Close releases everything that the account has charged. Later changes charge nothing.
-func (a *Account) Close() { a.update(func() { a.closed = true }) }
+func (a *Account) Close() {
+	a.update(func() {
+		if !a.closed && a.stream != nil {
+			a.pool.streams.release(a.owner.Stream)
+			a.pool.tenants.release(a.owner.Tenant)
+		}
+		a.closed = true
+	})
+}

@@ -43,7 +43,7 @@ func TestCommandsInFlightStayWithinLimit(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			a := p.NewAccount()
+			a := p.NewAccount(Owner{})
 			for key := range 20 {
 				n, _ := a.Admit(put(key), nil)
 				admitted.Add(n)
@@ -58,7 +58,7 @@ func TestCommandsInFlightStayWithinLimit(t *testing.T) {
 
 func TestOnlyGrowthIsRefused(t *testing.T) {
 	p, budget := newPool()
-	full, s := p.NewAccount(), withKeys(nil, 80)
+	full, s := p.NewAccount(Owner{}), withKeys(nil, 80)
 	full.Set(s)
 	if n, err := full.Admit(put(0), s); n != 0 || err != nil || budget.Refusals(memory.State) != 0 {
 		t.Fatalf("overwrite: reserved %d: %v", n, err)
@@ -70,8 +70,8 @@ func TestOnlyGrowthIsRefused(t *testing.T) {
 	full.Close()
 	full.Set(s)
 
-	a, errReplica := p.NewAccount(), errors.New("a follower is full")
-	a.AdmitReplicas = func(int64) error { return errReplica }
+	a, errReplica := p.NewAccount(Owner{}), errors.New("a follower is full")
+	a.AdmitReplicas = func(Demand) error { return errReplica }
 	if _, err := a.Admit(put(0), s); err != nil {
 		t.Fatalf("overwrite with a full follower: %v", err)
 	}
@@ -82,7 +82,7 @@ func TestOnlyGrowthIsRefused(t *testing.T) {
 
 func TestPinnedStateIsChargedForWhatChanged(t *testing.T) {
 	p, budget := newPool()
-	a, old := p.NewAccount(), withKeys(nil, 40)
+	a, old := p.NewAccount(Owner{}), withKeys(nil, 40)
 	a.Set(old)
 	unpin := a.PinState(old)
 	expect := func(when string, entries int64, excess bool) {
@@ -109,7 +109,7 @@ func TestPinnedStateIsChargedForWhatChanged(t *testing.T) {
 
 func TestLoadsShareOneLimit(t *testing.T) {
 	p, budget := newPool()
-	a, b := p.NewAccount(), p.NewAccount()
+	a, b := p.NewAccount(Owner{}), p.NewAccount(Owner{})
 	if err := a.ReserveLoad(p.limit(loadPercent)); err != nil {
 		t.Fatal(err)
 	}

@@ -1,21 +1,44 @@
 package statemem
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // FullError rejects a command that would add state. The command had no effect.
 type FullError struct {
 	// Node is the broker that lacks memory. It may be a follower.
 	Node string
-	Need int64
+	Demand
 	Usage
 }
 
+// Error names the three largest kinds of state. It names no stream or tenant, because the client may lack permission to
+// list them.
 func (e *FullError) Error() string {
-	return fmt.Sprintf("%s has no memory for %s more of caches, commit state and consumer groups (%s of %s in use); "+
-		"delete keys or caches, or raise the broker's memory limit", brokerName(e.Node), size(e.Need), size(e.Used), size(e.Limit))
+	var largest []kind
+	for k := range numKinds {
+		if e.Kinds[kinds[k].name] > 0 {
+			largest = append(largest, k)
+		}
+	}
+	slices.SortStableFunc(largest, func(a, b kind) int { return cmp.Compare(e.Kinds[kinds[b].name], e.Kinds[kinds[a].name]) })
+	var parts []string
+	for _, k := range largest[:min(len(largest), 3)] {
+		parts = append(parts, kinds[k].noun+" "+size(e.Kinds[kinds[k].name]))
+	}
+	use, remedy := size(e.Used)+" of "+size(e.Limit)+" in use", "delete keys, caches or streams"
+	if len(parts) > 0 {
+		use, remedy = use+": "+strings.Join(parts, ", "), kinds[largest[0]].remedy
+	}
+	if e.Tenant > 0 {
+		use += fmt.Sprintf("; this stream or cache uses %s and its tenant %s", size(e.Stream), size(e.Tenant))
+	}
+	return fmt.Sprintf("%s has no memory for %s more of shard state (%s); %s, or raise the broker's memory limit",
+		brokerName(e.Node), size(e.Need), use, remedy)
 }
 
 // LoadError reports that a shard's stored state does not fit in memory. The state is intact on disk.

@@ -29,6 +29,10 @@ const minReportStep = 32 << 10
 type Usage struct {
 	Used  int64 `json:"used"`
 	Limit int64 `json:"limit"`
+	// StoredLimit determines the size of the reserve. It is 0 in the reports of earlier releases, which have no reserve.
+	StoredLimit int64 `json:"stored_limit,omitempty"`
+	// Kinds is the result of Pool.Kinds. It is set in reports and errors.
+	Kinds map[string]int64 `json:"kinds,omitempty"`
 	// WALBlocked is set by Pool.Report. See Pool.SetWALBlocked.
 	WALBlocked bool `json:"wal_blocked,omitempty"`
 	// FreeShards is the number of further shards that the broker has memory to open. It is set by Pool.Report, and nil in
@@ -36,7 +40,7 @@ type Usage struct {
 	FreeShards *int64 `json:"free_shards,omitempty"`
 }
 
-// Free returns the bytes that new state may use.
+// Free returns the bytes that any owner may use. See also Admits.
 func (u Usage) Free() int64 { return max(u.Limit-u.Used, 0) }
 
 // Pool accounts for the shard state of one broker. It is safe for concurrent use.
@@ -44,6 +48,9 @@ type Pool struct {
 	budget *memory.Budget
 	node   string
 	pinned atomic.Int64 // the part of the charged memory that only earlier states use
+
+	kinds            [numKinds]atomic.Int64
+	streams, tenants tallies
 
 	loadMu sync.Mutex // makes checking and charging a load atomic
 
@@ -61,7 +68,7 @@ func NewPool(budget *memory.Budget, node string) *Pool {
 }
 
 func (p *Pool) usage() Usage {
-	return Usage{Used: p.budget.Used(memory.State), Limit: p.budget.LimitFor(memory.State)}
+	return Usage{Used: p.budget.Used(memory.State), Limit: p.budget.LimitFor(memory.State), StoredLimit: p.budget.StoredLimit()}
 }
 
 // Report returns the usage for a status report, or nil if p is nil.
@@ -70,7 +77,7 @@ func (p *Pool) Report() *Usage {
 		return nil
 	}
 	u := p.usage()
-	u.WALBlocked = p.walBlocked.Load()
+	u.Kinds, u.WALBlocked = p.Kinds(), p.walBlocked.Load()
 	u.FreeShards = new(max(p.budget.LimitFor(memory.Shards)-p.budget.Used(memory.Shards), 0) / memory.ShardBytes)
 	return &u
 }
@@ -89,7 +96,8 @@ func (p *Pool) CheckWAL() error {
 	return &WALError{Node: p.node}
 }
 
-// Changed receives a value when the free memory has changed by a quarter, so peers should be told.
+// Changed receives a value when the free memory has changed by a quarter, or the use of the reserve by a hundredth,
+// so peers should be told.
 func (p *Pool) Changed() <-chan struct{} {
 	if p == nil {
 		return nil
@@ -98,8 +106,14 @@ func (p *Pool) Changed() <-chan struct{} {
 }
 
 func (p *Pool) signalChange() {
-	free, last := p.usage().Free(), p.signalledFree.Load()
-	if max(free-last, last-free) < max(last/4, minReportStep) {
+	u := p.usage()
+	reserve := Reserve(u.StoredLimit)
+	free, last := max(u.Limit-u.Used, -reserve), p.signalledFree.Load() // negative while the reserve is in use
+	step := last / 4
+	if last < 0 {
+		step = min(-last, reserve/100)
+	}
+	if max(free-last, last-free) < max(step, minReportStep) {
 		return
 	}
 	p.signalledFree.Store(free)
@@ -143,7 +157,8 @@ func (p *Pool) AdmitMove(need int64) error {
 		return nil
 	}
 	if u := p.usage(); need > u.Free() {
-		return &FullError{Node: p.node, Need: need, Usage: u}
+		u.Kinds = p.Kinds()
+		return &FullError{Node: p.node, Demand: Demand{Need: need}, Usage: u}
 	}
 	return nil
 }

@@ -50,7 +50,8 @@ func (b *Backend) BeginCopy(key route.Key, epoch uint64) (*Copy, error) {
 		return nil, fmt.Errorf("incarnation %s: %w", key.Incarnation, catalog.ErrNotFound)
 	}
 	sl.dirMu.Lock()
-	c := &Copy{b: b, entry: s.view.Load().entry, shard: int(key.Shard), slot: sl, producers: stream.NewProducerState(), memory: b.cfg.StateMemory.NewAccount()}
+	c := &Copy{b: b, entry: s.view.Load().entry, shard: int(key.Shard), slot: sl, producers: stream.NewProducerState()}
+	c.memory = b.cfg.NewAccount(c.entry.Spec.Name)
 	if p := c.entry.Places[key.Shard]; b.stream(key.Incarnation) != s || p.Epoch != epoch || p.Moving != b.cfg.Node || sl.shard.Load() != nil {
 		return nil, errors.Join(errors.New("the shard is not moving to this broker"), c.Close())
 	}

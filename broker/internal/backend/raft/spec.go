@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
 )
@@ -33,7 +34,7 @@ func (b *Backend) shardConfig(group uint32, o replica.Opening) (stream.Config, e
 	}
 	cfg := b.cfg.ShardConfig(&e.Spec, int(o.Key.Shard))
 	if cfg.StateMemory != nil {
-		cfg.StateMemory.AdmitReplicas = func(need int64) error { return b.cfg.Store.Cluster.AdmitState(group, need) }
+		cfg.StateMemory.AdmitReplicas = func(d statemem.Demand) error { return b.cfg.Store.Cluster.AdmitDemand(group, d) }
 	}
 	return cfg, nil
 }
