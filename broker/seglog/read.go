@@ -12,8 +12,12 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// minReadBytes is the least that a Cursor reads from a file at once, unless the segment ends earlier.
-const minReadBytes = 4096
+const (
+	// minReadBytes is the least that a Cursor reads from a file at once, unless the segment ends earlier.
+	minReadBytes = 4096
+	// minReadAhead replaces minReadBytes where control records keep the pages short.
+	minReadAhead = 512
+)
 
 // Page is a sequence of event frames with contiguous offsets.
 type Page struct {
@@ -50,6 +54,9 @@ type Cursor struct {
 	seg       *segment // segment that contains pos; nil if the position must be looked up
 	pos       int64    // file position of a record in seg
 	posOffset uint64   // base offset of the record at pos; at most next
+	// readAhead limits the next file read, or is 0 for no limit. A control record ends a page and wastes the rest of its
+	// read, so it lowers the limit to twice that page. Every other read doubles the limit.
+	readAhead int64
 
 	times *Times // buffer for Page.Times, reused by each Read; a pointer keeps Cursor comparable
 }
@@ -170,11 +177,11 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 		endOffset = f.base // preallocated zeros may follow the last record
 	}
 	end := c.seg.end.Load()
-	window := int64(max(maxBytes, minReadBytes))
-	for {
+	for needed := int64(0); ; {
 		if c.next >= limit || c.posOffset >= endOffset {
 			return c.next >= limit, nil
 		}
+		window := max(c.nextWindow(maxBytes), needed)
 		raw, err := c.fetch(f, min(window, end-c.pos), buf)
 		if err != nil {
 			return false, err
@@ -197,9 +204,19 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 				page.Need = int(need)
 				return true, nil
 			}
-			window = max(window, need)
+			needed = need
 		}
 	}
+}
+
+// nextWindow returns the size of the next file read.
+func (c *Cursor) nextWindow(maxBytes int) int64 {
+	window := int64(max(maxBytes, minReadBytes))
+	if c.readAhead > 0 {
+		window = min(window, c.readAhead)
+		c.readAhead = 2 * window
+	}
+	return window
 }
 
 func (c *Cursor) fetch(f vfs.File, n int64, buf *[]byte) ([]byte, error) {
@@ -268,6 +285,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		switch {
 		case h.kind != KindEvents:
 			if w > 0 {
+				c.readAhead = max(2*int64(r+size), minReadAhead)
 				return 0, false, nil
 			}
 			page.Skipped += h.next() - c.next

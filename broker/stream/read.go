@@ -91,6 +91,7 @@ type pageReader struct {
 	maxRecords, bytesLeft int
 	keys                  wire.KeyFilter
 	records               []Record
+	spare                 []byte // a page buffer that no record references
 }
 
 // readNext reads one batch of frames from the ring or the history. On success it advances r.next or lowers r.end.
@@ -126,7 +127,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 		size = readPageBytes
 	}
 	r.log.Seek(r.next)
-	page, err := r.log.Read(r.mark, size, nil)
+	page, err := r.log.Read(r.mark, size, r.spare)
 	for err == nil && page.Need > 0 {
 		r.log.Seek(page.Next)
 		page, err = r.log.Read(r.mark, page.Need, nil)
@@ -135,6 +136,9 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 	case err != nil:
 		return r.shard.readError(r.next, err)
 	case len(page.Frames) > 0:
+		if r.spare = nil; len(page.Frames) < cap(page.Frames)/2 { // a short page must not retain its whole buffer
+			r.spare, page.Frames = page.Frames[:0], slices.Clone(page.Frames)
+		}
 		return r.addFrames(page.Frames, page.Times.At)
 	case page.Next <= r.next:
 		return r.shard.readError(r.next, errEmptyPage)

@@ -99,9 +99,12 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 	}
 	if last == nil || base != s.end || last.stagedBytes+n > len(last.buf) {
 		size := firstChunkBytes
-		if last != nil {
+		switch {
+		case last != nil && base != s.end: // frequent control records would otherwise leave large chunks almost empty
+			size = min(max(1<<bits.Len(uint(last.stagedBytes)), minChunkBytes), maxChunkBytes)
+		case last != nil:
 			size = min(2*len(last.buf), maxChunkBytes)
-		} else if t.limit >= 4*maxChunkBytes {
+		case t.limit >= 4*maxChunkBytes:
 			size = min(max(1<<bits.Len(uint(n)), minChunkBytes), firstChunkBytes)
 		}
 		fresh := &chunk{precedingEnd: s.end, base: base, start: s.position, buf: t.newBuffer(max(size, n))}
