@@ -29,6 +29,7 @@ type Broker interface {
 	admin.Backups
 	admin.StateBackups
 	Entries(ctx context.Context) ([]admin.Stream, error)
+	ConsumerGroups(ctx context.Context, query admin.ConsumerGroupQuery) (admin.ConsumerGroupList, error)
 	Readiness(ctx context.Context) (admin.Readiness, error)
 }
 

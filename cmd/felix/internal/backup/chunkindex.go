@@ -28,7 +28,9 @@ type storedChunk struct {
 	archived bool
 }
 
-func (c *storedChunk) key() string { return object{SHA256: hex.EncodeToString(c.sum[:])}.key() }
+func (c *storedChunk) object() object {
+	return object{SHA256: hex.EncodeToString(c.sum[:]), Bytes: int64(c.size)}
+}
 
 func parseDigest(text string) (sum [sha256.Size]byte, ok bool) {
 	if len(text) != 2*sha256.Size || text != strings.ToLower(text) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
@@ -103,8 +104,8 @@ func TestChangesDuringBackup(t *testing.T) {
 	}
 
 	r.duringUpload(1, func() { d.publish("orders", 30, 100<<10) })
-	if c := r.create(d); c.Records != 70 {
-		t.Errorf("a backup of 70 records under load has %d", c.Records)
+	if c := r.create(d); c.Records != 100 {
+		t.Errorf("backup of 70 records and 30 published during the copy: got %d records, want 100", c.Records)
 	}
 
 	r = openRepository(t, t.TempDir())
@@ -139,4 +140,47 @@ func TestBackupOmitsStreamDeletedMeanwhile(t *testing.T) {
 	if c := openRepository(t, t.TempDir()).create(staleBroker{d, streams}); c.Streams != 1 || c.Records != 3 {
 		t.Errorf("created %+v", c)
 	}
+}
+
+// corruptExcept changes a byte of every object but the given files.
+func (r *testRepository) corruptExcept(intact ...string) {
+	for _, file := range r.files(chunkFolder) {
+		if data := testkit.ReadFile(r.t, file); !slices.Contains(intact, file) {
+			data[len(data)-1]++
+			testkit.Must(r.t, os.WriteFile(file, data, 0o600))
+		}
+	}
+}
+
+func TestBackupRepairsCorruptObjects(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
+		source.createPipeline()
+		source.process(1)
+		r.create(source)
+		r.corruptExcept()
+		source.publish("invoices", 1, 0)
+		r.create(source)
+		if got := r.verified(); got != 2 {
+			t.Errorf("verify: got %d backups, want 2", got)
+		}
+	})
+}
+
+func TestBackupFailsIfTheStoreCorruptsAnUpload(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("orders")})
+		source.publish("orders", 1, 0)
+		r.hook = func(string, string) error {
+			r.corruptExcept()
+			return nil
+		}
+		if _, err := r.Create(t.Context(), source, CreateOptions{}); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("create: got %v, want %v", err, ErrCorrupt)
+		}
+		if _, err := r.Create(t.Context(), source, CreateOptions{NoVerify: true}); err != nil {
+			t.Errorf("create without verification: got %v, want success", err)
+		}
+	})
 }

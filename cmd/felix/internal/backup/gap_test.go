@@ -66,11 +66,11 @@ func TestUntilKeepsEarlierTrimIntoGap(t *testing.T) {
 	o := ordersAs("copy")
 	o.Until = r.moment()
 	r.create(d)
-	if got := r.restore(d, o).Streams[0]; len(got.Warnings) > 0 {
+	if got := r.restore(d, o).Streams[0]; got.Records != 2 {
 		t.Errorf("restored the trimmed records: %+v", got)
 	}
 	d.wantEvents("copy", d.events("orders"))
-	if got := d.consume("copy", "g", 5); len(got) != 1 {
-		t.Errorf("the group received %v, want only the last record", got)
+	if got := d.consume("copy", "g", 5); len(got) != 2 {
+		t.Errorf("the group received %v, want the two records that it had not finished in the earlier backup", got)
 	}
 }

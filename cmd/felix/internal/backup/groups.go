@@ -4,90 +4,75 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"slices"
-	"strings"
+	"time"
 
 	"felix.dev/felix/internal/shardstate"
 )
 
-// The versions of a stored consumer group. See docs/internals/formats/consumer-group.md.
-const (
-	groupFormatV1 = 1
-	groupFormatV2 = 2
-)
+// groupFormatV2 starts a stored consumer group that has settings. See docs/internals/formats/consumer-group.md.
+const groupFormatV2 = 2
 
-// rewindGroups sets rewoundGroups for shard i of the later backup. A point-in-time restore can bring back records that
-// were removed between the two backups, and a consumer group may have skipped those records. Such a group is restored
-// from the earlier backup, because its state does not distinguish skipped records from acknowledged ones.
-//
-// A group that the earlier backup lacks restarts at the oldest record only if undoesRemoval is set, which means that
-// the restore undoes a trim or a lower retention limit. Without that condition, ordinary retention would make every
-// such group replay the whole shard.
-func (r *Repository) rewindGroups(ctx context.Context, before, after *restoreSource, i int, undoesRemoval bool) error {
-	a, b := &before.Shards[i], &after.Shards[i]
-	earlier, err := r.readGroups(ctx, a)
-	if err != nil {
-		return err
-	}
-	later, err := r.readGroups(ctx, b)
-	if err != nil {
-		return err
-	}
-	b.rewoundGroups = make(map[string]bool)
-	for name, state := range later {
-		old, existed := earlier[name]
-		if existed && firstUnfinished(old) < b.First && !bytes.Equal(old, state) || !existed && undoesRemoval {
-			b.rewoundGroups[name], b.groupsFrom = true, a
-		}
-		if header := restartedHeader(state, a.First); !existed && undoesRemoval && header != nil {
-			b.restartedGroups = append(b.restartedGroups, shardstate.Change{
-				Table: shardstate.TableGroups, Key: name, Entry: shardstate.Entry{Value: header, Version: 1},
-			})
-		}
-	}
-	warning := fmt.Sprintf("the consumer groups that may have skipped restored records were restored as of backup %s, "+
-		"or start at the oldest record if they are newer; to skip records, use 'felix group seek'", before.backup)
-	if b.groupsFrom != nil && !slices.Contains(after.warnings, warning) {
-		after.warnings = append(after.warnings, warning)
-	}
-	return nil
+// isGroupEntry reports whether an entry is part of the progress of a native or Kafka group.
+func isGroupEntry(c shardstate.Change) bool {
+	return c.Table == shardstate.TableGroups || c.Table == shardstate.TableGroupAcks || c.Table == shardstate.TableDeadLetters || c.IsKafkaOffset()
 }
 
-// readGroups returns the stored progress of a shard's consumer groups by name.
-func (r *Repository) readGroups(ctx context.Context, shard *shardBackup) (map[string][]byte, error) {
-	groups := make(map[string][]byte)
-	err := r.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
-		for _, c := range entries {
-			if c.Table == shardstate.TableGroups {
-				groups[c.Key] = bytes.Clone(c.Value)
+// rewindGroups writes the groups of a shard whose backup is later than the restore time. Acknowledgements have no
+// times, so that backup's progress is unusable. Each group comes from the earlier backup, or starts at the oldest record.
+func (w *streamRestorer) rewindGroups(ctx context.Context, state *stateWriter, shard *shardBackup, next uint64) error {
+	write := func(entries []shardstate.Change) error {
+		if len(entries) > 0 {
+			w.rewoundGroups.Store(true)
+		}
+		for i := range entries {
+			// Most Kafka consumers skip to the end if their offset is out of range.
+			if c := &entries[i]; c.IsKafkaOffset() {
+				c.Version = max(c.Version, shard.First)
 			}
 		}
-		return nil
+		resetKafkaOffsets(entries, next)
+		return state.add(ctx, entries)
+	}
+	err := w.eachStatePage(ctx, shard, func(entries []shardstate.Change) error { return write(restartedGroups(entries, shard.First)) })
+	if err != nil || shard.earlier == nil {
+		return err
+	}
+	return w.eachStatePage(ctx, shard.earlier, func(entries []shardstate.Change) error {
+		return write(slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !isGroupEntry(c) }))
 	})
-	return groups, err
 }
 
-// firstUnfinished returns the lowest offset that a stored group has not finished, or 0 if its format is unknown.
-func firstUnfinished(group []byte) uint64 {
-	if rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2}); ok {
-		cursor, _ := binary.Uvarint(rest)
-		return cursor
+// restartedGroups returns a change for each group among the entries that puts it at the offset first.
+func restartedGroups(entries []shardstate.Change, first uint64) (restarted []shardstate.Change) {
+	for _, c := range entries {
+		switch {
+		case c.IsKafkaOffset():
+			c.Entry = shardstate.Entry{Value: make([]byte, kafkaStampBytes), Version: first}
+		case c.Table == shardstate.TableGroups:
+			c.Entry = shardstate.Entry{Value: restartedHeader(c.Value, first), Version: 1}
+			c.Deleted = c.Value == nil // a group without settings is created again by its next poll
+		default:
+			continue
+		}
+		restarted = append(restarted, c)
 	}
-	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV1})
-	if !ok {
-		return 0
+	return restarted
+}
+
+// warnGroups adds a warning to p if its restored groups can repeat or skip records.
+func (w *streamRestorer) warnGroups(p *streamRestore) {
+	switch {
+	case w.rewoundGroups.Load() && p.baseBackup != "":
+		p.warnf("its consumer groups were restored as of backup %s, or start at the oldest record if they are newer, "+
+			"so they receive records again; to skip records, use 'felix group seek'", p.baseBackup)
+	case w.rewoundGroups.Load():
+		p.warnf("its consumer groups start at the oldest record, because backup %s is later than --until; to skip records, use 'felix group seek'", p.backup)
+	case w.hasGroups.Load() && p.cutTime.IsZero():
+		p.warnf("an earlier release wrote backup %s, so a consumer group that was running may be ahead of its results in other streams; "+
+			"move it back with 'felix group seek', or delete the streams and restore with --until %s",
+			p.backup, p.backupTime.Format(time.RFC3339Nano))
 	}
-	read := func() uint64 {
-		v, n := binary.Uvarint(rest)
-		rest = rest[max(n, 0):]
-		return v
-	}
-	next, _, open := read(), read(), read()
-	if open == 0 {
-		return next
-	}
-	return read() // the first offset of the first range of unfinished records
 }
 
 // restartedHeader returns the header of a group that has the settings of a stored group, and has read nothing from the
@@ -113,10 +98,4 @@ func restartedHeader(group []byte, offset uint64) []byte {
 		header, rest = binary.AppendUvarint(header, value), rest[n:]
 	}
 	return header
-}
-
-// isRewound reports whether an entry belongs to a consumer group that is restored from the earlier backup.
-func (s *shardBackup) isRewound(c shardstate.Change) bool {
-	name, _, _ := strings.Cut(c.Key, "\x00")
-	return (c.Table == shardstate.TableGroups || c.Table == shardstate.TableGroupAcks || c.Table == shardstate.TableDeadLetters) && s.rewoundGroups[name]
 }

@@ -35,7 +35,7 @@ func TestRestoredGroupCrossesTheOffsetGap(t *testing.T) {
 		want  []uint64
 	}{
 		{"all", time.Time{}, []uint64{1, 2, 4, 5}},
-		{"some", commitEpoch.Add(time.Second), []uint64{1}},
+		{"some", commitEpoch.Add(time.Second), []uint64{0, 1}}, // offset 0 was acknowledged after that time
 		{"none", commitEpoch.Add(-time.Second), nil},
 	} {
 		o := ordersAs(tt.name)
@@ -122,7 +122,7 @@ func TestRestoredDeadLetterKeepsItsRemovedRecord(t *testing.T) {
 	}
 }
 
-func TestUntilKeepsGroupsThatRetentionDidNotOvertake(t *testing.T) {
+func TestUntilRestoresGroupsFromTheEarlierBackup(t *testing.T) {
 	t.Parallel()
 	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
 	r.moment()
@@ -137,13 +137,13 @@ func TestUntilKeepsGroupsThatRetentionDidNotOvertake(t *testing.T) {
 	o.Until = r.moment()
 	r.create(trimmedInGap{d, 4, 4}) // like retention, it raises the oldest offset without a trim
 	r.restore(d, o)
-	for name, want := range map[string][]uint64{"current": {7, 8}, "behind": {2, 3}, "new": {6, 7}} {
+	for name, want := range map[string][]uint64{"current": {4, 5}, "behind": {2, 3}, "new": {0, 1}} {
 		if got := d.consume("copy", name, 2); !slices.Equal(got, want) {
 			t.Errorf("group %s received %v, want %v", name, got, want)
 		}
 	}
-	if dead, err := d.group("copy", "current").DeadLetters(t.Context(), 0); err != nil || !slices.Equal(dead, []uint64{6}) {
-		t.Errorf("dead letters: %v, %v", dead, err)
+	if dead, err := d.group("copy", "current").DeadLetters(t.Context(), 0); err != nil || len(dead) != 0 {
+		t.Errorf("dead letters: got %v, %v; want none", dead, err)
 	}
 }
 
@@ -173,6 +173,8 @@ func TestUntilDropsGroupStateOfLaterRecords(t *testing.T) {
 	ctx, d, r := t.Context(), withOrders(t, 4, 0), openRepository(t, t.TempDir())
 	testkit.Must(t, d.group("orders", "g").DeadLetter(ctx, d.poll("orders", "g", 1)[0]))
 	d.consume("orders", "g", 3)
+	r.moment()
+	r.create(d)
 	o := ordersAs("copy")
 	o.Until = r.moment()
 	d.publish("orders", 4, 0)

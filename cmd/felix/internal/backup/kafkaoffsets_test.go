@@ -45,7 +45,7 @@ func TestRestoresKafkaOffsets(t *testing.T) {
 		name           string
 		until          time.Time
 		committed, lag uint64
-	}{{"all", time.Time{}, 4, 2}, {"some", commitEpoch.Add(time.Second), 2, 0}} {
+	}{{"all", time.Time{}, 4, 2}, {"some", commitEpoch.Add(time.Second), 0, 2}} {
 		o := ordersAs(tt.name)
 		o.Until = tt.until
 		r.restore(d, o)

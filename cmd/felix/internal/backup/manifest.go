@@ -13,7 +13,6 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
 )
 
 const (
@@ -52,6 +51,10 @@ type notes struct {
 	Streams map[string]streamNotes `json:"streams"` // keyed by stream incarnation
 	// Deleted lists the incarnations in earlier backups that the broker confirmed as deleted.
 	Deleted []string `json:"deleted,omitempty"`
+	// The backup has every record acknowledged before CutFrom, and no progress from after CutTo. Both are zero in the
+	// backups of earlier releases, which copied each shard independently.
+	CutFrom time.Time `json:"cut_from,omitzero"`
+	CutTo   time.Time `json:"cut_to,omitzero"`
 }
 
 type streamNotes struct {
@@ -59,12 +62,14 @@ type streamNotes struct {
 	FirstOffset uint64    `json:"first_offset,omitempty"` // offset at which a Postgres stream began; unset for other streams
 
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Groups has the committed offsets of a Postgres stream's consumer groups.
+	Groups map[string]uint64 `json:"groups,omitempty"`
 }
 
 type streamBackup struct {
 	Spec        admin.StreamSpec `json:"spec"`
 	Incarnation string           `json:"incarnation"`
-	// Highest is the highest next offset of any shard when the backup started.
+	// Highest is the highest next offset of any shard when the backup listed the stream.
 	Highest uint64        `json:"highest_offset"`
 	Shards  []shardBackup `json:"shards,omitempty"` // set only for Durable and Quorum streams
 }
@@ -80,12 +85,9 @@ type shardBackup struct {
 
 	// earlierTable is the shard table of an earlier backup. It is set if a restore prepends chunks from that backup.
 	earlierTable shardTable
-	// rewoundGroups names the consumer groups whose entries in State are replaced by those of groupsFrom, the earlier
-	// backup's copy of the shard.
-	rewoundGroups map[string]bool
-	groupsFrom    *shardBackup
-	// restartedGroups has the headers of the rewound groups that the earlier backup lacks.
-	restartedGroups []shardstate.Change
+	// earlier is the shard in the last backup before the restore time, if it has the same history. It provides the
+	// consumer groups.
+	earlier *shardBackup
 }
 
 // chunksStart returns the first offset that the chunks contain.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -76,4 +77,27 @@ func (b withoutPostgresOffsets) BeginRestore(ctx context.Context, req admin.Rest
 		}
 	}
 	return b.Broker.BeginRestore(ctx, req)
+}
+
+// withGroupAt reports one consumer group for every stream.
+type withGroupAt struct {
+	Broker
+	offset uint64
+}
+
+func (b withGroupAt) ConsumerGroups(context.Context, admin.ConsumerGroupQuery) (admin.ConsumerGroupList, error) {
+	return admin.ConsumerGroupList{Groups: []admin.ConsumerGroup{{Group: "g", Shards: []admin.ConsumerGroupShard{{Committed: b.offset}}}}}, nil
+}
+
+func TestRestoreReportsThePositionsOfPostgresGroups(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("events"), Durability: "Postgres", Database: admin.Database{DSNFile: r.target + "/none"}})
+		r.create(withGroupAt{source, 7})
+		until := r.moment()
+		r.create(withGroupAt{source, 9})
+		if got := fmt.Sprint(r.restore(target, RestoreOptions{Until: until}).Streams[0].Warnings); !strings.Contains(got, "offset 7") {
+			t.Errorf("warnings: got %s, want offset 7 of the earlier backup", got)
+		}
+	})
 }

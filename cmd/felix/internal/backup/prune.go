@@ -8,8 +8,8 @@ import (
 )
 
 // PruneOptions selects the backups to retain: the Keep newest backups and all those younger than KeepWithin. Prune also
-// always retains the newest backup and the newest complete backup that has records. It retains the last copy of a
-// stream too, unless DeleteLastCopies is set or a later backup recorded that the stream was deleted.
+// always retains the newest backup and the newest backup with records that passes verification. It retains the last
+// copy of a stream too, unless DeleteLastCopies is set or a later backup recorded that the stream was deleted.
 type PruneOptions struct {
 	Keep             int
 	KeepWithin       time.Duration
@@ -82,13 +82,20 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 		PruneOptions: o, now: r.Now(), covered: make(map[string]bool),
 		plan: Pruned{Kept: []string{}, Deleted: []string{}, LastCopies: make(map[string][]string)},
 	}
+	check := replacementCheck{Repository: r, stored: stored, intact: make([]bool, len(stored.chunks))}
 	used := make([]bool, len(stored.chunks))
 	for _, id := range ids {
 		b, err := r.readUsage(ctx, id, stored)
 		if err != nil {
 			return plan, nil, fmt.Errorf("nothing was deleted, because the chunks of one backup are unknown: %w", err)
 		}
-		if policy.decide(b) {
+		keep := policy.retains(b)
+		if b.isUseful() {
+			if keep, err = check.retains(ctx, b, keep); err != nil {
+				return plan, nil, fmt.Errorf("nothing was deleted, because the newest backup could not be verified: %w", err)
+			}
+		}
+		if policy.decide(b, keep) {
 			for _, i := range b.chunks {
 				used[i] = true
 			}
@@ -97,7 +104,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 	plan = policy.plan
 	for i := range stored.chunks {
 		if c := &stored.chunks[i]; !used[i] {
-			unused, plan.FreedBytes = append(unused, c.key()), plan.FreedBytes+int64(c.size)
+			unused, plan.FreedBytes = append(unused, c.object().key()), plan.FreedBytes+int64(c.size)
 		}
 	}
 	for _, o := range stored.leftovers {
@@ -114,6 +121,8 @@ type backupUsage struct {
 	intactStreams          map[string]string // names of the streams with no missing objects, by incarnation
 	hasRecords, incomplete bool
 }
+
+func (b *backupUsage) isUseful() bool { return b.hasRecords && !b.incomplete }
 
 func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex) (_ *backupUsage, err error) {
 	b, lacking := &backupUsage{intactStreams: make(map[string]string)}, false
@@ -138,17 +147,19 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 type prunePlanner struct {
 	PruneOptions
 
-	now                   time.Time
-	plan                  Pruned
-	keptBackupWithRecords bool
-	covered               map[string]bool // stream incarnations that were deleted or are already in a retained backup
+	now     time.Time
+	plan    Pruned
+	covered map[string]bool // stream incarnations that were deleted or are already in a retained backup
 }
 
-// decide adds b to the plan and reports whether it is retained. It must be called for each backup, newest first.
-func (p *prunePlanner) decide(b *backupUsage) bool {
-	// Retain one complete backup with records, so that scheduled backups of an emptied cluster cannot displace it.
-	useful := b.hasRecords && !b.incomplete
-	keep := len(p.plan.Kept) < max(p.Keep, 1) || p.KeepWithin > 0 && p.now.Sub(b.Created) < p.KeepWithin || useful && !p.keptBackupWithRecords
+// retains reports whether Keep or KeepWithin selects the next backup.
+func (p *prunePlanner) retains(b *backupUsage) bool {
+	return len(p.plan.Kept) < max(p.Keep, 1) || p.KeepWithin > 0 && p.now.Sub(b.Created) < p.KeepWithin
+}
+
+// decide adds b to the plan and reports whether it is retained, which it is if keep is set or it has a last copy. It
+// must be called for each backup, newest first.
+func (p *prunePlanner) decide(b *backupUsage, keep bool) bool {
 	if !keep && !p.DeleteLastCopies {
 		for incarnation, name := range b.intactStreams {
 			if !p.covered[incarnation] {
@@ -169,6 +180,44 @@ func (p *prunePlanner) decide(b *backupUsage) bool {
 	for incarnation := range b.intactStreams {
 		p.covered[incarnation] = true
 	}
-	p.plan.Kept, p.keptBackupWithRecords = append(p.plan.Kept, b.ID), p.keptBackupWithRecords || useful
+	p.plan.Kept = append(p.plan.Kept, b.ID)
 	return true
+}
+
+// replacementCheck lets a prune delete a complete backup with records only if a verified one replaces it. Neither corrupt
+// backups nor those of an emptied cluster can therefore displace it.
+type replacementCheck struct {
+	*Repository
+
+	stored      chunkIndex
+	intact      []bool       // the objects in stored that have been verified
+	replacement *backupUsage // a retained backup
+}
+
+// retains reports whether b must be retained, which it must if keep is set. It must be called newest first.
+func (c *replacementCheck) retains(ctx context.Context, b *backupUsage, keep bool) (bool, error) {
+	if c.replacement == nil {
+		c.replacement, keep = b, true
+	}
+	if keep {
+		return true, nil
+	}
+	slices.Sort(b.chunks)
+	for _, i := range c.replacement.chunks {
+		// An object that both backups use needs no check: if it is corrupt, b is no better.
+		if _, shared := slices.BinarySearch(b.chunks, i); shared || c.intact[i] {
+			continue
+		}
+		_, err := c.readObject(ctx, c.stored.chunks[i].object())
+		if isUnusable(err) {
+			noticef(ctx, "backup %s is retained because backup %s failed verification: %v", b.ID, c.replacement.ID, err)
+			c.replacement = b
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		c.intact[i] = true
+	}
+	return false, nil
 }

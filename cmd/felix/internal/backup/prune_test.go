@@ -182,3 +182,22 @@ func TestPruneRetainsLastIntactCopyOfStream(t *testing.T) {
 		t.Errorf("pruned %+v: %v", p, err)
 	}
 }
+
+func TestPruneRetainsTheLastBackupThatVerifies(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("orders")})
+		var ids, intact []string
+		for i := range 4 {
+			r.moment()
+			source.publish("orders", 1, 0)
+			if ids = append(ids, r.create(source).ID); i == 1 {
+				intact = r.files(chunkFolder)
+			}
+		}
+		r.corruptExcept(intact...)
+		if got, err := r.Prune(t.Context(), PruneOptions{Keep: 1, DeleteLastCopies: true}); err != nil || !slices.Equal(got.Deleted, ids[:1]) {
+			t.Errorf("prune: got %+v, %v; want only %s deleted", got, err, ids[0])
+		}
+	})
+}

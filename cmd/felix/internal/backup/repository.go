@@ -91,6 +91,15 @@ func (r *Repository) readManifest(ctx context.Context, id string, v visitor) (*m
 	return m, nil
 }
 
+// readNotes verifies a manifest and returns its notes, which are empty if it has none.
+func (r *Repository) readNotes(ctx context.Context, id string) (notes, error) {
+	m, err := r.readManifest(ctx, id, visitor{chunk: func(chunk) {}, stream: func(*streamBackup) {}})
+	if err != nil || m.notes == nil {
+		return notes{}, err
+	}
+	return *m.notes, nil
+}
+
 // isUnusable reports whether err is a problem with a backup's objects, as opposed to a failure of the store.
 func isUnusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrForeign) || errors.Is(err, ErrNewer) || errors.Is(err, objstore.ErrArchived)

@@ -48,7 +48,10 @@ type streamRestorer struct {
 	broker           Broker
 	stream           admin.Stream
 	until            time.Time
+	later            bool // whether the backup can have progress from after until
 	records, expired atomic.Int64
+
+	hasGroups, rewoundGroups atomic.Bool
 }
 
 // Restore creates streams from a backup. Repeating it continues an interrupted restore.
@@ -80,6 +83,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		return Restored{}, err
 	}
 	plan, err := planRestore(sel, existing, &o)
+	if err == nil {
+		err = r.checkRepeats(ctx, b, plan, o.SkipExisting)
+	}
 	if err != nil {
 		return Restored{}, err
 	}
@@ -101,9 +107,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		if refused[i] != nil {
 			continue
 		}
-		w := &streamRestorer{Repository: r, broker: b, stream: streams[i], until: o.Until}
-		// Changes to a cache cannot be undone, so restore the whole backup regardless of o.Until.
-		if w.stream.Spec.CatalogName().IsCache() {
+		w := &streamRestorer{Repository: r, broker: b, stream: streams[i], until: o.Until, later: plan[i].isLaterThan(o.Until)}
+		if w.stream.Spec.IsCache() && !w.later { // a rewind would omit the counters
 			w.until = time.Time{}
 		}
 		if w.stream.Restore.Pending {
@@ -111,6 +116,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 				return Restored{}, fmt.Errorf("%w; unfinished streams reject clients until you repeat the restore or delete them", err)
 			}
 		}
+		w.warnGroups(&plan[i])
 		s := RestoredStream{
 			Name: plan[i].request.Spec.String(), Skipped: plan[i].skip, Durability: w.stream.Spec.Durability,
 			Records: w.records.Load(), Expired: w.expired.Load(), ResumeOffset: w.stream.Restore.ResumeOffset,

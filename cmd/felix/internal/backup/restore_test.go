@@ -319,3 +319,30 @@ func TestRestoreFormatVersion1(t *testing.T) {
 		t.Errorf("a subscriber that read everything is at %d, but the live offset is %d", sub.Position(), sub.LiveOffset())
 	}
 }
+
+func TestRepeatedRestoreFailsIfTheStreamHasChanged(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("orders")})
+		source.publish("orders", 10, 0)
+		r.create(source)
+		for name, change := range map[string]func(){
+			"trimmed":  func() { target.trim("trimmed", 5) },
+			"appended": func() { target.publish("appended", 1, 0) },
+		} {
+			o := ordersAs(name)
+			r.restore(target, o)
+			if got := r.restore(target, o).Streams[0]; len(got.Warnings) != 1 {
+				t.Errorf("repeat before the stream is %s: got %+v, want one warning", name, got)
+			}
+			change()
+			if _, err := r.Restore(t.Context(), target, o); !errors.Is(err, ErrExists) {
+				t.Errorf("repeat after the stream is %s: got %v, want %v", name, err, ErrExists)
+			}
+			o.SkipExisting = true
+			if got := r.restore(target, o).Streams[0]; !got.Skipped {
+				t.Errorf("repeat with SkipExisting: got %+v, want it skipped", got)
+			}
+		}
+	})
+}

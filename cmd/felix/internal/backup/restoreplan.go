@@ -40,12 +40,18 @@ type restoreSource struct {
 
 	backup     string    // id of the backup that contains the data
 	backupTime time.Time // start time of that backup
+	cutTime    time.Time // its notes.CutTo
 	baseBackup string    // id of the earlier backup that a point-in-time restore merged in, or ""
 	warnings   []string
 }
 
 func (s *restoreSource) warnf(format string, args ...any) {
 	s.warnings = append(s.warnings, fmt.Sprintf(format, args...))
+}
+
+// isLaterThan reports whether the backup can have progress from after a restore time, which is zero if there is none.
+func (s *restoreSource) isLaterThan(until time.Time) bool {
+	return !until.IsZero() && (!s.backupTime.Before(until.Truncate(time.Millisecond)) || s.cutTime.After(until))
 }
 
 // selection contains the streams to restore, and the id and start time of the first backup that was read.
@@ -67,7 +73,7 @@ func (r *Repository) readSources(ctx context.Context, id string, names []admin.N
 	}
 	for _, s := range sources {
 		if s.backupTime = m.Created; m.notes != nil {
-			s.streamNotes = m.notes.Streams[s.Incarnation]
+			s.streamNotes, s.cutTime = m.notes.Streams[s.Incarnation], m.notes.CutTo
 		}
 	}
 	return m, sources, nil
@@ -114,6 +120,7 @@ type streamRestore struct {
 
 	request admin.RestoreRequest
 	skip    bool
+	earlier *admin.Stream // the stream that an earlier run of the same restore created, or nil
 }
 
 // planRestore returns the restore request for each stream. It detects all conflicts before any stream is created.
@@ -121,9 +128,9 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 	if len(sel.streams) == 0 {
 		return nil, fmt.Errorf("backup %s contains no streams; select another with --backup", sel.id)
 	}
-	restores := make(map[admin.Name]admin.Restore, len(existing))
+	byName := make(map[admin.Name]*admin.Stream, len(existing))
 	for i := range existing {
-		restores[existing[i].Spec.Name] = existing[i].Restore
+		byName[existing[i].Spec.Name] = &existing[i]
 	}
 	plan := make([]streamRestore, len(sel.streams))
 	for i, s := range sel.streams {
@@ -141,10 +148,14 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 		} else if s.Spec.Durability == string(catalog.Postgres) && !o.Until.IsZero() {
 			s.warnf("--until does not apply to its records or consumer groups, which are in the database")
 		}
-		switch have, exists := restores[name]; {
-		case !exists || have.Source == p.request.Source:
-		case have.Pending:
-			return nil, fmt.Errorf("stream %s has an incomplete restore from %q, and %w; repeat that restore or delete the stream", name, have.Source, ErrExists)
+		if name == s.Spec.Name {
+			s.warnDatabaseGroups()
+		}
+		switch have := byName[name]; {
+		case have == nil || have.Restore.Source == p.request.Source:
+			p.earlier = have
+		case have.Restore.Pending:
+			return nil, fmt.Errorf("stream %s has an incomplete restore from %q, and %w; repeat that restore or delete the stream", name, have.Restore.Source, ErrExists)
 		case o.SkipExisting:
 			p.skip = true
 		default:

@@ -35,25 +35,31 @@ func (t shardTable) trimmedAtOrAfter(offset uint64) bool {
 // trimOffset returns the offset that the newest trim requested, or 0 if there was no trim.
 func (t shardTable) trimOffset() uint64 { return t[shardstate.KeyTrim].Version }
 
-// readShardTable returns a shard's TableShard entries, which are at the start of its first state page.
+// readShardTable returns a shard's TableShard entries, which are in its first state page.
 func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (shardTable, error) {
-	table := make(shardTable)
 	o, ok := shard.State[stateKind(0)]
 	if !ok {
-		return table, nil
+		return shardTable{}, nil
 	}
 	entries, err := r.readState(ctx, o)
+	return shardTableOf(entries), err
+}
+
+// shardTableOf returns the TableShard entries of a page, without retaining the page.
+func shardTableOf(entries []shardstate.Change) shardTable {
+	table := make(shardTable)
 	for _, c := range entries {
 		if c.Table == shardstate.TableShard {
+			c.Value = slices.Clone(c.Value)
 			table.apply(c)
 		}
 	}
-	return table, err
+	return table
 }
 
 // rewind undoes the atomic commits, newest first, and the trims whose records are not restored. The next parameter is
 // the offset at which the restored records end.
-func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shardBackup, next uint64) error {
+func (r *Repository) rewind(ctx context.Context, state *stateWriter, shard *shardBackup, next uint64) error {
 	for _, c := range slices.Backward(shard.Chunks) {
 		if _, ok := state.table.commitAtOrAfter(max(next, c.First)); !ok {
 			continue
@@ -80,15 +86,21 @@ func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shar
 	if last, ok := state.table.commitAtOrAfter(next); ok {
 		return fmt.Errorf("the commit at offset %d replaced too much state to be undone; use a later --until or an earlier --backup", last)
 	}
-	if state.table.trimmedAtOrAfter(next) {
-		for _, key := range []string{shardstate.KeyTrim, shardstate.KeyControlRun} {
-			delete(state.table, key)
-			if c, ok := shard.earlierTable[key]; ok && !shard.earlierTable.trimmedAtOrAfter(next) {
-				state.table.apply(c)
-			}
+	state.table.undoTrims(next, shard.earlierTable)
+	return nil
+}
+
+// undoTrims replaces a trim at or after the offset next by the trim in an earlier table, if that has one.
+func (t shardTable) undoTrims(next uint64, earlier shardTable) {
+	if !t.trimmedAtOrAfter(next) {
+		return
+	}
+	for _, key := range []string{shardstate.KeyTrim, shardstate.KeyControlRun} {
+		delete(t, key)
+		if c, ok := earlier[key]; ok && !earlier.trimmedAtOrAfter(next) {
+			t.apply(c)
 		}
 	}
-	return nil
 }
 
 // undoByOffset returns the encoded changes that undo each commit among records.

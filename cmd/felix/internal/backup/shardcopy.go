@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
@@ -28,6 +30,17 @@ type shardCopy struct {
 	openChunk chunk  // offsets and record count of the chunk in buf
 	buf       []byte // the chunk being filled
 	hasState  bool
+	started   bool
+
+	mark         uint64      // the newest committed mark that a confirmed leader has reported
+	newestMicros int64       // the latest time of the records that copyToMark added
+	groups       []object    // set by copyGroups
+	cache        shardBackup // set by copyCache
+	tableAtMark  shardTable  // set by copyToMark
+}
+
+func (w *shardCopy) notice(ctx context.Context, text string) {
+	noticef(ctx, "stream %s shard %d %s", w.ref.Name, w.ref.Shard, text)
 }
 
 type page struct {
@@ -36,7 +49,13 @@ type page struct {
 }
 
 func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
-	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return w.broker.ReadLog(ctx, w.ref, from) })
+	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) {
+		p, err := w.broker.ReadLog(ctx, w.ref, from)
+		if err == nil && p.NextOffset < w.mark { // a deposed leader has responded
+			err = fmt.Errorf("%w: its log ends at offset %d, below the committed mark %d", errNotReady, p.NextOffset, w.mark)
+		}
+		return p, err
+	})
 	if err != nil {
 		return page{}, err
 	}
@@ -51,10 +70,13 @@ func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	return page{oldest: p.OldestOffset, next: p.NextOffset, records: records}, err
 }
 
-// run copies the shard up to the committed mark that its first read reports.
-func (w *shardCopy) run(ctx context.Context) error {
-	if unchanged, err := w.reusePrevious(ctx); err != nil || unchanged {
-		return err
+// copyRecords copies the shard up to the committed mark that its first read reports.
+func (w *shardCopy) copyRecords(ctx context.Context) error {
+	if !w.started && w.result.Next == 0 {
+		w.started = true
+		if unchanged, err := w.reusePrevious(ctx); err != nil || unchanged {
+			return err
+		}
 	}
 	var end uint64
 	for restarts := 0; ; {
@@ -72,9 +94,7 @@ func (w *shardCopy) run(ctx context.Context) error {
 			end = p.next
 		}
 		if w.result.Next < end {
-			// Drop the records at or after the committed mark. The mark is always on a record boundary.
-			records := slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })
-			if err := w.appendRecords(ctx, records); err != nil {
+			if err := w.appendRecords(ctx, recordsBelow(p.records, end)); err != nil {
 				return err
 			}
 		}
@@ -82,6 +102,62 @@ func (w *shardCopy) run(ctx context.Context) error {
 			return w.flush(ctx)
 		}
 	}
+}
+
+// recordsBelow drops the records that start at or after end.
+func recordsBelow(records []seglog.Record, end uint64) []seglog.Record {
+	return slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= end })
+}
+
+// copyTo copies the records below end, which is an earlier committed mark and therefore a record boundary.
+func (w *shardCopy) copyTo(ctx context.Context, end uint64) error {
+	for w.result.Next < end {
+		p, err := w.readPage(ctx, w.result.Next)
+		if err != nil {
+			return err
+		}
+		if first := min(p.oldest, end); first > w.result.Next { // the broker has since removed the records copied so far
+			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
+		} else if err := w.appendRecords(ctx, recordsBelow(p.records, end)); err != nil {
+			return err
+		}
+	}
+	return w.flush(ctx)
+}
+
+// copyToMark copies every record that was acknowledged before the call. It reads the state first, because that read is
+// linearizable and a read of the log is not.
+func (w *shardCopy) copyToMark(ctx context.Context) error {
+	_, entries, err := w.readStatePage(ctx, "")
+	if err != nil {
+		return err
+	}
+	w.tableAtMark, w.newestMicros = shardTableOf(entries), 0
+	return w.copyRecords(ctx)
+}
+
+// copyToCut copies the records that are no later than the newest record of any shard. The backup then has no record,
+// commit or cache entry without the writes that preceded it.
+func (w *shardCopy) copyToCut(ctx context.Context) error {
+	for end := uint64(math.MaxUint64); w.cutMicros > 0 && w.result.Next < end; {
+		p, err := w.readPage(ctx, w.result.Next)
+		if err != nil {
+			return err
+		}
+		if p.oldest > w.result.Next {
+			w.notice(ctx, "may end earlier than the other shards, because its next records were removed during the backup")
+			break
+		}
+		end = min(end, p.next) // with a wrong clock, the cut can be far in the future
+		records := recordsUntil(p.records, time.UnixMicro(w.cutMicros))
+		if len(records) == 0 {
+			break
+		}
+		if err := w.appendRecords(ctx, records); err != nil {
+			return err
+		}
+	}
+	return w.flush(ctx)
 }
 
 // reusePrevious adopts the previous backup's chunks if the shard still contains that backup's last record. The check is
@@ -106,11 +182,11 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 		return false, nil
 	}
 	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })
-	if i := slices.IndexFunc(chunks, func(c chunk) bool { return !w.stored.isReusable(c.object) }); i >= 0 {
-		chunks = chunks[:i]
+	if chunks, err = w.reusableChunks(ctx, chunks); err != nil {
+		return false, err
 	}
-	if n := len(chunks); n > 0 && p.next > old.Next && chunks[n-1].Bytes < smallChunkBytes {
-		chunks = chunks[:n-1]
+	for len(chunks) > 0 && p.next > old.Next && chunks[len(chunks)-1].Bytes < smallChunkBytes {
+		chunks = chunks[:len(chunks)-1]
 	}
 	if len(chunks) == 0 {
 		return false, nil
@@ -137,7 +213,7 @@ func (w *shardCopy) appendRecords(ctx context.Context, records []seglog.Record) 
 		}
 		w.buf = logpage.Append(w.buf, r)
 		w.openChunk.Records += uint64(countEvents(r))
-		w.result.Next = r.Next()
+		w.result.Next, w.newestMicros = r.Next(), max(w.newestMicros, r.TimeMicros)
 		if len(w.buf) >= chunkBytes {
 			if err := w.flush(ctx); err != nil {
 				return err
@@ -160,14 +236,4 @@ func (w *shardCopy) flush(ctx context.Context) error {
 	w.openChunk.object, w.openChunk.Next = o, w.result.Next
 	w.result.Chunks, w.buf = append(w.result.Chunks, w.openChunk), w.buf[:0]
 	return nil
-}
-
-// upload stores an object unless the target already has a readable copy.
-func (w *shardCopy) upload(ctx context.Context, data []byte) (object, error) {
-	o := object{SHA256: digest(data), Bytes: int64(len(data))}
-	if w.stored.isReusable(o) {
-		return o, nil
-	}
-	w.uploaded.Add(o.Bytes)
-	return o, w.Store.Put(ctx, o.key(), data)
 }

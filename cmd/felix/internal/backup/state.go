@@ -3,14 +3,12 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -28,51 +26,6 @@ func (s *shardBackup) hasUnknownState() bool {
 		}
 	}
 	return false
-}
-
-// copyState stores a snapshot of the shard's state, and the records up to that snapshot.
-func (w *shardCopy) copyState(ctx context.Context) error {
-	pages, end, err := w.uploadState(ctx)
-	for range maxRestarts {
-		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeConflict {
-			break
-		}
-		pages, end, err = w.uploadState(ctx) // a leader change invalidated the snapshot, so take a new one
-	}
-	if err != nil {
-		return err
-	}
-	if end < w.result.Next {
-		return fmt.Errorf("the log changed during the backup and now ends at offset %d", end)
-	}
-	for w.result.Next < end {
-		p, err := w.readPage(ctx, w.result.Next)
-		if err != nil {
-			return err
-		}
-		if first := min(p.oldest, end); first > w.result.Next { // the broker has since removed the records copied so far
-			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
-		} else if err := w.appendRecords(ctx, slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })); err != nil {
-			return err
-		}
-	}
-	w.result.State = pages
-	return w.flush(ctx)
-}
-
-func (w *shardCopy) uploadState(ctx context.Context) (pages map[string]object, end uint64, _ error) {
-	pages = make(map[string]object)
-	for cursor := ""; ; {
-		p, err := retry(ctx, func(ctx context.Context) (admin.StatePage, error) { return w.broker.ReadState(ctx, w.ref, cursor) })
-		if err != nil {
-			return nil, 0, err
-		}
-		o, err := w.upload(ctx, append([]byte(stateHeader), p.Entries...))
-		pages[stateKind(len(pages))] = o
-		if cursor = p.Cursor; err != nil || cursor == "" {
-			return pages, p.NextOffset, err
-		}
-	}
 }
 
 func (r *Repository) readState(ctx context.Context, o object) ([]shardstate.Change, error) {
@@ -103,46 +56,73 @@ func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visi
 
 // restoreState imports a shard's state. The next parameter is the offset at which the restored records end.
 func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
-	// There is no state to import, or an earlier run of the restore has already finished the shard.
-	if len(shard.State) == 0 || next > shard.Next {
+	if next > shard.Next { // an earlier run of the restore has already finished the shard
 		return nil
 	}
-	state := &stateImport{broker: w.broker, ref: ref, table: make(shardTable)}
-	err := w.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
-		resetKafkaOffsets(entries, next)
-		return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool {
-			// The ID of a record that is not restored would suppress that record when it is published again.
-			return shard.isRewound(c) || c.IsMessageID() && c.Version >= next
-		}))
-	})
-	if err == nil && shard.groupsFrom != nil {
-		err = w.eachStatePage(ctx, shard.groupsFrom, func(entries []shardstate.Change) error {
-			return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !shard.isRewound(c) }))
-		})
-	}
-	if err == nil {
-		err = state.add(ctx, shard.restartedGroups)
+	state := &stateWriter{table: make(shardTable), send: func(ctx context.Context, page []byte) error {
+		_, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return w.broker.ImportState(ctx, ref, page) })
+		return explainRejectedState(err, page)
+	}}
+	var err error
+	switch {
+	case !w.later && next == shard.Next:
+		err = w.writeEntries(ctx, state, shard, next, func(shardstate.Change) bool { return true })
+	case ref.Name.IsCache():
+		err = w.rewindCache(ctx, state, shard, next)
+	default:
+		err = w.rewindStream(ctx, state, shard, next)
 	}
 	if err != nil {
-		return err
-	}
-	if err := w.rewind(ctx, state, shard, next); err != nil {
 		return err
 	}
 	return state.finish(ctx)
 }
 
-// stateImport sends changes to a shard in pages. Repeating all changes from the start gives the same state.
-type stateImport struct {
-	broker Broker
-	ref    admin.ShardRef
-	page   []byte
+// rewindStream writes the state of a shard whose backup is later than the restore time.
+func (w *streamRestorer) rewindStream(ctx context.Context, state *stateWriter, shard *shardBackup, next uint64) error {
+	if shard.earlier != nil {
+		// The earlier groups repeat records whose results' IDs may have expired before the later backup.
+		if err := w.writeEntries(ctx, state, shard.earlier, next, shardstate.Change.IsMessageID); err != nil {
+			return err
+		}
+	}
+	if err := w.rewindGroups(ctx, state, shard, next); err != nil {
+		return err
+	}
+	err := w.writeEntries(ctx, state, shard, next, func(c shardstate.Change) bool {
+		// If no record is restored, the IDs of the removed records can also be later than the restore time.
+		return !isGroupEntry(c) && (!c.IsMessageID() || next > shard.First)
+	})
+	if err != nil {
+		return err
+	}
+	return w.rewind(ctx, state, shard, next)
+}
+
+// writeEntries writes the selected entries of a backup to a shard whose records end at next.
+func (w *streamRestorer) writeEntries(ctx context.Context, state *stateWriter, from *shardBackup, next uint64, selected func(shardstate.Change) bool) error {
+	return w.eachStatePage(ctx, from, func(entries []shardstate.Change) error {
+		// The ID of a record that is not restored would suppress that record when it is published again.
+		entries = slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !selected(c) || c.IsMessageID() && c.Version >= next })
+		resetKafkaOffsets(entries, next)
+		renewMessageIDs(entries, w.Now())
+		if slices.ContainsFunc(entries, isGroupEntry) {
+			w.hasGroups.Store(true)
+		}
+		return state.add(ctx, entries)
+	})
+}
+
+// stateWriter collects changes into pages. Repeating all changes from the start gives the same state.
+type stateWriter struct {
+	send func(ctx context.Context, page []byte) error
+	page []byte
 	// table buffers the TableShard entries. They are sent last, because the broker removes records as soon as it
 	// receives a trim.
 	table shardTable
 }
 
-func (s *stateImport) add(ctx context.Context, changes []shardstate.Change) error {
+func (s *stateWriter) add(ctx context.Context, changes []shardstate.Change) error {
 	for _, c := range changes {
 		if c.Table == shardstate.TableShard {
 			s.table.apply(c)
@@ -155,16 +135,18 @@ func (s *stateImport) add(ctx context.Context, changes []shardstate.Change) erro
 	return nil
 }
 
-func (s *stateImport) finish(ctx context.Context) error {
+func (s *stateWriter) finish(ctx context.Context) error {
 	for _, key := range slices.Sorted(maps.Keys(s.table)) {
 		s.page = shardstate.AppendChanges(s.page, s.table[key])
 	}
 	return s.flush(ctx)
 }
 
-func (s *stateImport) flush(ctx context.Context) error {
+func (s *stateWriter) flush(ctx context.Context) error {
 	page := s.page
+	if len(page) == 0 {
+		return nil
+	}
 	s.page = nil // do not reuse the buffer, which a timed-out request may still be reading
-	_, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return s.broker.ImportState(ctx, s.ref, page) })
-	return explainRejectedState(err, page)
+	return s.send(ctx, page)
 }

@@ -81,6 +81,10 @@ func (b slowBroker) ReadLog(context.Context, admin.ShardRef, uint64) (admin.LogP
 	return admin.LogPage{}, nil
 }
 
+func (slowBroker) ReadState(context.Context, admin.ShardRef, string) (admin.StatePage, error) {
+	return admin.StatePage{}, nil
+}
+
 func TestBackupOutlastsTransientFailures(t *testing.T) {
 	unavailable := &s3server.Fault{Status: http.StatusServiceUnavailable, Code: "ServiceUnavailable", Message: "maintenance"}
 	rejected := &s3server.Fault{Status: http.StatusBadRequest, Code: "InvalidRequest", Message: "key service unreachable"}

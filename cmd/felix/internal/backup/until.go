@@ -24,17 +24,16 @@ func (r *Repository) selectUntil(ctx context.Context, o *RestoreOptions) (select
 	if err != nil || len(ids) == 0 {
 		return selection{}, cmp.Or(err, ErrNoBackups)
 	}
-	n := 0
-	for n < len(ids) && ids[n] >= o.Until.UTC().Format(idTimeLayout) {
-		n++
+	after, before, err := r.splitBackups(ctx, ids, o.Until)
+	if err != nil {
+		return selection{}, fmt.Errorf("%w; select another backup with --backup", err)
 	}
-	slices.Reverse(ids[:n])
 	lines := make(map[admin.Name]*timeline)
 	for _, name := range o.Streams {
 		lines[name] = new(timeline)
 	}
 	var sel selection
-	for side, ids := range [][]string{ids[:n], ids[n:]} {
+	for side, ids := range [][]string{after, before} {
 		if err := r.fillTimelines(ctx, lines, ids, side == 0, o, &sel); err != nil {
 			return selection{}, fmt.Errorf("%w; select another backup with --backup", err)
 		}
@@ -56,6 +55,31 @@ func (r *Repository) selectUntil(ctx context.Context, o *RestoreOptions) (select
 		return selection{}, fmt.Errorf("no backup has a stream that existed at %s", o.Until.Format(time.RFC3339))
 	}
 	return sel, nil
+}
+
+// splitBackups divides ids, which are newest first, into the backups with progress from after the restore time and the
+// others. Both results start with the backup to prefer.
+func (r *Repository) splitBackups(ctx context.Context, ids []string, until time.Time) (after, before []string, _ error) {
+	var during []string // backups that can also lack records from before the restore time
+	for i, id := range ids {
+		if id < until.UTC().Format(idTimeLayout) {
+			n, err := r.readNotes(ctx, id)
+			if err != nil {
+				return nil, nil, err
+			}
+			if !n.CutTo.After(until) {
+				before = ids[i:]
+				break
+			}
+			if n.CutFrom.Before(until) {
+				during = append(during, id)
+				continue
+			}
+		}
+		after = append(after, id)
+	}
+	slices.Reverse(after)
+	return append(after, during...), before, nil
 }
 
 // fillTimelines adds the streams of the nearest backup on one side of o.Until to lines. ids lists that side's backups,
@@ -125,11 +149,14 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 
 // warnSingleBackup adds warnings to s for the data that cannot be restored from its backup alone.
 func (r *Repository) warnSingleBackup(ctx context.Context, s *restoreSource, until time.Time) error {
-	if !s.backupTime.After(until) {
+	if !s.isLaterThan(until) {
 		return nil
 	}
+	for group := range s.Groups {
+		s.Groups[group] = s.FirstOffset
+	}
 	if s.Spec.IsCache() {
-		s.warnf("restored as of backup %s, which is later than --until, because the changes to a cache cannot be undone", s.backup)
+		s.warnf("restored without its counters, and without the keys whose values at --until are not in the history of backup %s, which is later", s.backup)
 		return nil
 	}
 	for i := range s.Shards {
@@ -139,7 +166,7 @@ func (r *Repository) warnSingleBackup(ctx context.Context, s *restoreSource, unt
 	}
 	hasRecords, err := r.hasRecordsBy(ctx, s.Shards, until)
 	if err == nil && !hasRecords && slices.ContainsFunc(s.Shards, func(shard shardBackup) bool { return shard.Next > 0 }) {
-		s.warnf("restored empty: backup %s has no records from before --until", s.backup)
+		s.warnf("restored empty: backup %s has no records from before --until, so any commit state is as of its oldest record", s.backup)
 	}
 	return err
 }
@@ -166,6 +193,9 @@ func (s *restoreSource) warnRestoredAsOfBackup(reason string) *restoreSource {
 // merge combines two backups of one incarnation, taken before and after the restore time. It modifies the later one.
 func (r *Repository) merge(ctx context.Context, before, after *restoreSource, until time.Time) (*restoreSource, error) {
 	after.baseBackup = before.backup
+	for group := range after.Groups {
+		after.Groups[group] = max(before.Groups[group], after.FirstOffset)
+	}
 	if added := after.Shards[min(len(before.Shards), len(after.Shards)):]; len(added) > 0 {
 		used, err := r.hasRecordsBy(ctx, added, until)
 		if err != nil {
@@ -176,7 +206,6 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 			after.ShardHistory = slices.DeleteFunc(after.ShardHistory, func(a wire.ShardAddition) bool { return a.To > after.Spec.Shards })
 		}
 	}
-	later := after.Spec.Retention
 	// Use the higher limits, because a limit that was lowered after --until could remove the restored records.
 	if a, b := &after.Spec.Retention, before.Spec.Retention; a.MaxBytes != b.MaxBytes || a.MaxAge != b.MaxAge {
 		a.MaxBytes, a.MaxAge = higherLimit(a.MaxBytes, b.MaxBytes), higherLimit(a.MaxAge, b.MaxAge)
@@ -185,11 +214,10 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 		}
 		after.warnf("its retention differs between backups %s and %s, so the higher limits were restored", before.backup, after.backup)
 	}
-	limitLowered := later.MaxBytes != after.Spec.Retention.MaxBytes || later.MaxAge != after.Spec.Retention.MaxAge
 	for i := range after.Shards {
 		var err error
 		if i < len(before.Shards) {
-			err = r.mergeShard(ctx, before, after, i, until, limitLowered)
+			err = r.mergeShard(ctx, before, after, i, until)
 		} else {
 			err = r.warnTrimmed(ctx, after, i, until)
 		}
@@ -210,9 +238,12 @@ func higherLimit[T ~int64](a, b T) T {
 
 // mergeShard modifies shard i of the later backup so that it has the records that it had at the restore time. Records
 // that were removed since then come from the earlier backup. If that is impossible, mergeShard adds a warning.
-func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time, limitLowered bool) (err error) {
+func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
+	if continues || a.Next < b.chunksStart() { // after a volume rollback, the earlier offsets belong to other records
+		b.earlier = a
+	}
 	if err != nil || continues && b.First <= a.First {
 		return err
 	}
@@ -233,14 +264,13 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	// The trim happened before the restore time, so the trimmed records are not restored.
 	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First:
 	case continues:
-		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
-			err = r.rewindGroups(ctx, before, after, i, limitLowered || table.trimmedAtOrAfter(end))
-		}
+		b.earlierTable, err = r.readShardTable(ctx, a)
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
 		b.First, b.Chunks = a.First, append(older, b.Chunks...)
 	case endTime.Before(before.backupTime):
 		after.warnf("shard %d was restored as of backup %s, because backup %s does not continue at offset %d", i, before.backup, after.backup, a.Next)
 		*b = *a
+		b.earlier = a
 	case a.Next > a.First:
 		after.warnf("shard %d was restored without the records of backup %s, because backup %s does not continue at offset %d; restore them separately with --backup and --as",
 			i, before.backup, after.backup, a.Next)

@@ -71,7 +71,7 @@ func TestUnusableBackups(t *testing.T) {
 			if _, err := r.Prune(t.Context(), PruneOptions{Keep: 1}); c.folder == manifestFolder && (!errors.Is(err, c.want) || len(r.files(chunkFolder)) != 1) {
 				t.Errorf("prune: %v", err)
 			}
-			next, err := r.Create(t.Context(), d, CreateOptions{Full: name == "corrupt-chunk"})
+			next, err := r.Create(t.Context(), d, CreateOptions{})
 			testkit.Must(t, err)
 			if got, err := r.Verify(t.Context(), next.ID); err != nil || got[0].Error != "" {
 				t.Errorf("the next backup: %+v, %v", got, err)

@@ -117,14 +117,17 @@ func (a *app) backupCreateCommand() *cobra.Command {
 		Long: `Back up every stream that your token can see, while clients continue. The backup contains the settings of all
 streams and the committed records of Durable and Quorum streams. It requires permission stream.subscribe.
 
-Only records that TARGET does not have yet are copied. An interrupted backup is not listed.`,
+Only records that TARGET does not have yet are copied. The command reads back every object of the backup, and uploads a
+corrupt one again. An interrupted backup is not listed.`,
 		Example: "  felix backup create ./backups\n  felix backup create s3://acme/felix --exclude scratch -o json",
 	}
 	a.addConnectionFlags(cmd)
 	var o backup.CreateOptions
 	exclude := cmd.Flags().StringArray("exclude", nil, "stream to omit, as [[TENANT/]NAMESPACE/]NAME (repeatable)")
 	cmd.Flags().BoolVar(&o.Full, "full", false, "copy every record again instead of reusing stored data")
+	cmd.Flags().BoolVar(&o.NoVerify, "no-verify", false, "do not read back stored data (also set by FELIX_BACKUP_VERIFY=false)")
 	return withTarget(a, cmd, func(ctx context.Context, r *backup.Repository) (result backup.Created, err error) {
+		o.NoVerify = o.NoVerify || a.env.Sources.Getenv("FELIX_BACKUP_VERIFY") == "false"
 		err = a.withAdminAnyTenant(func(q adminClient) (err error) {
 			if o.Exclude, err = q.qualifiedNames(*exclude...); err == nil {
 				result, err = r.Create(ctx, q.Client, o)
@@ -176,7 +179,7 @@ func (a *app) backupVerifyCommand() *cobra.Command {
 			return err
 		}
 		if failed := slices.DeleteFunc(backups, func(b backup.Summary) bool { return b.Error == "" }); len(failed) > 0 {
-			return fmt.Errorf("%s failed verification; create a new one with --full", term.Plural(len(failed), "backup"))
+			return fmt.Errorf("%s failed verification; 'felix backup create' uploads corrupt data again if the broker still has it", term.Plural(len(failed), "backup"))
 		}
 		return nil
 	})
@@ -198,7 +201,7 @@ func (a *app) backupPruneCommand() *cobra.Command {
 		Use:   "prune TARGET",
 		Short: "Delete old backups",
 		Long: `Delete the backups that match neither --keep nor --keep-within, and the data that no remaining backup uses. The newest
-backup and the newest one that contains records are always retained.
+backup and the newest one with records that passes verification are always retained.
 
 A backup is also retained if it has the last copy of a stream that may still exist: one that later backups exclude or
 cannot see, or one of another deployment. The backups of a deleted stream expire only after a later backup has
