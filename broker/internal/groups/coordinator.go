@@ -236,7 +236,7 @@ func (c *commit) run(ctx context.Context) error {
 func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
 	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
 	at.stopwatch, at.noMemory, c.wake, c.lost = c.start.read(), c.noMemory, false, 0
-	at.deferral = c.deferral
+	at.deferral, at.lowMemory = c.deferral, !c.site.Shard.StateMemory().CanGrow(lowMemoryBytes)
 	if err := g.load(view.State, c.name, at, enabled); err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time
 		return nil, notReadyError("the group requires a format version that is not finalized at this broker; run 'felix cluster finalize'")
 	}
 	next := g.nextDue()
-	c.wake = g.exists && g.next < at.tail && g.room() > 0 || next <= at.now || next < due || !hadParked && g.hasParked()
+	c.wake = g.exists && g.next < at.tail && g.affordable() > 0 || next <= at.now || next < due || !hadParked && g.hasParked()
 	c.lost = g.lost - min(lost, g.lost)
 	return command, nil
 }

@@ -62,6 +62,8 @@ type shardView struct {
 	// shared is set if other deployments may use the shard's groups. They may run a release that reads only format
 	// version 1, so an existing group is converted only when its settings change.
 	shared bool
+	// lowMemory is set while the stream has used up its share of the memory for state.
+	lowMemory bool
 	// noMemory, if set, is the error for storing another dead letter.
 	noMemory *stream.Error
 	// deferral is the last failure to create a dead letter. It is not stored, because the cause can be a lack of memory.
@@ -252,4 +254,13 @@ func (g *group) room() int {
 		return 0
 	}
 	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)
+}
+
+// affordable is like room, but also applies lowMemoryOpen. A group with parked records is exempt, because the shards that
+// they wait for may in turn wait for this shard to read further.
+func (g *group) affordable() int {
+	if g.at.lowMemory && !g.hasParked() {
+		return min(g.room(), lowMemoryOpen-g.open)
+	}
+	return g.room()
 }

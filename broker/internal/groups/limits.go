@@ -20,6 +20,9 @@ const (
 	maxOpen        = 10_000
 	maxOrderedOpen = 100_000
 	maxReclaims    = 256
+	// lowMemoryOpen replaces both limits on open records while the shard's state cannot grow by lowMemoryBytes.
+	lowMemoryOpen  = 1000
+	lowMemoryBytes = 64 << 10
 	// maxControlSpans limits group.controls. Further control records count as lost if they are removed unread.
 	maxControlSpans = 256
 	// maxFrontierHeads limits the keys that a shard lists for another. It exceeds maxOpen, so failing keys cannot fill it.

@@ -16,7 +16,7 @@ var errConflict = errors.New("groups: the group has changed")
 // rules can change between releases.
 type patch struct {
 	// growth is the memory that a new group or new dead letters need. Other changes do not count, so that existing groups
-	// can poll and acknowledge while memory is exhausted. maxOpen and maxOrderedOpen limit their size.
+	// can poll and acknowledge while memory is exhausted. group.affordable limits their size.
 	growth  uint64
 	version uint64 // the expected version of the header; 0 for a missing group
 	clear   bool   // first delete the group's pages and dead letters

@@ -191,7 +191,7 @@ func (g *group) redeliverOne(p *poll, e *entry, r *stream.Record, sparse bool) e
 }
 
 func (g *group) deliverNew(p *poll) error {
-	for scanned := 0; !p.full && g.next < g.at.tail && g.room() > 0; {
+	for scanned := 0; !p.full && g.next < g.at.tail && g.affordable() > 0; {
 		count, size := p.maxRecords-len(p.records), p.maxBytes-p.bytes
 		if g.ordered {
 			if g.indexKeys(); g.keys.backlog >= readAheadTarget {
@@ -203,7 +203,7 @@ func (g *group) deliverNew(p *poll) error {
 			}
 			count = min(max(count, minScanRecords), readAheadTarget-g.keys.backlog+minScanRecords)
 		}
-		page, err := g.at.read(g.next, g.at.tail, min(count, g.room()), size)
+		page, err := g.at.read(g.next, g.at.tail, min(count, g.affordable()), size)
 		if err != nil || page.next <= g.next {
 			return err
 		}
