@@ -14,7 +14,9 @@ type Measurement struct {
 	DiskTotal, DiskFree int64 // both 0 if unknown
 	// StateLimit is the most memory that shards may use, or 0 if there is no limit. StateFree is the unused part.
 	StateLimit, StateFree int64
-	Shards                []ShardSample
+	// StateReserve is the most that admitted state can exceed StateLimit.
+	StateReserve int64
+	Shards       []ShardSample
 }
 
 // ShardSample is the size and the traffic counters of a shard that is open on this broker.
@@ -108,6 +110,7 @@ func (m *loadMeter) add(now time.Time, sample *Measurement) *loadReport {
 	m.latest = now
 	r := m.report(now)
 	r.DiskTotal, r.DiskFree, r.StateLimit, r.StateFree = sample.DiskTotal, sample.DiskFree, sample.StateLimit, sample.StateFree
+	r.StateReserve = sample.StateReserve
 	return r
 }
 

@@ -9,12 +9,13 @@ import (
 
 // loadReport is the part of a status report that describes the broker's load. It is immutable once it is published.
 type loadReport struct {
-	Measured   bool  `json:"measured,omitempty"` // false if the broker is starting or its measurement hangs
-	Steady     bool  `json:"steady,omitempty"`
-	DiskTotal  int64 `json:"disk_total,omitempty"`
-	DiskFree   int64 `json:"disk_free,omitempty"`
-	StateLimit int64 `json:"state_limit,omitempty"`
-	StateFree  int64 `json:"state_free,omitempty"`
+	Measured     bool  `json:"measured,omitempty"` // false if the broker is starting or its measurement hangs
+	Steady       bool  `json:"steady,omitempty"`
+	DiskTotal    int64 `json:"disk_total,omitempty"`
+	DiskFree     int64 `json:"disk_free,omitempty"`
+	StateLimit   int64 `json:"state_limit,omitempty"`
+	StateFree    int64 `json:"state_free,omitempty"`
+	StateReserve int64 `json:"state_reserve,omitempty"`
 
 	Total usageReport  `json:"total,omitzero"`
 	Units []unitReport `json:"units,omitempty"`
@@ -92,7 +93,8 @@ func brokerLoad(r *report) placement.BrokerLoad {
 	out := placement.BrokerLoad{
 		Usage: placement.Usage(l.Total), Measured: true, Steady: l.Steady && !r.Resigned,
 		DiskTotal: l.DiskTotal, DiskFree: l.DiskFree, DiskFull: r.DiskFull, StateLimit: l.StateLimit, StateFree: l.StateFree,
-		Unlisted: placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
+		StateReserve: l.StateReserve,
+		Unlisted:     placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
 		Copies: make(map[placement.Unit]int64, len(l.Units)), States: make(map[placement.Unit]int64),
 	}
 	for i := range l.Units {

@@ -99,6 +99,8 @@ func (c *capacity) check(node string, unit Unit, u Usage, optional bool) shortag
 	disk, memory := b.DiskFree-c.pending[node].Bytes-reserve(&b), c.freeMemory(node)
 	if optional {
 		disk, memory = disk-reserve(&b), memory-2*b.StateLimit/fullMemoryDivisor
+	} else if unit.Group != 0 { // a broker that uses its reserve must be replaceable by one of the same size
+		memory += b.StateReserve - min(max(b.StateBytes-b.StateLimit, 0), b.StateReserve)
 	}
 	switch {
 	case !c.load.measured(node) && need.Bytes+need.StateBytes >= smallCopy:
@@ -150,7 +152,11 @@ func (c *capacity) hasHeadroom(node string, u Usage) bool {
 // does not use StateFree, which may already exclude the memory of the copy.
 func (c *capacity) outgrown(node string, unit Unit, u Usage) bool {
 	b := c.load.Brokers[node]
-	return b.StateLimit > 0 && u.StateBytes > max(b.StateLimit-(b.StateBytes-b.States[unit]), 0)
+	limit := b.StateLimit
+	if unit.Group != 0 {
+		limit += b.StateReserve
+	}
+	return b.StateLimit > 0 && u.StateBytes > max(limit-(b.StateBytes-b.States[unit]), 0)
 }
 
 // exhausted reports whether a broker has used half of its reserve, or will have once it has stored more bytes. The

@@ -43,6 +43,8 @@ type BrokerLoad struct {
 	// StateLimit is the most memory that the broker's shards may use, or 0 if there is no limit. StateFree is the unused
 	// part.
 	StateLimit, StateFree int64
+	// StateReserve is the most that admitted state can exceed StateLimit.
+	StateReserve int64
 
 	// Copies has the bytes that the broker stored of each listed unit when it measured DiskFree. It includes
 	// incomplete copies.

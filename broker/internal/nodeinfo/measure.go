@@ -16,7 +16,7 @@ import (
 
 // Measure samples a cluster member's disk, memory and shards for load-aware placement. It may block.
 func Measure(volume vfs.FS, dataDir string, streams *registry.Registry, budget *memory.Budget) cluster.Measurement {
-	out := cluster.Measurement{StateLimit: budget.StoredLimit()}
+	out := cluster.Measurement{StateLimit: budget.StoredLimit(), StateReserve: statemem.Reserve(budget.StoredLimit())}
 	var unloaded int64 // memory that the unloaded shards will use once they fit
 	for s := range streams.All() {
 		e := s.Entry
