@@ -47,6 +47,13 @@ func (k *keyIndex) list() []*keyRun {
 	return nil
 }
 
+func (k *keyIndex) bytes() (n int64) {
+	for _, r := range k.list() {
+		n += r.entries * keyPageLen / keyPageEntries
+	}
+	return n
+}
+
 func (l *Log) keyRunPath(r *keyRun) string { return filepath.Join(l.cfg.Dir, r.name()) }
 
 func (l *Log) startKeyIndexer() {

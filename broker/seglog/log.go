@@ -286,6 +286,7 @@ type Stats struct {
 	Gaps                  *Gaps
 	Skips                 Skips
 	NewestMicros          int64 // latest append time of a record in Unix microseconds; 0 if there is none
+	KeyIndexBytes         int64 // size of the entries of the key index, once it is loaded
 }
 
 // Stats returns the log's statistics. The fields are not read atomically as a group.
@@ -294,6 +295,7 @@ func (l *Log) Stats() Stats {
 	return Stats{
 		Oldest: l.Oldest(), Next: l.Next(), Durable: l.Durable(),
 		Segments:        len(segs),
+		KeyIndexBytes:   l.keys.bytes(),
 		Bytes:           l.size(),
 		Appends:         l.appends.Load(),
 		AppendedBytes:   l.appendedBytes.Load(),
