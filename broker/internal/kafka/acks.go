@@ -23,8 +23,16 @@ type pendingAck struct {
 	silent        bool  // set for acks=0, which has no response
 	bytes         int64 // to charge to the budgets for unread responses; 0 for a small response
 
+	sequenced []sequencedResult
+
 	unfinished atomic.Int32 // the batches, and one for the handler
 	finished   chan struct{}
+}
+
+// sequencedResult is the part of a response that belongs to an idempotent batch.
+type sequencedResult struct {
+	id   service.SequencedBatch
+	code *int16
 }
 
 func newPendingAck(correlationID int32, req *kmsg.ProduceRequest) *pendingAck {
@@ -71,9 +79,13 @@ func (q *acknowledger) add(c *conn, a *pendingAck) {
 
 func (q *acknowledger) run(c *conn) {
 	var out []byte
+	var unconfirmed unconfirmedBatches
 	for a := range q.queue {
 		select {
 		case <-a.finished:
+			for _, r := range a.sequenced {
+				*r.code = unconfirmed.report(r.id, *r.code)
+			}
 			if !a.silent {
 				if out = appendResponse(out[:0], a.correlationID, a.response); c.write(out) != nil {
 					c.abort()

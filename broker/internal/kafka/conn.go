@@ -58,6 +58,7 @@ type conn struct {
 	header    requestHeader // of the current request
 
 	pipeline service.Pipeline // safe for concurrent use
+	retrier  *service.Retrier
 	acks     acknowledger
 	readers  partitionReaders
 	outages  outages
@@ -120,6 +121,8 @@ func (c *conn) serve() {
 	defer c.cancel() // ends the probes
 	defer c.readers.closeAll()
 	defer func() { c.longPoll.close() }()
+	c.retrier = c.svc.NewRetrier()
+	defer c.retrier.Close()
 	defer c.acks.close()
 	c.svc.Metrics.Kafka.Connections.Inc()
 	defer c.svc.Metrics.Kafka.Connections.Dec()

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -23,6 +24,10 @@ const (
 	maxExpandedBytes = 512 << 20
 	// conversionFactor estimates the memory for converting a batch, as a multiple of its uncompressed size.
 	conversionFactor = 3
+	// maxProduceTimeout limits the timeout of a Produce request, because its batches occupy the ingress budget.
+	maxProduceTimeout = 2 * time.Minute
+	// unknownOffset is sent as -1.
+	unknownOffset = math.MaxUint64
 )
 
 // Versions 0 to 2 carry the old record formats, which parseBatch rejects. They are advertised because librdkafka
@@ -93,10 +98,11 @@ func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 	}
 	c.svc.UnsentAcks.Add(1)
 	expanded, received := 0, time.Now()
+	wait := c.outcomeWait(req)
 	for i, topic := range req.Topics {
 		for j, partition := range topic.Partitions {
 			result := &ack.response.Topics[i].Partitions[j]
-			b := &producedBatch{c: c, acks: req.Acks, topic: topic.Topic, partition: partition.Partition, received: received}
+			b := &producedBatch{c: c, acks: req.Acks, topic: topic.Topic, partition: partition.Partition, received: received, wait: wait}
 			b.done = func(offset uint64, err error) {
 				b.values.Give()
 				if err == nil {
@@ -109,12 +115,23 @@ func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 				}
 				ack.finishOne()
 			}
-			b.publish(partition.Records, &expanded)
+			if b.publish(partition.Records, &expanded); b.sequenced {
+				ack.sequenced = append(ack.sequenced, sequencedResult{b.id, &result.ErrorCode})
+			}
 		}
 	}
 	ack.finishOne()
 	c.acks.add(c, ack)
 	return responseHandled
+}
+
+// outcomeWait returns how long batches with an unknown outcome are resent. It leaves part of the request's timeout for
+// the last attempt. A standalone broker has no leader changes, so it always knows the outcome of a working disk's write.
+func (c *conn) outcomeWait(req *kmsg.ProduceRequest) time.Duration {
+	if req.Acks == 0 || !c.svc.Cluster && c.svc.RelayID == "" {
+		return 0
+	}
+	return min(time.Duration(req.TimeoutMillis)*time.Millisecond, maxProduceTimeout) * 9 / 10
 }
 
 // producedBatch is one partition's part of a Produce request.
@@ -124,7 +141,12 @@ type producedBatch struct {
 	topic     string
 	partition int32
 	received  time.Time
+	wait      time.Duration                  // the result of outcomeWait
 	done      func(offset uint64, err error) // called once, on any goroutine
+
+	id        service.SequencedBatch
+	sequenced bool // whether the client has numbered the batch
+	oldest    bool // the result of Pipeline.Begin
 
 	p      service.Publish
 	shard  uint32
@@ -141,14 +163,14 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 	}
 	batch, err := parseBatch(data)
 	b.shard = uint32(b.partition)
-	id := service.SequencedBatch{Stream: name, Shard: b.shard, Producer: batch.ProducerID, Epoch: batch.ProducerEpoch, First: batch.FirstSequence}
-	sequenced := batch.ProducerID >= 0
+	b.id = service.SequencedBatch{Stream: name, Shard: b.shard, Producer: batch.ProducerID, Epoch: batch.ProducerEpoch, First: batch.FirstSequence}
+	b.sequenced = batch.ProducerID >= 0
 	if err == nil {
 		err = b.convert(name, &batch, expanded)
 	}
 	if err != nil {
-		if sequenced && produceError(err).code.Retriable {
-			c.pipeline.Refuse(id)
+		if b.sequenced && produceError(err).code.Retriable {
+			c.pipeline.Refuse(b.id)
 		}
 		if _, own := errors.AsType[*codedError](err); own {
 			c.svc.CountPublish(wire.Records{}, service.Errorf(wire.CodeInvalidRequest, "%v", err))
@@ -158,29 +180,43 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 		b.done(0, err)
 		return
 	}
-	if p.Shard = &b.shard; sequenced {
-		c.pipeline.Begin(p, id)
+	if p.Shard = &b.shard; b.sequenced {
+		b.oldest = c.pipeline.Begin(p, b.id)
 	}
-	p.Done = func(r stream.Result) {
-		if sequenced {
-			c.pipeline.End(id, r.Err)
-		}
-		took := time.Since(b.received)
-		if r.Err != nil && took > errorWait && (isOutage(r.Err) || errors.Is(r.Err, stream.ErrOutcomeUnknown)) {
-			c.outages.add(topicPartition{b.topic, b.partition})
-		}
-		c.svc.Metrics.Publish.Ack.Observe(took.Seconds())
-		c.svc.CountResult(p.Records, &r)
-		p.Release()
-		b.done(r.Offset, r.Err)
+	p.Done = b.finish
+	switch place, e := c.session.Admit(p, []byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream)); {
+	case e != nil:
+		b.finish(stream.Result{Err: e})
+	case b.wait > 0:
+		c.retrier.Publish(p, name, place, b.received.Add(b.wait))
+	default:
+		place.Publish(&p.Publish)
 	}
-	place, e := c.session.Admit(p, []byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream))
-	if e != nil {
-		p.Done(stream.Result{Err: e})
-		return
-	}
-	place.Publish(&p.Publish)
 }
+
+// finish reports the result of a batch that was converted.
+func (b *producedBatch) finish(r stream.Result) {
+	c := b.c
+	refused, isRefused := errors.AsType[*stream.RefusedError](r.Err)
+	if b.sequenced {
+		c.pipeline.End(b.id, r.Err)
+	} else if isRefused && refused.Reason == stream.SequenceExpired { // an earlier attempt of the broker stored it
+		r = stream.Result{Offset: unknownOffset}
+	}
+	took := time.Since(b.received)
+	if r.Err != nil && took > errorWait && (isOutage(r.Err) || service.IsOutcomeUnknown(r.Err)) {
+		c.outages.add(topicPartition{b.topic, b.partition})
+	}
+	c.svc.Metrics.Publish.Ack.Observe(took.Seconds())
+	c.svc.CountResult(b.p.Records, &r)
+	b.p.Release()
+	if isRefused && refused.Reason == stream.SequenceGap && !b.oldest {
+		r.Err = errEarlierBatchMissing
+	}
+	b.done(r.Offset, r.Err)
+}
+
+var errEarlierBatchMissing = errorf(kerr.NotEnoughReplicas, "an earlier batch of the producer is not stored yet")
 
 // convert sets the records of b.p. It checks the permission first, so that only publishers can cause decompression.
 func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expanded *int) (err error) {
@@ -204,6 +240,9 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 		if err := c.checkProduceOutage(name, b.partition); err != nil {
 			return err
 		}
+	}
+	if st.Durability == stream.Postgres { // it has no leader, and each producer would cost a row
+		b.wait = 0
 	}
 	keepTimes := st.Durability != stream.Postgres // its table has no column for them
 	decode := func(records []byte) (err error) {
@@ -277,14 +316,16 @@ func produceError(err error) *codedError {
 		case stream.StaleEpoch:
 			return errorf(kerr.InvalidProducerEpoch, "the producer has a newer epoch")
 		default:
-			return errorf(kerr.NotEnoughReplicas, "an earlier batch of the producer was rejected")
+			return errEarlierBatchMissing
 		}
 	}
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
 	case !ok:
-	case e.Retry == wire.RetryOutcomeUnknown:
+	case service.IsOutcomeUnknown(e):
 		return errorf(kerr.RequestTimedOut, "%s", e.Message)
+	case e.Code == wire.CodeUnauthenticated: // the token expired during the request, and the client will present a new one
+		return errorf(kerr.NotEnoughReplicas, "%s", e.Message)
 	case e.Reason == wire.ReasonTooLarge:
 		return errorf(kerr.MessageTooLarge, "%s", e.Message)
 	case e.Retry == wire.RetryFatal && (e.Code == wire.CodeInvalidRequest || e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled):

@@ -39,10 +39,20 @@ type SequencedBatch struct {
 
 // Pipeline preserves the order of the batches with record sequences that one connection has in flight. A shard accepts
 // any sequence from an unknown producer, so a second batch could overtake a first one that was rejected. The Pipeline
-// marks the batches that must not be their producer's first. The zero value is ready, and safe for concurrent use.
+// marks the batches that must not be their producer's first.
+//
+// It also decides whether a gap is real. A producer responds to a gap by renumbering its unacknowledged batches, which
+// duplicates those that are stored. Only its oldest unacknowledged batch may therefore be reported as a gap.
+//
+// The zero value is ready, and safe for concurrent use.
 type Pipeline struct {
+	// Overlapping is set if the client sends to a new leader while earlier batches are in flight to the old one.
+	// It belongs to the goroutine that calls Begin.
+	Overlapping bool
+
 	mu        sync.Mutex
 	producers map[SequencedBatch]pipelined // First is 0 in the keys
+	current   map[SequencedBatch]struct{}  // the producers whose last batch was stored; Epoch is also 0
 }
 
 // pipelined is the state of one epoch of a producer in one shard.
@@ -64,24 +74,33 @@ func (b SequencedBatch) key() SequencedBatch {
 	return b
 }
 
+func (b SequencedBatch) keyOfAllEpochs() SequencedBatch {
+	b.Epoch = 0
+	return b.key()
+}
+
 // Begin makes p, whose Records are set, the idempotent batch b. Call it in the order of the requests, before
-// Session.Admit, and call End with the outcome.
-func (l *Pipeline) Begin(p *Publish, b SequencedBatch) {
+// Session.Admit, and call End with the outcome. It reports whether b is the producer's oldest unacknowledged batch, as
+// far as the connection can confirm that.
+func (l *Pipeline) Begin(p *Publish, b SequencedBatch) (oldest bool) {
 	sequencing := wire.RecordSequence
-	if l.begin(b) {
+	behind, oldest := l.begin(b)
+	if behind || l.Overlapping && !oldest {
 		sequencing = wire.PipelinedRecordSequence
 	}
 	p.Records = p.Records.WithSequencing(sequencing)
 	p.HasProducer, p.Producer, p.Sequence = true, uint64(b.Producer), wire.PackRecordSequence(uint16(b.Epoch), uint32(b.First))
+	return oldest
 }
 
-// begin counts b as in flight, and reports whether an earlier batch is unacknowledged.
-func (l *Pipeline) begin(b SequencedBatch) (behind bool) {
+// begin counts b as in flight, and reports whether an earlier batch is unacknowledged or none is. Both results are
+// false if the producer may have sent the earlier batch on another connection.
+func (l *Pipeline) begin(b SequencedBatch) (behind, oldest bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, known := l.producers[b.key()]
 	if l.producers == nil {
-		l.producers = make(map[SequencedBatch]pipelined)
+		l.producers, l.current = make(map[SequencedBatch]pipelined), make(map[SequencedBatch]struct{})
 	} else if !known && len(l.producers) >= maxPipelined {
 		maps.DeleteFunc(l.producers, func(_ SequencedBatch, s pipelined) bool { return s.inFlight == 0 })
 	}
@@ -90,7 +109,8 @@ func (l *Pipeline) begin(b SequencedBatch) (behind bool) {
 	}
 	s.inFlight++
 	l.producers[b.key()] = s
-	return behind
+	_, current := l.current[b.keyOfAllEpochs()]
+	return behind, !behind && (current || b.First == 0 || s.awaitsResend()) // a producer resends its oldest batch first
 }
 
 // End records the outcome of a batch that was passed to Begin. It does not block.
@@ -111,6 +131,14 @@ func (l *Pipeline) end(b SequencedBatch, rejected bool) {
 	defer l.mu.Unlock()
 	s := l.producers[b.key()]
 	s.inFlight--
+	if len(l.current) >= maxPipelined {
+		clear(l.current)
+	}
+	if rejected {
+		delete(l.current, b.keyOfAllEpochs())
+	} else {
+		l.current[b.keyOfAllEpochs()] = struct{}{}
+	}
 	switch {
 	case rejected && (!s.awaitsResend() || !follows(b.First, s.rejected)):
 		s.rejected, s.rejectedAt = b.First, time.Now()

@@ -41,6 +41,8 @@ type Service struct {
 	shards                   shardBudgets
 	partial                  partialFrames
 	tenants                  tenants
+	producers                producerPool
+	retriedBytes             atomic.Int64 // the cost of the batches that wait in all Retriers
 	fences                   publishFences
 	catalogSyncs             catalogSyncs
 	checked                  subscriptionSet
