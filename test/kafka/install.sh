@@ -24,7 +24,7 @@ jars kafka-4
 jars connect
 
 jars kafka-3
-javac -cp "$out/kafka-3/*" -d "$out/classes" clients/Client.java
+javac -cp "$out/kafka-3/*" -d "$out/classes" clients/*.java
 
 "$root/hack/need.sh" python
 [ -x "$out/python/bin/pip" ] || python3 -m venv "$out/python"

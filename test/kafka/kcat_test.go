@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -23,8 +24,15 @@ import (
 
 const felix = "../../bin/felix"
 
-// serve runs `felix serve` until the test ends or the returned function kills it.
-func serve(t *testing.T, args ...string) (kill func()) {
+type brokerProcess struct {
+	*os.Process
+
+	args []string
+	kill func() // also waits for the exit
+}
+
+// serve runs `felix serve` until the test ends or kills it.
+func serve(t *testing.T, args ...string) brokerProcess {
 	t.Helper()
 	var log bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), felix, append([]string{"serve"}, args...)...)
@@ -37,10 +45,10 @@ func serve(t *testing.T, args ...string) (kill func()) {
 			t.Logf("log of %q:\n%s", args, log.Bytes()[max(log.Len()-4000, 0):])
 		}
 	})
-	return func() {
+	return brokerProcess{cmd.Process, args, func() {
 		_ = cmd.Process.Kill() // fails only if the process has exited
 		_ = wait()
-	}
+	}}
 }
 
 func run(ctx context.Context, input, program string, args ...string) (string, error) {
@@ -133,7 +141,7 @@ func readContext(t *testing.T, file string) (s contextSettings) {
 type testCluster struct {
 	addrs               []string // of the Kafka listeners
 	admins              []string
-	kills               []func()
+	brokers             []brokerProcess
 	caFile, contextFile string
 	token               string
 	kcat                kcat
@@ -149,11 +157,11 @@ func startTestCluster(t *testing.T) testCluster {
 	configs, err := filepath.Glob(filepath.Join(dir, "*", "broker.yaml"))
 	testkit.Must(t, err)
 	var addrs []string
-	var kills []func()
+	var brokers []brokerProcess
 	for i, config := range configs {
 		listen := testkit.FreeAddr(t)
 		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
-		kills = append(kills, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
+		brokers = append(brokers, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
 	}
 	contextFile := filepath.Join(dir, "context.yaml")
 	client := readContext(t, contextFile)
@@ -178,7 +186,7 @@ func startTestCluster(t *testing.T) testCluster {
 	spec := admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "orders"}, Shards: 3, Durability: "Quorum"}
 	_, _, err = api.CreateStream(t.Context(), spec, "")
 	testkit.Must(t, err)
-	return testCluster{addrs, strings.Split(client.Admin, ","), kills, client.CAFile, contextFile, client.Token, k}
+	return testCluster{addrs, strings.Split(client.Admin, ","), brokers, client.CAFile, contextFile, client.Token, k}
 }
 
 func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
@@ -197,7 +205,7 @@ func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
 			want = append(want, strconv.Itoa(i))
 		}
 	}
-	c.kills[2]()
+	c.brokers[2].kill()
 	c.kcat[1] = c.addrs[0]
 	c.kcat.await(t, "2 brokers") // a running broker is now the advertised leader of the unavailable shards
 	got := strings.Fields(c.kcat.run(t, "", "-C", "-E", "-t", "single", "-c", strconv.Itoa(len(want))))
@@ -219,7 +227,7 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 		}
 		k.run(t, input.String(), "-P", "-E", "-t", "orders", "-K:", "-X", "enable.idempotence=true")
 		consumed = append(consumed, strings.Fields(k.run(t, "", "-G", "billing", "-E", "-e", "-X", "auto.offset.reset=earliest", "orders"))...)
-		c.kills[0]() // after the first round
+		c.brokers[0].kill() // after the first round
 	}
 	slices.Sort(consumed)
 	equal(t, "records of the group", strings.Join(consumed, " "), strings.Join(want, " "))
