@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -90,8 +91,10 @@ func TestProduceWaitsForTheOutcomeUpToItsTimeout(t *testing.T) {
 				result := c.receiveProduced()
 				wantCode(t, result.ErrorCode, nil)
 				f.AwaitInSync()
-				first, _, _ := strings.Cut(valuesOf(t, f.login(site, f.Token).fetch("orders", result.BaseOffset)), " ")
-				equal(t, "value at the acknowledged offset", first, want[len(want)-3+i])
+				fetched := f.login(site, f.Token).fetch("orders", result.BaseOffset)
+				wantCode(t, fetched.ErrorCode, nil)
+				parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: result.BaseOffset}, &fetched, kgo.DefaultDecompressor(), nil)
+				equal(t, "value at the acknowledged offset", string(parsed.Records[0].Value), want[len(want)-3+i])
 			}
 		}
 		equal(t, "stored values", c.storedValues(), strings.Join(want, " "))
