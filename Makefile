@@ -154,6 +154,11 @@ test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, 
 	test/kafka/install.sh clients
 	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestFranzGoSuite|TestConnect' ./test/kafka
 
+.PHONY: test-kafka-faults
+test-kafka-faults: bin/felix ## Run idempotent librdkafka and Java producers through 50 pauses, kills and leader changes
+	test/kafka/install.sh clients
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run TestIdempotentProducers ./test/kafka
+
 .PHONY: test-browser
 test-browser: bin/felix ## Test the console, the JavaScript client, EventSource and the web examples in Chromium (SCREENSHOTS=/some/dir)
 	for need in browser postgres python kcat; do hack/need.sh $$need; done

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim postgres clients felixctl rust kafka-compare kafka-clients chaos memory dist controllers e2e)
+all=(test sim postgres clients felixctl rust kafka-compare kafka-clients kafka-faults chaos memory dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -29,6 +29,7 @@ for name; do
 	rust) step rust 30 test/conformance/rust.sh ;;
 	kafka-compare) step kafka-compare 15 make test-kafka-compare ;;
 	kafka-clients) step kafka-clients 30 make test-kafka-clients ;;
+	kafka-faults) step kafka-faults 30 make test-kafka-faults ;;
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	memory) step memory 20 env OVERLOAD_FOR="${OVERLOAD_FOR:-2m}" make test-memory ;;
 	dist) step dist 45 make dist ;;
