@@ -59,7 +59,7 @@ func (c *conn) brokers() brokerView {
 func (c *conn) dialedAddr() string {
 	host, port, _ := net.SplitHostPort(c.raw.LocalAddr().String())
 	if secure, ok := c.socket.(*tlsSocket); ok {
-		host = cmp.Or(secure.ConnectionState().ServerName, host)
+		host = cmp.Or(secure.ConnectionState().ServerName, CertifiedHost(host, c.srv.cfg.TLS.GetCertificate))
 	}
 	return net.JoinHostPort(host, port)
 }
