@@ -50,7 +50,7 @@ func (m *member) openProxy() (err error) {
 		},
 		// The proxy looks up the mirror for each subscription, so it needs no notice of deleted streams or new shards.
 		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
-		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
+		Proxy: true, Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
 		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),
 	})
 	b.api.Proxy = m.mirrors

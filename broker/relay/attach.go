@@ -53,7 +53,7 @@ func (sh *shard) ensureFeed(ctx context.Context, wanted *uint64) error {
 			}
 			return f.err
 		case <-ctx.Done():
-			return unreachableError(context.Cause(ctx))
+			return sh.stream.relay.unreachableError(context.Cause(ctx))
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (sh *shard) currentFeed(wanted *uint64) (_ *feedState, stopped bool, _ erro
 		f := &feedState{ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
 		if !sh.stream.relay.spawn(func() { sh.runFeed(ctx, f, wanted) }) {
 			stop()
-			return nil, false, closingError()
+			return nil, false, sh.stream.relay.closingError()
 		}
 		sh.feed = f
 	}
@@ -145,7 +145,7 @@ func (sh *shard) advanceToFeed(ctx context.Context, sub *client.Subscription, fr
 		from = max(from, sh.backfill.to) // no event will move the mirror there
 		if sh.mirror.Mark() < from {
 			if err := sh.refreshOldest(ctx); err != nil {
-				return unreachableError(errors.Join(err, sub.Close()))
+				return sh.stream.relay.unreachableError(errors.Join(err, sub.Close()))
 			}
 		}
 	}
@@ -224,7 +224,7 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 	sh.stream.retire(stream.EndShutdown, "upstream has lost records")
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving,
-		Message: fmt.Sprintf("upstream ends at offset %d, below %d", end, mark),
+		Message: fmt.Sprintf("%s ends at offset %d, below %d", sh.stream.relay.source(), end, mark),
 	}
 }
 

@@ -20,7 +20,7 @@ func (sh *shard) Bounds(ctx context.Context) (stream.Bounds, error) {
 	name := sh.stream.Name
 	c, err := sh.stream.relay.client(ctx, name.Tenant)
 	if err != nil {
-		return stream.Bounds{}, toStreamError(err)
+		return stream.Bounds{}, sh.stream.relay.toStreamError(err)
 	}
 	response, err := c.Request(ctx, &wire.ShardBounds{StreamRef: name.Ref(), Shard: sh.index}, nil)
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
@@ -28,7 +28,7 @@ func (sh *shard) Bounds(ctx context.Context) (stream.Bounds, error) {
 		return stream.Bounds{Oldest: sh.oldest.Load(), End: mark, Mark: mark}, nil
 	}
 	if err != nil {
-		return stream.Bounds{}, toStreamError(err)
+		return stream.Bounds{}, sh.stream.relay.toStreamError(err)
 	}
 	view, ok := response.(*wire.ShardBoundsView)
 	if !ok {

@@ -18,6 +18,8 @@ type Config struct {
 	Client func(tenant string) (client.Config, error)
 	// Self is a unique id of this relay, which is used to detect loops of relays. It is required.
 	Self string
+	// Proxy is set if the upstream is the broker's own cluster. Errors then refer to brokers instead of a relay.
+	Proxy bool
 	// Shard is the base configuration of every mirror.
 	Shard stream.Config
 	// Gone is called when the relay stops serving a stream, before its subscriptions end. It must not block. Required.

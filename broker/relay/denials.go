@@ -35,11 +35,11 @@ func (l *denialLog) allow(message string) bool {
 }
 
 // asDenial returns the error for clients if err means that the relay lacks a permission upstream, and otherwise nil.
-func asDenial(err error) *stream.Error {
+func (r *Relay) asDenial(err error) *stream.Error {
 	if err == nil {
 		return nil
 	}
-	if e := toStreamError(err); e.IsUpstreamDenial() {
+	if e := r.toStreamError(err); e.IsUpstreamDenial() {
 		return e
 	}
 	return nil
@@ -47,7 +47,7 @@ func asDenial(err error) *stream.Error {
 
 // logDenial logs a warning if err means that the relay lacks a permission upstream.
 func (r *Relay) logDenial(tenant string, err error) {
-	if e := asDenial(err); e != nil && r.denials.allow(e.Message) {
+	if e := r.asDenial(err); e != nil && r.denials.allow(e.Message) {
 		r.cfg.Log.Warn("upstream denied a request of the relay", slog.String("tenant", tenant), slog.String("error", e.Message))
 	}
 }

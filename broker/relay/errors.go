@@ -25,8 +25,24 @@ func isUnsupported(err error) bool {
 	return ok
 }
 
+// role returns what messages call the process that runs r.
+func (r *Relay) role() string {
+	if r.cfg.Proxy {
+		return "broker"
+	}
+	return "relay"
+}
+
+// source returns what messages call the upstream.
+func (r *Relay) source() string {
+	if r.cfg.Proxy {
+		return "the broker that serves the shard"
+	}
+	return "upstream"
+}
+
 // clientError converts an upstream error into a *stream.CursorError, *stream.TrimmedError or *stream.Error.
-func clientError(err error) error {
+func (r *Relay) clientError(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok {
 		cursor := &stream.CursorError{Reason: stream.CursorReason(c.Reason), Requested: c.Requested, Available: c.Available}
 		if c.TrimHeaders != "" {
@@ -34,22 +50,22 @@ func clientError(err error) error {
 		}
 		return cursor
 	}
-	return toStreamError(err)
+	return r.toStreamError(err)
 }
 
-func toStreamError(err error) *stream.Error {
+func (r *Relay) toStreamError(err error) *stream.Error {
 	if own, ok := errors.AsType[*stream.Error](err); ok {
 		return own
 	}
 	if errors.Is(err, errHistoryFull) {
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "history_readers",
-			Message: "too many subscribers are reading history through this relay", Err: err,
+			Message: "too many subscribers are reading history through this " + r.role(), Err: err,
 		}
 	}
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Code == 0 {
-		return unreachableError(err)
+		return r.unreachableError(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
 	if e.Code == wire.CodeForbidden { // this code and the next concern the credentials of the relay, not of the client
@@ -66,13 +82,13 @@ func toStreamError(err error) *stream.Error {
 	return out
 }
 
-func unreachableError(err error) *stream.Error {
+func (r *Relay) unreachableError(err error) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream,
-		Message: "upstream cannot be reached", Err: err,
+		Message: r.source() + " cannot be reached", Err: err,
 	}
 }
 
-func closingError() *stream.Error {
-	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the relay is shutting down"}
+func (r *Relay) closingError() *stream.Error {
+	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the " + r.role() + " is shutting down"}
 }

@@ -17,6 +17,7 @@ import (
 
 // Clients receive upstream's errors, except those that concern the relay itself.
 func TestClientErrors(t *testing.T) {
+	r := new(Relay)
 	unknown := &client.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}
 	for name, of := range map[string]struct {
 		from error
@@ -44,24 +45,33 @@ func TestClientErrors(t *testing.T) {
 			&client.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "m"},
 			&stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving, Message: "m"},
 		},
-		"nobody answers": {context.DeadlineExceeded, unreachableError(nil)},
-		"lost":           {&client.LostError{Err: errors.New("x")}, unreachableError(nil)},
-		"its own":        {fmt.Errorf("x: %w", closingError()), closingError()},
+		"nobody answers": {context.DeadlineExceeded, r.unreachableError(nil)},
+		"lost":           {&client.LostError{Err: errors.New("x")}, r.unreachableError(nil)},
+		"its own":        {fmt.Errorf("x: %w", r.closingError()), r.closingError()},
 		"unknown":        {unknown, &stream.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}},
 	} {
-		if diff := cmp.Diff(of.want, toStreamError(of.from), cmpopts.IgnoreFields(stream.Error{}, "Err")); diff != "" {
+		if diff := cmp.Diff(of.want, r.toStreamError(of.from), cmpopts.IgnoreFields(stream.Error{}, "Err")); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", name, diff)
 		}
 	}
-	if !errors.Is(publishError(unknown), stream.ErrOutcomeUnknown) {
+	if !errors.Is(r.publishError(unknown), stream.ErrOutcomeUnknown) {
 		t.Error("an unknown outcome is not told as one")
 	}
-	refused, ok := errors.AsType[*stream.RefusedError](publishError(&client.RefusedError{Reason: "sequence_gap", Expected: 7}))
+	refused, ok := errors.AsType[*stream.RefusedError](r.publishError(&client.RefusedError{Reason: "sequence_gap", Expected: 7}))
 	if !ok || refused.Reason != stream.SequenceGap || refused.Expected != 7 {
 		t.Errorf("a refused sequence: %+v", refused)
 	}
-	cursor, ok := errors.AsType[*stream.CursorError](clientError(&client.CursorError{Reason: "too_old", Requested: 1, Available: 5}))
+	cursor, ok := errors.AsType[*stream.CursorError](r.clientError(&client.CursorError{Reason: "too_old", Requested: 1, Available: 5}))
 	if !ok || *cursor != (stream.CursorError{Reason: stream.TooOld, Requested: 1, Available: 5}) {
 		t.Errorf("a position: %+v", cursor)
+	}
+}
+
+func TestOnlyARelayReportsAnUnreachableUpstream(t *testing.T) {
+	for proxy, want := range map[bool]string{false: "upstream cannot be reached", true: "the broker that serves the shard cannot be reached"} {
+		r := &Relay{cfg: Config{Proxy: proxy}}
+		if got := r.toStreamError(context.DeadlineExceeded).Message; got != want {
+			t.Errorf("with Proxy %v, got the message %q, want %q", proxy, got, want)
+		}
 	}
 }

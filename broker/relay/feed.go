@@ -61,7 +61,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 			}
 			delay = min(2*delay, maxRetryDelay)
 			sub, err = sh.subscribe(ctx, client.At(sh.mirror.Mark()))
-			sh.feedDenial.Store(asDenial(err))
+			sh.feedDenial.Store(sh.stream.relay.asDenial(err))
 		}
 		sh.observeMark(sub.LiveOffset())
 		sh.liveFrom.Store(sub.LiveOffset())

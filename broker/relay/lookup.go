@@ -77,21 +77,21 @@ func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.D
 	case <-l.done:
 		return l.description, l.err
 	case <-ctx.Done():
-		return client.Description{}, unreachableError(context.Cause(ctx))
+		return client.Description{}, r.unreachableError(context.Cause(ctx))
 	}
 }
 
 // admitLookup returns an error if the relay is closed or has too many lookups in flight. The caller holds mu.
 func (r *Relay) admitLookup(tenant string) error {
 	if r.closed {
-		return closingError()
+		return r.closingError()
 	}
 	if r.lookupsInFlight < maxLookups && r.tenantLookups[tenant] < maxTenantLookups {
 		return nil
 	}
 	return &stream.Error{
 		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "upstream_questions",
-		Message: "too many upstream stream lookups are in progress",
+		Message: "too many stream lookups are in progress",
 	}
 }
 
@@ -117,7 +117,7 @@ func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 		r.logDenial(name.Tenant, err)
 	}
 	if err != nil {
-		l.err = toStreamError(err)
+		l.err = r.toStreamError(err)
 	}
 	l.finishedAt = time.Now()
 	r.mu.Lock()

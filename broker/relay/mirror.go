@@ -16,7 +16,7 @@ func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32)
 	}
 	s, err := r.Open(ctx, source.Name)
 	if err != nil {
-		if toStreamError(err).Code == wire.CodeNotFound {
+		if r.toStreamError(err).Code == wire.CodeNotFound {
 			return nil, stale
 		}
 		return nil, err

@@ -36,7 +36,7 @@ func (sh *shard) refreshOldest(ctx context.Context) error {
 	sh.checkingOldest = true
 	sh.mu.Unlock()
 	if start && !sh.stream.relay.spawn(sh.runOldestChecks) {
-		return closingError()
+		return sh.stream.relay.closingError()
 	}
 	ctx, cancel := context.WithTimeout(ctx, oldestTimeout)
 	defer cancel()

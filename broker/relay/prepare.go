@@ -29,7 +29,7 @@ func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wir
 		wanted = &start.Offset
 	}
 	if err := sh.ensureFeed(ctx, wanted); err != nil {
-		return stream.Prepared{}, clientError(err)
+		return stream.Prepared{}, sh.stream.relay.clientError(err)
 	}
 	defer sh.touch()
 	switch end := sh.knownMark(); start.Kind {
@@ -60,7 +60,7 @@ func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wir
 		return stream.Prepared{}, errors.ErrUnsupported
 	}
 	if err != nil {
-		return stream.Prepared{}, clientError(err)
+		return stream.Prepared{}, sh.stream.relay.clientError(err)
 	}
 	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: h.sub.LiveOffset()}
 	if start.Kind != wire.StartLast {

@@ -33,7 +33,7 @@ func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 			}
 			if err != nil {
 				sh.stream.relay.logDenial(sh.stream.Name.Tenant, err)
-				p.Done(stream.Result{Err: publishError(err)})
+				p.Done(stream.Result{Err: sh.stream.relay.publishError(err)})
 				return
 			}
 			p.Done(stream.Result{Offset: offset, Duplicates: f.Duplicates.Encode()})
@@ -59,14 +59,14 @@ func isRefused(err error) bool {
 	return ok
 }
 
-func publishError(err error) error {
+func (r *Relay) publishError(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}
 	}
 	if unsupported, ok := errors.AsType[*client.UnsupportedError](err); ok && !errors.Is(err, client.ErrOutcomeUnknown) {
 		return stream.MetadataError(wire.CodeFeatureNotEnabled, unsupported.What+" require the relay's upstream to be upgraded")
 	}
-	e := toStreamError(err)
+	e := r.toStreamError(err)
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		e.Err = errors.Join(stream.ErrOutcomeUnknown, e.Err)
 	}

@@ -70,12 +70,12 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 		switch {
 		case r.closed:
 			r.mu.Unlock()
-			return nil, closingError()
+			return nil, r.closingError()
 		case len(r.streams) >= r.cfg.MaxStreams:
 			r.mu.Unlock()
 			return nil, &stream.Error{
 				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "streams",
-				Message: fmt.Sprintf("the relay has reached its limit of %d open streams", r.cfg.MaxStreams),
+				Message: fmt.Sprintf("the %s has reached its limit of %d open streams", r.role(), r.cfg.MaxStreams),
 			}
 		}
 		o = &streamEntry{done: make(chan struct{})}
@@ -88,7 +88,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 	case <-o.done:
 		return o.stream, o.err
 	case <-ctx.Done():
-		return nil, unreachableError(context.Cause(ctx))
+		return nil, r.unreachableError(context.Cause(ctx))
 	}
 }
 
@@ -102,10 +102,10 @@ func (r *Relay) open(name stream.Name, o *streamEntry) {
 	defer close(o.done)
 	if err == nil && r.closed {
 		s.discard()
-		err = closingError()
+		err = r.closingError()
 	}
 	if err != nil {
-		o.err = clientError(err)
+		o.err = r.clientError(err)
 		r.removeLocked(name)
 		return
 	}

@@ -15,7 +15,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 	defer r.retainClient(tenant)()
 	c, err := r.client(ctx, tenant)
 	if err != nil {
-		return nil, toStreamError(err)
+		return nil, r.toStreamError(err)
 	}
 	response, err := c.Request(ctx, m, origin)
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
@@ -26,7 +26,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 	}
 	if err != nil {
 		r.logDenial(tenant, err)
-		return nil, toStreamError(err)
+		return nil, r.toStreamError(err)
 	}
 	return response, nil
 }

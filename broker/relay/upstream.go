@@ -29,17 +29,17 @@ type upstream struct {
 func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, error) {
 	u := r.upstream(tenant)
 	if u == nil {
-		return nil, closingError()
+		return nil, r.closingError()
 	}
 	select {
 	case u.sem <- struct{}{}:
 		defer func() { <-u.sem }()
 	case <-ctx.Done():
-		return nil, unreachableError(context.Cause(ctx))
+		return nil, r.unreachableError(context.Cause(ctx))
 	}
 	switch {
 	case u.closed:
-		return nil, unreachableError(errClientEvicted)
+		return nil, r.unreachableError(errClientEvicted)
 	case u.client != nil:
 		return u.client, nil
 	case time.Since(u.failedAt) < redialDelay:
@@ -56,7 +56,7 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	}
 	if err != nil {
 		u.failedAt, u.err = time.Now(), err
-		r.cfg.Log.Warn("upstream cannot be reached", slog.String("tenant", tenant), slog.Any("error", err))
+		r.cfg.Log.Warn(r.source()+" cannot be reached", slog.String("tenant", tenant), slog.Any("error", err))
 		return nil, err
 	}
 	u.err = nil
