@@ -74,7 +74,7 @@ func newJSONEntry(e client.CacheEntry) *jsonEntry {
 }
 
 func (a *app) printJSONLine(v any) error {
-	encoder := json.NewEncoder(a.env.Stdout)
+	encoder := json.NewEncoder(term.Escaping(a.env.Stdout))
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(v)
 }
@@ -112,12 +112,9 @@ expiry. The exit status is 1 if the key does not exist.`,
 			case format() == "json":
 				return a.printJSONLine(newJSONEntry(e))
 			case format() == "text":
-				if term.IsTerminal(a.env.Stdout) {
-					e.Value = []byte(usertext.Escape(string(e.Value)))
-				}
 				e.Value = append(e.Value, '\n')
 			}
-			_, err = a.env.Stdout.Write(e.Value)
+			_, err = term.Escaping(a.env.Stdout).Write(e.Value)
 			return err
 		})
 	}

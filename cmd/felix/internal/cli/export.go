@@ -1,10 +1,10 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -75,7 +75,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	for _, f := range dir.Faults {
 		errs = append(errs, fmt.Errorf("%s: %w", f.Path, f.Err))
 	}
-	out := bufio.NewWriter(a.env.Stdout)
+	out := term.NewBuffered(a.env.Stdout)
 	printShard, unit := o.printShard, "record"
 	if o.includeState {
 		printShard, unit = printState, "key"
@@ -97,7 +97,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	return nil
 }
 
-func (o *exportOptions) printShard(ctx context.Context, out *bufio.Writer, dir *offline.DataDir, s *offline.Shard) (n int, err error) {
+func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard) (n int, err error) {
 	printer := newPrinter(o.output.value)
 	var next, gap, skipped uint64
 	err = dir.Scan(s, func(r seglog.Record) error {

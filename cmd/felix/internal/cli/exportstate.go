@@ -1,10 +1,10 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"unicode/utf8"
 
 	"felix.dev/felix/cmd/felix/internal/offline"
@@ -29,7 +29,7 @@ func stateField(b []byte) (text *string, raw []byte) {
 	return nil, b
 }
 
-func printState(ctx context.Context, out *bufio.Writer, dir *offline.DataDir, s *offline.Shard) (n int, _ error) {
+func printState(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard) (n int, _ error) {
 	state, err := dir.State(s)
 	if err != nil {
 		return 0, err

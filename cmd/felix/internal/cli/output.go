@@ -50,7 +50,7 @@ func outputFlag(cmd *cobra.Command) *enumFlag {
 func printAs(w io.Writer, format string, value any, table func() *term.Table) error {
 	switch format {
 	case "json":
-		encoder := json.NewEncoder(w)
+		encoder := json.NewEncoder(term.Escaping(w))
 		encoder.SetEscapeHTML(false)
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(value)
@@ -59,7 +59,7 @@ func printAs(w io.Writer, format string, value any, table func() *term.Table) er
 		if err != nil {
 			return err
 		}
-		_, err = w.Write(text)
+		_, err = term.Escaping(w).Write(text)
 		return err
 	}
 	return table().Write(w)

@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"bufio"
 	"encoding/json"
+	"io"
 	"unicode/utf8"
 
 	"felix.dev/felix/client"
@@ -10,7 +10,7 @@ import (
 
 // printer writes records in one output format.
 type printer interface {
-	print(w *bufio.Writer, shard uint32, e client.Event) error
+	print(w io.Writer, shard uint32, e client.Event) error
 }
 
 func newPrinter(output string) printer {
@@ -25,16 +25,19 @@ func newPrinter(output string) printer {
 
 type textPrinter struct{}
 
-func (textPrinter) print(w *bufio.Writer, _ uint32, e client.Event) error {
+var newline = []byte{'\n'}
+
+func (textPrinter) print(w io.Writer, _ uint32, e client.Event) error {
 	if _, err := w.Write(e.Payload); err != nil {
 		return err
 	}
-	return w.WriteByte('\n')
+	_, err := w.Write(newline)
+	return err
 }
 
 type rawPrinter struct{}
 
-func (rawPrinter) print(w *bufio.Writer, _ uint32, e client.Event) error {
+func (rawPrinter) print(w io.Writer, _ uint32, e client.Event) error {
 	_, err := w.Write(e.Payload)
 	return err
 }
@@ -67,7 +70,7 @@ func newJSONRecord(shard uint32, e client.Event) jsonRecord {
 	return r
 }
 
-func (jsonPrinter) print(w *bufio.Writer, shard uint32, e client.Event) error {
+func (jsonPrinter) print(w io.Writer, shard uint32, e client.Event) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(newJSONRecord(shard, e))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -54,7 +53,7 @@ type subRun struct {
 	gaps    atomic.Uint64 // number of missing records
 
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
-	out              *bufio.Writer
+	out              *term.Buffered
 	printer          printer
 	progress         *term.Progress
 	historyRemaining uint64 // number of unread records that were already stored when the subscriptions began
@@ -70,7 +69,7 @@ type subRun struct {
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
 	r := &subRun{
 		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, reading: map[uint32]*client.Subscription{},
-		out: bufio.NewWriterSize(a.env.Stdout, 64<<10), printer: newPrinter(o.output),
+		out: term.NewBuffered(a.env.Stdout), printer: newPrinter(o.output),
 	}
 	r.retries.print = r.notice
 	return r

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 // helloStream is the stream that a development broker creates.
@@ -167,7 +168,7 @@ func (h *hello) read(ctx context.Context, i int, sub *client.Subscription) error
 			}
 			h.received[i]++
 			if !h.quiet {
-				h.printLocked("%s  %s  %s", h.label(i), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", e.Offset)), e.Payload)
+				h.printLocked("%s  %s  %s", h.label(i), h.cfg.Style.Dim(fmt.Sprintf("offset %4d", e.Offset)), usertext.Escape(string(e.Payload)))
 			}
 			if want, known := h.shown[e.Offset]; known && want != string(e.Payload) {
 				h.mu.Unlock()

@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/pglog/pgserver"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 // PostgresPoll is the default interval at which the demo's broker polls the database.
@@ -229,7 +230,7 @@ func (d *postgresDemo) expectRecord(ctx context.Context, since time.Time, via st
 		if e.Offset != d.next {
 			return fmt.Errorf("demo: subscriber %d received offset %d, expected %d", i+1, e.Offset, d.next)
 		}
-		d.printLine("%s  %s  %s  %s", d.Style.Series(i, fmt.Sprintf("subscriber %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), e.Payload,
+		d.printLine("%s  %s  %s  %s", d.Style.Series(i, fmt.Sprintf("subscriber %d", i+1)), d.Style.Dim(fmt.Sprintf("offset %d", e.Offset)), usertext.Escape(string(e.Payload)),
 			d.Style.Dim(fmt.Sprintf("%s after COMMIT, %s", term.Duration(time.Since(since)), via)))
 	}
 	d.next++

@@ -120,7 +120,7 @@ func (a *app) printEncoded(output string, value any) error {
 		_, err = a.env.Stdout.Write(text)
 		return err
 	}
-	e := json.NewEncoder(a.env.Stdout)
+	e := json.NewEncoder(usertext.EscapingWriter{To: a.env.Stdout})
 	e.SetIndent("", "  ")
 	e.SetEscapeHTML(false)
 	return e.Encode(value)
