@@ -18,8 +18,8 @@ type controllerMetrics struct {
 	brokers      *prometheus.GaugeVec
 	polls        *prometheus.CounterVec
 
-	backupTime, backupStale *prometheus.GaugeVec
-	claimDeleted            *prometheus.GaugeVec
+	backupTime, backupStale  *prometheus.GaugeVec
+	claimDeleted, hibernated *prometheus.GaugeVec
 }
 
 func newControllerMetrics() *controllerMetrics {
@@ -53,6 +53,10 @@ func newControllerMetrics() *controllerMetrics {
 			Name: "felix_operator_pvc_deleted",
 			Help: "1 if a PVC of the FelixBroker was deleted and its volume can still be saved, otherwise 0.",
 		}, broker),
+		hibernated: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "felix_operator_broker_hibernated",
+			Help: "1 if the FelixBroker's pods are stopped or stopping for hibernation, otherwise 0.",
+		}, broker),
 		backupTime: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "felix_operator_backup_last_success_timestamp_seconds",
 			Help: "Unix time of the last successful backup of each FelixBroker with spec.backup, or 0 if there is none.",
@@ -65,7 +69,7 @@ func newControllerMetrics() *controllerMetrics {
 }
 
 func (m *controllerMetrics) register(registry prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statusWrites, m.conditions, m.brokers, m.polls, m.claimDeleted, m.backupTime, m.backupStale} {
+	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statusWrites, m.conditions, m.brokers, m.polls, m.claimDeleted, m.hibernated, m.backupTime, m.backupStale} {
 		if err := registry.Register(c); err != nil {
 			return err
 		}
@@ -97,6 +101,11 @@ func (m *controllerMetrics) update(b *v1alpha1.FelixBroker) {
 		deleted = 1
 	}
 	m.claimDeleted.WithLabelValues(b.Namespace, b.Name).Set(deleted)
+	hibernated := 0.0
+	if ready := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionReady); ready != nil && ready.Reason == v1alpha1.ReasonHibernated {
+		hibernated = 1
+	}
+	m.hibernated.WithLabelValues(b.Namespace, b.Name).Set(hibernated)
 	m.updateBackup(b)
 }
 
@@ -119,6 +128,7 @@ func (m *controllerMetrics) forget(namespace, name string) {
 	labels := prometheus.Labels{"namespace": namespace, "name": name}
 	m.conditions.DeletePartialMatch(labels)
 	m.brokers.DeletePartialMatch(labels)
+	m.hibernated.DeletePartialMatch(labels)
 	m.claimDeleted.DeletePartialMatch(labels)
 	m.backupTime.DeletePartialMatch(labels)
 	m.backupStale.DeletePartialMatch(labels)
