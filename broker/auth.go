@@ -177,6 +177,9 @@ func (b *Broker) logKeyProblem(tenant string, err error) {
 }
 
 func (b *Broker) openAuth(context.Context) error {
+	for _, warning := range b.cfg.securityWarnings() {
+		b.log.Warn(warning)
+	}
 	source := &b.keys
 	if len(b.cfg.Auth.Keys) > 0 {
 		var err error

@@ -110,7 +110,7 @@ type FelixBrokerStatus struct {
 	Recovery *RecoveryStatus `json:"recovery,omitempty"`
 
 	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
-	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported and HistoryConsistent.
+	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent and OIDCRulesRestricted.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

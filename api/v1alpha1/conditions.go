@@ -25,6 +25,8 @@ const (
 	ConditionUDPBuffersSufficient = "UDPBuffersSufficient"
 	// ConditionHistoryConsistent is False from the detection of a diverged replica until its quarantined data is deleted.
 	ConditionHistoryConsistent = "HistoryConsistent"
+	// ConditionOIDCRulesRestricted is True when every OIDC rule has a condition, and a separator after a claim in a key prefix.
+	ConditionOIDCRulesRestricted = "OIDCRulesRestricted"
 	// ConditionPaused is True when reconciliation is paused.
 	ConditionPaused = "Paused"
 	// ConditionPodTemplateAccepted is True when the operator accepted all of spec.podTemplate.
@@ -54,7 +56,7 @@ func BrokerConditions() []string {
 	return []string{
 		ConditionReady, ConditionHealthy, ConditionQuorumHealthy, ConditionProgressing, ConditionScaleSafe,
 		ConditionStorageReady, ConditionCertificatesValid, ConditionAutoscalingActive, ConditionUDPBuffersSufficient,
-		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported, ConditionHistoryConsistent,
+		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported, ConditionHistoryConsistent, ConditionOIDCRulesRestricted,
 	}
 }
 
@@ -165,6 +167,9 @@ const (
 	ReasonQuarantined = "Quarantined" // a broker retains the data of a diverged replica
 )
 
+// ReasonBroadRule is the reason why OIDCRulesRestricted is False.
+const ReasonBroadRule = "BroadRule"
+
 // Reasons for the UDPBuffersSufficient, Paused and PodTemplateAccepted conditions.
 const (
 	ReasonKernelLimit = "KernelLimit"
@@ -206,7 +211,7 @@ func Reasons() []string {
 		ReasonResizing, ReasonClassCannotExpand, ReasonClaimLost, ReasonClaimTerminating, ReasonClaimMissing, ReasonClaimPending, ReasonMemoryOnly,
 		ReasonRotatingCA, ReasonExpiringSoon, ReasonExpired, ReasonIssuerNotReady, ReasonSecretMissing,
 		ReasonOff, ReasonMetricsMissing, ReasonAtLimit, ReasonCooldown, ReasonHeld, ReasonScalingIneffective, ReasonInsufficientSpace,
-		ReasonDiverged, ReasonQuarantined,
+		ReasonDiverged, ReasonQuarantined, ReasonBroadRule,
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,

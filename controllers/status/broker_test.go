@@ -169,7 +169,7 @@ func TestBrokerConditions(t *testing.T) {
 		progressing: {isFalse, "Complete"}, scaleSafe: {isTrue, "AsExpected"}, storage: {isTrue, "AsExpected"},
 		certs: {isTrue, "AsExpected"}, autoscales: {isFalse, "Off"}, udp: {isTrue, "AsExpected"},
 		isPaused: {isFalse, "Reconciling"}, template: {isTrue, "AsExpected"}, supported: {isTrue, "AsExpected"},
-		history: {isTrue, "AsExpected"},
+		history: {isTrue, "AsExpected"}, v1alpha1.ConditionOIDCRulesRestricted: {isTrue, "AsExpected"},
 	}
 	expire := func(name string, at time.Time) func(*o) {
 		return func(o *o) {

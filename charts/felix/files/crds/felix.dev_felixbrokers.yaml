@@ -2171,7 +2171,7 @@ spec:
               conditions:
                 description: |-
                   Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
-                  AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported and HistoryConsistent.
+                  AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent and OIDCRulesRestricted.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
