@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -36,11 +37,26 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 		restarted = true
 	}
-	if err == nil && s.cfg.EndOnRecreated && recreated(t.incarnation, a.incarnation) {
+	if err != nil || !recreated(t.incarnation, a.incarnation) {
+		return a, lastAddr, restarted, err
+	}
+	midway := !restarted && a.firstOffset < s.Position() && !keepsOffsets(t.incarnation, a.incarnation)
+	switch {
+	case s.cfg.EndOnRecreated, midway && !s.cfg.SkipLost && s.cfg.OnRecreated == nil:
 		a.close()
 		return nil, lastAddr, false, fmt.Errorf("%w, so reading cannot continue at offset %d", ErrStreamRecreated, s.Position())
+	case midway:
+		a.close()
+		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 	}
-	return a, lastAddr, restarted, err
+	return a, lastAddr, restarted || midway, err
+}
+
+// keepsOffsets reports whether an offset identifies the same record in two incarnations of a stream. A restore puts
+// records back at their offsets, and a database retains its records when a Postgres stream is recreated.
+func keepsOffsets(before, after string) bool {
+	const restored, postgres = "restored@", "postgres@"
+	return strings.HasPrefix(after, restored) || strings.HasPrefix(before, postgres) && strings.HasPrefix(after, postgres)
 }
 
 // rebasePosition moves the position to the first offset of a recreated stream's shard. The offsets below it never

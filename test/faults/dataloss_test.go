@@ -64,22 +64,32 @@ func expectPayloads(t *testing.T, sub *client.Subscription, want []string) {
 }
 
 func TestSubscribersDetectDataLoss(t *testing.T) {
-	for name, tt := range map[string]struct{ published, resumesAt int }{"longer stream": {50, 21}, "shorter stream": {5, 1}} {
+	for name, published := range map[string]int{"longer stream": 50, "equal stream": 20, "shorter stream": 5} {
 		t.Run(name, func(t *testing.T) {
 			atBrokerAndRelay(t, func(t *testing.T, e *deviceEnv, at *simcluster.Node) {
 				c, recreations := e.device(at), 0
 				sub := subscribe(t, c, e.stream, client.SubscribeConfig{SkipLost: true, OnRecreated: func() { recreations++ }})
+				strict := subscribe(t, c, e.stream, client.SubscribeConfig{})
+				notified := subscribe(t, c, e.stream, client.SubscribeConfig{OnRecreated: func() {}})
 				e.publishAll(series("a-", 1, 20))
-				expectPayloads(t, sub, series("a-", 1, 20))
+				for _, s := range []*client.Subscription{sub, strict, notified} {
+					expectPayloads(t, s, series("a-", 1, 20))
+				}
 				e.loseData(at, func() {
 					e.create("s")
-					e.publishAll(series("b-", 1, tt.published))
+					e.publishAll(series("b-", 1, published))
 				})
-				expectPayloads(t, sub, series("b-", tt.resumesAt, tt.published))
+				expectPayloads(t, sub, series("b-", 1, published))
+				if event, err := strict.Next(outlasting(t, 0)); !errors.Is(err, client.ErrStreamRecreated) {
+					t.Errorf("Next with the default settings: got %q, %v, want ErrStreamRecreated", event.Payload, err)
+				}
+				if published >= 20 {
+					expectPayloads(t, notified, series("b-", 1, published))
+				}
 				if recreations != 1 {
 					t.Errorf("OnRecreated was called %d times, want once", recreations)
 				}
-				expectPayloads(t, subscribe(t, c, e.stream, client.SubscribeConfig{Start: client.Earliest()}), series("b-", 1, tt.published))
+				expectPayloads(t, subscribe(t, c, e.stream, client.SubscribeConfig{Start: client.Earliest()}), series("b-", 1, published))
 			})
 		})
 	}
