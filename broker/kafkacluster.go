@@ -45,7 +45,7 @@ func (m *member) serveKafkaAddress() {
 	})
 }
 
-func (k *kafkaCluster) ID() string { return k.member.clusterID() }
+func (k *kafkaCluster) ID() string { return k.member.book.Cluster() }
 
 func (k *kafkaCluster) Addresses(ctx context.Context) map[string]string {
 	if a := k.latest.Load(); a == nil || !time.Now().Before(a.expiry) {

@@ -45,6 +45,7 @@ type member struct {
 	b         *Broker
 	self      quorum.Server
 	clusterID func() string
+	book      *cluster.Book
 	certFiles *pki.Files
 	peers     *peer.Transport
 	node      *quorum.Node
@@ -78,7 +79,7 @@ func (m *member) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.clusterID = book.Cluster
+	m.book = book
 	if err := m.listen(ctx, book); err != nil {
 		return err
 	}
@@ -198,7 +199,12 @@ func (m *member) start(ctx context.Context) error {
 	b := m.b
 	m.warnAboutQuarantine()
 	b.nodeInfo.Start()
-	m.peers.Serve()
+	// The peer handshake reveals a recovered cluster's id, which fences the old members. They must remain possible
+	// survivors until this broker has proven its data by finishing the recovery.
+	recovering := m.book.Recovering()
+	if !recovering {
+		m.peers.Serve()
+	}
 	if err := m.cluster.Start(ctx); err != nil {
 		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
 			err = errors.Join(err, cmp.Or(datadir.MarkRemoved(b.cfg.Volume, b.cfg.DataDir), errQuarantine))
@@ -220,7 +226,10 @@ func (m *member) start(ctx context.Context) error {
 	m.tasks.Go(func() { m.transfers.Run(running) })
 	m.tasks.Go(func() { m.cluster.WatchStateMemory(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
-		return err
+		return fmt.Errorf("%w. No other broker was fenced, so you can also choose another survivor", err)
+	}
+	if recovering {
+		m.peers.Serve()
 	}
 	return b.metrics.CollectCluster(m.clusterMetrics)
 }

@@ -214,6 +214,58 @@ func TestForcedRecoveryRejectsAnUnusableSurvivor(t *testing.T) {
 	}
 }
 
+func TestFailedRecoveryLeavesTheOtherSurvivorUsable(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		good, bad := addMember(c, "a").Start(), addMember(c, "b").Start()
+		lost := addMember(c, "z").Start()
+		c.AwaitInSync()
+		createStream(t, good, admin.StreamSpec{Name: named("quorum"), Durability: "Quorum"})
+		testkit.Eventually(t, "a publish succeeds", func() bool { return publishOnce(good.Broker(), "quorum") == nil })
+		for _, n := range []*simcluster.Node{good, bad} {
+			testkit.Eventually(t, n.Name+" has the record", func() bool {
+				s := n.Broker().Streams().Get(catalog.Name(named("quorum"))).Status(0).Shard
+				return s != nil && s.Mark() > 0
+			})
+		}
+		st := bad.Broker().Cluster().State()
+		cfg, err := bad.Broker().Env().LogConfig(st.Lookup(catalog.Name(named("quorum"))), 0)
+		testkit.Must(t, err)
+		lost.Stop()
+		good.Stop()
+		bad.Stop()
+		recoverFrom := func(survivor *simcluster.Node) {
+			request := &broker.Recovery{Cluster: st.Cluster(), Survivor: survivor.Name}
+			good.Config.Cluster.Recover, bad.Config.Cluster.Recover = request, request
+		}
+
+		// A replica that has fallen behind retention restarts its log at the leader's oldest offset.
+		cfg.FS, cfg.Fsync = bad.Disk(), seglog.FsyncManual
+		log, _, err := seglog.Open(cfg)
+		testkit.Must(t, err)
+		testkit.Must(t, errors.Join(log.Reset(1000), log.Close()))
+		recoverFrom(bad)
+		waiting := startInBackground(good)
+		if err := bad.TryStart(testWait); err == nil || !strings.Contains(err.Error(), "No other broker was fenced") {
+			t.Errorf("recover from the incomplete replica: got %v, want a failure that offers another survivor", err)
+		}
+		if err := <-waiting; err == nil || errors.Is(err, cluster.ErrRemoved) {
+			t.Fatalf("start the other member: got %v, want it to wait until the timeout", err)
+		}
+
+		recoverFrom(good)
+		waiting = startInBackground(bad)
+		events, _, err := good.Start().Client().Read(bounded(t), streamOf("quorum"), client.ReadConfig{})
+		if err != nil || len(events) == 0 {
+			t.Errorf("read after the second recovery: got %d records, %v, want the published record", len(events), err)
+		}
+		if err := <-waiting; !errors.Is(err, cluster.ErrRemoved) {
+			t.Errorf("start the failed survivor: got %v, want it fenced", err)
+		}
+	})
+}
+
 func TestForcedRecoveryRejectsAShardWithoutItsOldestSegment(t *testing.T) {
 	t.Parallel()
 	for name, newestToo := range map[string]bool{"oldest": false, "oldest and newest": true} {

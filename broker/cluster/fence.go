@@ -42,7 +42,12 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 // fence is persisted, so that old members cannot form a majority while the recovered cluster is down.
 func (c *Cluster) fenceIfSuperseded(err error) {
 	refused, ok := errors.AsType[*peer.RefusedError](err)
-	if !ok || refused.Reason != peer.RefusedCluster || !clusterid.Supersedes(refused.Cluster, c.cfg.Book.Cluster()) {
+	if !ok || refused.Reason != peer.RefusedCluster {
+		return
+	}
+	stored := c.cfg.Book.current()
+	overtaken := stored.Recovering && clusterid.Siblings(refused.Cluster, stored.Cluster) // another survivor finished first
+	if !overtaken && !clusterid.Supersedes(refused.Cluster, stored.Cluster) {
 		return
 	}
 	if err := c.cfg.Book.update(func(p *bookState) { p.SupersededBy = refused.Cluster }); err != nil {
@@ -56,15 +61,19 @@ func fencedError(self quorum.Server, successor string) error {
 		"Save any records you need with 'felix export', then start the broker with an empty data directory", self, successor)
 }
 
-// awaitsRecovery reports whether this broker's cluster is to be recovered from another broker.
+// awaitsRecovery reports whether this broker's cluster is to be recovered from another broker. That includes a broker
+// whose own recovery of the cluster did not finish.
 func (c *Cluster) awaitsRecovery() bool {
-	r := c.cfg.Recover
-	return r != nil && r.Cluster == c.cfg.Book.Cluster() && r.Survivor != c.cfg.Self.Node
+	r, stored := c.cfg.Recover, c.cfg.Book.current()
+	if r == nil || r.Survivor == c.cfg.Self.Node {
+		return false
+	}
+	return r.Cluster == stored.Cluster || stored.Recovering && clusterid.Follows(stored.Cluster, r.Cluster)
 }
 
 // checkFence returns an error if this broker is fenced and must not open its Raft groups. If another broker is to
-// recover the cluster, checkFence blocks until that recovery has begun. Naming the wrong survivor therefore fences
-// nothing.
+// recover the cluster, checkFence blocks until that recovery has finished. Naming the wrong survivor therefore
+// fences nothing.
 func (c *Cluster) checkFence(ctx context.Context) error {
 	if successor := c.cfg.Book.current().SupersededBy; successor != "" {
 		return fencedError(c.cfg.Self, successor)

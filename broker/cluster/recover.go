@@ -76,6 +76,7 @@ func (c *Cluster) recoverCatalog(ctx context.Context) error {
 // FinishRecovery completes a forced recovery after Start, and does nothing if no recovery is in progress. It waits
 // until this broker has taken over every group and calls skipOffsets, which must move every shard past the offsets that
 // may have been lost. Until FinishRecovery returns, other brokers cannot join and the caller must not accept publishes.
+// The caller should not accept peer connections either, because an old member that sees the new cluster id is fenced.
 func (c *Cluster) FinishRecovery(ctx context.Context, skipOffsets func(context.Context) error) error {
 	if !c.cfg.Book.Recovering() {
 		return nil

@@ -11,7 +11,7 @@ import (
 )
 
 // checkSurvivor rejects a forced recovery that could not be finished with this broker's data. It must run before
-// beginRecovery, which fences the other brokers so that none of them can become the survivor.
+// beginRecovery, after which this broker can no longer rejoin its old cluster.
 func (c *Cluster) checkSurvivor() error {
 	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	if r == nil || *r != (Recovery{Cluster: stored.Cluster, Survivor: c.cfg.Self.Node}) || !stored.Settled || stored.Recovering || stored.SupersededBy != "" {

@@ -27,6 +27,20 @@ func Successor(id string) string {
 	return fmt.Sprintf("%s-r%d-%x", origin, recoveries+1, nonce)
 }
 
+// Follows reports whether id can be a Successor of the old id.
+func Follows(id, old string) bool {
+	_, recoveries := parse(id)
+	_, oldRecoveries := parse(old)
+	return Supersedes(id, old) && recoveries == oldRecoveries+1
+}
+
+// Siblings reports whether two ids come from the same bootstrap through equally many, but different, recoveries.
+func Siblings(a, b string) bool {
+	origin, recoveries := parse(a)
+	otherOrigin, otherRecoveries := parse(b)
+	return a != b && origin == otherOrigin && recoveries == otherRecoveries
+}
+
 // Supersedes reports whether id comes from the same bootstrap as the old id, and has been through more recoveries.
 func Supersedes(id, old string) bool {
 	origin, recoveries := parse(id)

@@ -20,7 +20,8 @@ func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 	i := slices.IndexFunc(d.Brokers, func(p BrokerState) bool { return p.Pod == survivor })
 	switch {
 	case b.RecoveryPhase() == v1alpha1.OperationRunning:
-		return ForcedRecovery{}, refuse("check that pod's log", "a forced recovery from %s is already in progress", b.Spec.Recovery.Survivor)
+		return ForcedRecovery{}, refuse("check that pod's log, and change spec.recovery.survivor if it cannot finish",
+			"a forced recovery from %s is already in progress", b.Spec.Recovery.Survivor)
 	case d.Verdict != MajorityDown && d.Verdict != MajorityLost:
 		return ForcedRecovery{}, refuse("", "--survivor requires confirmed quorum loss: %s", d.Summary)
 	case reportedReady(b):
