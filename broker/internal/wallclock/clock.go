@@ -155,7 +155,11 @@ func (c *Clock) Reading() Reading {
 		return Reading{}
 	}
 	s, now, host := c.now()
-	return Reading{Time: now.UTC(), Host: host.UTC(), Confirmed: s.confirmed, Estimated: s.estimated, Problem: s.problem, Steps: s.Steps}
+	r := Reading{Time: now.UTC(), Host: host.UTC(), Confirmed: s.confirmed, Estimated: s.estimated, Problem: s.problem, Steps: s.Steps}
+	if s.Gap > longDowntime { // a correction can leave the short time for which the broker was really down
+		r.Gap, r.GapAge = s.Gap, s.GapAge
+	}
+	return r
 }
 
 // Describe explains the reading's problem. It returns "" if there is none.

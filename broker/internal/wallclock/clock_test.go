@@ -265,6 +265,64 @@ func TestRestartedBrokersDoNotOutvoteARunningOne(t *testing.T) {
 	})
 }
 
+func TestClusterThatStartsWithFastClocksWaitsForACorrection(t *testing.T) {
+	for correct := range 4 { // 3 makes all clocks fast
+		simulate(t, []time.Duration{0, 0, 0}, func(t *testing.T, c testCluster) {
+			for i, b := range c {
+				if i != correct {
+					b.skew = 10 * day
+				}
+			}
+			c.start(c...)
+			for _, restarted := range c {
+				c.run(time.Minute)
+				c.start(restarted)
+				for _, b := range c {
+					fast := time.Until(b.Now()) // 0 if the others heard the correct broker first
+					if early := time.Until(b.Cutoff(week).Add(week)); early > 0 || b.Reading().Gap != fast {
+						t.Errorf("%s after a restart of %s: expiry %v early, downtime %v; want 0, %v", b.name, restarted.name, early, b.Reading().Gap, fast)
+					}
+					if fast > 0 && b.MayExpireKeys() {
+						t.Errorf("MayExpireKeys of %s with a time that is %v fast: got true, want false", b.name, fast)
+					}
+				}
+			}
+			for _, b := range c {
+				b.skew = 0
+				c.run(time.Minute)
+			}
+			for _, b := range c {
+				b.want(t, "", 0, 0)
+			}
+		})
+	}
+}
+
+func TestClusterDowntimeDelaysExpiryOnAnEmptyBrokerToo(t *testing.T) {
+	simulate(t, []time.Duration{0, 0, 0}, func(t *testing.T, c testCluster) {
+		time.Sleep(10 * day)
+		c[0].disk = faultfs.New(1)
+		c.start(c...)
+		for _, cutoff := range []time.Duration{-10 * day, 0} {
+			for _, b := range c {
+				b.want(t, "", 0, cutoff)
+			}
+			c.run(Hold)
+		}
+	})
+}
+
+func TestRunningBrokersConfirmTheDowntimeOfAPeer(t *testing.T) {
+	simulate(t, []time.Duration{0, 0, 0}, func(t *testing.T, c testCluster) {
+		c[0].down = true
+		c.run(2 * Hold)
+		c.start(c[0])
+		for _, b := range c {
+			b.want(t, "", 0, 0)
+		}
+	})
+}
+
 func TestPeerWithoutClockIsNoEvidence(t *testing.T) {
 	simulate(t, []time.Duration{0, 0, 0}, func(t *testing.T, c testCluster) {
 		c[1].old, c[2].old = true, true

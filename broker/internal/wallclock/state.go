@@ -45,6 +45,9 @@ type Reading struct {
 	Estimated bool    `json:"estimated,omitempty"`
 	Problem   Problem `json:"problem,omitempty"`
 	Steps     []Step  `json:"steps,omitempty"`
+	// Gap is a long apparent downtime that delays expiry, or 0 if there is none. It ended GapAge ago.
+	Gap    time.Duration `json:"gap,omitempty"`
+	GapAge time.Duration `json:"gap_age,omitempty"`
 }
 
 // evidence is the readings of the host's and the peers' clocks at one moment.
@@ -140,7 +143,9 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 	if s.GapAge += elapsed; s.Gap == 0 || s.GapAge >= Hold {
 		s.Gap, s.GapAge = 0, 0
 	}
-	s.adoptIfPlausible(e.host)
+	if !s.confirmed { // only a majority of the hosts can correct a confirmed time
+		s.adoptIfPlausible(e.host)
+	}
 
 	hosts := []time.Time{e.host}
 	for i := range e.peers {
@@ -176,8 +181,8 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 		s.moveTo(agreed)
 	}
 	s.Offset = e.host.Sub(s.Time)
-	if hasMajority {
-		s.confirmed, s.estimated, s.Gap = true, false, 0
+	if hasMajority && !s.confirmed {
+		s.confirm(e.peers)
 	}
 
 	disputed := !hasMajority && slices.ContainsFunc(e.times, func(t time.Time) bool { return !agree(t, s.Time) })
@@ -192,6 +197,22 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 		s.problem = ""
 	}
 	s.limitExpiry(e, hasMajority)
+}
+
+// confirm records that a majority agrees with the time, and adopts the cluster's downtime. Brokers that were already
+// running know whether the cluster was down. Brokers that start together can all have fast clocks, so their agreement
+// proves nothing and the longest downtime applies, even to a broker that saw none.
+func (s *state) confirm(peers []Reading) {
+	s.confirmed, s.estimated = true, false
+	running := slices.ContainsFunc(peers, func(p Reading) bool { return p.Confirmed && agree(p.Time, s.Time) })
+	if running || s.Gap <= longDowntime {
+		s.Gap, s.GapAge = 0, 0
+	}
+	for _, p := range peers {
+		if p.Confirmed == running && agree(p.Time, s.Time) && p.Gap > s.Gap {
+			s.Gap, s.GapAge = p.Gap, p.GapAge
+		}
+	}
 }
 
 // clusterTime returns the time that a majority of brokers agrees on. If any broker has a confirmed time, only confirmed
@@ -212,11 +233,14 @@ func (s *state) clusterTime(e evidence) (_ time.Time, ok bool) {
 	return majority(measured, max(e.voters, 2))
 }
 
-// trackJump updates Jump and JumpAge, and reports whether the same jump has lasted for Hold.
+// trackJump updates Jump and JumpAge, and reports whether the same jump has lasted for Hold. A jump back into an
+// unconfirmed downtime is a correction, and counts as having lasted.
 func (s *state) trackJump(elapsed, jump time.Duration, jumped bool) bool {
 	switch {
 	case !jumped:
 		s.Jump, s.JumpAge = 0, 0
+	case s.confirmed && s.Gap > 0 && jump < 0 && jump >= -s.Gap-Tolerance:
+		s.Jump, s.JumpAge = jump, Hold
 	case (jump - s.Jump).Abs() > Tolerance:
 		s.Jump, s.JumpAge = jump, 0
 	default:
