@@ -142,7 +142,7 @@ func (b *Broker) metricsState() metrics.State {
 			Bytes: egress.Bytes, Records: egress.Records, Writes: egress.Writes, Wakeups: egress.Wakeups,
 		},
 		CertificateExpiry: b.certificateExpiry(),
-		ClockOffset:       clock.Host.Sub(clock.Time), ClockProblem: string(clock.Problem),
+		ClockOffset:       clock.Host.Sub(clock.Time), ClockProblem: string(clock.Problem), ClockDowntime: clock.Gap,
 	}
 	if b.wal != nil {
 		w := b.wal.Stats()

@@ -422,6 +422,38 @@ func TestStandaloneBrokerThatStartsWithFastClockWaitsForACorrection(t *testing.T
 	})
 }
 
+func TestClusterThatStartsWithFastClocksLosesNothing(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		all := []*simcluster.Node{addMember(c, "a").Start(), addMember(c, "b").Start(), addMember(c, "z").Start()}
+		c.AwaitInSync()
+		e := newExpiring(t, all[0], "Quorum", 24*time.Hour)
+		e.write(all[0])
+		wantDelay := func(want time.Duration) {
+			t.Helper()
+			for _, n := range all {
+				if got := time.Duration(metric(t, n, "felix_clock_unconfirmed_downtime_seconds")) * time.Second; got.Round(time.Hour) != want {
+					t.Errorf("unconfirmed downtime of %s: got %v, want %v", n.Name, got, want)
+				}
+			}
+		}
+		for _, n := range all {
+			n.Stop()
+			n.StepClock(tenDays)
+		}
+		startConcurrently(t, all...)
+		time.Sleep(retentionChecks)
+		e.wantRecords(all[0], 1)
+		wantDelay(tenDays)
+		all[0].StepClock(-tenDays)
+		all[1].StepClock(-tenDays)
+		time.Sleep(retentionChecks)
+		e.wantIntact(all[0])
+		wantDelay(0)
+	})
+}
+
 func TestJumpDoesNotEndAClaim(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -101,7 +101,7 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		// TestFailingOIDCIssuerIsCounted checks this one.
 		"felix_oidc_failing_issuers",
 		// The tests of wrong clocks move these.
-		"felix_clock_offset_seconds", "felix_clock_problem",
+		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.
 		"felix_kafka_connections", "felix_kafka_requests_total", "felix_kafka_fetched_bytes_total", "felix_kafka_encoded_bytes_total",
 		// TestRelayMetrics covers the relay metrics.

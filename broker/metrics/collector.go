@@ -50,6 +50,7 @@ var (
 	expiryDesc      = newDesc("felix_certificate_expiry_timestamp_seconds", "Expiry time of the client-facing certificate, in seconds since the Unix epoch.")
 	clockOffsetDesc = newDesc("felix_clock_offset_seconds", "Host's clock minus the time that the broker uses. 0 while the broker follows that clock.")
 	clockDesc       = newDesc("felix_clock_problem", "1 if the broker's clock has this problem: skewed, jumped or disputed.", "problem")
+	downtimeDesc    = newDesc("felix_clock_unconfirmed_downtime_seconds", "Apparent downtime that may be a fast clock. Expiry is delayed while it is above 0.")
 	problemsDesc    = newDesc("felix_shard_problems", "Shards with a problem that needs attention, by problem.", "problem")
 	tailDesc        = newDesc("felix_tail_bytes", "Bytes held by the tail rings of all streams.")
 	streamsDesc     = newDesc("felix_streams", "Streams that this broker serves.")
@@ -59,6 +60,7 @@ var (
 	lagSumDesc      = newDesc("felix_stream_lag_records", "Total lag of a stream's subscriptions, in records.", "stream")
 	lagMaxDesc      = newDesc("felix_stream_lag_records_max", "Lag of a stream's slowest subscription, in records.", "stream")
 	recordsDesc     = newDesc("felix_stream_records_total", "Records committed to a stream.", "stream")
+	keylessDesc     = newDesc("felix_stream_keyless_records_total", "Records committed to a stream without a key, which subscriptions by key cannot receive.", "stream")
 	droppedDesc     = newDesc("felix_subscription_dropped_records_total", "Records not delivered to a stream's subscriptions because they exceeded their lag limit.", "stream")
 	logBytesDesc    = newDesc("felix_log_bytes", "Bytes of a stream's log on disk.", "stream")
 	walBytesDesc    = newDesc("felix_wal_bytes", "Bytes of the write-ahead log that have not been released.")
@@ -92,8 +94,8 @@ func newCollector(src Source, cfg CollectorConfig) *collector {
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc,
-		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, clockDesc, problemsDesc,
-		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, droppedDesc, logBytesDesc,
+		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, downtimeDesc, clockDesc, problemsDesc,
+		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, keylessDesc, droppedDesc, logBytesDesc,
 		walBytesDesc, walCommitsDesc, walAppendsDesc, walPoisonedDesc,
 	} {
 		ch <- d
@@ -140,6 +142,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	if !st.CertificateExpiry.IsZero() {
 		gauge(expiryDesc, float64(st.CertificateExpiry.Unix()))
 	}
+	gauge(downtimeDesc, st.ClockDowntime.Seconds())
 	gauge(clockOffsetDesc, st.ClockOffset.Seconds())
 	for _, problem := range []string{"skewed", "jumped", "disputed"} {
 		gauge(clockDesc, boolToFloat(st.ClockProblem == problem), problem)
@@ -165,6 +168,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(lagMaxDesc, float64(s.lagMax), label)
 		gauge(logBytesDesc, float64(s.logBytes), label)
 		counter(recordsDesc, s.records, label)
+		counter(keylessDesc, s.keyless, label)
 		counter(droppedDesc, s.dropped, label)
 	}
 }

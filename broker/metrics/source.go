@@ -25,6 +25,8 @@ type State struct {
 
 	ClockOffset  time.Duration // the host's clock minus the broker's time
 	ClockProblem string        // "skewed", "jumped", "disputed" or empty
+	// ClockDowntime is the apparent downtime for which expiry is delayed, or 0 if there is none.
+	ClockDowntime time.Duration
 }
 
 // EgressTotals are the egress engine's counters since the broker started.
@@ -44,6 +46,7 @@ type StreamState struct {
 	TailBytes      int64     // bytes of recent records cached in memory (the tail rings)
 	Records        uint64    // records committed since the broker started
 	DroppedRecords uint64    // records dropped for lagging subscriptions since the broker started
+	KeylessRecords uint64    // records committed without a key since the broker started
 	Problems       []Problem // one entry for each affected shard
 }
 

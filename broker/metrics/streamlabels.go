@@ -18,7 +18,7 @@ type streamLabels struct {
 	otherSeriesUsed bool // whether OtherStreams was ever exported; if so, every later scrape includes it
 }
 
-type streamCounters struct{ records, dropped uint64 }
+type streamCounters struct{ records, dropped, keyless uint64 }
 
 func newStreamLabels(limit int) *streamLabels {
 	return &streamLabels{max: limit, previous: map[string]streamCounters{}, ownSeries: map[string]streamCounters{}}
@@ -37,7 +37,7 @@ type streamSeries struct {
 func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 	seen := make(map[string]streamCounters, len(streams))
 	for _, s := range streams {
-		seen[s.Stream] = streamCounters{records: s.Records, dropped: s.DroppedRecords}
+		seen[s.Stream] = streamCounters{records: s.Records, dropped: s.DroppedRecords, keyless: s.KeylessRecords}
 	}
 	maps.DeleteFunc(b.ownSeries, func(name string, _ streamCounters) bool { _, ok := seen[name]; return !ok })
 
@@ -47,6 +47,7 @@ func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 		gained := streamCounters{
 			records: counterIncrease(before.records, now.records),
 			dropped: counterIncrease(before.dropped, now.dropped),
+			keyless: counterIncrease(before.keyless, now.keyless),
 		}
 		label := b.assignLabel(s.Stream)
 		series := out[label]
@@ -95,5 +96,5 @@ func counterIncrease(before, now uint64) uint64 {
 }
 
 func (c streamCounters) plus(d streamCounters) streamCounters {
-	return streamCounters{records: c.records + d.records, dropped: c.dropped + d.dropped}
+	return streamCounters{records: c.records + d.records, dropped: c.dropped + d.dropped, keyless: c.keyless + d.keyless}
 }

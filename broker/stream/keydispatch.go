@@ -62,6 +62,7 @@ type visibleRange struct {
 func (s *Shard) makeVisible(frames []stagedRange) {
 	for _, f := range frames {
 		s.keys.visible = append(s.keys.visible, visibleRange{f.chunk, int(f.chunk.visible.Load()), f.upTo})
+		s.keylessRecords.Add(f.keyless)
 		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
 	}
 }

@@ -37,6 +37,7 @@ type Shard struct {
 	watchers         watchers
 	blockers         blockers
 	blockedPublishes atomic.Uint64 // publishes rejected because a subscriber blocked them
+	keylessRecords   atomic.Uint64 // records committed without a key
 	droppedRecords   atomic.Uint64 // records dropped for all subscriptions, including ended ones
 
 	subs struct {
@@ -116,6 +117,7 @@ type ShardInfo struct {
 	LogBytes, TailBytes int64
 	Subscriptions       int
 	Blocked             uint64 // publishes rejected because a subscriber blocked them
+	Keyless             uint64 // records committed without a key while this broker served the shard
 	Dropped             uint64 // records dropped for subscriptions since the shard was opened
 	Err                 error  // set if the log is poisoned
 }
@@ -123,6 +125,7 @@ type ShardInfo struct {
 // Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blockedPublishes.Load(), Dropped: s.droppedRecords.Load()}
+	i.Keyless = s.keylessRecords.Load()
 	i.LogBytes = s.store.logStats().Bytes
 	s.subs.mu.Lock()
 	i.Subscriptions = len(s.subs.byID)

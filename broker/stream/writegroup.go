@@ -29,6 +29,7 @@ type stagedRange struct {
 	chunk   *chunk
 	upTo    int
 	entries int
+	keyless uint64 // number of records without a key
 }
 
 var writeGroupPool sync.Pool

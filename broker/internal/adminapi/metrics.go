@@ -32,6 +32,9 @@ func (m Metrics) Streams(yield func(metrics.StreamState) bool) {
 			info, counts := st.Shard.Info(), st.Shard.Counts()
 			out.Records += counts.Records
 			out.DroppedRecords += counts.Dropped
+			if !s.Entry.Spec.Name.IsCache() {
+				out.KeylessRecords += counts.Keyless
+			}
 			out.LogBytes += info.LogBytes
 			out.TailBytes += info.TailBytes
 		}

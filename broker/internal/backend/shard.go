@@ -47,8 +47,8 @@ type Remote interface {
 	Problem() *Problem
 }
 
-// Counts holds the numbers of records committed to a shard and dropped for slow subscribers.
-type Counts struct{ Records, Dropped uint64 }
+// Counts holds the numbers of records committed to a shard, dropped for slow subscribers, and stored without a key.
+type Counts struct{ Records, Dropped, Keyless uint64 }
 
 // Counts returns the totals since the broker started.
 func (s *Shard) Counts() Counts {
@@ -57,7 +57,7 @@ func (s *Shard) Counts() Counts {
 	if s.Skipped != nil {
 		records -= min(s.Skipped(), records)
 	}
-	return Counts{Records: s.Earlier.Records + records, Dropped: s.Earlier.Dropped + info.Dropped}
+	return Counts{Records: s.Earlier.Records + records, Dropped: s.Earlier.Dropped + info.Dropped, Keyless: s.Earlier.Keyless + info.Keyless}
 }
 
 // Problem returns the shard's current problem, or nil if there is none. info is the result of Info.

@@ -67,6 +67,14 @@ groups:
           summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} is {{ $labels.problem }}.
           description: Check the node's time synchronization. Expiry by age may be suspended, and a jump is accepted after an hour.
           runbook: docs/operations/alerts.md#felixclockwrong
+      - alert: FelixExpiryDelayed
+        expr: felix_clock_unconfirmed_downtime_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.namespace }}/{{ $labels.pod }} shows a downtime of more than an hour.
+          description: If the brokers were not down that long, correct the nodes' clocks now. Cache keys expire 10 minutes after the start, and records within an hour.
+          runbook: docs/operations/alerts.md#felixexpirydelayed
       - alert: FelixMemoryFull
         expr: increase(felix_memory_refusals_total[5m]) > 0
         for: 10m
