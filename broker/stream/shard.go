@@ -120,13 +120,15 @@ type ShardInfo struct {
 	Keyless             uint64 // records committed without a key while this broker served the shard
 	Dropped             uint64 // records dropped for subscriptions since the shard was opened
 	Err                 error  // set if the log is poisoned
+	KeyIndexBytes       int64
 }
 
 // Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blockedPublishes.Load(), Dropped: s.droppedRecords.Load()}
 	i.Keyless = s.keylessRecords.Load()
-	i.LogBytes = s.store.logStats().Bytes
+	stats := s.store.logStats()
+	i.LogBytes, i.KeyIndexBytes = stats.Bytes, stats.KeyIndexBytes
 	s.subs.mu.Lock()
 	i.Subscriptions = len(s.subs.byID)
 	s.subs.mu.Unlock()
