@@ -29,7 +29,7 @@ import (
 func BenchmarkShardMove(b *testing.B) {
 	for _, mebibytes := range []int{200, 2048} {
 		b.Run(fmt.Sprint(mebibytes, "MiB"), func(b *testing.B) {
-			brokers, c := startRealPair(b)
+			brokers, c := startRealBrokers(b, "a", "b")
 			_, _, err := brokers["a"].Admin().CreateStream(b.Context(), admin.StreamSpec{Name: named("s"), Durability: "Durable"}, "")
 			testkit.Must(b, err)
 			p, err := c.NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true, MaxInflightBytes: 16 << 20})
@@ -52,13 +52,13 @@ func BenchmarkShardMove(b *testing.B) {
 	}
 }
 
-// startRealPair starts the brokers a and b with real sockets and disks. It uses simcluster only for their credentials.
-func startRealPair(b *testing.B) (map[string]*broker.Broker, *client.Client) {
+// startRealBrokers starts a cluster with real sockets and disks. It uses simcluster only for their credentials.
+func startRealBrokers(b *testing.B, names ...string) (map[string]*broker.Broker, *client.Client) {
 	credentials, brokers := simcluster.New(b, 1), map[string]*broker.Broker{}
 	dial := credentials.ClientConfig()
 	dial.Network, dial.Transport = nil, client.TransportTCP
 	var join []string
-	for _, name := range []string{"a", "b"} {
+	for _, name := range names {
 		cfg := credentials.Add(name).Config
 		cfg.DataDir, cfg.Listen, cfg.Admin.Listen = b.TempDir(), testkit.FreeAddr(b), testkit.FreeAddr(b)
 		cfg.Advertise, cfg.Streams, cfg.Log = cfg.Listen, broker.StreamDefaults{}, slog.New(slog.DiscardHandler)

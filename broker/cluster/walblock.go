@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// The write-ahead log is blocked above blockedWALFactor times its size limit, if deferred entries pin it.
+	// The write-ahead log is blocked above blockedWALFactor times its size limit, if deferred entries or failing snapshots pin it.
 	blockedWALFactor = 2
 	// Up to deletionWALFactor times the limit, a blocked broker still accepts the entries that lead to any deletion.
 	deletionWALFactor = 4
@@ -70,7 +70,7 @@ func (c *Cluster) AdmitRecords(group uint32) error {
 	return nil
 }
 
-// updateWALBlocked decides whether deferred entries block this broker's write-ahead log, and tells the peers of a change.
+// updateWALBlocked decides whether this broker's write-ahead log is blocked, and tells the peers of a change.
 func (c *Cluster) updateWALBlocked() {
 	block := c.findWALBlock()
 	if old := c.walBlock.Load(); old != nil && block != nil {
@@ -95,9 +95,11 @@ func (c *Cluster) findWALBlock() *walBlock {
 	if fill <= blockedWALFactor {
 		return nil
 	}
-	st, pinned := c.State(), false
+	st, meta := c.State(), c.meta.Load()
+	pinned := meta != nil && meta.SnapshotsFail()
 	block := &walBlock{rejectFrom: time.Now().Add(walBlockGrace), deleting: make(map[uint32]bool)}
 	for _, r := range c.replicas.list() {
+		pinned = pinned || r.group.SnapshotsFail()
 		m, ok := r.machine.(deferringMachine)
 		if !ok {
 			continue

@@ -48,6 +48,7 @@ type NodeConfig struct {
 	// ProposeTimeout is the time after which a proposal fails with ErrOutcomeUnknown [10 s].
 	ProposeTimeout time.Duration
 	// A group takes a snapshot when its log has grown by SnapshotBytes or by SnapshotEntries [32 MiB, 65536].
+	// Both grow with the cost that a StateReporter reports.
 	SnapshotBytes   int64
 	SnapshotEntries uint64
 	// TrailingBytes is the size of the entries that compaction retains for slightly lagging followers [8 MiB].
@@ -118,7 +119,7 @@ func (c *NodeConfig) setDefaults() {
 	setDefault(&c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
 	setDefault(&c.AppendTimeout, 2*time.Second)
 	setDefault(&c.ProposeTimeout, 10*time.Second)
-	setDefault(&c.SnapshotBytes, 32<<20)
+	setDefault(&c.SnapshotBytes, defaultSnapshotBytes)
 	setDefault(&c.SnapshotEntries, 65536)
 	setDefault(&c.TrailingBytes, 8<<20)
 	if c.FS == nil {

@@ -42,7 +42,9 @@ type frame struct {
 const (
 	frameHeaderBytes = 4 + 1 + 4 + 8
 	// maxBodyBytes limits the memory that a peer can make this broker allocate. A larger frame closes the connection.
-	maxBodyBytes = maxManifestBytes + 1<<20
+	maxBodyBytes = 65 << 20
+	// maxInstallBytes replaces maxBodyBytes for frameInstall.
+	maxInstallBytes = maxManifestBytes + 1<<20
 	// initialBodyBytes is the maximum allocation for a body before its data arrives. The buffer grows as it is filled.
 	initialBodyBytes = 1 << 20
 
@@ -103,7 +105,7 @@ func (c *frameConn) read() (frame, error) {
 		return frame{}, err
 	}
 	size := int64(binary.BigEndian.Uint32(head[:])) - (frameHeaderBytes - 4)
-	if size < 0 || size > maxBodyBytes {
+	if size < 0 || size > maxInstallBytes || size > maxBodyBytes && frameKind(head[4]) != frameInstall {
 		return frame{}, fmt.Errorf("quorum: frame of %d bytes from %s exceeds the size limit", size, c.conn.RemoteAddr())
 	}
 	f := frame{kind: frameKind(head[4]), group: binary.BigEndian.Uint32(head[5:]), id: binary.BigEndian.Uint64(head[9:])}

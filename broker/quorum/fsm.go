@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ type fsm struct {
 	machine        Machine
 	applied        atomic.Uint64
 	snapshotSender atomic.Pointer[Server] // sender of the snapshot being installed
+	snapshotCost   atomic.Int64           // the machine's last estimate, in bytes
 	restoring      atomic.Bool            // Machine.Restore is running
 }
 
@@ -40,7 +42,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)
 	if m, ok := f.machine.(StateReporter); ok {
-		f.g.log.store.NoteState(m.ReportState())
+		written, cost := m.ReportState()
+		f.g.log.store.NoteState(written, cost)
+		f.snapshotCost.Store(cost)
 	}
 	f.applied.Store(l.Index)
 	f.g.announcer.notify()
@@ -135,8 +139,9 @@ func (z fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err != nil {
 		return err
 	}
-	if ok {
-		snap.local, snap.history = true, snap.s.history()
+	if ok && len(manifest) <= maxManifestBytes { // Write would copy the manifest
+		snap.local, snap.history, snap.buf = true, snap.s.history(), *bytes.NewBuffer(manifest)
+		return nil
 	}
 	_, err = sink.Write(manifest)
 	return err

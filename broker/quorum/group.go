@@ -40,6 +40,7 @@ type Group struct {
 
 	internalApplied atomic.Uint64 // highest internal raft entry that appliedIndex has counted as applied
 	snapshotSem     chan struct{} // semaphore held during a snapshot or compaction
+	snapshotFailed  atomic.Bool   // the result of SnapshotsFail
 	lastSnapshotAt  time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
 	election        electionTrigger
 
@@ -211,6 +212,7 @@ func (g *Group) endInstall(index uint64, took time.Duration, err error) {
 		g.logger.Warn("snapshot was not installed; the leader will retry", "index", index, "took", took, "err", err)
 		return
 	}
+	g.noteSnapshot(nil)
 	g.logger.Info("snapshot installed", "index", index, "took", took)
 }
 

@@ -24,7 +24,7 @@ type Machine interface {
 type Interrupter interface{ Interrupt() }
 
 // StateReporter may be implemented by a Machine whose entries overwrite the state of earlier entries. The write-ahead
-// log uses the reports to reclaim superseded entries early.
+// log uses the reports to reclaim superseded entries early, and the group to space its snapshots.
 type StateReporter interface {
 	// ReportState is called after each Apply. It returns how many of the entry's bytes were state updates, and the
 	// approximate cost of the next snapshot in bytes.

@@ -160,7 +160,7 @@ func (n *Node) tickLoop() {
 			g.commitFile.flushSoon(now)
 			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout))
 			entries, bytes := g.log.sinceSnapshot()
-			if entries >= n.cfg.SnapshotEntries || bytes >= n.cfg.SnapshotBytes {
+			if n.cfg.snapshotDue(entries, bytes, g.fsm.snapshotCost.Load()) {
 				g.snapshotSoon()
 			} else if g.log.compactionOverdue(now) {
 				g.compactSoon()

@@ -18,12 +18,9 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	if err != nil {
 		return err
 	}
-	data, err := io.ReadAll(io.LimitReader(manifest, maxManifestBytes+1))
-	if err != nil {
-		return err
-	}
-	if int64(len(data)) != args.Size {
-		return fmt.Errorf("quorum: snapshot has %d bytes, not %d", len(data), args.Size)
+	data := make([]byte, args.Size)
+	if _, err := io.ReadFull(manifest, data); err != nil {
+		return fmt.Errorf("quorum: read a snapshot of %d bytes: %w", args.Size, err)
 	}
 	if !t.leads(args.Term) { // after a loss of leadership, the snapshot may come from a later leader
 		return ErrNotLeader

@@ -18,8 +18,9 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// maxManifestBytes limits a snapshot's manifest. A snapshot with a larger manifest fails.
-const maxManifestBytes = 64 << 20
+// maxManifestBytes limits a snapshot's manifest to what one frame can carry on any platform. It is far above the state that
+// a broker admits, because earlier releases did not limit the size of producer state.
+const maxManifestBytes = 2000 << 20
 
 // A snapshot file contains snapMagic, the header's length (4 bytes), the JSON header, the manifest, and a
 // CRC-32C of all preceding bytes. See docs/internals/formats/quorum.md.

@@ -10,6 +10,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+const (
+	defaultSnapshotBytes = 32 << 20
+	// logPerSnapshotByte is how many bytes the log grows by for each byte that a snapshot writes.
+	logPerSnapshotByte = 2
+	// maxIntervalFactor limits the entries that a restart replays and that the log indexes in memory.
+	maxIntervalFactor = 16
+)
+
+// snapshotDue reports whether the log has grown enough since the last snapshot to justify writing cost bytes.
+func (c *NodeConfig) snapshotDue(entries uint64, bytes, cost int64) bool {
+	factor := min(max(logPerSnapshotByte*float64(cost)/defaultSnapshotBytes, 1), maxIntervalFactor)
+	return float64(entries) >= factor*float64(c.SnapshotEntries) || float64(bytes) >= factor*float64(c.SnapshotBytes)
+}
+
 // Snapshot takes a snapshot, so that earlier entries can be removed. It first waits for a snapshot or
 // compaction in progress, and does nothing if no entry was applied since the last snapshot.
 func (g *Group) Snapshot(ctx context.Context) error {
@@ -62,14 +76,22 @@ func (g *Group) snapshotAdvances() bool {
 	return false
 }
 
-func (g *Group) snapshot() error {
+// SnapshotsFail reports whether the last attempt to take a snapshot failed, so that the log cannot be compacted.
+func (g *Group) SnapshotsFail() bool { return g.snapshotFailed.Load() }
+
+func (g *Group) noteSnapshot(err error) {
+	g.snapshotFailed.Store(err != nil)
+}
+
+func (g *Group) snapshot() (err error) {
+	defer func() { g.noteSnapshot(err) }()
 	if !g.snapshotAdvances() {
 		return nil
 	}
 	began := time.Now()
 	f := g.raft.Snapshot()
 	setShutdownCh(f, g.raftStopped)
-	err := f.Error()
+	err = f.Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // raft has not applied the barrier yet, so there is nothing to snapshot
 		return nil
 	}

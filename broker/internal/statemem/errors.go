@@ -53,15 +53,15 @@ func (e *LoadError) Error() string {
 		brokerName(e.Node), size(e.Need), size(e.Used), size(e.Limit))
 }
 
-// WALError rejects a write that would enlarge a write-ahead log which an unloaded shard keeps from shrinking.
+// WALError rejects a write that would enlarge a write-ahead log which cannot shrink.
 type WALError struct {
-	// Node is the broker with the unloaded shard. It may be a follower.
+	// Node is the broker with that log. It may be a follower.
 	Node string
 }
 
 func (e *WALError) Error() string {
-	return "the write-ahead log of " + brokerName(e.Node) + " is full of entries for a shard whose state does not fit in its memory; " +
-		"raise that broker's memory limit, or delete caches or streams"
+	return "the write-ahead log of " + brokerName(e.Node) + " is full, because its Raft snapshots fail or a shard's state does not fit in its memory; " +
+		"see 'felix cluster status', then repair the disk, raise that broker's memory limit, or delete caches or streams"
 }
 
 // NotLoaded reports whether err is or wraps a *LoadError.
