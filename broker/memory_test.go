@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -17,7 +18,7 @@ import (
 // fullMemory is a scenario of TestEveryMetricTracksItsEvent.
 func fullMemory(t *testing.T, w *metricsTracker) {
 	// All purposes share one collector, so this scenario checks only some of them.
-	for _, p := range []string{"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication", "backlog"} {
+	for p := range memory.NumPurposes {
 		for _, name := range []string{"used_bytes", "limit_bytes", "refusals_total"} {
 			w.moved[fmt.Sprintf(`felix_memory_%s{purpose=%q}`, name, p)] = true
 		}

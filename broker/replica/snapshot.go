@@ -29,6 +29,7 @@ func (g *Group) Snapshot() (quorum.Snapshot, error) {
 			s.Release()
 			return nil, fmt.Errorf("replica: group %d: snapshot: shard %s: %w", g.cfg.Group, k.key, err)
 		}
+		g.cost.total += int64(len(e.state.Producers)) // the next manifest repeats the producers of idle shards too
 		s.manifest.shards = append(s.manifest.shards, e)
 		if e.state.Tables != nil {
 			s.unpins = append(s.unpins, k.PinState(e.state.Tables))

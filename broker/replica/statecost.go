@@ -1,6 +1,9 @@
 package replica
 
-import "felix.dev/felix/broker/quorum"
+import (
+	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/shardstate"
+)
 
 // syncCost is the estimated cost of syncing one shard, expressed as the number of bytes that take as long to write.
 const syncCost = 256 << 10
@@ -18,7 +21,7 @@ type stateCost struct {
 func (c *stateCost) add(s *shard) {
 	before, cost := c.commandBytes, int64(syncCost)
 	for i := range s.batches {
-		if b := &s.batches[i]; b.IsCommand() {
+		if b := &s.batches[i]; b.IsCommand() && b.Command.Machine != shardstate.MachineCutProducers {
 			c.commandBytes += itemHeaderLen + len(b.Command.Data)
 		}
 	}

@@ -27,11 +27,12 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	}
 	g := newWriteGroup()
 	defer g.release()
-	r.admitBatches(g, term, at, batches, results)
+	cutoffs := r.admitBatches(g, term, at, batches, results)
 	if g.stateBatch != nil {
 		defer g.stateBatch.Release()
 	}
 	if len(g.publishes) == 0 {
+		r.producers.applyCutoffs(cutoffs...)
 		s.advanceMark(r.next, g.stateBatch)
 		return nil
 	}
@@ -55,6 +56,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		return err
 	}
 	r.producers.commitPending()
+	r.producers.applyCutoffs(cutoffs...)
 	clear(r.publishes) // lets the garbage collector free the batches' records
 	r.term = term
 	s.makeVisible(g.frames)
@@ -67,8 +69,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	return nil
 }
 
-// admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g.
-func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batches []Batch, results []Result) {
+// admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g. It
+// returns the entry's producer cutoffs, which take effect after all of its batches.
+func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batches []Batch, results []Result) (cutoffs []producerCutoff) {
 	if cap(r.publishes) < len(batches)+1 {
 		r.publishes = make([]Publish, len(batches)+1)
 	}
@@ -84,6 +87,10 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
+		if c, ok := cutoffOf(&b.Command); ok {
+			cutoffs, results[i] = append(cutoffs, c), Result{}
+			continue
+		}
 		if b.IsCommand() {
 			if g.stateBatch == nil {
 				g.stateBatch = r.shard.Tables().Begin()
@@ -123,6 +130,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 	if len(g.publishes) == controls {
 		g.publishes = g.publishes[:0]
 	}
+	return cutoffs
 }
 
 // appendNew appends the records that the log does not contain yet. After a restart, the Raft log is replayed from a

@@ -44,6 +44,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		}
 		s.retention.stop()
 		s.idExpiry.stop()
+		s.producerExpiry.stop()
 		s.tasks.Wait() // the queue is closed and empty, so no new task can start
 		s.endSubscriptions(reason)
 		s.tail.stopAccounting()
@@ -55,6 +56,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 // it also frees the tail ring, because a publisher's session can reference the closed shard until it disconnects.
 func (s *Shard) CloseLog() error {
 	s.tail.stopAccounting()
+	s.producerExpiry.stop()
 	defer s.releaseState()
 	if s.Info().Subscriptions == 0 {
 		s.tail.clear()

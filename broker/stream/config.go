@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/producermem"
 	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/wire"
 )
@@ -52,6 +53,11 @@ type Config struct {
 	Memory *memory.Budget
 	// StateMemory is charged for the shard's state and admits its commands. It may be nil, and must not be shared.
 	StateMemory *statemem.Account
+	// ProducerMemory is charged for the state of the shard's idempotent producers. It may be nil.
+	ProducerMemory *producermem.Pool
+	// ProducerExpiry reports whether that state may expire, which changes its format. It must not block. If it is nil,
+	// only the number of producers is limited.
+	ProducerExpiry func() bool
 
 	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock

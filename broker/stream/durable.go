@@ -22,8 +22,13 @@ type durableShard struct {
 func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	s, d := newShard(cfg), new(durableShard)
 	d.shard, d.producers = s, newProducers()
+	expires := s.expiresProducers()
+	replay := func(r seglog.Record) {
+		d.producers.expires = d.producers.expires || expires // the log does not record cutoffs, so replay assumes one
+		d.producers.replay(r)
+	}
 	log, err := openLog(Hooks{
-		Committed: d.handleLogCommit, OnRecover: d.producers.replay,
+		Committed: d.handleLogCommit, OnRecover: replay,
 		RestoreState: d.producers.restore, SnapshotState: d.producers.snapshot,
 	})
 	if err != nil {
@@ -35,6 +40,7 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 		d.stateLog = l
 		s.replaceState(l.TakeState())
 	}
+	s.producerExpiry.start(s, d.producers)
 	return s.startAccounting(), nil
 }
 

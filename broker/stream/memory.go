@@ -24,6 +24,7 @@ func openMemory(cfg Config) (*Shard, error) {
 	if err := s.Reconfigure(cfg); err != nil {
 		return nil, err
 	}
+	s.producerExpiry.start(s, m.producers)
 	return s.startAccounting(), nil
 }
 

@@ -174,6 +174,9 @@ func FuzzProducerSnapshot(f *testing.F) {
 	f.Add(ps.snapshot())
 	ps.recordNumbered(1, wire.PackRecordSequence(2, 3), batchInfo{offset: 4, count: 5})
 	f.Add(ps.snapshot())
+	ps.cut(producerCutoff{Producers: 2})
+	ps.record(2, 0, batchInfo{9, 2, 3})
+	f.Add(ps.snapshot())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		first, second := newProducers(), newProducers()
 		if first.restore(b) != nil {

@@ -58,11 +58,9 @@ type replicaShard struct {
 	localLog
 	onCorruption func(error) // called when a read finds corruption (Replicated.Damaged)
 
-	first            uint64
-	term             uint64
-	publishes        []Publish // slice that Apply reuses to avoid allocations
-	encodedProducers []byte    // cached result of producers.snapshot at encodedVersion; never modified
-	encodedVersion   uint64
+	first     uint64
+	term      uint64
+	publishes []Publish // slice that Apply reuses to avoid allocations
 }
 
 var errNotReplica = errors.New("stream: the shard is not a replica")
@@ -79,9 +77,11 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	s := newShard(cfg)
 	w := &replicaShard{localLog: localLog{r.Log}, onCorruption: r.Damaged}
 	w.shard, w.proposer, s.writer, s.store = s, r.Proposer, w, w
+	w.producers = newProducers()
 	if err := s.Restore(r.State); err != nil {
 		return nil, err
 	}
+	s.producerExpiry.start(s, w.producers)
 	return s.startAccounting(), nil
 }
 
@@ -106,16 +106,12 @@ func (s *Shard) State() ReplicaState {
 	return st
 }
 
-// encodeProducers returns the encoded producer state. It is cached, because most shards are idle between snapshots.
+// encodeProducers returns the encoded producer state, or nil if the shard has never had any.
 func (r *replicaShard) encodeProducers() []byte {
-	ps := r.producers
-	if len(ps.byID)+len(ps.records) == 0 {
+	if r.producers.usage() == (producerUsage{}) {
 		return nil
 	}
-	if r.encodedProducers == nil || r.encodedVersion != ps.version {
-		r.encodedProducers, r.encodedVersion = ps.snapshot(), ps.version
-	}
-	return r.encodedProducers
+	return r.producers.snapshot()
 }
 
 // Restore replaces a replica's state with st. The log must contain the records from st.Oldest to st.Next before they
@@ -128,11 +124,11 @@ func (s *Shard) Restore(st ReplicaState) error {
 	if st.Next < st.First || st.Oldest > st.Next {
 		return fmt.Errorf("stream: %s shard %d: invalid replica state: first offset %d, next %d, oldest %d", s.cfg.Name, s.cfg.Shard, st.First, st.Next, st.Oldest)
 	}
-	producers := newProducers()
-	if len(st.Producers) > 0 {
-		if err := producers.restore(st.Producers); err != nil {
-			return err
-		}
+	if len(st.Producers) == 0 {
+		st.Producers = newProducers().snapshot()
+	}
+	if err := r.producers.restore(st.Producers); err != nil {
+		return err
 	}
 	if r.serving.Load() && !s.Leads() { // a former leader's subscribers would skip the records that bypass the ring
 		s.Unlead(EndDeposed, nil)
@@ -140,7 +136,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.first = st.First
 	r.firstReadable.Store(max(st.Oldest, st.First))
 	r.term = st.Term
-	r.producers, r.next, r.encodedProducers = producers, st.Next, nil
+	r.next = st.Next
 	s.replaceState(st.Tables)
 	s.mark.Store(st.Next)
 	s.announceJump()

@@ -28,6 +28,8 @@ type Shard struct {
 	state committedState
 	fence commitFence
 
+	producerExpiry producerExpiry
+
 	idExpiry      idExpiry
 	retention     retention
 	maxBytes      atomic.Int64  // size at which publishes are rejected, or 0; see Config.MaxBytes and Retain
@@ -84,6 +86,12 @@ func (s *Shard) Publish(p *Publish) {
 	if p.Records.Meta.HasIDs() {
 		s.publishWithIDs(p)
 		return
+	}
+	if p.HasProducer {
+		if err := s.producerExpiry.admit(p); err != nil {
+			p.Done(Result{Err: err})
+			return
+		}
 	}
 	s.writer.publish(p)
 }

@@ -57,7 +57,8 @@ var layers = map[string]int{
 	"internal/shardstate": 1,
 	"internal/logpage":    2,
 
-	"broker/internal/statemem": 2,
+	"broker/internal/statemem":    2,
+	"broker/internal/producermem": 2,
 
 	"broker/internal/readtoken": 3,
 

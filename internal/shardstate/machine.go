@@ -24,6 +24,8 @@ const (
 	MachineExpireIDs      MachineID = 17
 
 	MachineKafkaOffsets MachineID = 32
+
+	MachineCutProducers MachineID = 48
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

@@ -3,7 +3,7 @@ package memory
 // Purpose is a use of memory.
 type Purpose uint8
 
-// The purposes. Rings and Shapes can be reclaimed. State, Shards and Retained are stored data.
+// The purposes. Rings and Shapes can be reclaimed. State, Shards, Retained and Producers are stored data.
 const (
 	Rings         Purpose = iota // tail rings and their indexes
 	Shapes                       // records encoded for subscribers
@@ -16,6 +16,7 @@ const (
 	Egress                       // history pages, large frames and responses
 	Replication                  // Raft and write-ahead log buffers
 	Backlog                      // records of Memory streams that blocking subscribers have not received
+	Producers                    // the state of idempotent producers
 
 	// NumPurposes is the number of purposes, for use with range.
 	NumPurposes
@@ -23,6 +24,7 @@ const (
 
 var purposeNames = [NumPurposes]string{
 	"rings", "shapes", "state", "shards", "retained", "connections", "subscriptions", "ingress", "egress", "replication", "backlog",
+	"producers",
 }
 
 // String returns the name used in metrics and errors.
@@ -30,6 +32,9 @@ func (p Purpose) String() string { return purposeNames[p] }
 
 // ShardBytes is charged to Shards for each open shard.
 const ShardBytes = 16 << 10
+
+// maxProducerBytes limits Producers on a large broker, because every Raft snapshot encodes its group's producers.
+const maxProducerBytes = 256 << 20
 
 // Percentages of the budget.
 const (
@@ -57,7 +62,7 @@ func (u *Usage) Total() (total int64) {
 }
 
 // Stored returns the bytes that only deletion or expiry frees.
-func (u *Usage) Stored() int64 { return u[State] + u[Shards] + u[Retained] }
+func (u *Usage) Stored() int64 { return u[State] + u[Shards] + u[Retained] + u[Producers] }
 
 // limitFor returns the most that p may use of a budget, given the usage of the other purposes. It assumes that
 // reclaimable memory is free.
@@ -68,6 +73,8 @@ func (u *Usage) limitFor(p Purpose, budget int64) int64 {
 	switch p {
 	case State, Retained:
 		return max(0, u[p]+min(percent(budget, storedPercent)-stored, percent(budget, lastingPercent)-lasting))
+	case Producers:
+		return min(percent(budget, storedPercent)/4, maxProducerBytes)
 	case Backlog:
 		free = min(free, percent(budget, backlogPercent)-u[p])
 	case Shards:
