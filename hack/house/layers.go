@@ -206,6 +206,7 @@ var testOnlyPackages = []string{
 	"pgregory.net/rapid",
 	"github.com/rogpeppe/go-internal",
 	module + "/felixtest",
+	module + "/cmd/felix/backuptest",
 	module + "/internal/testkit",
 	module + "/broker/vfs/faultfs",
 	module + "/broker/peer/faultnet",
