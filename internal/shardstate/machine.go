@@ -52,6 +52,8 @@ type Command struct {
 	Machine MachineID
 	// Appends permits Tx.Append and Tx.Next. Only such commands are ordered with publishes.
 	Appends bool
+	// Privileged lets a restore use as much memory as a start can load. It affects only admission and is not stored.
+	Privileged bool
 	// Data must not change until the command completes.
 	Data []byte
 }
