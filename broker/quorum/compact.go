@@ -60,7 +60,9 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 		return nil
 	case low <= first && high < last:
 		return s.compact(high)
-	case low <= first:
+	}
+	s.g.traceTruncating(low)
+	if low <= first {
 		return s.removeAll()
 	}
 	s.markDeleted(low)
@@ -204,6 +206,7 @@ func (s *logStore) dropMetasThrough(index uint64) {
 // recordSnapshot records a new snapshot. It invalidates the log if the log ends before the snapshot or conflicts with
 // it.
 func (s *logStore) recordSnapshot(index, term uint64) {
+	s.g.traceSnapshotted(index)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.baseIndex, s.baseTerm = index, term

@@ -38,6 +38,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return errDropped
 	}
 	stop := f.g.watchdog.begin(componentMachine)
+	f.g.traceApplied(l, data)
 	f.g.commitFile.advance(l.Index, l.Term)
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)

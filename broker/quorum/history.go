@@ -33,6 +33,7 @@ func (g *Group) tagTerm(first *raft.Log) error {
 	if !g.mayCampaign() { // check here too, because a sole voter elects itself without any vote request
 		return errRebuilding
 	}
+	g.traceElected(first.Term)
 	first.Data = binary.BigEndian.AppendUint64(nil, g.sessionID)
 	return nil
 }

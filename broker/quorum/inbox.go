@@ -275,6 +275,7 @@ func (b *inbox) handleInstall(r request) {
 		term, done, err = b.commitUpTo(i)
 	default:
 		began := time.Now()
+		b.g.traceInstalling(i.LastLogIndex)
 		b.g.beginInstall(r.install)
 		var result any
 		result, err = b.dispatch(raft.RPC{Command: i, Reader: bytes.NewReader(manifest)}, func() {

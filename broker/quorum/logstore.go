@@ -211,6 +211,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	size, offered, err := s.write(logs)
 	stop(err)
 	s.onStored(len(logs), size, time.Since(began), err)
+	if err == nil {
+		s.g.traceAppended(logs[len(logs)-1])
+	}
 	if err != nil && offered { // followers may have received the entries, and the next leader may commit them
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}

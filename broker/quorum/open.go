@@ -102,6 +102,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 			err = errors.Join(err, g.stable.close())
 		}
 	}()
+	g.traceOpened()
 	if err := cfg.Machine.Recover(manifest); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: recover state machine: %w", id, err)
 	}

@@ -63,6 +63,7 @@ func (g *Group) quarantine() error {
 			}
 		}
 	}
+	g.n.traceDiscarding(g.id)
 	if err := g.clearReplica(store); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ func (n *Node) Remove(id uint32) error {
 		return err
 	}
 	defer n.releaseGroupID(id)
+	n.traceDiscarding(id)
 	dir := n.groupDir(id)
 	err := n.cfg.FS.Rename(dir, dir+removedSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

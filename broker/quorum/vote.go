@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/rafttrace"
 )
 
 // ballot is the response to a vote or pre-vote request.
@@ -56,11 +58,11 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 	result, err := b.dispatch(raft.RPC{Command: command}, nil)
 	switch a := result.(type) {
 	case *raft.RequestPreVoteResponse:
-		return ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}, err
+		return g.traceBallot(rafttrace.PreVoted, v, ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}), err
 	case *raft.RequestVoteResponse:
 		// Compare the logs again. raft stores a vote's term before the candidate's name, and after a crash between the
 		// two writes it would grant the previous candidate a vote without comparing logs.
-		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}, err
+		return g.traceBallot(rafttrace.Voted, v, ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}), err
 	}
 	return ballot{}, errOrMalformed(err)
 }

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/rafttrace"
 )
 
 const (
@@ -14,8 +16,10 @@ const (
 	maxMessages = 1000
 )
 
-// New returns a rate-limited logger that writes to log.
-func New(log *slog.Logger) *slog.Logger { return slog.New(newHandler(log.Handler())) }
+// New returns a rate-limited logger that writes to log, and carries log's Raft observer if it has one.
+func New(log *slog.Logger) *slog.Logger {
+	return rafttrace.Attach(slog.New(newHandler(log.Handler())), rafttrace.From(log))
+}
 
 type handler struct {
 	slog.Handler

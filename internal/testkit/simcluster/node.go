@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/rafttrace"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simdisk"
 	"felix.dev/felix/internal/testkit/simnet"
@@ -23,12 +25,18 @@ type Node struct {
 	Name string
 	// Config takes effect at the next start. The node sets Network, Volume, Tuning.HostClock and, if nil, Log.
 	Config broker.Config
+	// ObserveRaft, if set before a start, receives the events of the broker's Raft replicas.
+	ObserveRaft rafttrace.Observer
 
 	c         *Cluster
 	disk      *simdisk.Disk
 	skew      atomic.Int64
 	bootCount uint64
 	process   atomic.Pointer[process] // the current run of the node; nil while the node is down
+
+	// crashMu is held while a crash copies the disk and ends the process, so that the Raft observer receives no event
+	// that is newer than the copy, and every event that is older.
+	crashMu sync.Mutex
 }
 
 // process is one run of a node, from its start until it is stopped or killed.
@@ -89,6 +97,15 @@ func (n *Node) boot(restart bool) *process {
 	cfg.Network, cfg.Volume, cfg.Tuning.HostClock = p.host, n.disk, n.Now
 	if cfg.Log == nil {
 		cfg.Log = logUntil(n.c.Log.With("at", n.Name), &p.killed)
+	}
+	if observe := n.ObserveRaft; observe != nil {
+		cfg.Log = rafttrace.Attach(cfg.Log, func(e rafttrace.Event) {
+			n.crashMu.Lock()
+			defer n.crashMu.Unlock()
+			if !p.killed.Load() {
+				observe(e)
+			}
+		})
 	}
 	n.process.Store(p)
 	n.c.tasks.Go(func() {
@@ -160,6 +177,8 @@ func (n *Node) TryStop() error {
 // Kill ends the broker's process immediately. Unsynced writes survive, as they would in the page cache. Injected disk
 // faults are cleared, but the free space and sync latency stay the same.
 func (n *Node) Kill() {
+	n.crashMu.Lock()
+	defer n.crashMu.Unlock()
 	if p := n.process.Swap(nil); p != nil {
 		p.host.Kill()
 		n.abandon(p, n.disk.Clone(n.c.seed+n.bootCount))
@@ -168,6 +187,8 @@ func (n *Node) Kill() {
 
 // PowerOff is like Kill, but the host stops responding, and a random part of the unsynced writes is lost.
 func (n *Node) PowerOff() {
+	n.crashMu.Lock()
+	defer n.crashMu.Unlock()
 	n.c.Net.Host(n.Name).PowerOff()
 	n.abandon(n.process.Swap(nil), n.SnapshotVolume())
 }
