@@ -8,6 +8,7 @@
 //
 //   - No acknowledged record is lost, duplicated or changed, and no offset is reused. Consumer groups lose no record,
 //     caches are linearizable, and commits are atomic. Package history has the details.
+//   - Every vote, election, applied entry and restart keeps Raft's invariants. See raftModel.
 //   - A keyed subscription delivers each matching record once and in its shard's order, with no other record and no gap.
 //   - Workers that crash while they consume and publish with message IDs produce each result once. An ordered group
 //     starts a record only after the key's previous record was handled.
@@ -17,7 +18,8 @@
 //   - When all brokers are healthy, they are in sync within syncLimit, and their replicas are equal.
 //   - After rebalances, manual moves, pins and added groups, placement settles and a requested rebalance ends.
 //
-// A quarter of the runs give the brokers the lowest memory limit and a workload that exceeds it.
+// A quarter of the runs give the brokers the lowest memory limit and a workload that exceeds it. A third lower other limits.
+// Some faults are aimed at the moment after a vote, an append or a snapshot.
 //
 // # Failure limits
 //

@@ -24,7 +24,10 @@ import (
 const fixedSeeds = 12
 
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
-var failedSeeds = append([]uint64{
+var failedSeeds = append([]uint64{}, seedsWithoutAiming...)
+
+// seedsWithoutAiming are failed seeds whose schedules aimed faults or small limits would change.
+var seedsWithoutAiming = append([]uint64{
 	9300065,            // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
 	83400111, 83400457, // a follower that installs a snapshot waits for the unreachable sender once per shard, and cannot vote
 	92800078, // a publisher returns to the previous shard count at a lagging broker
@@ -70,10 +73,12 @@ type run struct {
 	rand   *rand.Rand
 	c      *simcluster.Cluster
 	load   *workload
+	raft   *raftWatch
 	clocks *clocks       // nil if no clock is set wrong
 	kafka  *kafkaClients // nil if the run has none
 
 	memoryLimit int64 // of each broker; 0 for the default
+	limits      []func(*broker.Config)
 
 	groups, replicas, voters int
 	maxFaults                int                // that last beyond a step
@@ -86,6 +91,7 @@ type run struct {
 	mayRejoin  []string        // brokers that were removed while they may have been joining with a new volume
 	volumeLost bool            // since all brokers were last in sync
 	rolledBack bool
+	stranded   bool                   // strandEmptiedReplica has succeeded, and is too slow to repeat
 	snapshots  map[string]*faultfs.FS // by broker; taken since the last membership change
 	// snapshotMembers describes the groups' members when the snapshots were taken.
 	snapshotMembers string
@@ -95,7 +101,7 @@ func explore(t *testing.T, seed uint64) {
 	r := &run{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: simcluster.New(t, seed),
 		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
-		memoryLimit: drawMemoryLimit(seed),
+		memoryLimit: drawMemoryLimit(seed), raft: &raftWatch{t: t, model: raftModel{}},
 	}
 	r.kafka = drawKafka(r, seed)
 	size := 3 + r.rand.IntN(5)
@@ -108,6 +114,13 @@ func explore(t *testing.T, seed uint64) {
 	faults, operations := r.enable(faultSteps, keepVolumes), r.enable(operationSteps, keepVolumes)
 	r.logf("repeat with: make sim SEED=%d SEEDS=1", seed)
 	r.logf("%d brokers, %d groups, %d replicas, %d voters, memory limit %d", size, r.groups, r.replicas, r.voters, r.memoryLimit)
+	r.limits = drawLimits(r, seed)
+	var aimed []step
+	minSteps, extraSteps := 10, 15
+	if !slices.Contains(seedsWithoutAiming, seed) {
+		aimed = r.enable(aimedSteps, keepVolumes)
+		minSteps, extraSteps = 6, 9 // aimed faults need fewer attempts
+	}
 	for range size {
 		r.addBroker().Start()
 	}
@@ -121,11 +134,15 @@ func explore(t *testing.T, seed uint64) {
 	}
 	feeds := startFeeds(r, seed, keepVolumes)
 	r.kafka.start(keepVolumes)
-	for range 10 + r.rand.IntN(15) {
+	for range minSteps + r.rand.IntN(extraSteps) {
+		if aimed != nil && r.oneIn(2) {
+			pick(r, aimed...).do(r)
+		}
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.
 		for range pick(r, 0, 1, 1, 1, r.maxFaults) {
 			pick(r, faults...).do(r)
 		}
+		r.raft.stopIfViolated()
 		r.clocks.step()
 		r.healSome()
 		if !r.oneIn(4) {
@@ -147,6 +164,7 @@ func explore(t *testing.T, seed uint64) {
 	r.load.finish()
 	steering.finish()
 	r.verifyReplicas()
+	r.raft.expectGroups(r.groups + 1)
 	if r.memoryLimit > 0 {
 		r.load.expectMemoryRefusal()
 	}
@@ -180,7 +198,11 @@ func (r *run) addBroker() *simcluster.Node {
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
 			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),
 		}
+		for _, lower := range r.limits {
+			lower(cfg)
+		}
 	}, r.kafka.configure)
+	n.ObserveRaft = r.raft.observe
 	r.brokers = append(r.brokers, n)
 	return n
 }
@@ -203,9 +225,11 @@ func (r *run) drawFrom(source *rand.Rand, f func()) {
 func (r *run) logf(format string, args ...any) {
 	r.t.Helper()
 	text := fmt.Sprintf(format, args...)
-	r.t.Log(time.Now().UTC().Format("15:04:05.000"), text)
+	r.t.Log(timestamp(), text)
 	r.c.Log.Info("SCHEDULE " + text)
 }
+
+func timestamp() string { return time.Now().UTC().Format("15:04:05.000") }
 
 // pause waits for between half and all of d.
 func (r *run) pause(d time.Duration) {

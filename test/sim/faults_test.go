@@ -40,10 +40,14 @@ type fault struct {
 func nodeFault(what string, begin func(*run, *simcluster.Node) (heal func())) func(*run) {
 	return func(r *run) {
 		if n := r.victim(); n != nil {
-			r.logf("%s %s", what, n.Name)
-			r.faults = append(r.faults, fault{what: what + " " + n.Name, node: n, heal: begin(r, n)})
+			r.applyFault(what, n, begin)
 		}
 	}
+}
+
+func (r *run) applyFault(what string, n *simcluster.Node, begin func(*run, *simcluster.Node) (heal func())) {
+	r.logf("%s %s", what, n.Name)
+	r.faults = append(r.faults, fault{what: what + " " + n.Name, node: n, heal: begin(r, n)})
 }
 
 // victim returns a healthy broker, or nil if there is none. It prefers the leader and the members of the focus group.
@@ -176,6 +180,7 @@ func (r *run) rollBackVolume() {
 	r.awaitSync()
 	if r.members() == r.snapshotMembers {
 		n.RestoreVolume(r.snapshots[n.Name])
+		r.raft.forget(n.Name)
 		r.rolledBack = true
 	} else {
 		r.logf("keep the volume of %s, because placement has changed a group's members", n.Name)

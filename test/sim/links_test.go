@@ -44,9 +44,12 @@ func (r *run) cut(from, to []string, oneWay bool) {
 // isolate cuts a broker off from the others, but not from clients and relays.
 func (r *run) isolate() {
 	if n := r.victim(); n != nil {
-		oneWay := r.oneIn(4)
-		r.breakLinks(fmt.Sprintf("isolate %s (one way: %v)", n.Name, oneWay), n, func() { r.cut([]string{n.Name}, names(r.brokers), oneWay) })
+		r.cutOff(n, r.oneIn(4))
 	}
+}
+
+func (r *run) cutOff(n *simcluster.Node, oneWay bool) {
+	r.breakLinks(fmt.Sprintf("isolate %s (one way: %v)", n.Name, oneWay), n, func() { r.cut([]string{n.Name}, names(r.brokers), oneWay) })
 }
 
 // partition splits the brokers in two. Sometimes one broker still reaches both sides.
