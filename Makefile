@@ -82,7 +82,7 @@ clean: ## Remove build output (keeps ./data)
 
 .PHONY: test
 # Most tests have small heaps and allocate quickly, so fewer collections save CPU time.
-test sim: export GOGC ?= 400
+test sim sim-bugs sim-limits: export GOGC ?= 400
 test: ## Run the unit tests with the race detector, and the simulated clusters
 	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(CLUSTERS) $(FULL_SIZE) $(filter-out $(CLUSTERS),$(filter $(NO_RACE),$(PACKAGES)))
 	hack/test.sh -count=1 -run "^Test($$(tr ' ' '|' <<<'$(RACED_CLUSTER_TESTS)'))$$" $(filter ./broker%,$(CLUSTERS))
@@ -92,6 +92,16 @@ test: ## Run the unit tests with the race detector, and the simulated clusters
 sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a random first SEED)
 	FELIX_SEED=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))) SIM_SEEDS=$(or $(SEEDS),100) RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} \
 		hack/test.sh -count=1 -timeout 0 -run TestExplore ./test/sim
+
+MUTATE = go run ./test/sim/mutate -seed $(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))) -seeds $(or $(SEEDS),100)
+
+.PHONY: sim-bugs
+sim-bugs: ## Require the explorer to find each planted bug within SEEDS=100 seeds (BUGS="vote-not-stored" selects)
+	$(MUTATE) bugs $(BUGS)
+
+.PHONY: sim-limits
+sim-limits: ## Run SEEDS=100 seeds of the explorer in a build whose fixed limits are tiny
+	$(MUTATE) limits
 
 .PHONY: sim-large
 sim-large: ## Show that placement converges in a simulated cluster of 50 brokers and 256 groups

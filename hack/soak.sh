@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim postgres clients felixctl rust kafka-compare kafka-clients kafka-faults chaos memory dist controllers e2e)
+all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-clients kafka-faults chaos memory dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -23,6 +23,7 @@ for name; do
 	case $name in
 	test) step test 40 env RAPID_CHECKS="${RAPID_CHECKS:-1000}" make test ;;
 	sim) step sim 90 make sim sim-large SEED="$FELIX_SEED" SEEDS="${SEEDS:-1000}" ;;
+	sim-bugs | sim-limits) step "$name" 60 make "$name" SEED="$FELIX_SEED" SEEDS=100 ;;
 	postgres) step postgres 25 make test-postgres ;;
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
 	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;

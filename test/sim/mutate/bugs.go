@@ -1,0 +1,104 @@
+package main
+
+// bug replaces the only occurrence of correct in a file with faulty. In faulty, ${0} stands for the correct text, and
+// BUG for a condition that is true while the bug is selected. Evaluate BUG last, because seeds that never reach it are
+// not run with the bug.
+type bug struct{ name, file, correct, faulty string }
+
+var bugs = []bug{
+	// Elections and replication.
+	{
+		"vote-not-stored", "broker/quorum/stable.go",
+		"stop := s.g.watchdog.begin(componentState)",
+		"if (key == keyVoteTerm || key == keyVotedFor) && BUG { s.cached[key] = value; return nil }; ${0}",
+	},
+	{
+		"vote-floor-disabled", "broker/quorum/floor.go",
+		"mayElect(g.floor.Load(), g.log.position(), candidate)",
+		"${0} || BUG",
+	},
+	{
+		"new-volume-keeps-identity", "broker/member.go",
+		"m.self = quorum.Server{",
+		`if BUG { instance = "0123456789abcdef" }; ${0}`,
+	},
+	{
+		"commit-beyond-matched-log", "broker/quorum/rewrite.go",
+		"a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))",
+		"if a.LeaderCommitIndex <= a.PrevLogEntry+uint64(len(a.Entries)) || !BUG { ${0} }",
+	},
+	{
+		"failed-append-acknowledged", "broker/quorum/logstore.go",
+		"s.store.Append(batch); err != nil",
+		"${0} && !BUG",
+	},
+	{
+		"sent-entry-reported-rejected", "broker/quorum/logstore.go",
+		"if err != nil && offered",
+		"${0} && !BUG",
+	},
+	{
+		"leader-serves-before-barrier", "broker/replica/leadership.go",
+		"err := g.Ready(ctx)",
+		"if BUG { g.startServing(ctx, term) }; ${0}",
+	},
+
+	// Storage and snapshots.
+	{
+		"wal-not-synced", "broker/wal/commit.go",
+		"func (l *Log) sync(f *file) error {",
+		"${0} if BUG { return nil }",
+	},
+	{
+		"wal-file-name-not-synced", "broker/wal/roll.go",
+		"l.fs.SyncDir(l.cfg.Dir)",
+		"func() error { if BUG { return nil }; return ${0} }()",
+	},
+	{
+		"snapshot-name-not-synced", "broker/quorum/snapstore.go",
+		"if err := vfs.WriteFileAtomic(",
+		"write := vfs.WriteFileAtomic; if BUG { write = vfs.WriteFileSynced }; if err := write(",
+	},
+	{
+		"snapshot-records-not-synced", "broker/replica/snapshot.go",
+		"if err := s.log.Sync();",
+		"if BUG { return nil }; ${0}",
+	},
+	{
+		"snapshot-omits-producers", "broker/stream/replica.go",
+		"if len(st.Producers) > 0",
+		"${0} && !BUG",
+	},
+
+	// Clients' guarantees.
+	{
+		"retried-batch-stored-again", "broker/stream/producers.go",
+		"case p.Sequence == known.next:",
+		"case p.Sequence == known.next, behind == 1 && BUG:",
+	},
+	{
+		"kafka-retry-stored-again", "broker/stream/recordsequence.go",
+		"if b.first == first && b.count == count {",
+		"${0} if BUG { return nil, nil }",
+	},
+	{
+		"message-ids-forgotten-early", "broker/stream/messageids.go",
+		"result := idsResult{offset: tx.Next()}",
+		"if BUG { maxIDs = 2 }; ${0}",
+	},
+	{
+		"failed-record-overtaken", "broker/internal/groups/ordered.go",
+		"if e.key != 0 && e.status != waiting",
+		"${0} && !((e.failures > 0 || e.expiries > 0) && BUG)",
+	},
+	{
+		"cache-accepts-old-version", "broker/internal/cache/machine.go",
+		"versioned && old.Offset != c.operand",
+		"${0} && !(old.Offset > c.operand && BUG)",
+	},
+	{
+		"prefix-misses-equal-key", "broker/stream/keymatch.go",
+		"if p.length > len(run.Key)",
+		"${0} || p.length == len(run.Key) && BUG",
+	},
+}
