@@ -16,16 +16,15 @@ type Account struct {
 	// block, and must be set before the account is used.
 	AdmitReplicas func(Demand) error
 
-	mu        sync.Mutex
-	current   int64     // memory of the current state
-	tables    breakdown // the same by kind
-	producers int64
-	retired   int64 // State.Retired of the current state
-	loading   int64 // reserved for a state that is being loaded
-	pins      []*pin
-	pinned    int64 // memory that only the pinned states use
-	charged   breakdown
-	closed    bool
+	mu      sync.Mutex
+	current int64     // memory of the current state
+	tables  breakdown // the same by kind
+	retired int64     // State.Retired of the current state
+	loading int64     // reserved for a state that is being loaded
+	pins    []*pin
+	pinned  int64 // memory that only the pinned states use
+	charged breakdown
+	closed  bool
 
 	stream, tenant *tally // nil until the account is used
 }
@@ -53,14 +52,14 @@ func (a *Account) update(change func()) {
 	defer a.mu.Unlock()
 	change()
 	if a.closed {
-		a.current, a.tables, a.producers, a.loading, a.pins = 0, breakdown{}, 0, 0, nil
+		a.current, a.tables, a.loading, a.pins = 0, breakdown{}, 0, nil
 	}
 	if pinned := a.pinnedMemory(); pinned != a.pinned {
 		a.pool.pinned.Add(pinned - a.pinned)
 		a.pinned = pinned
 	}
 	next, total := a.tables, int64(0)
-	next[kindProducers], next[kindSnapshots] = a.producers, a.loading+a.pinned
+	next[kindSnapshots] = a.loading + a.pinned
 	for k, n := range next {
 		if n -= a.charged[k]; n != 0 {
 			a.pool.kinds[k].Add(n)
@@ -110,9 +109,6 @@ func (a *Account) pinnedMemory() int64 {
 func (a *Account) Set(s *shardstate.State) {
 	a.update(func() { a.current, a.tables, a.retired = s.Memory(), breakdownOf(s), s.Retired() })
 }
-
-// SetProducers charges the memory of the shard's idempotent producers. It never fails.
-func (a *Account) SetProducers(bytes int64) { a.update(func() { a.producers = bytes }) }
 
 // Replace charges a state that was loaded, or nil for one that was unloaded. It ends the reservation of ReserveLoad.
 func (a *Account) Replace(s *shardstate.State) {

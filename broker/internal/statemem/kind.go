@@ -14,7 +14,6 @@ const (
 	kindDeadLetters
 	kindMessageIDs
 	kindKafkaOffsets
-	kindProducers
 	kindSnapshots // earlier states that are pinned, and states that are being loaded
 	numKinds
 )
@@ -29,7 +28,6 @@ var kinds = [numKinds]struct{ name, noun, remedy string }{
 	kindDeadLetters:  {"dead_letters", "dead letters", "redrive or discard dead letters"},
 	kindMessageIDs:   {"message_ids", "message IDs", "wait for message IDs to expire, publish fewer of them"},
 	kindKafkaOffsets: {"kafka_offsets", "Kafka offsets", "delete unused Kafka groups"},
-	kindProducers:    {"producers", "idempotent producers", "reuse publishers"},
 	kindSnapshots:    {"snapshots", "snapshots", "wait for scans and backups to finish"},
 }
 
