@@ -76,6 +76,10 @@ func allMetrics(t *testing.T) map[string]metricDesc {
 	if err := m.CollectMemory(1, func() []MemoryUse { return []MemoryUse{{Purpose: "rings"}} }); err != nil {
 		t.Fatal(err)
 	}
+	sizes := map[string]int64{"a": 1}
+	if err := m.CollectGrowth(func() Growth { return Growth{sizes, sizes, sizes, sizes} }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.CollectOIDC(func() int { return 0 }); err != nil {
 		t.Fatal(err)
 	}
