@@ -73,8 +73,8 @@ type SubscribeConfig struct {
 	OnPosition func(position uint64)
 	// OnRecreated is called before the subscription continues in another stream of the same name. That happens with
 	// SkipLost, or if the new stream contains the subscription's position, as it can after a restore or a data loss.
-	// A restored stream continues at the position. Any other stream is read from its oldest record, so offsets can
-	// decrease. Without OnRecreated or SkipLost, the subscription ends with ErrStreamRecreated instead.
+	// A restored copy of the stream continues at the position. Any other stream is read from its oldest record, so
+	// offsets can decrease. Without OnRecreated or SkipLost, such a stream causes ErrStreamRecreated instead.
 	// Unread records of the old stream are not reported as a gap.
 	OnRecreated func()
 	// OnShardRemoved is called if SkipLost is set and the stream was recreated without the subscription's shard. Next

@@ -20,6 +20,8 @@ type decoder struct {
 	hasExpected bool
 	// initialGap is added to the Gap of the first event. OnGap has already reported it.
 	initialGap uint64
+	// recent identifies the first record of the last batch.
+	recent fingerprint
 
 	// rest contains the remaining records of a partly decoded frame. It aliases either the frame buffer or d.expanded.
 	rest      []byte
@@ -153,6 +155,8 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 	next.Gap, d.initialGap = next.Gap+d.initialGap, 0
 	if r.Count == 0 { // a position notice has no event to carry the gap
 		d.initialGap = next.Gap
+	} else {
+		d.recent = fingerprintOf(base, r.Bytes[4:][:binary.BigEndian.Uint32(r.Bytes)])
 	}
 	if hasOffsets {
 		d.hasExpected, d.expected = true, base+uint64(r.Count)

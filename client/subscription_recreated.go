@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -40,8 +39,14 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 	if err != nil || !recreated(t.incarnation, a.incarnation) {
 		return a, lastAddr, restarted, err
 	}
-	midway := !restarted && a.firstOffset < s.Position() && !keepsOffsets(t.incarnation, a.incarnation)
+	var midway bool
+	if !restarted && !s.cfg.EndOnRecreated {
+		midway, err = s.historyDiffers(ctx, a)
+	}
 	switch {
+	case err != nil:
+		a.close()
+		return nil, lastAddr, false, err
 	case s.cfg.EndOnRecreated, midway && !s.cfg.SkipLost && s.cfg.OnRecreated == nil:
 		a.close()
 		return nil, lastAddr, false, fmt.Errorf("%w, so reading cannot continue at offset %d", ErrStreamRecreated, s.Position())
@@ -50,13 +55,6 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 	}
 	return a, lastAddr, restarted || midway, err
-}
-
-// keepsOffsets reports whether an offset identifies the same record in two incarnations of a stream. A restore puts
-// records back at their offsets, and a database retains its records when a Postgres stream is recreated.
-func keepsOffsets(before, after string) bool {
-	const restored, postgres = "restored@", "postgres@"
-	return strings.HasPrefix(after, restored) || strings.HasPrefix(before, postgres) && strings.HasPrefix(after, postgres)
 }
 
 // rebasePosition moves the position to the first offset of a recreated stream's shard. The offsets below it never

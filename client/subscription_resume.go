@@ -206,6 +206,7 @@ func (s *Subscription) completeResume() {
 			s.client.log.Warn("the stream was recreated or restored; continuing in the new stream",
 				"stream", s.target.stream.String(), "shard", s.target.shard, "position", s.Position())
 		}
+		s.dec.recent = fingerprint{}
 		s.incarnation.Store(new(after))
 	}
 	if s.cfg.OnResumed != nil {

@@ -95,6 +95,43 @@ func TestSubscribersDetectDataLoss(t *testing.T) {
 	}
 }
 
+func TestSubscriberComparesARestoredStreamWithItsHistory(t *testing.T) {
+	for name, tt := range map[string]struct {
+		read      string
+		resumesAt int
+	}{"same records": {"a-", 3}, "other records": {"b-", 1}} {
+		t.Run(name, func(t *testing.T) {
+			atBrokerAndRelay(t, func(t *testing.T, e *deviceEnv, at *simcluster.Node) {
+				e.publishAll(series("a-", 1, 5))
+				name := admin.Name{Tenant: tenant, Namespace: namespace, Stream: "s"}
+				original, err := e.admin.Stream(bounded(t), name)
+				testkit.Must(t, err)
+				backup, err := e.admin.ReadLog(bounded(t), admin.ShardRef{Name: name, Incarnation: original.Incarnation}, 0)
+				testkit.Must(t, err)
+				e.loseData(at, func() {
+					e.create("s")
+					e.publishAll(series(tt.read, 1, 2))
+				})
+				recreations := 0
+				sub := subscribe(t, e.device(at), e.stream, client.SubscribeConfig{Start: client.Earliest(), OnRecreated: func() { recreations++ }})
+				expectPayloads(t, sub, series(tt.read, 1, 2))
+				e.loseData(at, func() {
+					s, err := e.admin.BeginRestore(bounded(t), admin.RestoreRequest{Spec: original.Spec, Source: "backup", FirstOffsets: []uint64{0}})
+					testkit.Must(t, err)
+					_, err = e.admin.ImportLog(bounded(t), admin.ShardRef{Name: name, Incarnation: s.Incarnation}, backup.Records)
+					testkit.Must(t, err)
+					_, err = e.admin.FinishRestore(bounded(t), name, admin.FinishRestoreRequest{Incarnation: s.Incarnation, NextOffsets: []uint64{5}})
+					testkit.Must(t, err)
+				})
+				expectPayloads(t, sub, series("a-", tt.resumesAt, 5))
+				if recreations != 1 {
+					t.Errorf("OnRecreated was called %d times, want once", recreations)
+				}
+			})
+		})
+	}
+}
+
 func TestCacheWatchResetsAfterDataLoss(t *testing.T) {
 	atBrokerAndRelay(t, func(t *testing.T, e *deviceEnv, at *simcluster.Node) {
 		fill := func(keys []string) {
