@@ -56,7 +56,7 @@ func (s *Server) KafkaAdvertised() string {
 	if s.socket.kafka == nil || s.stoppedAccepting.Load() {
 		return ""
 	}
-	return s.socket.kafka.Advertised()
+	return s.kafkaAdvertise(s.KafkaAddr())
 }
 
 // kafkaAdvertise returns the configured address. In a cluster, the default is the bound port with the host that native
@@ -70,9 +70,6 @@ func (s *Server) kafkaAdvertise(bound net.Addr) string {
 		host = advertised
 	} else if net.ParseIP(host).IsUnspecified() {
 		return ""
-	}
-	if !s.cfg.Kafka.Plaintext {
-		host = kafka.CertifiedHost(host, s.cfg.Certificate)
 	}
 	return net.JoinHostPort(host, port)
 }

@@ -158,10 +158,10 @@ func startTestCluster(t *testing.T) testCluster {
 	testkit.Must(t, err)
 	var addrs []string
 	var brokers []brokerProcess
-	for _, config := range configs {
+	for i, config := range configs {
 		listen := testkit.FreeAddr(t)
 		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
-		brokers = append(brokers, serve(t, "--config", config, "--kafka", listen))
+		brokers = append(brokers, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
 	}
 	contextFile := filepath.Join(dir, "context.yaml")
 	client := readContext(t, contextFile)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"hash/fnv"
 	"net"
 	"slices"
@@ -40,15 +41,30 @@ func brokerAt(addr string) broker {
 type brokerView struct {
 	self   broker
 	others map[string]string // addresses by node ID
+	tls    *tls.Config       // set for a TLS client that sent no server name
+}
+
+// at is like brokerAt, with a host that the client can verify.
+func (v brokerView) at(addr string) broker {
+	b := brokerAt(addr)
+	if v.tls != nil {
+		b.host = certifiedHost(b.host, v.tls.GetCertificate)
+	}
+	return b
 }
 
 // brokers returns the current view. It may wait briefly for other brokers.
 func (c *conn) brokers() brokerView {
 	cfg := &c.srv.cfg
-	if cfg.Advertise == "" {
-		return brokerView{self: brokerAt(c.dialedAddr())}
+	var v brokerView
+	if secure, ok := c.socket.(*tlsSocket); ok && secure.ConnectionState().ServerName == "" {
+		v.tls = cfg.TLS
 	}
-	v := brokerView{self: brokerAt(cfg.Advertise)}
+	if cfg.Advertise == "" {
+		v.self = v.at(c.dialedAddr())
+		return v
+	}
+	v.self = v.at(cfg.Advertise)
 	if cfg.Cluster != nil {
 		v.others = cfg.Cluster.Addresses(c.ctx)
 	}
@@ -59,7 +75,7 @@ func (c *conn) brokers() brokerView {
 func (c *conn) dialedAddr() string {
 	host, port, _ := net.SplitHostPort(c.raw.LocalAddr().String())
 	if secure, ok := c.socket.(*tlsSocket); ok {
-		host = cmp.Or(secure.ConnectionState().ServerName, CertifiedHost(host, c.srv.cfg.TLS.GetCertificate))
+		host = cmp.Or(secure.ConnectionState().ServerName, host)
 	}
 	return net.JoinHostPort(host, port)
 }
@@ -68,7 +84,7 @@ func (c *conn) dialedAddr() string {
 // directly, serving returns this broker, which must then forward the work.
 func (v brokerView) serving(node string) broker {
 	if addr, ok := v.others[node]; ok {
-		return brokerAt(addr)
+		return v.at(addr)
 	}
 	return v.self
 }
@@ -77,7 +93,7 @@ func (v brokerView) serving(node string) broker {
 func (v brokerView) all() []broker {
 	all := []broker{v.self}
 	for _, addr := range v.others {
-		all = append(all, brokerAt(addr))
+		all = append(all, v.at(addr))
 	}
 	slices.SortFunc(all, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
 	return slices.Compact(all)

@@ -5,9 +5,9 @@ import (
 	"net"
 )
 
-// CertifiedHost returns "localhost" if host is its IP address and the certificate is valid only for the name. Otherwise
+// certifiedHost returns "localhost" if host is its IP address and the certificate is valid only for the name. Otherwise
 // it returns host. Clients verify the advertised host, and Java does not send localhost as a TLS server name.
-func CertifiedHost(host string, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)) string {
+func certifiedHost(host string, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)) string {
 	if ip := net.ParseIP(host); !ip.Equal(net.IPv4(127, 0, 0, 1)) && !ip.Equal(net.IPv6loopback) {
 		return host
 	}

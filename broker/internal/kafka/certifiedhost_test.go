@@ -16,11 +16,11 @@ func TestLocalhostIsAdvertisedIfTheCertificateLacksItsAddress(t *testing.T) {
 		{"127.0.0.2", "localhost", "::1", "127.0.0.2"},
 		{"broker", "localhost", "::1", "broker"},
 	} {
-		got := CertifiedHost(c.host, func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		got := certifiedHost(c.host, func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return &tls.Certificate{Leaf: &x509.Certificate{DNSNames: []string{c.name}, IPAddresses: []net.IP{net.ParseIP(c.ip)}}}, nil
 		})
 		if got != c.want {
-			t.Errorf("CertifiedHost(%s) with a certificate for %s and %s = %s, want %s", c.host, c.name, c.ip, got, c.want)
+			t.Errorf("certifiedHost(%s) with a certificate for %s and %s = %s, want %s", c.host, c.name, c.ip, got, c.want)
 		}
 	}
 }

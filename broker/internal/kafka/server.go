@@ -73,9 +73,6 @@ func (s *Server) Close() {
 // Addr returns the bound address.
 func (s *Server) Addr() net.Addr { return s.socket.Addr() }
 
-// Advertised returns Config.Advertise.
-func (s *Server) Advertised() string { return s.cfg.Advertise }
-
 // Serve accepts connections. It returns nil after StopAccepting.
 func (s *Server) Serve() error {
 	for {
