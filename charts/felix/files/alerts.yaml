@@ -4,7 +4,7 @@ groups:
   - name: felix.brokers
     rules:
       - alert: FelixBrokerNotReady
-        expr: felix_operator_broker_condition{condition="Ready"} < 1
+        expr: felix_operator_broker_condition{condition="Ready"} < 1 unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -12,7 +12,7 @@ groups:
           description: Clients may be unable to publish or subscribe. Check the Ready condition with `kubectl describe felixbroker {{ $labels.name }} -n {{ $labels.namespace }}`.
           runbook: docs/operations/alerts.md#felixbrokernotready
       - alert: FelixQuorumAtEdge
-        expr: felix_operator_broker_condition{condition="QuorumHealthy"} == 0
+        expr: felix_operator_broker_condition{condition="QuorumHealthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -20,7 +20,9 @@ groups:
           description: Bring back the brokers listed in the QuorumHealthy condition before you restart any other broker.
           runbook: docs/operations/alerts.md#felixquorumatedge
       - alert: FelixGroupsWithoutLeader
-        expr: max by (namespace) (felix_groups_without_leader) > 0
+        expr: |-
+          max by (namespace) (felix_groups_without_leader) > 0
+          unless on (namespace) min by (namespace) (felix_operator_broker_hibernated) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -44,7 +46,7 @@ groups:
           description: The quarantined data may be the only copy of acknowledged records. Review it, then delete it.
           runbook: docs/operations/alerts.md#felixremoveddataquarantined
       - alert: FelixUnderReplicated
-        expr: felix_operator_broker_condition{condition="Healthy"} == 0
+        expr: felix_operator_broker_condition{condition="Healthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -52,7 +54,7 @@ groups:
           description: Fault tolerance may be reduced. Check the Healthy condition for unavailable brokers, lagging replicas or full disks.
           runbook: docs/operations/alerts.md#felixunderreplicated
       - alert: FelixChangeStopped
-        expr: felix_operator_broker_replicas{which="ready"} != on (namespace, name) felix_operator_broker_replicas{which="target"}
+        expr: felix_operator_broker_replicas{which="ready"} != on (namespace, name) felix_operator_broker_replicas{which="target"} unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -223,6 +225,7 @@ groups:
         expr: |-
           sum by (namespace) (rate(felix_publish_requests_total{result!~"ok|refused|draining"}[5m]))
             / sum by (namespace) (rate(felix_publish_requests_total[5m])) > 0.01
+          unless on (namespace) min by (namespace) (felix_operator_broker_hibernated) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
