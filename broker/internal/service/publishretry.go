@@ -199,9 +199,14 @@ func (b *retriedBatch) isStored() bool {
 	return b.state == attemptEnded && (b.result.Err == nil || b.refusal() == stream.SequenceExpired)
 }
 
-// needsNumber reports whether b was never sent, or the shard has rejected the sequence number that the broker chose.
+// lackedMemory reports whether the shard may have rejected b because it has no memory for another producer.
+func (b *retriedBatch) lackedMemory() bool {
+	return b.result.Err != nil && !b.maybeWritten && AsError(b.result.Err).Reason == stream.ReasonMemoryFull
+}
+
+// needsNumber reports whether b was never sent, or the shard has rejected the producer or number that the broker chose.
 func (q *retryQueue) needsNumber(b *retriedBatch) bool {
-	return b.state == attemptDue || q.lent != nil && b.refusal() != ""
+	return b.state == attemptDue || q.lent != nil && (b.refusal() != "" || b.lackedMemory())
 }
 
 // mayResend reports whether the queue may wait for another attempt. Waiting batches occupy the ingress budget, so they
@@ -226,10 +231,12 @@ func (r *Retrier) resend(q *retryQueue) {
 		r.mu.Unlock()
 		time.Sleep(resendDelay)
 		r.mu.Lock()
-	} else if q.lent != nil && (q.lent.failed || oldest.refusal() != "") {
+	} else if q.lent != nil && (q.lent.failed || oldest.state == attemptEnded) {
 		q.lent.failed = true
 		r.svc.producers.release(q.name, q.lent)
-		q.lent = r.svc.producers.acquire(q.name)
+		if q.lent = nil; !oldest.lackedMemory() {
+			q.lent = r.svc.producers.acquire(q.name)
+		}
 		for _, b := range q.batches { // none is stored, because the shard lacks the oldest
 			b.p.HasProducer, b.maybeWritten = false, false
 		}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -79,6 +80,26 @@ func TestRetrierStoresBatchesOnceAndInOrder(t *testing.T) {
 			}
 		}
 	})
+}
+
+type shardWithoutProducerMemory struct{ stream.Place }
+
+func (shardWithoutProducerMemory) Publish(p *stream.Publish) {
+	var r stream.Result
+	if p.HasProducer {
+		r.Err = stream.NoMemory(errors.New("no memory for another producer"))
+	}
+	p.Done(r)
+}
+
+func TestUnnumberedBatchNeedsNoProducerMemory(t *testing.T) {
+	r := (&Service{Config: Config{IngressBytes: 1 << 20}}).NewRetrier()
+	defer r.Close()
+	var p Publish
+	result := make(chan error, 1)
+	p.Shard, p.Done = new(uint32), func(r stream.Result) { result <- r.Err }
+	r.Publish(&p, stream.Name{}, shardWithoutProducerMemory{}, time.Now().Add(time.Hour))
+	testkit.Must(t, <-result)
 }
 
 func TestBrokerLimitsItsOwnProducersInAShard(t *testing.T) {
