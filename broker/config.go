@@ -417,8 +417,7 @@ func (c *Config) validateAddresses() error {
 // Postgres configures streams stored in PostgreSQL.
 type Postgres struct {
 	// Dir contains one directory of DSN files for each tenant, and a stream may name only its tenant's files. If Dir is
-	// empty, a stream may name any absolute path, so any user who can create streams can use every database for which
-	// this broker has a file.
+	// empty, a stream may name any absolute path that no other tenant uses.
 	Dir string `json:"dir,omitempty"`
 	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
 	// TENANT.NAME, with any dots in the tenant doubled.
@@ -429,6 +428,8 @@ type Postgres struct {
 	StatementTimeout Duration `json:"statement_timeout,omitzero"`
 	// NoListen disables LISTEN, so streams find new records only by polling.
 	NoListen bool `json:"no_listen,omitempty"`
+	// ShareFiles lets a tenant create a stream on a DSN file that another tenant uses. It cannot be combined with Dir.
+	ShareFiles bool `json:"share_files,omitempty"`
 }
 
 func (p *Postgres) validate() error {
@@ -441,6 +442,9 @@ func (p *Postgres) validate() error {
 	}
 	if p.Dir != "" && !filepath.IsAbs(p.Dir) {
 		errs = append(errs, fmt.Errorf("broker: postgres: dir %q: must be an absolute path", p.Dir))
+	}
+	if p.ShareFiles && p.Dir != "" {
+		errs = append(errs, errors.New("broker: postgres.share_files and postgres.dir are mutually exclusive"))
 	}
 	if p.Flat && p.Dir == "" {
 		errs = append(errs, errors.New("broker: postgres.flat requires postgres.dir"))

@@ -192,10 +192,10 @@ func (d *database) remove(l *Log) {
 // describeProblems returns the database's current problems as text, or "" if there are none.
 func (d *database) describeProblems() string {
 	if t := d.lastError.Load(); t != nil {
-		return t.err.Error()
+		return redact(t.err).Error()
 	}
 	if t := d.reloadErr.Load(); t != nil {
-		return "the updated DSN file is unusable, using the previous connection string: " + t.err.Error()
+		return "the updated DSN file is unusable, using the previous connection string: " + redact(t.err).Error()
 	}
 	var notes []string
 	if d.readOnlyErr.Load() != nil {
@@ -205,7 +205,7 @@ func (d *database) describeProblems() string {
 		notes = append(notes, t.err.Error())
 	}
 	if t := d.listenErr.Load(); t != nil {
-		notes = append(notes, "database notifications are unavailable, polling every "+d.cfg.PollInterval.String()+": "+t.err.Error())
+		notes = append(notes, "database notifications are unavailable, polling every "+d.cfg.PollInterval.String()+": "+redact(t.err).Error())
 	}
 	return strings.Join(notes, "; ")
 }

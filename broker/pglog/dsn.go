@@ -55,7 +55,7 @@ func parseDSN(dsn string) (*pgxpool.Config, error) {
 		// Do not return err, because pgx quotes the connection string in it. The cause of a TLS error is safe to
 		// return, because it names at most a file.
 		if cause := errors.Unwrap(err); cause != nil && strings.HasSuffix(err.Error(), "failed to configure TLS ("+cause.Error()+")") {
-			return nil, fmt.Errorf("pglog: TLS settings of the connection string (sslmode, sslrootcert, sslcert, sslkey): %w", cause)
+			return nil, fmt.Errorf("%w: %w", errTLSSettings, cause)
 		}
 		return nil, ErrDSN
 	}

@@ -82,7 +82,7 @@ func (l *Log) Opened() <-chan struct{} { return l.opened }
 // error is nil if the stream is healthy.
 func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the error is a status value and does not report a failed call
 	if t := l.lastError.Load(); t != nil {
-		return t.err, t.since
+		return redact(t.err), t.since
 	}
 	return nil, time.Time{}
 }
