@@ -147,6 +147,8 @@ type BrokerFacts struct {
 	UnconfirmedCopies int `json:"unconfirmed_copies,omitempty"`
 	// Number of old copies that the broker retains, because they may be the only intact ones.
 	RetainedCopies int `json:"retained_copies,omitempty"`
+	// Background work that keeps failing.
+	Failing []FailingTask `json:"failing,omitempty"`
 }
 
 // ShardHealth counts the shards that a broker stores but cannot serve. It is complete once the broker is ready.

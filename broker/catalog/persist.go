@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/background"
 )
 
 // journalThreshold is the minimum number of streams and tombstones for which the file has a journal. A smaller catalog
@@ -57,6 +58,7 @@ func (c *Catalog) persist(old, next *State) error {
 		}
 	}
 	err = c.rewrite(old, next)
+	background.Report(c.cfg.Log, background.CatalogCompaction, c.cfg.Path, err)
 	if vfs.IsFull(err) && j.next+len(record) <= j.end && next.Streams() <= old.Streams() {
 		return c.appendRecord(record)
 	}

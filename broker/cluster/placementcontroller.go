@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/placement"
+	"felix.dev/felix/internal/background"
 )
 
 // placementController reconciles placement and leadership while this broker leads the metadata group. Otherwise it
@@ -65,6 +66,7 @@ func (s *placementController) run(ctx context.Context) {
 		delay := t.Exchange
 		if s.c.meta.Load().State().Leading {
 			unsettled, err := s.reconcile(ctx)
+			background.Report(s.c.cfg.Log, background.Placement, "the cluster", err)
 			if err != nil && ctx.Err() == nil {
 				s.c.cfg.Log.Warn("failed to reconcile placement; retrying", "error", err)
 			}
@@ -72,6 +74,7 @@ func (s *placementController) run(ctx context.Context) {
 				delay = t.Retry
 			}
 		} else {
+			background.Report(s.c.cfg.Log, background.Placement, "the cluster", nil)
 			s.observe()
 			s.unbalancedSince = time.Time{}
 			s.checkMembership(ctx)

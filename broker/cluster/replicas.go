@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/background"
 )
 
 // maxRetryDelay limits the backoff after repeated failures to reconcile replicas.
@@ -148,6 +149,7 @@ func (r *replicaManager) run(ctx context.Context) {
 	for {
 		changed := r.c.Changed()
 		err := r.reconcile(ctx)
+		background.Report(r.c.cfg.Log, background.Placement, "the local replicas", err)
 		if err != nil && ctx.Err() == nil {
 			r.c.cfg.Log.Error("failed to reconcile replicas with the catalog; retrying", "error", err)
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"felix.dev/felix/internal/background"
 )
 
 const docFile = "../../docs/reference/metrics.md"
@@ -78,6 +80,9 @@ func allMetrics(t *testing.T) map[string]metricDesc {
 	}
 	sizes := map[string]int64{"a": 1}
 	if err := m.CollectGrowth(func() Growth { return Growth{sizes, sizes, sizes, sizes} }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.CollectBackground(new(background.Tracker)); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.CollectOIDC(func() int { return 0 }); err != nil {

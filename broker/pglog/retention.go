@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"felix.dev/felix/internal/background"
 )
 
 const (
@@ -20,6 +22,8 @@ const (
 // runRetention applies the retention limits periodically until ctx ends.
 func (l *Log) runRetention(ctx context.Context) {
 	interval := min(maxRetentionInterval, 6*l.db.cfg.PollInterval)
+	subject := "PostgreSQL stream " + l.cfg.Stream
+	defer background.Forget(l.log, subject)
 	warned := false
 	wait := interval
 	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) {
@@ -31,6 +35,9 @@ func (l *Log) runRetention(ctx context.Context) {
 		err := l.trimAll(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if !isWriteDenied(err) { // a role without write access is a supported setup
+			background.Report(l.log, background.Retention, subject, err)
 		}
 		switch {
 		case isWriteDenied(err): // keep trying, because a replica can be promoted and a role can gain privileges

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"felix.dev/felix/internal/background"
 )
 
 const (
@@ -55,6 +57,7 @@ func (g *Group) shutdown(ctx context.Context) {
 	close(g.raftStopped)
 	g.runMu.Unlock()
 	g.running.Wait()
+	background.Forget(g.logger, g.subject())
 	if err := g.commitFile.close(); err != nil {
 		g.logger.Warn("cannot store the commit index", "err", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 )
 
@@ -141,7 +142,8 @@ func (c *commitFile) flushSoon(now time.Time) {
 	}
 	c.g.spawn(func() {
 		defer c.flushing.Store(false)
-		if err := c.flush(durable); err != nil {
+		err := c.flush(durable)
+		if c.g.report(background.CommitIndex, err); err != nil {
 			c.g.logger.Debug("cannot store the commit index", "err", err)
 		}
 	})

@@ -3,6 +3,8 @@ package quorum
 import (
 	"maps"
 	"time"
+
+	"felix.dev/felix/internal/background"
 )
 
 // holdDuration is how long a follower's snapshot install blocks compaction after the follower last reported progress.
@@ -142,7 +144,8 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	if noop {
 		return nil
 	}
-	if err := s.store.TruncateTo(high + 1); err != nil {
+	err := s.store.TruncateTo(high + 1)
+	if s.g.report(background.WALTruncation, err); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/background"
 )
 
 // Group is this server's replica of one group. It is safe for concurrent use.
@@ -205,6 +207,7 @@ func (g *Group) beginInstall(i *install) {
 }
 
 func (g *Group) endInstall(index uint64, took time.Duration, err error) {
+	g.report(background.SnapshotInstall, err)
 	if m := g.n.cfg.Metrics.Installed; m != nil {
 		m(g.id, took, err)
 	}

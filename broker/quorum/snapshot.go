@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/background"
 )
 
 const (
@@ -81,7 +83,15 @@ func (g *Group) SnapshotsFail() bool { return g.snapshotFailed.Load() }
 
 func (g *Group) noteSnapshot(err error) {
 	g.snapshotFailed.Store(err != nil)
+	g.report(background.RaftSnapshot, err)
 }
+
+// report records the outcome of the group's background work.
+func (g *Group) report(task background.Task, err error) {
+	background.Report(g.logger, task, g.subject(), err)
+}
+
+func (g *Group) subject() string { return fmt.Sprint("group ", g.id) }
 
 func (g *Group) snapshot() (err error) {
 	defer func() { g.noteSnapshot(err) }()

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/statelog"
 )
@@ -110,7 +111,7 @@ func (s *shard) saveCheckpoint(c checkpoint) error {
 	if err == nil {
 		err = dir.Save(c.snapshot())
 	}
-	if err != nil {
+	if s.report(background.StateCheckpoint, err); err != nil {
 		return fmt.Errorf("store state: %w", err)
 	}
 	s.savedRevision = c.Tables.Revision()

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/background"
 )
 
 const repairRetryDelay = 2 * time.Second
@@ -20,7 +21,8 @@ func (g *Group) repairLoop() {
 		for _, s := range g.shardsBySlot() {
 			if s.notLoaded() != nil {
 				wait = reloadInterval
-				if err := s.reload(); err != nil && g.ctx.Err() == nil {
+				err := s.reload()
+				if s.report(background.ShardRepair, err); err != nil && g.ctx.Err() == nil {
 					g.cfg.Log.Warn("failed to load shard state; retrying", "shard", s.key, "err", err)
 				}
 			}
@@ -32,6 +34,7 @@ func (g *Group) repairLoop() {
 				continue
 			}
 			err := g.repairOne(s)
+			s.report(background.ShardRepair, err)
 			if err == nil {
 				delete(lastErr, s)
 				continue

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/background"
 )
 
 // maxConcurrentLogs is how many logs Recover opens, or a snapshot syncs, at a time.
@@ -186,6 +187,7 @@ func (g *Group) applyManifest(m *manifest, shards []*shard) error {
 		g.configure(s, e.Spec)
 		s.failure.Store(nil)
 		s.Repaired()
+		s.report(background.ShardRepair, nil)
 		s.trimLog()
 		next[s.key] = s
 	}

@@ -3,11 +3,13 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 )
 
@@ -17,6 +19,8 @@ type shard struct {
 	key  ShardKey
 	slot uint32 // short id of the shard in Raft entries
 	log  *reopenableLog
+
+	subject string // the shard's name in reports of background work
 
 	spec          atomic.Pointer[Opening]
 	settings      atomic.Pointer[Settings]
@@ -77,6 +81,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 		g.cfg.Log.Error("failed to decode shard settings, using defaults", "shard", o.Key, "err", err)
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}
+	s.subject = fmt.Sprintf("%s shard %d", cfg.Name, o.Key.Shard)
 	s.readSettings(o.Spec)
 	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.onCorruption})
 	if err != nil {
@@ -98,6 +103,11 @@ func (s *shard) withNewEpoch(do func() error) error {
 
 // Propose implements stream.Proposer.
 func (s *shard) Propose(_ *stream.Shard, p *stream.Publish) { s.g.proposer.propose(s, p) }
+
+// report records the outcome of the shard's background work.
+func (s *shard) report(task background.Task, err error) {
+	background.Report(s.g.cfg.Log, task, s.subject, err)
+}
 
 func (s *shard) opening() Opening { return *s.spec.Load() }
 
@@ -158,6 +168,7 @@ func (s *shard) leadIfReady() {
 
 // shutdown closes the shard, and closes the shard's log once all subscribers have finished or ctx ends.
 func (s *shard) shutdown(ctx context.Context, reason stream.EndReason) error {
+	defer background.Forget(s.g.cfg.Log, s.subject)
 	err := s.Close(ctx, reason)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/background"
 )
 
 // maxTrims is the number of shards that one trim entry can list. Further shards go into another entry.
@@ -47,7 +48,11 @@ func (g *Group) proposeTrims() {
 			bySize, sizeErr = s.log.TrimPoint(maxBytes+extra, 0, false)
 			bySize = max(bySize, pinned)
 		}
-		if err := errors.Join(ageErr, sizeErr); err != nil { // continue, because the trim points computed before the error are valid
+		err := errors.Join(ageErr, sizeErr)
+		if !s.trimFailed.Load() {
+			s.report(background.Retention, err)
+		}
+		if err != nil { // continue, because the trim points computed before the error are valid
 			g.cfg.Log.Warn("failed to check shard retention", "shard", s.key, "err", err)
 		}
 		if byAge > s.Oldest() {
@@ -121,6 +126,7 @@ func (s *shard) saveTrim() {
 // trimLog removes the segments below the shard's oldest offset. reclaimLoop retries after a failure.
 func (s *shard) trimLog() {
 	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
+	s.report(background.Retention, err)
 	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {
 		s.g.cfg.Log.Warn("retention cannot remove old segments", "shard", s.key, "err", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/background"
 )
 
 const (
@@ -82,6 +83,7 @@ func (l *Log) runKeyIndexer() {
 		}
 		if err := l.updateKeyIndex(); err != nil && !l.keys.stopped.Load() {
 			l.keys.retryAt = time.Now().Add(keyIndexRetry)
+			background.Report(l.log, background.KeyIndex, l.cfg.Dir, err)
 			l.log.Warn("cannot update the key index; reads by key scan the log", "dir", l.cfg.Dir, "err", err)
 		}
 	}
@@ -144,6 +146,7 @@ func (l *Log) updateKeyIndex() error {
 			return err
 		}
 	}
+	background.Report(l.log, background.KeyIndex, l.cfg.Dir, nil)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 )
 
@@ -235,6 +236,7 @@ func (l *Log) Close() error {
 	l.finalFlush(&l.flushState)
 	l.maintainer.stop()
 	l.stopKeyIndexer()
+	background.Forget(l.log, l.cfg.Dir)
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()
 	}

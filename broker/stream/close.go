@@ -43,6 +43,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 			p.Done(Result{Err: closedError(reason)})
 		}
 		s.retention.stop()
+		s.cfg.RetentionChecked(nil)
 		s.idExpiry.stop()
 		s.producerExpiry.stop()
 		s.tasks.Wait() // the queue is closed and empty, so no new task can start

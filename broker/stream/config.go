@@ -42,6 +42,8 @@ type Config struct {
 	Compress bool
 	// Expire, if set, removes expired records. It is called between appends when a write would exceed MaxBytes.
 	Expire func()
+	// RetentionChecked, if set, receives the outcome of each retention check of a durable shard, and nil when the shard closes.
+	RetentionChecked func(error)
 	// First is the first offset of a memory shard. It must exceed every offset ever assigned under the shard's name.
 	First uint64
 	// Reserve durably records that a memory shard's offsets below upTo must never be reused, even after a crash. It
@@ -77,6 +79,9 @@ func (c *Config) setDefaults() {
 	c.BatchBytes = cmp.Or(c.BatchBytes, 256<<10)
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.RetentionChecked == nil {
+		c.RetentionChecked = func(error) {}
 	}
 	if c.Jitter == nil {
 		c.Jitter = rand.Float64

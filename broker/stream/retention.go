@@ -113,6 +113,7 @@ func (d *durableShard) checkRetention() {
 		}
 	}
 	r.lastCheckFailed = err != nil
+	d.shard.cfg.RetentionChecked(err)
 	if again {
 		r.timer.Reset(min(max(wait, minRetentionWait), maxRetentionWait))
 	}

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"time"
+
+	"felix.dev/felix/internal/background"
 )
 
 // dropRetryDelay is how long the cleaner waits before it tries again to drop a file.
@@ -26,7 +28,9 @@ func (l *Log) runCleaner() {
 			stop = true
 		}
 		msg := ""
-		if err := l.dropFiles(); err != nil {
+		err := l.dropFiles()
+		background.Report(l.log, background.WALTruncation, l.cfg.Dir, err)
+		if err != nil {
 			msg = err.Error()
 			timer.Reset(dropRetryDelay)
 		}

@@ -30,6 +30,8 @@ var layers = map[string]int{
 	"broker/internal/capability":  0,
 	"broker/internal/memory":      0,
 
+	"internal/background": 0,
+
 	"internal/buildinfo": 0,
 	"internal/clusterid": 0,
 	"internal/freeport":  0,

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 	"felix.dev/felix/internal/shardstate"
 )
@@ -58,7 +59,9 @@ func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, recor
 		next := l.log.Next()
 		l.tasks.Go(func() {
 			defer l.snapshotInProgress.Store(false)
-			if err := l.compact(state, next); err != nil {
+			err := l.compact(state, next)
+			background.Report(l.cfg.Log, background.StateCheckpoint, l.cfg.Shard, err)
+			if err != nil {
 				l.cfg.Log.Warn("failed to snapshot the shard's state; retrying after further writes", "dir", l.cfg.Shard, "err", err)
 			}
 		})

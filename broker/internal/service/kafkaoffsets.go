@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/kafkagroups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/background"
 )
 
 // shardFanOut limits the concurrent requests of an operation on many shards.
@@ -185,7 +186,9 @@ func (s *Service) kafkaSweeper(ctx context.Context) func(time.Time) {
 			return
 		}
 		shards := s.kafkaOffsetShards(func(stream.Name) bool { return true })
-		if err := eachShard(shards, func(k shardRef) error { return s.expireKafkaOffsets(ctx, k, term) }); err != nil && ctx.Err() == nil {
+		err := eachShard(shards, func(k shardRef) error { return s.expireKafkaOffsets(ctx, k, term) })
+		background.Report(s.Log, background.KafkaOffsetExpiry, "the coordinator", err)
+		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("failed to expire the offsets of unused Kafka groups; retrying in an hour", slog.Any("error", err))
 		}
 	}

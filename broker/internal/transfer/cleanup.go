@@ -3,12 +3,14 @@ package transfer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/route"
+	"felix.dev/felix/internal/background"
 )
 
 // cleanupInterval is the delay before another attempt to delete an unused copy.
@@ -61,6 +63,7 @@ func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 		return lost
 	}
 	removed, err := s.Local.RemoveLeftover(key, &l)
+	background.Report(log, background.ShardCleanup, fmt.Sprintf("%s shard %d", l.Entry.Spec.Name, key.Shard), err)
 	if err != nil {
 		log.Warn("failed to delete an unused copy of a shard; retrying", "error", err)
 	}

@@ -45,6 +45,14 @@ groups:
           summary: '{{ $labels.pod }} in {{ $labels.namespace }} quarantined records when it rejoined its cluster.'
           description: The quarantined data may be the only copy of acknowledged records. Review it, then delete it.
           runbook: docs/operations/alerts.md#felixremoveddataquarantined
+      - alert: FelixBackgroundWorkFailing
+        expr: felix_background_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The task {{ $labels.task }} keeps failing on {{ $labels.pod }} in {{ $labels.namespace }}.'
+          description: The disk may fill up, and failing Raft snapshots eventually stop writes. The cluster status and the broker's log show the error.
+          runbook: docs/operations/alerts.md#felixbackgroundworkfailing
       - alert: FelixUnderReplicated
         expr: felix_operator_broker_condition{condition="Healthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 15m

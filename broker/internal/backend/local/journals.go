@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 	"felix.dev/felix/internal/statelog"
 )
@@ -137,7 +138,12 @@ func (j *Journals) Relieve(keys []string) {
 			continue
 		}
 		g.Go(func() error {
-			if err := j.relieveOne(key); err != nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, wal.ErrClosed) {
+			err := j.relieveOne(key)
+			if errors.Is(err, seglog.ErrClosed) || errors.Is(err, wal.ErrClosed) {
+				err = nil
+			}
+			background.Report(j.log, background.WALTruncation, key, err)
+			if err != nil {
 				j.log.Warn("failed to release a shard's records from the write-ahead log", slog.String("journal", key), slog.Any("error", err))
 			}
 			return nil

@@ -1,0 +1,121 @@
+package background
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// minDuration is the time that failed attempts must span before they are listed.
+	minDuration = time.Minute
+	// forgetAfter is the age of its last attempt at which a failure is removed.
+	forgetAfter = 24 * time.Hour
+	// maxSubjects limits the failures of one task. Further ones are ignored.
+	maxSubjects   = 1024
+	maxErrorBytes = 400
+)
+
+// Failure summarizes the failures of one task. Subject, Since and Error describe the oldest.
+type Failure struct {
+	Task    Task
+	Count   int
+	Subject string
+	Since   time.Time
+	Error   string
+}
+
+// streak is a series of failed attempts without a success.
+type streak struct {
+	first, last time.Time
+	err         string
+}
+
+// Tracker stores the failures of one broker. The zero value is ready to use.
+type Tracker struct {
+	mu      sync.Mutex
+	streaks map[Task]map[string]streak
+}
+
+// handler carries a Tracker into derived loggers.
+type handler struct {
+	slog.Handler
+	tracker *Tracker
+}
+
+// WithAttrs implements slog.Handler.
+func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return handler{h.Handler.WithAttrs(attrs), h.tracker}
+}
+
+// WithGroup implements slog.Handler.
+func (h handler) WithGroup(name string) slog.Handler {
+	return handler{h.Handler.WithGroup(name), h.tracker}
+}
+
+// Attach returns a logger that writes to log and leads Report to t. Its handler must not be wrapped.
+func (t *Tracker) Attach(log *slog.Logger) *slog.Logger { return slog.New(handler{log.Handler(), t}) }
+
+// Report records the outcome of one attempt at a task. The subject is a directory, a group or whatever the task works on.
+func Report(log *slog.Logger, task Task, subject string, err error) {
+	if log == nil {
+		return
+	}
+	if h, ok := log.Handler().(handler); ok {
+		h.tracker.report(task, subject, err)
+	}
+}
+
+// Forget removes all failures of a subject.
+func Forget(log *slog.Logger, subject string) {
+	for _, task := range Tasks() {
+		Report(log, task, subject, nil)
+	}
+}
+
+func (t *Tracker) report(task Task, subject string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err == nil {
+		delete(t.streaks[task], subject)
+		return
+	}
+	if t.streaks == nil {
+		t.streaks = map[Task]map[string]streak{}
+	}
+	if t.streaks[task] == nil {
+		t.streaks[task] = map[string]streak{}
+	}
+	if s, known := t.streaks[task][subject]; known || len(t.streaks[task]) < maxSubjects {
+		now, text := time.Now(), err.Error()
+		text = strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], ""))
+		t.streaks[task][subject] = streak{cmp.Or(s.first, now), now, text}
+	}
+}
+
+// Failing returns the tasks whose attempts have failed for a minute or longer, in the order of Tasks.
+func (t *Tracker) Failing() (failures []Failure) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, task := range Tasks() {
+		f := Failure{Task: task}
+		for _, subject := range slices.Sorted(maps.Keys(t.streaks[task])) {
+			switch s := t.streaks[task][subject]; {
+			case time.Since(s.last) > forgetAfter:
+				delete(t.streaks[task], subject)
+			case s.last.Sub(s.first) >= minDuration && time.Since(s.last) <= task.staleAfter():
+				if f.Count++; f.Count == 1 || s.first.Before(f.Since) {
+					f.Subject, f.Since, f.Error = subject, s.first, s.err
+				}
+			}
+		}
+		if f.Count > 0 {
+			failures = append(failures, f)
+		}
+	}
+	return failures
+}
