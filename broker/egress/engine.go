@@ -234,5 +234,6 @@ func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(str
 		}
 		f.interrupt()
 	})
+	e.cfg.Memory.Watch(f)
 	go f.start()
 }

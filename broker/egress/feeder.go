@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -34,13 +36,21 @@ type feeder struct {
 
 	// A record that arrives before busyUntil is held until flushAt. group.mu guards both while the feeder is parked.
 	busyUntil, flushAt time.Time
+
+	// The memory budget uses these fields from its own goroutine.
+	retained atomic.Int64 // memory that the current write retains, or 0
+	writes   atomic.Uint64
+	stalled  atomic.Bool // whether the budget has ended the subscription
 }
 
 func (f *feeder) pieceBytes() int { return f.lane.pieceBytes(&f.engine.cfg) }
 
 // run is the feeder's goroutine. It returns when the feeder parks or ends.
 func (f *feeder) run() {
-	if e, ended := f.feed(); ended {
+	budget := f.engine.cfg.Memory
+	budget.Charge(memory.Egress, stackBytes)
+	e, ended := f.feed()
+	if budget.Release(memory.Egress, stackBytes); ended {
 		f.close(f.finish(e))
 	}
 }
@@ -54,11 +64,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		if f.partial == nil && f.batching() && f.park() {
 			return stream.End{}, false
 		}
-		piece := f.pieceBytes()
-		page := piece
-		if !f.engine.cfg.Memory.Exhausted() {
-			page = f.conn.pageBytes(piece)
-		}
+		piece, page := f.readSizes()
 		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))
 		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {
 			return f.interruptedEnd(cmp.Or(f.sub.Removed(), stream.EndSlow), errFrameLost), true // nothing may follow a partial frame
@@ -72,7 +78,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 				return stream.End{}, false
 			}
 		case stream.Ready:
-			if err := f.deliver(&p); err != nil && !errors.Is(err, errRevoked) {
+			if err := f.deliver(&p, piece); err != nil && !errors.Is(err, errRevoked) {
 				return f.endFromError(err), true
 			}
 		case stream.Large:
@@ -82,15 +88,30 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 	}
 }
 
-// deliver writes a piece and advances the cursor past it.
-func (f *feeder) deliver(p *stream.Piece) (err error) {
+// readSizes returns the limits of the next piece and of a read from the log.
+func (f *feeder) readSizes() (piece, page int) {
+	switch budget := f.engine.cfg.Memory; {
+	case f.partial != nil:
+		return f.partial.maxBytes, f.partial.maxBytes
+	case budget.UnderPressure():
+		return memory.SmallWriteBytes, memory.SmallWriteBytes
+	case budget.Exhausted():
+		return f.pieceBytes(), f.pieceBytes()
+	}
+	piece = f.pieceBytes()
+	return piece, f.conn.pageBytes(piece)
+}
+
+// deliver writes a piece that was fetched with the limit maxBytes, and advances the cursor past it.
+func (f *feeder) deliver(p *stream.Piece, maxBytes int) (err error) {
 	f.planFlush(*p)
 	size := len(p.Bytes)
 	if f.partial != nil || f.sub.MustDetach(p) {
-		err = f.writeLarge(p)
+		err = f.writeLarge(p, maxBytes)
 	} else {
 		f.releaseLarge()
-		err = f.write(p.Bytes)
+		retained := f.sub.Retain(p)
+		err = f.writeRetaining(p.Bytes, retained)
 	}
 	if err == nil {
 		f.sub.Advance(*p)
@@ -102,6 +123,7 @@ func (f *feeder) deliver(p *stream.Piece) (err error) {
 // close releases the feeder's resources and reports its end.
 func (f *feeder) close(e stream.End) {
 	f.stopWatching()
+	f.engine.cfg.Memory.Unwatch(f)
 	f.lane.leave(f.group, f.sub.WakeSource())
 	f.sub.Close()
 	f.releaseLarge()
@@ -111,12 +133,12 @@ func (f *feeder) close(e stream.End) {
 	f.engine.feeders.Done()
 }
 
-// write sends b in steps of about stepBytes. It fails if a step does not complete within SlowConsumerTimeout.
+// write sends b in steps of about stepSize. It fails if a step does not complete within SlowConsumerTimeout.
 func (f *feeder) write(b []byte) error {
 	for len(b) > 0 {
 		step := b
-		if len(b) > stepBytes+minPiece { // split only if the remainder is not tiny
-			step = b[:stepBytes]
+		if size := f.stepSize(); len(b) > size+size/16 { // split only if the remainder is not tiny
+			step = b[:size]
 		}
 		if err := f.extendDeadline(); err != nil {
 			return err
@@ -126,6 +148,7 @@ func (f *feeder) write(b []byte) error {
 			return err
 		}
 		b = b[n:]
+		f.writes.Add(1)
 	}
 	return nil
 }
@@ -135,7 +158,7 @@ func (f *feeder) write(b []byte) error {
 func (f *feeder) extendDeadline() error {
 	timeout := f.engine.cfg.SlowConsumerTimeout
 	now := time.Now()
-	if f.deadline.Sub(now) >= timeout {
+	if f.deadline.Sub(now) >= timeout && !f.stalled.Load() {
 		return nil
 	}
 	f.deadline = now.Add(timeout + timeout/8)
@@ -145,6 +168,9 @@ func (f *feeder) extendDeadline() error {
 	if f.sub.Removed() != 0 { // Stop expires the deadline to interrupt writes, and this call may have overwritten it
 		return errRemoved
 	}
+	if f.stalled.Load() {
+		return errStalled
+	}
 	return nil
 }
 
@@ -153,6 +179,8 @@ func (f *feeder) endFromError(err error) stream.End {
 	switch r := f.sub.Removed(); {
 	case r != 0:
 		return f.interruptedEnd(r, err)
+	case f.stalled.Load():
+		return f.interruptedEnd(stream.EndSlow, errStalled)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return f.interruptedEnd(stream.EndSlow, err)
 	}

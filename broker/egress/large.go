@@ -18,6 +18,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type partialWrite struct {
 	next       uint64 // Piece.Next
 	size, sent int
+	maxBytes   int    // the limit with which the piece was fetched
 	sum        uint32 // checksum of the whole piece
 }
 
@@ -55,19 +56,20 @@ func (f *feeder) releaseLarge() {
 
 // writeLarge writes a large piece, or the rest of f.partial. It copies each step, so that the lender can free the piece
 // while a write is blocked. In that case writeLarge sets f.partial, and the feeder must fetch the piece again.
-func (f *feeder) writeLarge(p *stream.Piece) error {
+func (f *feeder) writeLarge(p *stream.Piece, maxBytes int) error {
 	w := f.partial
 	if w == nil {
-		w = &partialWrite{next: p.Next, size: len(p.Bytes)}
+		w = &partialWrite{next: p.Next, size: len(p.Bytes), maxBytes: maxBytes}
 	}
-	lender, step := f.engine.lender, bufpool.Take(stepBytes)
+	size := f.stepSize()
+	lender, step := f.engine.lender, bufpool.Take(size)
 	defer step.Give()
-	lender.budget.Charge(memory.Egress, stepBytes)
-	defer lender.budget.Release(memory.Egress, stepBytes)
+	lender.budget.Charge(memory.Egress, int64(size))
+	defer lender.budget.Release(memory.Egress, int64(size))
 	f.loan = lender.begin(f.loan, f.conn, f.sub.Detach(p))
 	defer f.releaseLarge()
 	for f.partial = nil; w.sent < w.size; w.sent += len(step.B) {
-		b, rate := f.loan.nextStep(w.sent)
+		b, rate := f.loan.nextStep(w.sent, size)
 		if f.largeRate = rate; b == nil {
 			if w.sent > 0 {
 				f.partial, w.sum = w, f.loan.sum
@@ -75,7 +77,7 @@ func (f *feeder) writeLarge(p *stream.Piece) error {
 			return errRevoked
 		}
 		step.B = append(step.B[:0], b...)
-		if err := f.write(step.B); err != nil {
+		if err := f.writeRetaining(step.B, int64(size)); err != nil {
 			return err
 		}
 	}

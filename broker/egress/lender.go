@@ -20,6 +20,11 @@ const (
 	largeShare = 4
 	// minLoanTime is how long a feeder can write a large frame before a faster feeder may take its memory.
 	minLoanTime = 250 * time.Millisecond
+	// smallLoanTime replaces minLoanTime for loans of up to maxPage, which exist only under memory pressure. Thousands of
+	// feeders may be waiting for one, and such a frame is cheap to read again.
+	smallLoanTime = 20 * time.Millisecond
+	// exhaustedShare reduces the limit while the memory budget is exhausted.
+	exhaustedShare = 8
 	// stalledLoanTime is the time without progress after which any feeder may take a loan's memory.
 	stalledLoanTime = time.Second
 	// fasterFactor is how many times faster a feeder must be to take another's memory or to overtake it in the queue.
@@ -43,14 +48,21 @@ type loan struct {
 	sum   uint32        // checksum of the frame; set before a revocation clears bytes
 
 	// The feeder uses the remaining fields without the lock.
-	bytes             atomic.Pointer[[]byte]
-	steps, progressed atomic.Int64 // progressed is the time of the last step, in nanoseconds after began
+	bytes            atomic.Pointer[[]byte]
+	sent, progressed atomic.Int64 // progressed is the time of the last step, in nanoseconds after began
 }
 
 // yieldsTo reports whether a feeder with the given rate may take the loan's memory.
 func (l *loan) yieldsTo(rate float64, now time.Time) bool {
-	return l.frame != nil && now.Sub(l.began) >= minLoanTime &&
+	return l.frame != nil && now.Sub(l.began) >= l.minTime() &&
 		(l.stalled(now) || rate > fasterFactor*l.rateAt(now))
+}
+
+func (l *loan) minTime() time.Duration {
+	if l.reserved <= maxPage {
+		return smallLoanTime
+	}
+	return minLoanTime
 }
 
 func (l *loan) stalled(now time.Time) bool {
@@ -58,7 +70,7 @@ func (l *loan) stalled(now time.Time) bool {
 }
 
 func (l *loan) rateAt(now time.Time) float64 {
-	return float64(max(l.steps.Load(), 1)*stepBytes) / max(now.Sub(l.began), time.Microsecond).Seconds()
+	return float64(max(l.sent.Load(), minPiece)) / max(now.Sub(l.began), time.Microsecond).Seconds()
 }
 
 // lender limits the memory of the large frames that feeders are writing. It revokes the loans of slow feeders when
@@ -109,14 +121,14 @@ func (d *lender) begin(l *loan, c *Conn, frame *stream.Detached) *loan {
 }
 
 // nextStep returns the next bytes of the frame, or nil if the loan was revoked. It also returns the feeder's rate.
-func (l *loan) nextStep(from int) ([]byte, float64) {
+func (l *loan) nextStep(from, size int) ([]byte, float64) {
 	now, b := time.Now(), l.bytes.Load()
 	if b == nil {
 		return nil, l.rateAt(now)
 	}
-	l.steps.Add(1)
+	l.sent.Add(int64(size))
 	l.progressed.Store(int64(now.Sub(l.began)))
-	return (*b)[from:min(from+stepBytes, len(*b))], l.rateAt(now)
+	return (*b)[from:min(from+size, len(*b))], l.rateAt(now)
 }
 
 // release ends a loan or a request. The loan may already have been revoked.
@@ -162,7 +174,7 @@ func (d *lender) grant() {
 		if !d.revokeUntil(connFits, w.conn, w.rate, now) {
 			return false
 		}
-		fits := func() bool { return d.used == 0 || d.used+w.reserved <= d.limit && !d.budget.Exhausted() }
+		fits := func() bool { return d.used == 0 || d.used+w.reserved <= d.currentLimit() }
 		if !d.revokeUntil(fits, nil, w.rate, now) {
 			blockedRate = w.rate
 			return false
@@ -174,13 +186,20 @@ func (d *lender) grant() {
 		return true
 	})
 	if len(d.waiting) > 0 && d.timer == nil {
-		d.timer = time.AfterFunc(minLoanTime/2, func() {
+		d.timer = time.AfterFunc(d.waiting[0].minTime()/2, func() {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			d.timer = nil
 			d.grant()
 		})
 	}
+}
+
+func (d *lender) currentLimit() int64 {
+	if d.budget.Exhausted() {
+		return d.limit / exhaustedShare
+	}
+	return d.limit
 }
 
 // revokeUntil revokes the oldest loans that yield to rate until fits returns true, and reports whether it did. If c is
@@ -202,13 +221,17 @@ func (d *lender) revokeWhile(needed func() bool, eligible func(*loan) bool) {
 	}
 }
 
-// reclaim implements memory.Reclaimer. It frees the evicted chunks of tail rings that only slow feeders keep in memory.
+// reclaim implements memory.Reclaimer. It frees the evicted chunks and the copies that only slow feeders keep in memory.
 // Unless memory is exhausted, it spares a record that has no other copy while its write makes progress.
 func (d *lender) reclaim(bytes int64) {
-	now, target := time.Now(), d.budget.Used(memory.Rings)-bytes
+	used := func() int64 { return d.budget.Used(memory.Rings) + d.budget.Used(memory.Egress) }
+	now, target := time.Now(), used()-bytes
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.revokeWhile(func() bool { return d.budget.Used(memory.Rings) > target }, func(l *loan) bool {
+	d.revokeWhile(func() bool { return used() > target }, func(l *loan) bool {
+		if l.frame.Uncached() {
+			return l.stalled(now) || l.reserved == 0 && !l.frame.Volatile() && now.Sub(l.began) >= minLoanTime
+		}
 		return l.frame.Evicted() && (d.budget.Exhausted() || l.stalled(now) || !l.frame.Volatile() && now.Sub(l.began) >= minLoanTime)
 	})
 }

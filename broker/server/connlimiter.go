@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -21,6 +22,9 @@ import (
 // QUIC validates the source addresses of new connections once handshakes occupy 1/verifyShare of the connection slots,
 // and at least minVerifyHandshakes. Validation costs a round trip, and quic-go drops its Retry packets in a burst.
 const verifyShare, minVerifyHandshakes = 8, 256
+
+// socketKernelBytes estimates the kernel's memory for an idle TCP socket.
+const socketKernelBytes = 4 << 10
 
 // refusalsPerSecond is how many clients per second learn which connection limit they exceed. Each costs a handshake.
 const refusalsPerSecond = 8
@@ -131,6 +135,7 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 	l.total++
 	if slot.isTCP {
 		l.tcp++
+		kernelmem.Add(socketKernelBytes)
 	}
 	l.byAddr[slot.addr]++
 	return nil
@@ -157,6 +162,7 @@ func (l *connLimiter) release(slot *connSlot) {
 	l.memory.Release(memory.Connections, slot.bytes())
 	if slot.isTCP {
 		l.tcp--
+		kernelmem.Add(-socketKernelBytes)
 	}
 	if slot.established {
 		l.established--

@@ -5,7 +5,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
@@ -35,7 +35,7 @@ func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 		ConnWindow:          min(initialConnectionWindow, cfg.ConnectionWindow),
 		MaxConnWindow:       cfg.ConnectionWindow,
 		AllowWindowIncrease: w.allow,
-		OnBacklog:           func(change int64) { cfg.Memory.Charge(memory.Egress, change) },
+		Memory:              service.SocketMemory{Budget: cfg.Memory},
 		MaxStreams:          int64(cfg.MaxStreams),
 		MaxUniStreams:       int64(cfg.MaxUniStreams),
 		KeepAlive:           cfg.IdleTimeout / 3,

@@ -1,6 +1,10 @@
 package stream
 
-import "felix.dev/felix/broker/internal/memory"
+import (
+	"slices"
+
+	"felix.dev/felix/broker/internal/memory"
+)
 
 // Detached is the memory of a piece that its subscription no longer references.
 type Detached struct {
@@ -9,11 +13,15 @@ type Detached struct {
 
 	tail    *tail
 	chunk   *chunk // the chunk that contains Bytes; nil if they are a copy
+	block   *block // the shared encodings that contain Bytes, or nil
 	charged int64
 }
 
 // MustDetach reports whether p, the last result of Next, occupies so much memory that a stalled write must not retain it.
 func (s *Subscription) MustDetach(p *Piece) bool {
+	if s.underPressure && len(p.Bytes) > memory.SmallWriteBytes && !s.hasRemoteFramesAfter(p) {
+		return true
+	}
 	return len(p.Bytes) > largeFrameBytes || s.HoldsLarge() || s.cursor.chunk != nil && len(s.cursor.chunk.buf) > maxChunkBytes
 }
 
@@ -21,13 +29,21 @@ func (s *Subscription) MustDetach(p *Piece) bool {
 // Advance, Next returns the same records again if the shard still has them.
 func (s *Subscription) Detach(p *Piece) *Detached {
 	d := &Detached{Bytes: p.Bytes, tail: s.tail()}
-	if p.sharesSource && s.cursor.chunk != nil {
+	switch {
+	case p.sharesSource && s.cursor.chunk != nil:
 		d.chunk = s.cursor.chunk
 		d.tail.pin(d.chunk)
-	} else {
+	case p.block != nil:
+		d.block = p.block
+		d.block.pin(d.tail.budget)
+	default:
+		if len(p.Bytes) < min(max(cap(s.page), cap(s.scratch))/2, largeFrameBytes) { // do not retain a mostly unused buffer
+			d.Bytes = slices.Clone(p.Bytes)
+		}
 		d.charged = int64(len(p.Bytes))
 	}
-	p.Bytes = nil
+	p.Bytes, p.block = nil, nil
+	s.setBlock(nil)
 	s.setCursor(cursor{})
 	s.page, s.unsent, s.scratch = nil, nil, nil
 	s.chargeBuffers()
@@ -38,14 +54,20 @@ func (s *Subscription) Detach(p *Piece) *Detached {
 // Evicted reports whether the bytes are in a chunk that has left the ring. Such a chunk is freed with its last reader.
 func (d *Detached) Evicted() bool { return d.chunk != nil && d.chunk.evicted.Load() }
 
+// Uncached reports whether the bytes are a copy that only writes keep in memory.
+func (d *Detached) Uncached() bool {
+	return d.chunk == nil && (d.block == nil || d.block.state.Load()&blockEvicted != 0)
+}
+
 // Volatile reports whether the records cannot be read again once they have left the ring.
 func (d *Detached) Volatile() bool { return d.tail.tier == memory.Volatile }
 
 // Release returns the memory to the budget. It takes no lock.
 func (d *Detached) Release() {
 	d.tail.unpin(d.chunk)
+	d.block.unpin(d.tail.budget)
 	d.tail.budget.Release(memory.Egress, d.charged)
-	d.Bytes, d.chunk, d.charged = nil, nil, 0
+	d.Bytes, d.chunk, d.block, d.charged = nil, nil, nil, 0
 }
 
 func (s *Subscription) tail() *tail { return s.shard.tail }
@@ -60,7 +82,7 @@ func (s *Subscription) setCursor(to cursor) {
 // copyOutOfRing makes a small piece independent of its chunk, which a stalled write would keep in memory after eviction.
 func (s *Subscription) copyOutOfRing(p *Piece) {
 	s.scratch = append(s.scratch[:0], p.Bytes...)
-	p.Bytes, p.sharesSource = s.scratch, false
+	p.Bytes, p.sharesSource, p.block = s.scratch, false, nil
 	s.setCursor(cursor{})
 }
 

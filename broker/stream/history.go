@@ -31,7 +31,12 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		}
 		return 0, false
 	}
-	if s.page == nil && !s.tail().budget.Exhausted() { // a pooled page can be larger than pageBytes
+	reader := s.historyReader(history)
+	if !askAbove(reader, s.unreservedBytes()) && s.underPressure && !s.shard.store.isRemote() && pageBytes < largeFrameBytes {
+		s.needBytes = largeFrameBytes // a filtering reader cannot report the size of a smaller page in advance
+		return 0, false
+	}
+	if s.page == nil && !s.underPressure && !s.tail().budget.Exhausted() { // a pooled page can be larger than pageBytes
 		if b, ok := pagePool.Get().(*[]byte); ok {
 			s.page = *b
 		}
@@ -45,7 +50,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	if pageBytes > largeFrameBytes {
 		pageBytes /= copies
 	}
-	p, err := s.historyReader(history).Read(mark, pageBytes, s.page)
+	p, err := reader.Read(mark, pageBytes, s.page)
 	if err != nil {
 		if s.readCancelled() { // the read failed because the subscription was stopped or abandoned
 			return s.finish(max(EndReason(s.stopReason.Load()), EndCancelled), nil), true
@@ -65,7 +70,9 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	}
 	if p.Need > 0 {
 		s.skipTo(p.Next)
-		s.needBytes = copies * p.Need
+		if s.needBytes = p.Need; p.Need > largeFrameBytes {
+			s.needBytes *= copies
+		}
 		return 0, false
 	}
 	if len(p.Frames) == 0 {

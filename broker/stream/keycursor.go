@@ -252,6 +252,7 @@ func (s *Subscription) takeScratch() []byte {
 		if s.scratch == nil {
 			s.scratch = *k.scratch
 		}
+		*k.scratch = nil // the holder must not retain a buffer that the subscription frees
 	}
 	return s.scratch[:0]
 }

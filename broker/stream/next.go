@@ -24,18 +24,24 @@ const (
 const largeFrameBytes = 256 << 10
 
 // Next returns the next frames to write. They total at most maxBytes, unless a single frame is larger. pageBytes limits
-// the size of a read from the log, and of a copy of a frame that exceeds largeFrameBytes.
+// the size of a read from the log, and of a copy of a frame that exceeds largeFrameBytes. Under memory pressure,
+// memory.SmallWriteBytes replaces largeFrameBytes.
 func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 	p, status := s.fetch(maxBytes, pageBytes)
 	if status == Large { // the feeder may have to wait, and must not keep a large chunk in memory meanwhile
 		s.setCursor(cursor{})
+		s.setBlock(nil)
+		if s.scratch = nil; len(s.unsent) == 0 {
+			s.page, s.unsent = nil, nil
+		}
 	}
 	s.chargeBuffers()
 	return p, status
 }
 
 func (s *Subscription) fetch(maxBytes, pageBytes int) (Piece, Status) {
-	s.needBytes, s.bufferBudget = 0, max(pageBytes, largeFrameBytes)
+	s.underPressure = s.tail().budget.UnderPressure()
+	s.needBytes, s.bufferBudget = 0, max(pageBytes, s.unreservedBytes())
 	if s.keys != nil {
 		return s.fetchFiltered(maxBytes, pageBytes, true)
 	}
@@ -201,7 +207,8 @@ func (s *Subscription) enterIdle(mark uint64) Status {
 		}
 	}
 	s.releasePage()
-	if cap(s.scratch) > maxIdleScratchBytes {
+	s.setBlock(nil)
+	if cap(s.scratch) > maxIdleScratchBytes || s.underPressure {
 		s.scratch = nil
 	}
 	return Idle

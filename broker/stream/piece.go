@@ -13,8 +13,9 @@ type Piece struct {
 
 	size         int // size of the frames as stored, which can differ from len(Bytes)
 	entries      int
-	fromRing     bool // whether the frames were read from the tail ring
-	sharesSource bool // whether Bytes is part of a chunk or a history page, not a copy
+	fromRing     bool   // whether the frames were read from the tail ring
+	sharesSource bool   // whether Bytes is part of a chunk or a history page, not a copy
+	block        *block // the shared encodings that contain Bytes, or nil
 }
 
 // nextPiece returns the leading frames of b that are below mark, up to maxBytes. b must start at the cursor. If the
@@ -75,7 +76,7 @@ func (s *Subscription) needsRewrite() bool {
 
 // exceedsBudget reports whether copying a frame of this size exceeds the memory budget, and if so sets needBytes.
 func (s *Subscription) exceedsBudget(size int) bool {
-	if size <= largeFrameBytes {
+	if size <= s.unreservedBytes() || size <= largeFrameBytes && len(s.unsent) > 0 { // the page was already admitted
 		return false
 	}
 	if len(s.unsent) > 0 { // the history page stays allocated alongside the copy

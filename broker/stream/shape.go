@@ -72,7 +72,7 @@ func (o *SubscribeOptions) EffectiveShape() Shape {
 
 // shapedPiece implements nextPiece for frames that must be re-encoded with a Shape.
 func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
-	if s.exceedsBudget(f.Size) { // count the encoding against this subscriber, because a stalled write retains it after eviction
+	if f.Size > largeFrameBytes && s.exceedsBudget(f.Size) { // count the encoding against this subscriber, because a stalled write retains it after eviction
 		return Piece{}, false
 	}
 	if s.encodings == nil {
@@ -85,6 +85,12 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 	c := s.encodings
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// The first encoding of a batch never waits for memory, so that stalled subscribers cannot delay live ones.
+	if key.to = f.Base + uint64(f.Count); s.underPressure && key.from < c.newest {
+		if _, cached := c.index[key]; !cached && s.exceedsBudget(f.Size) {
+			return Piece{}, false
+		}
+	}
 	var p Piece
 	var first, last encoding
 	for {
@@ -96,7 +102,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 				return Piece{}, false
 			}
 			if first = e; e.nextOffset() < key.to { // only part of the frame was encoded, so the cursor stays in it
-				return Piece{Bytes: e.bytesThrough(e), Next: e.nextOffset(), Records: int(e.nextOffset() - key.from)}, true
+				return Piece{Bytes: e.bytesThrough(e), Next: e.nextOffset(), Records: int(e.nextOffset() - key.from), block: e.block}, true
 			}
 		} else if err != nil || e != last.nextEntry() || e.nextOffset() < key.to || len(first.bytesThrough(e)) > maxBytes {
 			break
@@ -113,7 +119,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 		}
 		key = span{from: f.Base}
 	}
-	p.Bytes = first.bytesThrough(last)
+	p.Bytes, p.block = first.bytesThrough(last), first.block
 	return p, true
 }
 

@@ -41,6 +41,7 @@ type shapeCache struct {
 	mu     sync.Mutex // guards the fields below and the blocks; held while encoding
 	index  map[span]encoding
 	blocks []*block // oldest first
+	newest uint64   // offset after the newest record that was ever encoded
 	bytes  memory.Account
 	size   atomic.Int64 // bytes.Used, for readers without mu
 }
@@ -52,6 +53,8 @@ type span struct{ from, to, skipped uint64 }
 type block struct {
 	buf     []byte
 	entries []blockEntry
+	size    int64        // cap(buf), for readers without the lock
+	state   atomic.Int64 // blockPin for each write that references buf, plus blockEvicted
 }
 
 type blockEntry struct {
@@ -162,7 +165,7 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	e := encoding{b, len(b.entries)}
 	b.entries = append(b.entries, blockEntry{key, f.Base + uint64(f.Records.Count), len(b.buf), len(b.buf) + len(encoded)})
 	b.buf = append(b.buf, encoded...)
-	c.index[key] = e
+	c.index[key], c.newest = e, max(c.newest, e.nextOffset())
 	c.addBytes(entryBytes)
 
 	if limit /= max(c.parent.sharedCount.Load(), 1); c.refCount.Load() == 1 {
@@ -186,7 +189,7 @@ func (c *shapeCache) blockFor(n int) *block {
 		}
 		size = min(2*(len(last.buf)+n), maxChunkBytes)
 	}
-	b := &block{buf: make([]byte, 0, max(size, n))}
+	b := &block{buf: make([]byte, 0, max(size, n)), size: int64(max(size, n))}
 	c.blocks = append(c.blocks, b)
 	c.addBytes(cap(b.buf))
 	return b
@@ -199,6 +202,7 @@ func (c *shapeCache) evictOldest() {
 		delete(c.index, e.span)
 	}
 	c.addBytes(-cap(b.buf) - entryBytes*len(b.entries))
+	b.evict(c.parent.budget)
 }
 
 func (c *shapeCache) addBytes(bytes int) {

@@ -72,6 +72,8 @@ type Subscription struct {
 	logReader       Reader // reads the history; nil until the first read
 	scratch         []byte // buffer for converted frames
 	chargedBytes    int64  // size of page and scratch that is charged to the memory budget
+	block           *block // the encodings that the last write referenced, or nil
+	underPressure   bool   // memory.Budget.UnderPressure at the last call of Next
 	bufferBudget    int    // maximum combined size of page and scratch, in bytes
 	needBytes       int    // memory that the next frame needs; 0 unless it exceeds bufferBudget
 	midFrame        bool   // whether the next offset is after the first record of its frame
@@ -115,6 +117,7 @@ func (s *Subscription) Close() {
 	s.leaveFeed()
 	s.releasePage()
 	s.setCursor(cursor{})
+	s.setBlock(nil)
 	s.scratch = nil
 	s.chargeBuffers()
 	if s.encodings != nil {

@@ -226,6 +226,9 @@ func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	return page, err
 }
 
+// Unwrap lets a subscription configure the cursor.
+func (r monitoredReader) Unwrap() stream.Reader { return r.Reader }
+
 func (r monitoredReader) FindKeys(q *seglog.KeyQuery, from, to uint64, backward bool) seglog.KeyRange {
 	return stream.FindKeys(r.Reader, q, from, to, backward)
 }

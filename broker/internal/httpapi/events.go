@@ -116,7 +116,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 		abort()
 		return err
 	}
-	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}}
+	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, memory: h.svc.Memory, writeLock: make(chan struct{}, 1)}}
 	subs, err := f.subscribeAll()
 	if err != nil {
 		abort()

@@ -6,14 +6,16 @@ import (
 	"fmt"
 	"time"
 
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/wire"
 )
 
 // eventWriter merges the events of several shards into one response. A failed write aborts the response.
 type eventWriter struct {
-	ctx   context.Context // ends with the response
-	abort context.CancelFunc
-	sink  sink
+	ctx    context.Context // ends with the response
+	abort  context.CancelFunc
+	sink   sink
+	memory *memory.Budget
 
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
 	eventID

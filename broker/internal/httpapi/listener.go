@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/network"
+	"felix.dev/felix/internal/transport/rawio"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
@@ -40,6 +41,8 @@ type ListenerConfig struct {
 	Crowded                    func() bool
 	HeaderTimeout, IdleTimeout time.Duration
 	Log                        *slog.Logger
+	// Memory, if set, is charged for the bytes that were written but not delivered.
+	Memory rawio.Budget
 }
 
 // Listener serves the API on a dedicated port.
@@ -113,6 +116,7 @@ func (l admittingListener) Accept() (net.Conn, error) {
 		}
 		ctx, release := context.WithCancel(context.Background())
 		conn := &admittedConn{PushConn: tcpmux.PushConn{Conn: raw}, release: release}
+		conn.Account(l.cfg.Memory)
 		switch err := l.cfg.Admit(ctx, raw.RemoteAddr()); {
 		case err == nil:
 			l.evictUnauthenticated(ctx, conn)

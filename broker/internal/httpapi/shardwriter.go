@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -16,6 +17,8 @@ import (
 const (
 	// spliceBytes is the size at which rewriteIDs flushes its output, because long ids can greatly enlarge a write.
 	spliceBytes = 64 << 10
+	// minChargedBytes is the smallest write whose rewritten copy is charged to the memory budget.
+	minChargedBytes = 2 << 10
 	// maxOffsetBytes is the length of the largest offset and a comma.
 	maxOffsetBytes = 21
 	// endGrace is how long a subscriber that was stopped, as after a revocation, has to read the "end" event.
@@ -51,21 +54,32 @@ func (s *shardWriter) TryWriteAll(b []byte) error {
 	if !w.tryLock() {
 		return quic.ErrWouldBlock
 	}
-	if !w.sink.writable() || len(w.cursor) > 1 && len(b)+bytes.Count(b, []byte(eventEnd))*len(w.cursor)*maxOffsetBytes >= spliceBytes {
+	if !w.sink.writable() || len(w.cursor) > 1 && len(b)+s.idBytes(b) >= spliceBytes {
 		w.unlock()
 		return quic.ErrWouldBlock
 	}
 	return s.send(b)
 }
 
+// idBytes returns the most that rewriting the ids adds to b. The caller holds the write lock.
+func (s *shardWriter) idBytes(b []byte) int {
+	return bytes.Count(b, []byte(eventEnd)) * len(s.out.cursor) * maxOffsetBytes
+}
+
 // send writes events. The caller holds the write lock, which send releases unless b ends inside an event.
 func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
-	if id := finalID(b); id != nil && !s.inEvent && len(w.cursor) == 1 {
+	switch id := finalID(b); {
+	case len(w.cursor) > 1:
+		err = s.rewriteIDs(b)
+	case id != nil && !s.inEvent:
 		w.cursor[0] = wire.StartAt(addDigits(0, id))
 		err = w.write(b)
-	} else {
-		err = s.rewriteIDs(b)
+	default: // the ids of a single shard need no change
+		for line := range bytes.Lines(b) {
+			s.scan(line)
+		}
+		err = w.write(b)
 	}
 	if !s.inEvent {
 		if s.turn != nil {
@@ -90,23 +104,22 @@ func finalID(b []byte) []byte {
 
 func (s *shardWriter) rewriteIDs(b []byte) error {
 	w := s.out
-	buf := bufpool.Take(len(b) + spliceBytes)
+	size := len(b) + spliceBytes
+	if len(b) < minChargedBytes || w.memory.UnderPressure() {
+		size = min(size, len(b)+s.idBytes(b))
+	}
+	buf := bufpool.Take(size)
 	defer buf.Give()
+	if len(b) >= minChargedBytes {
+		w.memory.Charge(memory.Egress, int64(cap(buf.B)))
+		defer w.memory.Release(memory.Egress, int64(cap(buf.B)))
+	}
 	out := buf.B
 	for line := range bytes.Lines(b) {
-		if s.field == 0 {
-			s.field = line[0]
-		}
-		s.inEvent = s.field != '\n'
-		complete := line[len(line)-1] == '\n'
-		if s.field != idField[0] {
+		if isID, complete := s.scan(line); !isID {
 			out = append(out, line...)
-		} else if s.id = addDigits(s.id, line); complete {
-			w.cursor[s.index], s.id = wire.StartAt(s.id), 0
+		} else if complete {
 			out = append(w.append(append(out, idField...)), '\n')
-		}
-		if complete {
-			s.field = 0
 		}
 		if len(out) >= spliceBytes {
 			if err := w.write(out); err != nil {
@@ -119,6 +132,23 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 		return nil
 	}
 	return w.write(out)
+}
+
+// scan reads a line or a part of one. At the end of an id line, it moves the shard's cursor.
+func (s *shardWriter) scan(line []byte) (isID, complete bool) {
+	if s.field == 0 {
+		s.field = line[0]
+	}
+	s.inEvent, isID, complete = s.field != '\n', s.field == idField[0], line[len(line)-1] == '\n'
+	if isID {
+		if s.id = addDigits(s.id, line); complete {
+			s.out.cursor[s.index], s.id = wire.StartAt(s.id), 0
+		}
+	}
+	if complete {
+		s.field = 0
+	}
+	return isID, complete
 }
 
 // addDigits appends the digits in b to the decimal number n. It ignores other bytes.

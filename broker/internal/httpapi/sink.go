@@ -29,6 +29,8 @@ type connSink struct {
 	raw     *tcpmux.PushConn
 	conn    net.Conn // raw, or TLS over it
 	timeout time.Duration
+	// promised is the last result of writable. Memory pressure can make raw unwritable before the write that follows.
+	promised bool
 }
 
 // hijack takes over the request's connection. It returns nil for HTTP/2, or if the request did not come via Listener.
@@ -51,10 +53,15 @@ func responseHead(header http.Header) []byte {
 	return append(head.Bytes(), "\r\n"...)
 }
 
-func (s *connSink) writable() bool { return s.raw.Writable() }
+func (s *connSink) writable() bool {
+	s.promised = s.raw.Writable()
+	return s.promised
+}
 
 func (s *connSink) write(ctx context.Context, b []byte) error {
-	if err := s.raw.AwaitWritable(ctx, s.timeout); err != nil {
+	if s.promised {
+		s.promised = false
+	} else if err := s.raw.AwaitWritable(ctx, s.timeout); err != nil {
 		return err
 	}
 	return s.raw.Push(s.conn, b)

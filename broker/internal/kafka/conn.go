@@ -48,6 +48,7 @@ type conn struct {
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 	raw    *rawio.Socket
+	queue  *rawio.SendQueue
 	socket net.Conn // raw, or the TLS connection on it
 	in     *bufio.Reader
 
@@ -89,7 +90,7 @@ type requestHeader struct {
 func newConn(s *Server, accepted net.Conn) *conn {
 	raw := new(rawio.Socket) // saves a wake-up of the Go scheduler for each request
 	raw.Init(accepted)
-	c := &conn{srv: s, svc: s.svc, raw: raw, socket: raw, checkEnded: make(chan struct{}, 1)}
+	c := &conn{srv: s, svc: s.svc, raw: raw, queue: raw.Account(service.SocketMemory{Budget: s.svc.Memory}), socket: raw, checkEnded: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if s.cfg.TLS != nil {
 		c.socket = newTLSSocket(raw, s.cfg.TLS)
@@ -374,8 +375,19 @@ func (c *conn) writeVectored(frame *vectoredFrame) error {
 		return err
 	}
 	binary.BigEndian.PutUint32(frame.parts[0], uint32(frame.size-4))
-	if secure, ok := c.socket.(*tlsSocket); ok {
+	defer c.queue.Retain(0, 0)
+	secure, isTLS := c.socket.(*tlsSocket)
+	switch size := int64(frame.size); {
+	case c.queue.Throttle(): // the faster paths below queue more data
+		c.queue.Retain(maxTLSRecordBytes, size)
+		_, err := frame.parts.WriteTo(c.socket)
+		return err
+	case isTLS:
+		c.queue.Retain(int64(bufpool.Room(min(frame.size, tlsBufferBytes)))+maxTLSRecordBytes, size)
 		return secure.writeFrame(frame)
+	default:
+		c.queue.Retain(0, size)
+		defer c.queue.Wrote(frame.size)
+		return frame.writeTo(c.raw)
 	}
-	return frame.writeTo(c.raw)
 }

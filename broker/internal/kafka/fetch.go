@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
@@ -112,6 +113,10 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 	f.setWaiter(c.longPoll)
 	defer f.setWaiter(nil)
 	for began := time.Now(); ; {
+		if c.svc.Memory.UnderPressure() {
+			f.maxBytes = min(f.maxBytes, memory.SmallWriteBytes)
+			minBytes = min(minBytes, f.maxBytes)
+		}
 		full, failed := f.collect(ctx)
 		if failed {
 			wait = min(wait, errorWait)
@@ -195,6 +200,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			}
 			if f.bytes+size > service.RequestOverhead {
 				if e := f.c.session.ReserveResponse(int64(size)); e != nil {
+					f.c.svc.Memory.NoteRefusedResponse()
 					return e
 				}
 				f.reserved += int64(size)

@@ -18,6 +18,7 @@ type Budget struct {
 	refusals [NumPurposes]atomic.Uint64
 
 	reclaimers reclaimers
+	pressure   pressure
 	tiers      [numTiers]cacheSet
 }
 
@@ -26,7 +27,7 @@ func New(limit int64, log *slog.Logger) *Budget {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Budget{limit: limit, log: log}
+	return &Budget{limit: limit, log: log, pressure: pressure{holders: make(map[Holder]*stall)}}
 }
 
 // Error reports that new work was refused for lack of memory. The work had no effect and can be retried.
@@ -58,6 +59,9 @@ func (b *Budget) Charge(p Purpose, n int64) {
 	b.used[p].Add(n)
 	if total := b.total.Add(n); n > 0 && total > b.limit {
 		b.reclaim(total)
+	}
+	if p == Egress && b.updatePressure() {
+		b.scheduleSweep()
 	}
 }
 
@@ -182,7 +186,8 @@ func (b *Budget) Usage() (u Usage) {
 	return u
 }
 
-// Refusals returns the number of errors that Admit, Reserve and Refuse have returned for p.
+// Refusals returns the number of errors that Admit, Reserve and Refuse have returned for p. For Egress, it includes
+// the holders that were ended.
 func (b *Budget) Refusals(p Purpose) uint64 {
 	if b == nil {
 		return 0

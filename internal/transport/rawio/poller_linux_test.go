@@ -7,20 +7,26 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func connectedReader(t *testing.T) (r *Reader, peer net.Conn) {
+// connectedPair returns both ends of a connection. The caller must close conn.
+func connectedPair(t *testing.T) (conn, peer net.Conn) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer l.Close()
 	peer, err = new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
 	testkit.Must(t, err)
-	conn, err := l.Accept()
+	conn, err = l.Accept()
 	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, peer.Close()) })
+	return conn, peer
+}
+
+func connectedReader(t *testing.T) (r *Reader, peer net.Conn) {
+	conn, peer := connectedPair(t)
 	r = new(Reader)
 	r.Init(conn)
 	t.Cleanup(func() {
 		r.Interrupt()
 		testkit.Must(t, conn.Close())
-		testkit.Must(t, peer.Close())
 	})
 	return r, peer
 }

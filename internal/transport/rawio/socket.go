@@ -18,13 +18,23 @@ func (s *Socket) Init(conn net.Conn) {
 	s.writer.Init(conn)
 }
 
+// Account charges the socket's undelivered data to budget, which may be nil. Call it before the first write.
+func (s *Socket) Account(budget Budget) *SendQueue {
+	s.writer.Queue = NewSendQueue(s.Conn, budget)
+	return s.writer.Queue
+}
+
 func (s *Socket) Read(p []byte) (int, error) { return s.reader.Read(p) }
 
-func (s *Socket) Write(p []byte) (int, error) {
-	n := s.writer.TryWrite(p)
+func (s *Socket) Write(p []byte) (int, error) { return s.writer.WriteAll(s.Conn, p) }
+
+// WriteAll writes p to conn, to which w is attached. It blocks only for the part that TryWrite leaves.
+func (w *Writer) WriteAll(conn net.Conn, p []byte) (int, error) {
+	n := w.TryWrite(p)
 	if n == len(p) {
 		return n, nil
 	}
-	rest, err := s.Conn.Write(p[n:])
+	rest, err := conn.Write(p[n:])
+	w.Queue.Wrote(rest)
 	return n + rest, err
 }

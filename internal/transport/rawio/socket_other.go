@@ -4,12 +4,18 @@ package rawio
 
 import (
 	"net"
+	"syscall"
 
 	"felix.dev/felix/internal/prefetch"
 )
 
 // Writer is a stub on this platform, so every write falls back to the connection's own Write.
-type Writer struct{}
+type Writer struct {
+	// Queue accounts only for memory that its owner reports.
+	Queue *SendQueue
+}
+
+func limitUnsent(syscall.RawConn, int) {}
 
 // Init does nothing.
 func (*Writer) Init(net.Conn) {}

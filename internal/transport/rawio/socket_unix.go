@@ -16,17 +16,25 @@ import (
 
 // Writer writes to a socket without blocking. It must not be copied after Init.
 type Writer struct {
-	raw     syscall.RawConn // nil if the connection has no file descriptor
-	attempt func(fd uintptr) bool
-	p       []byte
-	n       int
+	raw       syscall.RawConn // nil if the connection has no file descriptor
+	attempt   func(fd uintptr) bool
+	p         []byte
+	n         int
+	throttled bool
+
+	// Queue, if set, accounts for the written bytes. Set it before the first call of LimitUnsent or TryWrite.
+	Queue *SendQueue
 }
 
 // Init attaches w to conn.
 func (w *Writer) Init(conn net.Conn) {
 	w.raw = rawSocket(conn)
 	w.attempt = func(fd uintptr) bool {
-		w.n, _ = sysWrite(fd, w.p)
+		if w.throttled {
+			w.n = writeThrottled(fd, w.p)
+		} else {
+			w.n, _ = sysWrite(fd, w.p)
+		}
 		return true
 	}
 }
@@ -34,8 +42,16 @@ func (w *Writer) Init(conn net.Conn) {
 // LimitUnsent limits the unsent bytes that the kernel queues (TCP_NOTSENT_LOWAT). It has no effect if unsupported.
 func (w *Writer) LimitUnsent(bytes int) {
 	if w.raw != nil {
-		_ = w.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+		limitUnsent(w.raw, bytes)
 	}
+	if q := w.Queue; q != nil {
+		q.unsentLimit.Store(int32(bytes))
+		q.throttled.Store(false)
+	}
+}
+
+func limitUnsent(raw syscall.RawConn, bytes int) {
+	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
 }
 
 // TryWrite writes without blocking and returns the number of bytes written. It ignores errors, which the caller sees
@@ -44,9 +60,10 @@ func (w *Writer) TryWrite(p []byte) int {
 	if w.raw == nil {
 		return 0
 	}
-	w.p, w.n = p, 0
+	w.p, w.n, w.throttled = p, 0, w.Queue.Throttle()
 	_ = w.raw.Write(w.attempt)
 	w.p = nil
+	w.Queue.Wrote(len(p))
 	return max(w.n, 0)
 }
 
@@ -54,6 +71,9 @@ func (w *Writer) TryWrite(p []byte) int {
 func (w *Writer) AddToPrefetch(l *prefetch.List) {
 	if w.raw != nil {
 		l.Add(w.attempt)
+		if w.Queue != nil {
+			l.Add(w.Queue)
+		}
 		_ = w.raw.Control(func(uintptr) { l.AddPath(w.raw, "fd", "pfd", "pd", "runtimeCtx") }) // Control delays Close, which clears the last field
 	}
 }

@@ -5,14 +5,22 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+
+	"felix.dev/felix/internal/transport/rawio"
 )
+
+type countingBudget struct{ atomic.Int64 }
+
+func (b *countingBudget) Charge(heap, kernel int64) { b.Add(heap + kernel) }
+func (*countingBudget) UnderPressure() bool         { return false }
+func (*countingBudget) Watch(*rawio.SendQueue)      {}
+func (*countingBudget) Unwatch(*rawio.SendQueue)    {}
 
 func TestBacklogIsReportedUntilItIsSentOrDiscarded(t *testing.T) {
 	for _, read := range []bool{true, false} {
 		ours, theirs := net.Pipe()
-		var backlog atomic.Int64
-		s := newSocket(ours)
-		s.onBacklog = func(change int64) { backlog.Add(change) }
+		var backlog countingBudget
+		s := newSocket(ours, rawio.NewSendQueue(ours, &backlog))
 		for range 2 {
 			if _, err := s.Write(make([]byte, maxDataBytes)); err != nil {
 				t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 // ALPN identifies version 1 of the multiplexer in the TLS handshake. Both peers must offer it.
@@ -15,9 +16,8 @@ type Config struct {
 	// MaxConnWindow, if those are larger.
 	StreamWindow, MaxStreamWindow int64
 	ConnWindow, MaxConnWindow     int64
-	// OnBacklog, if set, is called with each change of the memory of the bytes that the kernel has not accepted. It must
-	// not block or use a connection.
-	OnBacklog func(change int64)
+	// Memory, if set, is charged for the bytes that were written but not delivered.
+	Memory rawio.Budget
 	// AllowWindowIncrease, if set, is called before the connection window grows, and returns false to prevent the
 	// increase. It runs with the connection's mutex held, so it must not call methods of c.
 	AllowWindowIncrease func(c transport.Conn, delta uint64) bool

@@ -12,6 +12,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/rawio"
 )
 
 // Conn is a multiplexed connection. It implements transport.Conn.
@@ -55,10 +56,9 @@ type Conn struct {
 
 func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn {
 	c := &Conn{
-		cfg: cfg, side: side, socket: newSocket(raw), done: make(chan struct{}), turn: newSignal(),
+		cfg: cfg, side: side, socket: newSocket(raw, rawio.NewSendQueue(raw, cfg.Memory)), done: make(chan struct{}), turn: newSignal(),
 		streams: map[uint32]*stream{}, nextID: [idStep]uint32{0, 1, 2, 3}, window: newWindow(cfg.ConnWindow),
 	}
-	c.socket.onBacklog = cfg.OnBacklog
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	c.turn.notify()
 	return c

@@ -18,16 +18,23 @@ import (
 type PushConn struct {
 	net.Conn
 	socket atomic.Pointer[socket] // non-blocking writer; nil until Detach
+	direct rawio.Writer           // used until Detach
+}
+
+// Account charges the undelivered data to budget, which may be nil. Call it before the first write.
+func (c *PushConn) Account(budget rawio.Budget) {
+	c.direct.Init(c.Conn)
+	c.direct.Queue = rawio.NewSendQueue(c.Conn, budget)
 }
 
 // Detach switches the connection to non-blocking writes. It must not be called concurrently with Write.
-func (c *PushConn) Detach() { c.socket.Store(newSocket(c.Conn)) }
+func (c *PushConn) Detach() { c.socket.Store(newSocket(c.Conn, c.direct.Queue)) }
 
 func (c *PushConn) Write(p []byte) (int, error) {
 	if s := c.socket.Load(); s != nil {
 		return s.Write(p)
 	}
-	return c.Conn.Write(p)
+	return c.direct.WriteAll(c.Conn, p)
 }
 
 func (c *PushConn) Read(p []byte) (int, error) {
@@ -73,22 +80,30 @@ func (c *PushConn) Push(top io.Writer, p []byte) error {
 	return err
 }
 
-// Writable reports whether the kernel has accepted all earlier writes.
-func (c *PushConn) Writable() bool { return !c.socket.Load().congested.Load() }
+// Writable reports whether the kernel has accepted all earlier writes, and under memory pressure has sent them.
+func (c *PushConn) Writable() bool {
+	return !c.socket.Load().congested.Load() && !c.direct.Queue.Full()
+}
 
 // AwaitWritable blocks until the connection is writable. It returns an error if a write has failed, ctx ends or the
 // timeout expires. Only one goroutine may wait at a time.
 func (c *PushConn) AwaitWritable(ctx context.Context, timeout time.Duration) error {
-	for !c.Writable() {
+	for delay := time.Duration(0); !c.Writable(); {
 		if err := c.socket.Load().writeError(); err != nil {
 			return err
+		}
+		if timeout <= 0 {
+			return os.ErrDeadlineExceeded
+		}
+		if delay = nextQueueCheck(delay); c.socket.Load().congested.Load() {
+			delay = timeout
 		}
 		select {
 		case <-c.socket.Load().drained:
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(timeout):
-			return os.ErrDeadlineExceeded
+		case <-time.After(delay):
+			timeout -= delay
 		}
 	}
 	return nil

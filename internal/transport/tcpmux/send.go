@@ -37,7 +37,7 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 			c.turn.notify()
 		}
 	}()
-	for {
+	for delay := time.Duration(0); ; {
 		c.mu.Lock()
 		credit, deadline, err := s.sendCredit, s.writeDeadline, s.writeErr
 		c.mu.Unlock()
@@ -50,6 +50,9 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 			await(s.writable, nil, deadline)
 		case !hasTurn:
 			hasTurn = c.turn.poll() || await(s.writable, c.turn, deadline)
+		case c.socket.direct.Queue.Full():
+			delay = nextQueueCheck(delay)
+			await(s.writable, nil, time.Now().Add(delay))
 		default:
 			if n := s.send(p, 1); n > 0 {
 				return n, nil
@@ -89,7 +92,7 @@ func (s *stream) reserve(atLeast, atMost int) int {
 // TryWriteAll ignores the write deadline, as quic-go does.
 func (s *stream) TryWriteAll(p []byte) error {
 	c := s.conn
-	if !c.turn.poll() {
+	if c.socket.direct.Queue.Full() || !c.turn.poll() {
 		return quic.ErrWouldBlock
 	}
 	defer c.turn.notify()

@@ -3,6 +3,7 @@ package tcpmux
 import (
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,8 @@ const (
 	// accounts for at most maxDataBytes, so only a peer that triggers control frames without reading them can reach the
 	// limit.
 	maxBacklog = 1 << 20
+	// drainStackBytes estimates the goroutine that sends a backlog.
+	drainStackBytes = 6 << 10
 	// lingerTimeout is how long a closing connection waits for the peer to close before it closes the socket. Closing
 	// while the peer still sends causes a TCP reset, which discards unsent data, including the CLOSE frame.
 	lingerTimeout = 250 * time.Millisecond
@@ -26,11 +29,10 @@ var errBacklogFull = errors.New("the peer does not read control frames")
 // that the kernel does not accept form a backlog, which a temporary goroutine sends.
 type socket struct {
 	net.Conn
-	direct    rawio.Writer
-	reader    rawio.Reader
-	drained   signal // notified when congested becomes false
-	openedAt  time.Time
-	onBacklog func(change int64) // may be nil; see Config.OnBacklog
+	direct   rawio.Writer
+	reader   rawio.Reader
+	drained  signal // notified when congested becomes false
+	openedAt time.Time
 
 	congested           atomic.Bool // set while there is a backlog, and after a failed write; changed under mu
 	corked              atomic.Bool // while set, Write only buffers, so that uncork sends everything in one system call
@@ -41,16 +43,23 @@ type socket struct {
 	mu      sync.Mutex
 	pending *[]byte // bytes not yet passed to the kernel; nil if there are none
 	err     error
-	// sending is the memory of the buffer that drain is writing. reported is the sum of the calls of onBacklog.
-	sending, reported int
+	// sending is the memory of the buffer that drain is writing.
+	sending int
 }
 
-func newSocket(conn net.Conn) *socket {
+func newSocket(conn net.Conn, queue *rawio.SendQueue) *socket {
 	s := &socket{Conn: conn, drained: newSignal(), openedAt: time.Now()}
 	s.reader.Init(conn)
 	s.direct.Init(conn)
+	s.direct.Queue = queue
 	s.direct.LimitUnsent(maxDataBytes) // otherwise a busy stream queues megabytes in the kernel ahead of the other streams
 	return s
+}
+
+// nextQueueCheck returns the delay before a writer checks a full send queue again, given the last delay. Polling needs
+// less memory than a backlog and its goroutine.
+func nextQueueCheck(last time.Duration) time.Duration {
+	return min(max(2*last, time.Millisecond), 500*time.Millisecond)
 }
 
 func (s *socket) age() time.Duration { return time.Since(s.openedAt) }
@@ -80,7 +89,9 @@ func (s *socket) Write(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	if s.pending == nil {
+	if s.pending == nil && s.congested.Load() { // only small control frames follow a backlog
+		s.pending = new([]byte)
+	} else if s.pending == nil {
 		s.pending = sendBuffers.get()
 		*s.pending = (*s.pending)[:0]
 	}
@@ -113,28 +124,34 @@ func (s *socket) flush() {
 		sendBuffers.Put(buf)
 		return
 	}
+	if s.direct.Queue.UnderPressure() { // a pooled buffer can be much larger than the remainder
+		rest := slices.Clone((*buf)[n:])
+		sendBuffers.Put(buf)
+		buf, n = &rest, 0
+	}
 	s.congested.Store(true)
 	s.sending = cap(*buf)
 	s.reportBacklog()
 	s.draining.Go(func() { s.drain(buf, n) })
 }
 
-// reportBacklog passes a change of the backlog's memory to onBacklog. The caller holds mu.
+// reportBacklog charges the backlog's memory. The caller holds mu.
 func (s *socket) reportBacklog() {
 	n := s.sending
 	if n > 0 && s.pending != nil {
 		n += cap(*s.pending)
 	}
-	if n != s.reported && s.onBacklog != nil {
-		s.onBacklog(int64(n - s.reported))
-		s.reported = n
+	if n > 0 {
+		n += drainStackBytes
 	}
+	s.direct.Queue.Retain(int64(n), 0)
 }
 
 // drain sends buf[offset:] with blocking writes, followed by any bytes that were written in the meantime.
 func (s *socket) drain(buf *[]byte, offset int) {
 	for buf != nil {
 		n, err := s.Conn.Write((*buf)[offset:])
+		s.direct.Queue.Wrote(n)
 		s.bytesSent.Add(uint64(n))
 		sendBuffers.Put(buf)
 		s.mu.Lock()

@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/gctune"
 	"felix.dev/felix/cmd/felix/internal/nodezone"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/parse"
 )
 
@@ -83,6 +84,8 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 		if limit, ok := cfg.GoMemoryLimit(); ok && os.Getenv("GOMEMLIMIT") == "" {
 			defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
 		}
+		stopDeducting := kernelmem.Deduct()
+		defer stopDeducting()
 		stopTuning := gctune.Start()
 		defer stopTuning()
 		return a.serve(cmd.Context(), cfg)

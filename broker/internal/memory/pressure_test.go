@@ -1,0 +1,35 @@
+package memory
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestShortageEndsTheLongestStalls(t *testing.T) {
+	for name, c := range map[string]struct {
+		need shortage
+		want []int // the stalls of the victims
+	}{
+		"no shortage":             {shortage{sweeps: stalledSweeps}, nil},
+		"covered by ended holder": {shortage{bytes: 100, sweeps: stalledSweeps}, nil},
+		"one is enough":           {shortage{bytes: 200, sweeps: stalledSweeps}, []int{70}},
+		"short stalls are spared": {shortage{bytes: 900, sweeps: stalledSweeps}, []int{70, 60}},
+		"urgent":                  {shortage{bytes: 900, sweeps: urgentSweeps}, []int{70, 60, 20}},
+		"a few are spared":        {shortage{bytes: 900, spared: 200, sweeps: urgentSweeps}, []int{70}},
+		"responses":               {shortage{sweeps: stalledSweeps, responses: true}, []int{20}},
+	} {
+		var got []int
+		for _, s := range c.need.choose([]*stall{
+			{bytes: 100, response: true},
+			{bytes: 100, sweeps: 20, response: true},
+			{bytes: 100, sweeps: 60},
+			{bytes: 100, sweeps: 70},
+			{bytes: 100, sweeps: 12, ended: true},
+		}) {
+			got = append(got, s.sweeps)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: choose returned the stalls %v, want %v", name, got, c.want)
+		}
+	}
+}

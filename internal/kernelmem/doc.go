@@ -1,0 +1,5 @@
+// Package kernelmem lowers Go's soft memory limit by the memory that the process uses in the kernel. A cgroup counts
+// both, so garbage could otherwise fill the memory that socket buffers need.
+//
+// Like that limit, the package's state belongs to the whole process. All functions are safe for concurrent use.
+package kernelmem

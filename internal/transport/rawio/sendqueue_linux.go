@@ -1,0 +1,66 @@
+package rawio
+
+import (
+	"net"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// throttledBytes is the most that a throttled socket passes to the kernel at once. It fits 4 KiB and their framing.
+const throttledBytes = 5 << 10
+
+// The calls in this file fail only on a closed socket, which has no queue.
+
+func measurableSocket(conn net.Conn) syscall.RawConn { return rawSocket(conn) }
+
+// queuedBytes returns the unacknowledged bytes, or 0 if all bytes were sent. The peer is then keeping up.
+func queuedBytes(raw syscall.RawConn) (n int64) {
+	_ = raw.Control(func(fd uintptr) {
+		if queueLength(fd, unix.SIOCOUTQNSD) > 0 {
+			n = queueLength(fd, unix.SIOCOUTQ)
+		}
+	})
+	return n
+}
+
+func queueLength(fd, request uintptr) int64 {
+	var n int32
+	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, fd, request, uintptr(unsafe.Pointer(&n))) //nolint:gosec // system call argument
+	return int64(n)
+}
+
+func acknowledgedBytes(raw syscall.RawConn) (n uint64) {
+	_ = raw.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			n = info.Bytes_acked
+		}
+	})
+	return n
+}
+
+func discardOnClose(raw syscall.RawConn, on bool) {
+	var linger unix.Linger
+	if on {
+		linger.Onoff = 1
+	}
+	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &linger) })
+}
+
+func shutdown(raw syscall.RawConn) {
+	_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
+}
+
+// writeThrottled writes p in small parts without blocking. The kernel checks its limit on unsent bytes only when it
+// starts a buffer, which can grow to 64 KiB. MSG_EOR makes it start a buffer for each part.
+func writeThrottled(fd uintptr, p []byte) (written int) {
+	for written < len(p) {
+		n, err := unix.SendmsgN(int(fd), p[written:min(written+throttledBytes, len(p))], nil, nil, unix.MSG_EOR)
+		if err != nil {
+			break
+		}
+		written += n
+	}
+	return written
+}
