@@ -84,6 +84,42 @@ func (g *memoryCgroup) launcher() []string {
 	return []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(g.dir, "cgroup.procs")}
 }
 
+// countSockets makes cgroup v1 count TCP buffers, which it does only if they have a limit. Cgroup v2 always counts them.
+func (g *memoryCgroup) countSockets(t *testing.T) {
+	t.Helper()
+	if err := g.write("memory.kmem.tcp.limit_in_bytes", "64G"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("count the cgroup's socket buffers: %v", err)
+	}
+}
+
+// unreclaimable returns the cgroup's memory without the page cache, and the part of it that is in socket buffers.
+func (g *memoryCgroup) unreclaimable() (total, sockets int64, _ error) {
+	const kernelV1, socketsV1 = "memory.kmem.usage_in_bytes", "memory.kmem.tcp.usage_in_bytes"
+	text, err := os.ReadFile(filepath.Join(g.dir, "memory.stat"))
+	if err != nil {
+		return 0, 0, err
+	}
+	fields := strings.Fields(string(text))
+	for _, file := range []string{kernelV1, socketsV1} {
+		if value, err := os.ReadFile(filepath.Join(g.dir, file)); err == nil {
+			fields = append(fields, file, strings.TrimSpace(string(value)))
+		}
+	}
+	for i := 0; i+1 < len(fields); i += 2 {
+		n, err := strconv.ParseUint(fields[i+1], 10, 64)
+		if err != nil {
+			return 0, 0, err
+		}
+		switch fields[i] {
+		case "sock", socketsV1:
+			sockets += int64(n)
+		case "anon", "rss", "shmem", "kernel", kernelV1:
+			total += int64(n)
+		}
+	}
+	return total + sockets, sockets, nil
+}
+
 // oomKills returns the number of processes that the kernel has killed for exceeding the limit.
 func (g *memoryCgroup) oomKills(t *testing.T) int {
 	t.Helper()

@@ -235,14 +235,14 @@ func (o *overload) count(outcome string) int {
 }
 
 // logMemory logs a broker's memory by purpose, and the runtime's figures for comparison.
-func (o *overload) logMemory(m member) {
-	api := o.http(m)
-	req, err := http.NewRequestWithContext(o.t.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
-	testkit.Must(o.t, err)
+func (c *cluster) logMemory(m member) {
+	api := c.http(m)
+	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
+	testkit.Must(c.t, err)
 	req.Header.Set("Authorization", "Bearer "+api.Token)
 	resp, err := api.HTTP.Do(req)
 	if err != nil {
-		o.t.Errorf("broker %s does not respond: %v", m.node(), err)
+		c.t.Errorf("broker %s does not respond: %v", m.node(), err)
 		return
 	}
 	defer resp.Body.Close()
@@ -250,11 +250,11 @@ func (o *overload) logMemory(m member) {
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if match := memorySeries.FindStringSubmatch(lines.Text()); match != nil {
 			n, err := strconv.ParseFloat(match[3], 64)
-			testkit.Must(o.t, err)
+			testkit.Must(c.t, err)
 			figures = append(figures, fmt.Sprintf("%s %.0f", match[1]+match[2], n/(1<<20)))
 		}
 	}
-	o.t.Logf("broker %s, in MiB: %s", m.node(), strings.Join(figures, ", "))
+	c.t.Logf("broker %s, in MiB: %s", m.node(), strings.Join(figures, ", "))
 }
 
 var memorySeries = regexp.MustCompile(`^(?:felix_memory_used_bytes\{purpose="(\w+)"\}|go_memstats_(heap_alloc|next_gc|stack_sys)_bytes) (\S+)$`)
