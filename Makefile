@@ -143,6 +143,11 @@ test-memory: ## Overload one and three brokers in 512 MiB cgroups (needs root or
 	FELIX_OVERLOAD_FOR=$${OVERLOAD_FOR:-25s} RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
 		hack/test.sh -tags chaos -count=1 -timeout 19m -run TestOverloadUnderMemoryLimit ./test/chaos
 
+.PHONY: test-stalled
+test-stalled: ## Stall subscribers of every protocol on a broker in a 512 MiB cgroup (needs root or FELIX_CGROUP_PARENT; STALLED=6000, CASES=regexp)
+	FELIX_STALLED_SUBSCRIBERS=$${STALLED:-6000} RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
+		hack/test.sh -tags chaos -count=1 -timeout 29m -run "TestStalledSubscribersUnderMemoryLimit/($${CASES:-.})" ./test/chaos
+
 .PHONY: test-postgres
 test-postgres: ## Test PostgreSQL streams against a real server
 	for need in postgres pgbouncer; do hack/need.sh $$need; done

@@ -13,7 +13,7 @@ const (
 	Connections                  // the fixed cost of client connections
 	Subscriptions                // the fixed cost of subscriptions
 	Ingress                      // requests that are being received or committed, and receive windows
-	Egress                       // history pages, large frames and responses
+	Egress                       // history pages, large frames, responses and the send queues of sockets
 	Replication                  // Raft and write-ahead log buffers
 	Backlog                      // records of Memory streams that blocking subscribers have not received
 	Producers                    // the state of idempotent producers
