@@ -152,7 +152,7 @@ func (o *overload) note(ctx context.Context, kind string, err error) bool {
 	case err == nil:
 	case ctx.Err() != nil:
 		return false
-	case fromClient && clientErr.Reason == "memory_full" && strings.Contains(clientErr.Message, "caches"):
+	case fromClient && clientErr.Reason == "memory_full" && strings.Contains(clientErr.Message, "shard state"):
 		result = "no memory for state"
 	case fromClient && clientErr.Code != 0 && clientErr.Code != wire.CodeInternal && clientErr.Retry != wire.RetryFatal:
 		result = clientErr.Code.String() + " " + clientErr.Reason
