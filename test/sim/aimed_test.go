@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/rafttrace"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/simnet"
@@ -19,6 +21,7 @@ var aimedSteps = []step{
 	{do: strikeAfter(rafttrace.Applied), weight: 4},
 	{do: strikeAfter(rafttrace.Snapshotted), weight: 5},
 	{do: (*run).strikeCatchUp, weight: 4},
+	{do: (*run).failLeaderAppend, weight: 4},
 	{do: (*run).strandEmptiedReplica, weight: 6},
 }
 
@@ -81,6 +84,18 @@ func (r *run) strike(targets []*simcluster.Node, provoke func(context.Context), 
 	}
 	for restart && len(r.faults) > before { // the broker returns while the election or the request is still in progress
 		r.heal(before)
+	}
+}
+
+// failLeaderAppend fails a leader's next appends, whose entries the followers may already have received.
+func (r *run) failLeaderAppend() {
+	g, _ := r.focusGroup()
+	if n := r.c.Node(g.Leader); slices.Contains(r.healthy(), n) {
+		r.applyFault("fail the next appends on", n, func(r *run, n *simcluster.Node) func() {
+			n.Disk().Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: faultfs.HasSuffix(".wal"), Err: syscall.ENOSPC, Times: pick(r, 3, 20)})
+			return func() { n.Disk().Heal() }
+		})
+		r.pause(time.Second)
 	}
 }
 

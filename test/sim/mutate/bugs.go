@@ -66,15 +66,15 @@ var bugs = []bug{
 	},
 	{
 		"snapshot-omits-producers", "broker/stream/replica.go",
-		"if len(st.Producers) > 0",
-		"${0} && !BUG",
+		"return r.producers.snapshot()",
+		"if BUG { return nil }; ${0}",
 	},
 
 	// Clients' guarantees.
 	{
-		"retried-batch-stored-again", "broker/stream/producers.go",
-		"case p.Sequence == known.next:",
-		"case p.Sequence == known.next, behind == 1 && BUG:",
+		"retried-batch-stored-again", "broker/stream/producerwindow.go",
+		"case publish.Sequence == p.next:",
+		"case publish.Sequence == p.next, publish.Sequence+1 == p.next && BUG:",
 	},
 	{
 		"kafka-retry-stored-again", "broker/stream/recordsequence.go",
