@@ -133,6 +133,7 @@ func explore(t *testing.T, seed uint64) {
 		r.load.startMemoryPressure(seed)
 	}
 	feeds := startFeeds(r, seed, keepVolumes)
+	startBackups(r, seed)
 	r.kafka.start(keepVolumes)
 	for range minSteps + r.rand.IntN(extraSteps) {
 		if aimed != nil && r.oneIn(2) {
