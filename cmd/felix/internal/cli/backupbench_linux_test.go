@@ -106,8 +106,8 @@ func measureBackup(b *testing.B, mib int) {
 	}
 	var first, second backup.Created
 	var restored backup.Restored
-	measure("create", &first, "create")
-	measure("unchanged", &second, "create")
+	measure("create", &first, "create", "--no-verify")
+	measure("unchanged", &second, "create", "--no-verify")
 	measure("restore", &restored, "restore", "--stream", "load", "--as", "copy")
 	b.ReportMetric(100*float64(second.UploadedBytes)/float64(first.UploadedBytes), "unchanged-%")
 	if got := restored.Streams[0].Records; got != int64(mib)*1024 {
