@@ -28,7 +28,8 @@ func measureAmplification(b *testing.B, cacheMiB int) {
 	const publishedMiB, mibPerSecond, recordBytes = 1280, 16, 1 << 10
 	ctx := b.Context()
 	brokers, c := startRealBrokers(b, "a")
-	for _, spec := range []admin.StreamSpec{{Name: named("s"), Durability: "Quorum"}, cacheSpec("c", "Quorum", 1)} {
+	cache := admin.CacheSpec{CacheName: named("c").CacheName(), Durability: "Quorum", Limits: admin.CacheLimits{MaxBytes: 256 << 20}}
+	for _, spec := range []admin.StreamSpec{{Name: named("s"), Durability: "Quorum"}, cache.Entry()} {
 		_, _, err := brokers["a"].Admin().CreateStream(ctx, spec, "")
 		testkit.Must(b, err)
 	}

@@ -60,7 +60,7 @@ var layers = map[string]int{
 	"internal/logpage":    2,
 
 	"broker/internal/statemem":    2,
-	"broker/internal/producermem": 2,
+	"broker/internal/producermem": 1,
 
 	"broker/internal/readtoken": 3,
 

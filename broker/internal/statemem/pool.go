@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/producermem"
 )
 
 // Limits, in percent of memory.Budget.StoredLimit.
@@ -52,6 +53,8 @@ type Pool struct {
 	kinds            [numKinds]atomic.Int64
 	streams, tenants tallies
 
+	producers *producermem.Pool
+
 	loadMu sync.Mutex // makes checking and charging a load atomic
 
 	walBlocked atomic.Bool
@@ -63,8 +66,17 @@ type Pool struct {
 // NewPool returns a pool that charges budget. Its errors name the broker as node.
 func NewPool(budget *memory.Budget, node string) *Pool {
 	p := &Pool{budget: budget, node: node, changed: make(chan struct{}, 1)}
+	p.producers = producermem.NewPool(budget)
 	p.signalledFree.Store(p.usage().Free())
 	return p
+}
+
+// Producers returns the pool for the state of idempotent producers, which has its own limits. It is nil if p is nil.
+func (p *Pool) Producers() *producermem.Pool {
+	if p == nil {
+		return nil
+	}
+	return p.producers
 }
 
 func (p *Pool) usage() Usage {

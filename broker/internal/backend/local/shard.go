@@ -66,7 +66,7 @@ func (b *Backend) openMemory(k *Shard, e *catalog.Entry, i int, reopen bool) err
 	if err != nil {
 		return err
 	}
-	cfg := b.cfg.ShardConfig(&e.Spec, i)
+	cfg := b.cfg.StoredShardConfig(&e.Spec, i)
 	cfg.First = e.FirstOffsets[i]
 	if used || reopen { // start after the reserved offsets, which may all have been assigned
 		cfg.First = e.StartOffsets()[i]
@@ -115,7 +115,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 			return err
 		}
 	}
-	cfg := b.cfg.ShardConfig(&e.Spec, i)
+	cfg := b.cfg.StoredShardConfig(&e.Spec, i)
 	cfg.Expire = func() {
 		if err := k.Segments.Expire(); err != nil {
 			k.Health.Log.Debug("failed to remove expired records", slog.Any("error", err))

@@ -32,7 +32,7 @@ func (b *Backend) shardConfig(group uint32, o replica.Opening) (stream.Config, e
 	if err != nil {
 		return stream.Config{}, err
 	}
-	cfg := b.cfg.ShardConfig(&e.Spec, int(o.Key.Shard))
+	cfg := b.cfg.StoredShardConfig(&e.Spec, int(o.Key.Shard))
 	if cfg.StateMemory != nil {
 		cfg.StateMemory.AdmitReplicas = func(d statemem.Demand) error { return b.cfg.Store.Cluster.AdmitDemand(group, d) }
 	}
