@@ -15,7 +15,9 @@ var smallLimits = []func(*broker.Config){
 	func(c *broker.Config) { c.Streams.BatchEvents, c.Streams.BatchBytes = 2, 256 },
 	func(c *broker.Config) { c.Egress.PieceBytes, c.Egress.MaxBytesPerConnection = 4<<10, 16<<10 },
 	func(c *broker.Config) { c.Limits.ShardIngressBytes = 4 << 10 },
-	func(c *broker.Config) { c.Limits.IngressBytes, c.Limits.ConnectionIngressBytes = 32<<10, 16<<10 },
+	func(c *broker.Config) {
+		c.Limits.IngressBytes, c.Limits.ConnectionIngressBytes, c.Limits.ShardIngressBytes = 32<<10, 16<<10, 16<<10
+	},
 	func(c *broker.Config) { c.Tuning.WALFileBytes, c.Tuning.WALMaxBytes = 32<<10, 128<<10 },
 	func(c *broker.Config) { c.Tuning.SnapshotEntries, c.Tuning.TrailingBytes = 2, 1 },
 }
