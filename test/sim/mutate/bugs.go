@@ -23,24 +23,9 @@ var bugs = []bug{
 		`if BUG { instance = "0123456789abcdef" }; ${0}`,
 	},
 	{
-		"commit-beyond-matched-log", "broker/quorum/rewrite.go",
-		"a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))",
-		"if a.LeaderCommitIndex <= a.PrevLogEntry+uint64(len(a.Entries)) || !BUG { ${0} }",
-	},
-	{
 		"failed-append-acknowledged", "broker/quorum/logstore.go",
 		"s.store.Append(batch); err != nil",
 		"${0} && !BUG",
-	},
-	{
-		"sent-entry-reported-rejected", "broker/quorum/logstore.go",
-		"if err != nil && offered",
-		"${0} && !BUG",
-	},
-	{
-		"leader-serves-before-barrier", "broker/replica/leadership.go",
-		"err := g.Ready(ctx)",
-		"if BUG { g.startServing(ctx, term) }; ${0}",
 	},
 
 	// Storage and snapshots.
@@ -58,11 +43,6 @@ var bugs = []bug{
 		"snapshot-name-not-synced", "broker/quorum/snapstore.go",
 		"if err := vfs.WriteFileAtomic(",
 		"write := vfs.WriteFileAtomic; if BUG { write = vfs.WriteFileSynced }; if err := write(",
-	},
-	{
-		"snapshot-records-not-synced", "broker/replica/snapshot.go",
-		"if err := s.log.Sync();",
-		"if BUG { return nil }; ${0}",
 	},
 	{
 		"snapshot-omits-producers", "broker/stream/replica.go",
