@@ -71,7 +71,9 @@ func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
 	switch id := finalID(b); {
 	case len(w.cursor) > 1:
-		err = s.rewriteIDs(b)
+		for ; len(b) > 0 && err == nil; b = b[min(len(b), spliceBytes):] {
+			err = s.rewriteIDs(b[:min(len(b), spliceBytes)])
+		}
 	case id != nil && !s.inEvent:
 		w.cursor[0] = wire.StartAt(addDigits(0, id))
 		err = w.write(b)

@@ -15,11 +15,11 @@ const throttledBytes = 5 << 10
 
 func measurableSocket(conn net.Conn) syscall.RawConn { return rawSocket(conn) }
 
-// queuedBytes returns the unacknowledged bytes, or 0 if all bytes were sent. The peer is then keeping up.
+// queuedBytes returns the memory of the unacknowledged data, or 0 if all data was sent. The peer is then keeping up.
 func queuedBytes(raw syscall.RawConn) (n int64) {
 	_ = raw.Control(func(fd uintptr) {
 		if queueLength(fd, unix.SIOCOUTQNSD) > 0 {
-			n = queueLength(fd, unix.SIOCOUTQ)
+			n = max(queueLength(fd, unix.SIOCOUTQ), queueMemory(fd))
 		}
 	})
 	return n
@@ -29,6 +29,14 @@ func queueLength(fd, request uintptr) int64 {
 	var n int32
 	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, fd, request, uintptr(unsafe.Pointer(&n))) //nolint:gosec // system call argument
 	return int64(n)
+}
+
+// queueMemory includes the overhead of each packet, which a small receive window multiplies. It returns 0 if unsupported.
+func queueMemory(fd uintptr) int64 {
+	var info [unix.SK_MEMINFO_VARS]uint32
+	size := uint32(unsafe.Sizeof(info))
+	_, _, _ = unix.RawSyscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0) //nolint:gosec // system call arguments
+	return int64(info[unix.SK_MEMINFO_WMEM_QUEUED]) + int64(int32(info[unix.SK_MEMINFO_FWD_ALLOC]))
 }
 
 func acknowledgedBytes(raw syscall.RawConn) (n uint64) {

@@ -124,7 +124,7 @@ func (s *socket) flush() {
 		sendBuffers.Put(buf)
 		return
 	}
-	if s.direct.Queue.UnderPressure() { // a pooled buffer can be much larger than the remainder
+	if s.direct.Queue.UnderPressure() || cap(*buf) > 2*max(len(*buf), maxDataBytes/2) { // a pooled buffer can be much larger than the remainder
 		rest := slices.Clone((*buf)[n:])
 		sendBuffers.Put(buf)
 		buf, n = &rest, 0
