@@ -99,6 +99,7 @@ const (
 	ReasonShardsLost         = "ShardsLost"         // Durable shards were on a volume that has been replaced
 	ReasonShardUnavailable   = "ShardUnavailable"   // a broker cannot open, read or append to a shard
 	ReasonInsufficientMemory = "InsufficientMemory" // the state of a shard does not fit in its broker's memory
+	ReasonBackgroundFailing  = "BackgroundFailing"  // snapshots, retention or other background work keeps failing
 	ReasonAtQuorumEdge       = "AtQuorumEdge"       // one more failure would lose quorum
 	ReasonLeaderless         = "Leaderless"         // a group has no leader
 	ReasonUpstreamTrouble    = "UpstreamTrouble"    // the relays report a problem with their upstream cluster
@@ -203,7 +204,7 @@ func Reasons() []string {
 		ReasonNameConflict, ReasonAsExpected,
 		ReasonServing, ReasonQuorumLost, ReasonNoBroker, ReasonBootstrapping, ReasonForeignCluster,
 		ReasonUnderReplicated, ReasonBrokerDown, ReasonBrokerJoining, ReasonDiskFull, ReasonAtQuorumEdge, ReasonLeaderless,
-		ReasonNotReplicated, ReasonUpstreamTrouble, ReasonShardsLost, ReasonShardUnavailable, ReasonInsufficientMemory,
+		ReasonNotReplicated, ReasonUpstreamTrouble, ReasonShardsLost, ReasonShardUnavailable, ReasonInsufficientMemory, ReasonBackgroundFailing,
 		ReasonComplete, ReasonCreating, ReasonRolling, ReasonScalingUp, ReasonScalingDown, ReasonDraining,
 		ReasonHibernating, ReasonWaking, ReasonTerminating, ReasonRestoring, ReasonChangingQuorum, ReasonRebalancing,
 		ReasonBrokerNotRecovering, ReasonWaitingForSync, ReasonSupervised, ReasonOnDelete, ReasonInsufficientBrokers,

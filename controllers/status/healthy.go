@@ -49,11 +49,13 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
 		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": draining or awaiting removal from the cluster")
 	}
-	switch {
+	switch failing := failingTasks(members); {
 	case len(joining) > 0:
 		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridgeNames(joining)+": not in sync yet", replicaState(o.Cluster)))
 	case len(r.underReplicated) > 0:
 		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
+	case len(failing) > 0:
+		return stateFalse(v1alpha1.ReasonBackgroundFailing, failing[0]+moreBrokersSuffix(len(failing)-1))
 	// Check lost streams last, so that this permanent state does not hide an ongoing failure.
 	case len(o.Cluster.LostStreams) > 0:
 		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
@@ -96,6 +98,18 @@ func unloadedShards(members []member) (problems []string) {
 	for _, p := range members {
 		if b := p.broker; b != nil && b.Facts != nil && b.Facts.Shards != nil && b.Facts.Shards.Unloaded > 0 {
 			problems = append(problems, fmt.Sprintf("%s cannot load %d of its shards: %s", p.name, b.Facts.Shards.Unloaded, b.Facts.Shards.Problem))
+		}
+	}
+	return problems
+}
+
+// failingTasks returns a message for each broker whose background work keeps failing. It omits the error, whose text can
+// change with every attempt and would cause a status update each time.
+func failingTasks(members []member) (problems []string) {
+	for _, p := range members {
+		if b := p.broker; b != nil && b.Facts != nil && len(b.Facts.Failing) > 0 {
+			f := b.Facts.Failing[0]
+			problems = append(problems, fmt.Sprintf("%s: %s keeps failing for %s (see the broker's log)", p.name, f.Task, f.Subject))
 		}
 	}
 	return problems

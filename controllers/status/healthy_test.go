@@ -19,6 +19,7 @@ func TestHealthyNamesTheBrokerAndTheCause(t *testing.T) {
 		"unreadable shard": {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Unreadable: 1, Problem: cause} }), v1alpha1.ReasonShardUnavailable},
 		"poisoned shard":   {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Poisoned: 1, Problem: cause} }), v1alpha1.ReasonShardUnavailable},
 		"unloaded shard":   {facts(func(f *admin.BrokerFacts) { f.Shards = &admin.ShardHealth{Unloaded: 1, Problem: cause} }), v1alpha1.ReasonInsufficientMemory},
+		"failing task":     {facts(func(f *admin.BrokerFacts) { f.Failing = []admin.FailingTask{{Task: cause}} }), v1alpha1.ReasonBackgroundFailing},
 		"stalled replica": {func(o *Observation) {
 			o.Cluster.Brokers[0].InSync, o.Cluster.Groups[1].Members[0].State = false, cause
 		}, v1alpha1.ReasonBrokerJoining},

@@ -229,6 +229,16 @@ func TestStatusGivesTheRemedyForFullMemory(t *testing.T) {
 	wantContains(t, out.String(), "memory of broker b for shard state is full", "memory limit", "rebalance --dry-run")
 }
 
+func TestStatusShowsFailingBackgroundWork(t *testing.T) {
+	st := healthyCluster()
+	st.Brokers[1].Facts = &admin.BrokerFacts{Failing: []admin.FailingTask{{Task: "raft_snapshot", Count: 3, Subject: "group 1", Error: "I/O error"}}}
+	var out strings.Builder
+	if err := showCluster(&out, &st, term.Style{}); err != nil {
+		t.Fatal(err)
+	}
+	wantContains(t, out.String(), "broker b: raft_snapshot has failed for group 1 and 2 more", "I/O error", "degraded")
+}
+
 func TestProgressThatChangesOnlyItsNumbersIsPrintedRarely(t *testing.T) {
 	const last = "b has 1.5 MiB free"
 	for _, c := range []struct {

@@ -73,6 +73,13 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	for _, line := range steering.MemoryWarnings(st, "felix cluster") {
 		fmt.Fprintln(w, style.Bad(line))
 	}
+	for i := range st.Brokers {
+		if b := &st.Brokers[i]; b.Up && b.Facts != nil {
+			for _, f := range b.Facts.Failing {
+				fmt.Fprintln(w, style.Bad(usertext.Escape("broker "+b.Node+": "+f.String())))
+			}
+		}
+	}
 	if st.Problem != "" {
 		fmt.Fprintln(w, style.Bad(usertext.Escape(st.Problem)))
 	}
@@ -130,6 +137,8 @@ func brokerState(b *admin.ClusterBroker, style term.Style) string {
 		return style.Warn("draining")
 	case b.Draining:
 		return style.Warn("drained")
+	case b.Facts != nil && len(b.Facts.Failing) > 0:
+		return style.Warn("degraded")
 	case b.ClockProblem != "":
 		return style.Warn("clock")
 	}
