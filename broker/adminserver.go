@@ -54,7 +54,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	if b.cfg.Relay == nil {
 		cfg.ConsumerGroups = api
 		cfg.GroupManager = adminapi.Groups{Streams: api, Send: b.groupRequest}
-		cfg.Backups = adminapi.Backups{Streams: api}
+		cfg.Backups = adminapi.BudgetedBackups{Backups: adminapi.Backups{Streams: api}, StateMemory: b.env.StateMemory}
 	}
 	if b.member != nil {
 		cfg.Placement = adminapi.Cluster{Cluster: b.member.cluster}

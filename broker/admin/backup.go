@@ -31,6 +31,8 @@ type ShardRef struct {
 	Name        Name
 	Incarnation string
 	Shard       uint32
+	// Privileged is set by the server for ImportState. See RestoreRequest.Privileged.
+	Privileged bool
 }
 
 // LogPage is a page of consecutive records from a shard's log.
@@ -56,6 +58,12 @@ type RestoreRequest struct {
 	HighestOffset uint64 `json:"highest_offset,omitempty"`
 	// Shard history of the original stream. It is ignored until format version 7 is finalized.
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Memory that the shard state of the Durable streams still to be restored needs. The request is rejected if the brokers lack it.
+	StateBytes uint64 `json:"state_bytes,omitempty"`
+	// The same for one replica of the Quorum streams.
+	QuorumStateBytes uint64 `json:"quorum_state_bytes,omitempty"`
+	// Privileged is set by the server if the caller may change the cluster. The state may then exceed its tenant's share.
+	Privileged bool `json:"-"`
 }
 
 // FinishRestoreRequest is a request to complete the restore of a stream.
@@ -115,8 +123,10 @@ func (s *Server) backupRoutes(mux router) {
 		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
 	}))
 	mux.Handle(statePattern, s.byMethod(map[string]handler{
-		http.MethodGet:  route(shardRequest(slots, s.readState, auth.StreamSubscribe)),
-		http.MethodPost: route(shardRequest(slots, s.importState, auth.StreamManage, auth.StreamPublish)),
+		http.MethodGet: route(shardRequest(slots, s.readState, auth.StreamSubscribe)),
+		http.MethodPost: route(func(w http.ResponseWriter, r *http.Request, p Principal) error {
+			return shardRequest(slots, s.importStateAs(p), auth.StreamManage, auth.StreamPublish)(w, r, p)
+		}),
 	}))
 	mux.Handle("/v1/restores", s.byMethod(map[string]handler{http.MethodPost: route(s.beginRestore)}))
 	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.byMethod(map[string]handler{http.MethodPost: route(s.finishRestore)}))
@@ -248,6 +258,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 			return err
 		}
 	}
+	req.Privileged = mayExceedShares(r.Context(), p)
 	st, err := s.cfg.Backups.BeginRestore(r.Context(), req)
 	if err != nil {
 		return err

@@ -56,12 +56,20 @@ func (s *Server) readState(w http.ResponseWriter, r *http.Request, shard ShardRe
 	return nil
 }
 
-func (s *Server) importState(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
-	b, err := s.stateBackups()
-	if err != nil {
-		return err
+func (s *Server) importStateAs(p Principal) func(http.ResponseWriter, *http.Request, ShardRef) error {
+	return func(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
+		b, err := s.stateBackups()
+		if err != nil {
+			return err
+		}
+		shard.Privileged = mayExceedShares(r.Context(), p)
+		return importPage(w, r, shard, b.ImportState)
 	}
-	return importPage(w, r, shard, b.ImportState)
+}
+
+// mayExceedShares reports whether the caller's restores may use the memory that is reserved for other tenants.
+func mayExceedShares(ctx context.Context, p Principal) bool {
+	return requireClusterChange(ctx, p, "exceeding a tenant's share") == nil
 }
 
 // ReadState implements StateBackups.

@@ -51,6 +51,8 @@ type logRequest struct {
 	Records     []byte     `json:"records,omitempty"`
 	// GroupPolicies reports that the sender has finalized the format of consumer groups with policies.
 	GroupPolicies bool `json:"group_policies,omitempty"`
+	// Privileged is admin.ShardRef.Privileged. Earlier releases ignore it.
+	Privileged bool `json:"privileged,omitempty"`
 }
 
 type logResponse struct {
@@ -136,7 +138,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)
 	case req.Op == opImportState:
-		resp, err = importState(ctx, e, st.Shard, req.Records)
+		resp, err = importState(ctx, e, st.Shard, req)
 	default:
 		var in stream.Import
 		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/cache"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -38,7 +39,7 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 	if err := a.requireStateFormats(entries); err != nil {
 		return admin.ImportResult{}, adminError(err)
 	}
-	req.Records = entries
+	req.Records, req.Privileged = entries, shard.Privileged
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
@@ -75,13 +76,17 @@ func readState(ctx context.Context, s *backend.Shard, cursor string) (logRespons
 	return logResponse{Next: page.Next, Records: page.Entries, Cursor: page.Cursor}, err
 }
 
-func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, entries []byte) (logResponse, error) {
+func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, req *logRequest) (logResponse, error) {
 	if !e.Restore.Pending {
 		return logResponse{}, notRestoringError(e)
 	}
-	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: entries})
+	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: req.Records, Privileged: req.Privileged})
 	if rejected, ok := errors.AsType[*stream.Error](err); errors.Is(err, shardstate.ErrCorrupt) || ok && rejected.Code == wire.CodeLimitExceeded {
 		err = fatalError(admin.CodeInvalidRequest, "%v", err)
+	}
+	// A privileged import has already used all memory that a broker can spare, so a retry would not help.
+	if full, ok := errors.AsType[*statemem.FullError](err); ok && req.Privileged && full.StoredLimit > 0 {
+		err = fatalError(admin.CodeConflict, "%v", full)
 	}
 	return logResponse{Next: s.Mark()}, err
 }

@@ -19,7 +19,7 @@ func (a *Account) Admit(c shardstate.Command, current *shardstate.State) (reserv
 	if need == 0 {
 		return 0, nil
 	}
-	d, err := a.reserve(need)
+	d, err := a.reserve(need, c.Privileged)
 	if err != nil {
 		_ = a.pool.budget.Refuse(memory.State, need, err.Used, err.Limit) // counts and logs; err has more detail
 		return 0, err
@@ -32,14 +32,15 @@ func (a *Account) Admit(c shardstate.Command, current *shardstate.State) (reserv
 }
 
 // reserve charges need bytes if this broker admits them.
-func (a *Account) reserve(need int64) (Demand, *FullError) {
+func (a *Account) reserve(need int64, privileged bool) (Demand, *FullError) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	d, u := a.demand(need), a.pool.usage()
-	if u.Admits(d) {
+	if d.Privileged = privileged; u.Admits(d) {
 		// Check again after charging, so that concurrent reservations of other shards count.
 		a.charge(need)
 		d, u = a.demand(need), a.pool.usage()
+		d.Privileged = privileged
 		if d.Stream, d.Tenant, u.Used = d.Stream-need, d.Tenant-need, u.Used-need; u.Admits(d) {
 			return d, nil
 		}

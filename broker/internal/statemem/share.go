@@ -19,11 +19,16 @@ type Demand struct {
 	Need int64
 	// Stream and Tenant are the memory that the requesting stream and its tenant already use on the shard's leader.
 	Stream, Tenant int64
+	// Privileged is shardstate.Command.Privileged.
+	Privileged bool
 }
 
 // Admits reports whether a broker has memory for d. An owner's access to the reserve falls linearly with its size, so
 // an owner that is refused always leaves memory for smaller ones.
 func (u Usage) Admits(d Demand) bool {
+	if d.Privileged {
+		return d.Need <= u.restorable()
+	}
 	access := func(size, percent int64) int64 {
 		return max(u.StoredLimit/100*largeOwnerPercent-size-d.Need, 0) / largeOwnerPercent * percent
 	}

@@ -19,7 +19,7 @@ func fill(a *Account, table shardstate.Table) (int64, error) {
 	for key := 0; ; key++ {
 		c := shardstate.Change{Table: table, Key: strconv.Itoa(key), Entry: shardstate.Entry{Value: make([]byte, 1<<10)}}
 		need := shardstate.EntryMemory(len(c.Key), len(c.Value))
-		if _, err := a.reserve(need); err != nil {
+		if _, err := a.reserve(need, false); err != nil {
 			return s.Memory(), err
 		}
 		b := s.Begin()

@@ -88,6 +88,9 @@ type shardBackup struct {
 	// earlier is the shard in the last backup before the restore time, if it has the same history. It provides the
 	// consumer groups.
 	earlier *shardBackup
+	// settled is the offset below which records are known to precede the restore time, even if a wrong clock has given them
+	// later timestamps. The restored groups can depend on them.
+	settled uint64
 }
 
 // chunksStart returns the first offset that the chunks contain.

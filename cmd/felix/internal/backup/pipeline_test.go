@@ -172,6 +172,24 @@ func TestUntilRestoresNoLaterProgress(t *testing.T) {
 	}
 }
 
+func TestUntilKeepsBackedUpRecordsWithFutureTimestamps(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		r.Now = func() time.Time { return time.Now().Add(-time.Hour) } // the broker's clock is an hour ahead
+		source.createPipeline()
+		source.process(1)
+		r.create(source)
+		until := r.Now().Add(time.Second)
+		time.Sleep(2 * time.Second)
+		source.process(2)
+		r.create(source)
+		r.restore(target, RestoreOptions{Until: until})
+		if got := target.progress(); slices.Min(got) != 1 || slices.Max(got) != 1 {
+			t.Errorf("orders in each successive write: got %v, want 1 in all", got)
+		}
+	})
+}
+
 func TestBackupIncludesStreamsAndShardsAddedMeanwhile(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {

@@ -86,6 +86,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	if err == nil {
 		err = r.checkRepeats(ctx, b, plan, o.SkipExisting)
 	}
+	if err == nil {
+		err = r.announceState(ctx, plan)
+	}
 	if err != nil {
 		return Restored{}, err
 	}
@@ -204,8 +207,11 @@ func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shar
 		if err != nil {
 			return 0, err
 		}
-		all := len(records)
-		records = recordsUntil(records, w.until)
+		all, settled := len(records), 0
+		for settled < all && records[settled].Base < shard.settled {
+			settled++
+		}
+		records = records[:settled+len(recordsUntil(records[settled:], w.until))]
 		late := len(records) < all
 		for len(records) > 0 {
 			n := logpage.Fit(records)
@@ -246,8 +252,12 @@ func (p *streamRestore) begin(ctx context.Context, b Broker) (admin.Stream, erro
 	request := p.request
 	send := func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, request) }
 	st, err := retry(ctx, send)
-	if e, ok := errors.AsType[*admin.Error](err); ok && e.Code == admin.CodeInvalidRequest && strings.Contains(e.Message, `"shard_history"`) {
-		request.ShardHistory = nil // earlier releases reject unknown fields
+	if isInvalidRequest(err) && request.StateBytes+request.QuorumStateBytes > 0 {
+		request.StateBytes, request.QuorumStateBytes = 0, 0 // earlier releases reject unknown fields
+		st, err = retry(ctx, send)
+	}
+	if isInvalidRequest(err) && strings.Contains(err.Error(), `"shard_history"`) {
+		request.ShardHistory = nil
 		st, err = retry(ctx, send)
 	}
 	if err == nil && len(st.ShardHistory) < len(p.request.ShardHistory) {

@@ -54,6 +54,16 @@ func (s *restoreSource) isLaterThan(until time.Time) bool {
 	return !until.IsZero() && (!s.backupTime.Before(until.Truncate(time.Millisecond)) || s.cutTime.After(until))
 }
 
+// settle marks all records for restoring if the backup is known to have ended by the restore time.
+func (s *restoreSource) settle(until time.Time) {
+	if s.cutTime.IsZero() || s.isLaterThan(until) {
+		return
+	}
+	for i := range s.Shards {
+		s.Shards[i].settled = s.Shards[i].Next
+	}
+}
+
 // selection contains the streams to restore, and the id and start time of the first backup that was read.
 type selection struct {
 	id      string
@@ -102,6 +112,7 @@ func (r *Repository) selectSources(ctx context.Context, o *RestoreOptions) (sele
 			continue
 		}
 		for i := 0; err == nil && !o.Until.IsZero() && i < len(sources); i++ {
+			sources[i].settle(o.Until)
 			err = r.warnSingleBackup(ctx, sources[i], o.Until)
 		}
 		return selection{id: id, created: m.Created, streams: sources}, err

@@ -116,7 +116,7 @@ func TestRestoresShardState(t *testing.T) {
 type asQuorum struct{ Broker }
 
 func (b asQuorum) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.Stream, error) {
-	req.Spec.Durability = "Quorum"
+	req.Spec.Durability, req.StateBytes, req.QuorumStateBytes = "Quorum", 0, req.StateBytes
 	return b.Broker.BeginRestore(ctx, req)
 }
 

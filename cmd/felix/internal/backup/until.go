@@ -104,6 +104,7 @@ func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*ti
 			sel.id, sel.created = m.ID, m.Created
 		}
 		for _, s := range sources {
+			s.settle(o.Until)
 			l := cmp.Or(lines[s.Spec.Name], new(timeline))
 			if lines[s.Spec.Name] = l; after {
 				l.after = cmp.Or(l.after, s)
@@ -242,7 +243,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
 	if continues || a.Next < b.chunksStart() { // after a volume rollback, the earlier offsets belong to other records
-		b.earlier = a
+		b.earlier, b.settled = a, a.settled
 	}
 	if err != nil || continues && b.First <= a.First {
 		return err
