@@ -12,8 +12,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
-
-	"felix.dev/felix/internal/background"
 )
 
 const docFile = "../../docs/reference/metrics.md"
@@ -82,7 +80,7 @@ func allMetrics(t *testing.T) map[string]metricDesc {
 	if err := m.CollectGrowth(func() Growth { return Growth{sizes, sizes, sizes, sizes} }); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.CollectBackground(new(background.Tracker)); err != nil {
+	if err := m.CollectBackground(func() map[string]int { return map[string]int{"retention": 0} }); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.CollectOIDC(func() int { return 0 }); err != nil {

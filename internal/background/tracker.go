@@ -97,6 +97,18 @@ func (t *Tracker) report(task Task, subject string, err error) {
 	}
 }
 
+// Counts returns the Count of every task by name, including those that do not fail.
+func (t *Tracker) Counts() map[string]int {
+	counts := map[string]int{}
+	for _, task := range Tasks() {
+		counts[string(task)] = 0
+	}
+	for _, f := range t.Failing() {
+		counts[string(f.Task)] = f.Count
+	}
+	return counts
+}
+
 // Failing returns the tasks whose attempts have failed for a minute or longer, in the order of Tasks.
 func (t *Tracker) Failing() (failures []Failure) {
 	t.mu.Lock()
