@@ -68,6 +68,7 @@ type Broker struct {
 
 	admin, health         net.Listener // HTTP listeners; each is nil if its port is disabled
 	stopAdmin, stopHealth context.CancelFunc
+	stopSizeWatch         func()            // stops watchSizes; nil on a relay
 	stopDiskWatch         func()            // stops watchDisk; nil if there is no disk reserve
 	stopClock             func()            // stops the clock's goroutine; nil if none was started
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
@@ -190,6 +191,9 @@ func (b *Broker) stop(ctx context.Context) error {
 	b.leaving.Store(true)
 	b.moveSubscribers(ctx)
 	b.serving.Store(false)
+	if b.stopSizeWatch != nil {
+		b.stopSizeWatch()
+	}
 	if b.stopDiskWatch != nil {
 		b.stopDiskWatch()
 	}

@@ -78,6 +78,7 @@ func (b *Broker) openRegistry(cfg registry.Config) {
 	cfg.Memory = b.memory
 	b.streams = registry.New(cfg)
 	b.api.Registry, b.api.Capabilities, b.api.Now = b.streams, b.capabilities, b.clock.Now
+	b.api.DefaultTailBytes = b.cfg.Effective().Streams.TailBytes
 	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.sampleNodeInfo)
 }
 

@@ -51,7 +51,7 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 	}{
 		"smaller":      {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 512 << 10}}, 12},
 		"below-active": {admin.StreamChange{Retention: &admin.Retention{MaxBytes: 128 << 10}}, 24},
-		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 12},
+		"wider":        {admin.StreamChange{Shards: new(uint32(4))}, 0},
 	} {
 		r.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20}})
 		const total = 27

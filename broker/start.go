@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/loglimit"
+	"felix.dev/felix/broker/internal/sizelimit"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
@@ -55,7 +56,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.watchSizes, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -234,6 +235,9 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			Compress:     spec.Compression == catalog.CompressionZstd,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation, GroupIncarnation: st.GroupIncarnation,
+		}
+		if limit := sizelimit.OfShard(spec); limit < spec.Retention.MaxBytes && (spec.Durability != catalog.Memory || spec.TailBytes == 0) {
+			out.Details.ShardMaxBytes = limit
 		}
 		if len(st.History) > 0 {
 			out.Details.ShardHistory = new(st.History)

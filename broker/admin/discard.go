@@ -10,7 +10,8 @@ import (
 
 // discardWarnings returns warnings about the stored records that a stream loses in an update, given its old state and
 // its new settings. A shard whose size this broker does not know is assumed to be affected.
-func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
+func discardWarnings(before, updated *Stream) (warnings []string) {
+	after := &updated.Spec
 	memory := after.Durability == string(catalog.Memory)
 	exceeds := func(limit int64) bool {
 		return slices.ContainsFunc(before.Shards, func(s Shard) bool {
@@ -21,7 +22,7 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 			return !known || size > limit && s.OldestOffset < s.NextOffset
 		})
 	}
-	if limit := shardLimit(after); isLimitLowered(shardLimit(&before.Spec), limit) && exceeds(limit) {
+	if limit := shardLimit(updated); isLimitLowered(shardLimit(before), limit) && exceeds(limit) {
 		warning := fmt.Sprintf("each shard now retains at most %d bytes; its oldest records beyond that are discarded", limit)
 		if after.Shards > before.Spec.Shards {
 			warning += fmt.Sprintf(" (the retention size is divided among %d shards)", after.Shards)
@@ -31,7 +32,7 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 	if age := after.Retention.MaxAge; isLimitLowered(before.Spec.Retention.MaxAge, age) && exceeds(0) {
 		warnings = append(warnings, fmt.Sprintf("records older than %s are discarded", time.Duration(age)))
 	}
-	if memory && shardLimit(after) == 0 && !rejectsNew(after) && (shardLimit(&before.Spec) > 0 || rejectsNew(&before.Spec)) && exceeds(0) {
+	if memory && shardLimit(updated) == 0 && !rejectsNew(after) && (shardLimit(before) > 0 || rejectsNew(&before.Spec)) && exceeds(0) {
 		warnings = append(warnings, "each shard now retains the broker's default tail size; its oldest records beyond that are discarded")
 	}
 	return warnings
@@ -44,8 +45,9 @@ func isLimitLowered[T ~int64](before, after T) bool {
 
 func rejectsNew(spec *StreamSpec) bool { return spec.Retention.OnFull == string(catalog.RejectNew) }
 
-// shardLimit returns the size above which a shard discards records, or 0 if spec sets none.
-func shardLimit(spec *StreamSpec) int64 {
+// shardLimit returns the size above which a shard discards records, or 0 if the stream sets none.
+func shardLimit(st *Stream) int64 {
+	spec := &st.Spec
 	switch {
 	case rejectsNew(spec):
 		return 0
@@ -54,5 +56,5 @@ func shardLimit(spec *StreamSpec) int64 {
 	case spec.Retention.MaxBytes == 0:
 		return 0
 	}
-	return max(1, spec.Retention.MaxBytes/int64(max(spec.Shards, 1)))
+	return max(1, st.ShardMaxBytes, spec.Retention.MaxBytes/int64(max(spec.Shards, 1)))
 }

@@ -32,7 +32,7 @@ func TestDiscardWarnings(t *testing.T) {
 		"smaller ring":     {ring(0), ring(500), stored, "at most 500 bytes"},
 		"default ring":     {ring(1 << 30), ring(0), stored, "default tail size"},
 	} {
-		got := strings.Join(discardWarnings(&Stream{Spec: test.before, Shards: []Shard{test.shard}}, &test.after), "; ")
+		got := strings.Join(discardWarnings(&Stream{Spec: test.before, Shards: []Shard{test.shard}}, &Stream{Spec: test.after}), "; ")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}

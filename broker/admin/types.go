@@ -39,7 +39,7 @@ func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.St
 
 // Retention is a stream's retention policy. A limit of zero means unlimited.
 type Retention struct {
-	// Maximum size in bytes, divided equally among the shards.
+	// Maximum size in bytes, divided among the shards.
 	MaxBytes int64 `json:"max_bytes,omitempty"`
 	// Maximum record age. At least 1s.
 	MaxAge Duration `json:"max_age,omitzero"`
@@ -164,6 +164,8 @@ type Stream struct {
 	FirstOffset uint64 `json:"first_offset,omitempty"`
 	// Additions of shards since format version 7 was finalized, oldest first.
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Size limit of each shard in bytes, if it is above the equal share of the stream's limit. It falls as the stream fills.
+	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Restore that created the stream, if any.
 	Restore Restore `json:"restore,omitzero"`
 	// Warnings about records that the update discards. Set only in the response to an update.

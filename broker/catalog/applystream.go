@@ -122,7 +122,10 @@ func (c UpdateStream) apply(t *transition) error {
 	if err := c.Change.If.Holds(existing); err != nil && !c.Change.ownerAlreadySet(existing) {
 		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), err)
 	}
-	want, owner := c.Change.apply(existing.Spec), existing.Owner
+	want, owner := c.Change.Apply(existing.Spec), existing.Owner
+	if err := c.Change.ShardLimit.checkBasis(existing.Spec, want); err != nil {
+		return err
+	}
 	if c.Change.Owner != nil {
 		owner = *c.Change.Owner
 	}

@@ -35,6 +35,8 @@ type fileSettings struct {
 
 	Compression Compression `json:"compression,omitempty"` // added in file version 7
 	Cache       CacheLimits `json:"cache,omitzero"`        // added in file version 7
+
+	ShardBytes int64 `json:"shard_bytes,omitempty"` // added in format version 8
 }
 
 type fileSpec struct {
@@ -80,7 +82,7 @@ func specToFile(s StreamSpec) fileSpec {
 		MaxBytes: s.Retention.MaxBytes, MaxAgeNS: int64(s.Retention.MaxAge), WhenFull: s.Retention.OnFull, Compact: s.Retention.Compact,
 		Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: s.Queue.OnFull,
 		TailBytes: s.TailBytes, Fsync: s.Fsync.Mode, FsyncNS: int64(s.Fsync.Every), Database: s.Database,
-		Compression: s.Compression, Cache: s.Cache,
+		Compression: s.Compression, Cache: s.Cache, ShardBytes: s.ShardBytes,
 	}}
 }
 
@@ -90,7 +92,7 @@ func specFromFile(n fileName, f *fileSettings) StreamSpec {
 		Retention: Retention{MaxBytes: f.MaxBytes, MaxAge: time.Duration(f.MaxAgeNS), OnFull: f.WhenFull, Compact: f.Compact},
 		Queue:     Queue{Entries: f.Entries, Bytes: f.Bytes, OnFull: f.OnFull},
 		TailBytes: f.TailBytes, Fsync: Fsync{Mode: f.Fsync, Every: time.Duration(f.FsyncNS)}, Database: f.Database,
-		Compression: f.Compression, Cache: f.Cache,
+		Compression: f.Compression, Cache: f.Cache, ShardBytes: f.ShardBytes,
 	}
 }
 

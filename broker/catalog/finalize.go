@@ -72,6 +72,8 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(cmd) <= int(capability.Baseline):
 		return capability.Test
+	case usesShardLimit(cmd):
+		return capability.ShardLimits
 	case usesShardHistory(cmd):
 		return capability.ShardHistory
 	case usesRebalancing(cmd):

@@ -45,7 +45,7 @@ func (c CreateStream) isRetryOf(existing *Entry) bool {
 	if c.Origin != nil {
 		return c.Origin.Source != "" && c.Origin.Source == existing.Restore.Source
 	}
-	return c.RequestID != "" && c.RequestID == existing.RequestID || existing.Spec == c.Spec.Normalized() && existing.Owner == c.Owner
+	return c.RequestID != "" && c.RequestID == existing.RequestID || existing.Spec.requested() == c.Spec.Normalized().requested() && existing.Owner == c.Owner
 }
 
 // restoreEntry returns a copy of e with the backup's offsets. g is the tombstone of the stream's name.

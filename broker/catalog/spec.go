@@ -118,6 +118,10 @@ type StreamSpec struct {
 
 	Compression Compression
 	Cache       CacheLimits // limits of a cache; zero for a stream
+
+	// ShardBytes, if set, replaces the equal share of Retention.MaxBytes as each shard's size limit. Brokers set it, so
+	// that a change to the stream does not discard records.
+	ShardBytes int64
 }
 
 // Normalized fills in the defaults that do not depend on the broker's configuration.

@@ -21,6 +21,8 @@ type Change struct {
 	// Addition, if set, records an increase of Shards in Entry.ShardHistory. The increase fails with ErrConflict unless it
 	// has the addition's counts. It requires command version 7.
 	Addition *wire.ShardAddition `json:"addition,omitempty"`
+	// ShardLimit requires command version 8.
+	ShardLimit *ShardLimit `json:"shard_limit,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,
@@ -29,7 +31,8 @@ func (ch Change) ownerAlreadySet(e *Entry) bool {
 	return ch.Owner != nil && *ch.Owner == e.Owner && (ch.If.Incarnation == "" || ch.If.Incarnation == e.Incarnation)
 }
 
-func (ch Change) apply(s StreamSpec) StreamSpec {
+// Apply returns s with the changed settings. It does not validate them.
+func (ch Change) Apply(s StreamSpec) StreamSpec {
 	if ch.Shards != nil {
 		s.Shards = *ch.Shards
 	}
@@ -50,6 +53,9 @@ func (ch Change) apply(s StreamSpec) StreamSpec {
 	}
 	if ch.Cache != nil {
 		s.Cache = ch.Cache.normalized()
+	}
+	if ch.ShardLimit != nil {
+		s.ShardBytes = ch.ShardLimit.Bytes
 	}
 	return s
 }

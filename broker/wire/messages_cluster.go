@@ -70,6 +70,8 @@ type StreamDetails struct {
 	QueueBytes   int64  `json:"queue_bytes,omitempty"`
 	// MaxAgeMillis is the age limit of the stream's retention, or 0 if it has none.
 	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
+	// ShardMaxBytes is the size limit of each shard, or 0 if one shard can use the whole limit of the stream.
+	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Compress reports whether the stream's deliveries are compressed.
 	Compress bool `json:"compress,omitempty"`
 	// ShardHistory is nil if no addition of shards was recorded.

@@ -1115,7 +1115,7 @@ components:
       type: object
       properties:
         max_bytes:
-          description: Maximum size in bytes, divided equally among the shards.
+          description: Maximum size in bytes, divided among the shards.
           type: integer
           format: int64
         max_age:
@@ -1355,6 +1355,10 @@ components:
           description: Records that the change discards. Only in the response to an update.
           type: array
           items: {type: string}
+        shard_max_bytes:
+          type: integer
+          format: int64
+          description: Size limit of each shard in bytes, if it is above the equal share of the stream's limit. It falls as the stream fills.
         restore:
           description: Restore that created the stream, if any.
           $ref: '#/components/schemas/Restore'

@@ -34,7 +34,7 @@ const (
 // update changes a stream. It refuses to add shards if any shard stores commit state. Adding shards changes the routing
 // of entities, which would separate them from their state.
 func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.Change) (*registry.Stream, error) {
-	if change.Shards == nil {
+	if change.Shards == nil && change.Retention == nil && change.TailBytes == nil {
 		return a.Registry.Update(ctx, name, change)
 	}
 	ctx, cancel := context.WithTimeout(ctx, addShardsTimeout)
@@ -43,17 +43,29 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 	if err != nil {
 		return nil, err
 	}
-	for e != nil && *change.Shards > e.Spec.Shards {
-		s, err := a.addShards(ctx, e, change)
+	for e != nil {
+		s, err := a.resize(ctx, e, change)
 		if !errors.Is(err, catalog.ErrConflict) {
 			return s, err
 		}
-		before := e.Spec.Shards // try again if a concurrent addition caused the conflict
-		if e, _ = a.newestEntry(ctx, name); e == nil || e.Spec.Shards == before {
+		before := e.Spec // try again if a concurrent update caused the conflict
+		if e, _ = a.newestEntry(ctx, name); e == nil || e.Spec == before {
 			return nil, err
 		}
 	}
 	return a.Registry.Update(ctx, name, change)
+}
+
+// resize applies a change to a stream's shard count or size limits.
+func (a Streams) resize(ctx context.Context, e *catalog.Entry, change catalog.Change) (*registry.Stream, error) {
+	change, err := a.protectRecords(ctx, e, change)
+	if err != nil {
+		return nil, err
+	}
+	if change.Shards != nil && *change.Shards > e.Spec.Shards {
+		return a.addShards(ctx, e, change)
+	}
+	return a.Registry.Update(ctx, e.Spec.Name, change)
 }
 
 // addShards applies a change that increases the shard count, and records the addition if the format version allows it.
@@ -105,11 +117,8 @@ func outcomeUnknown(ctx context.Context, err error) bool {
 func (a Streams) newestEntry(ctx context.Context, name catalog.Name) (e *catalog.Entry, err error) {
 	if a.Peers != nil {
 		err = a.Peers.Cluster.Sync(ctx)
-		e = a.Peers.Cluster.State().Lookup(name)
-	} else if s := a.Registry.Get(name); s != nil {
-		e = s.Entry
 	}
-	return e, err
+	return a.Registry.Stored(name), err
 }
 
 // mayHaveCommits reports whether e is a stream that can gain shards and store commit state.

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/registry"
+	"felix.dev/felix/broker/internal/sizelimit"
 	"felix.dev/felix/broker/seglog"
 )
 
@@ -62,6 +63,9 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	}}
 	if a.Capabilities.Enabled(capability.ShardHistory) { // otherwise the response shows that the history was dropped
 		cmd.Origin.ShardHistory = req.ShardHistory
+	}
+	if a.Capabilities.Enabled(capability.ShardLimits) {
+		cmd.Spec.ShardBytes = sizelimit.AfterRestore(&spec)
 	}
 	s, _, err := a.Registry.CreateFrom(ctx, cmd)
 	if err != nil {

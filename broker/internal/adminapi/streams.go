@@ -29,6 +29,8 @@ type Streams struct {
 	Capabilities *capability.Gate
 	// Now returns the time by which this broker timestamps records. It is nil on a relay.
 	Now func() time.Time
+	// DefaultTailBytes is the size of a tail ring whose stream sets none.
+	DefaultTailBytes int64
 	// Peers is nil outside a cluster.
 	Peers *Peers
 	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
@@ -154,7 +156,7 @@ func streamView(s *registry.Stream) admin.Stream {
 	e := s.Entry
 	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
 	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
-	out.ShardHistory = e.ShardHistory
+	out.ShardHistory, out.ShardMaxBytes = e.ShardHistory, e.Spec.ShardBytes
 	if e.Spec.Durability == catalog.Postgres {
 		out.FirstOffset = e.FirstOffsets[0]
 	}

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/memory"
 	"felix.dev/felix/broker/internal/notify"
+	"felix.dev/felix/broker/internal/sizelimit"
 	"felix.dev/felix/broker/internal/statemem"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
@@ -79,11 +80,11 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 			cfg.Queue.OnFull = stream.DropNew
 		}
 		if spec.TailBytes == 0 && spec.Retention.MaxBytes > 0 {
-			cfg.TailBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+			cfg.TailBytes = sizelimit.OfShard(spec)
 		}
 	}
 	if spec.Retention.OnFull == catalog.RejectNew {
-		cfg.MaxBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+		cfg.MaxBytes = sizelimit.OfShard(spec)
 	}
 	return cfg
 }
@@ -146,11 +147,8 @@ func ShardRetention(spec *catalog.StreamSpec) seglog.Retention {
 	spec = new(spec.WithLogSettings())
 	r := seglog.Retention{MaxAge: spec.Retention.MaxAge}
 	if spec.Retention.MaxBytes > 0 {
-		r.MaxBytes = PerShard(spec.Retention.MaxBytes, spec.Shards)
+		r.MaxBytes = sizelimit.OfShard(spec)
 		r.KeepAll = spec.Retention.OnFull == catalog.RejectNew
 	}
 	return r
 }
-
-// PerShard returns one shard's share of a stream's byte limit.
-func PerShard(total int64, shards uint32) int64 { return max(1, total/int64(shards)) }

@@ -2,7 +2,7 @@ package capability
 
 import "strings"
 
-// Version is a format version. Up to 7 it equals the version of the catalog's commands.
+// Version is a format version. Up to 8 it equals the version of the catalog's commands.
 type Version int
 
 const (
@@ -44,6 +44,7 @@ const (
 	ShardHistory
 	RecordFields
 	CompactPolicy
+	ShardLimits
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -73,6 +74,7 @@ var table = [...]struct {
 	GroupPolicies:    {"retry policies, ordering and stored dead letters of consumer groups", 7},
 	RecordFields:     {"null values, producer times and record sequences", 7},
 	CompactPolicy:    {"the compact cleanup policy", 7},
+	ShardLimits:      {"shards above their share of a size limit", 8},
 	Test:             {"the test capability", testVersion},
 }
 

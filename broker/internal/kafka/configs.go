@@ -229,5 +229,9 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 	if err != nil || retention == e.Spec.Retention {
 		return err
 	}
-	return c.updateTopic(ctx, e, catalog.Change{Retention: &retention, If: only}, validateOnly)
+	change := catalog.Change{Retention: &retention, If: only}
+	if before := e.Spec.Retention.MaxBytes; before == 0 || retention.MaxBytes < before {
+		change.ShardLimit = &catalog.ShardLimit{} // retention.bytes limits each partition, whatever the others store
+	}
+	return c.updateTopic(ctx, e, change, validateOnly)
 }

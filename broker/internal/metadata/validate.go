@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/sizelimit"
 )
 
 // checkChange rejects adding shards to a stream that rejects records when full, if the per-shard limit would shrink.
@@ -14,7 +14,7 @@ func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 		retention = *c.Retention
 	}
 	if c.Shards != nil && *c.Shards > spec.Shards && retention.OnFull == catalog.RejectNew &&
-		backend.PerShard(retention.MaxBytes, *c.Shards) < backend.PerShard(spec.Retention.MaxBytes, spec.Shards) {
+		sizelimit.Share(retention.MaxBytes, *c.Shards) < sizelimit.Share(spec.Retention.MaxBytes, spec.Shards) {
 		return &catalog.InvalidError{
 			Name: spec.Name, Err: fmt.Errorf("%d shards would each have less capacity than the current %d and could reject new records: "+
 				"increase the retention size along with the shard count",

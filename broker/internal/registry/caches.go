@@ -2,7 +2,7 @@ package registry
 
 import (
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/sizelimit"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -18,7 +18,7 @@ func (r *Registry) CacheShardBytes(cache *stream.Stream) (int64, error) {
 	if s == nil {
 		return 0, notFound(name.Describe())
 	}
-	return backend.PerShard(s.Entry.Spec.Cache.MaxBytes, s.Entry.Spec.Shards), nil
+	return sizelimit.Share(s.Entry.Spec.Cache.MaxBytes, s.Entry.Spec.Shards), nil
 }
 
 // CacheShards implements server.CacheDirectory. It omits caches that are being restored.

@@ -128,6 +128,9 @@ func (r *Registry) awaitChange(ctx context.Context, e *catalog.Entry) (*Stream, 
 	}
 }
 
+// Stored returns a stream's entry in the metadata store, which can be newer than the served one, or nil if there is none.
+func (r *Registry) Stored(name catalog.Name) *catalog.Entry { return r.cfg.Store.Lookup(name) }
+
 // FirstOffset returns the offset at which shard 0 of a stream begins or would begin. It returns 0 on a relay.
 func (r *Registry) FirstOffset(name catalog.Name) uint64 {
 	if store, ok := r.cfg.Store.(interface{ State() *catalog.State }); ok {

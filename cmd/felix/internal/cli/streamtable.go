@@ -40,6 +40,9 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	about.Row("durability", s.Spec.Durability)
 	about.Row("routing", s.Spec.Routing)
 	about.Row("retention", describeRetention(s.Spec.Retention))
+	if s.ShardMaxBytes > 0 {
+		about.Row("shard limit", term.Bytes(uint64(s.ShardMaxBytes))+", falling to an equal share as the stream fills")
+	}
 	about.Row("subscriber queue", describeQueue(s.Spec.Queue))
 	about.Row("tail in memory", sizeOrDefault(s.Spec.TailBytes))
 	if s.Spec.Compression != "" {

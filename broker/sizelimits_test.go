@@ -1,0 +1,140 @@
+package broker_test
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+const sizedLimit, sizedRecord = 2 << 20, 16 << 10
+
+// sizedStream is a stream with one shard that is three quarters full.
+type sizedStream struct {
+	t    *testing.T
+	node *simcluster.Node
+}
+
+func newSizedStream(t *testing.T, n *simcluster.Node, durability string) sizedStream {
+	t.Helper()
+	createStream(t, n, admin.StreamSpec{Name: named("s"), Durability: durability, Retention: admin.Retention{MaxBytes: sizedLimit}})
+	s := sizedStream{t, n}
+	s.publish(96)
+	return s
+}
+
+func (s sizedStream) publish(records int) {
+	s.t.Helper()
+	c := s.node.Client()
+	defer c.Close()
+	for i := range records {
+		_, err := c.Publish(bounded(s.t), streamOf("s"), client.Message{Key: []byte(strconv.Itoa(i)), Payload: make([]byte, sizedRecord)})
+		testkit.Must(s.t, err)
+	}
+}
+
+func (s sizedStream) update(change admin.StreamChange) (admin.Stream, error) {
+	return s.node.Admin().UpdateStream(bounded(s.t), named("s"), change)
+}
+
+// settled returns the stream after retention has had time to act.
+func (s sizedStream) settled() admin.Stream {
+	s.t.Helper()
+	time.Sleep(15 * time.Second)
+	st, err := s.node.Admin().Stream(bounded(s.t), named("s"))
+	testkit.Must(s.t, err)
+	return st
+}
+
+func (s sizedStream) wantNothingRemoved(after string) {
+	s.t.Helper()
+	if first := s.settled().Shards[0]; first.OldestOffset != 0 || first.NextOffset < 96 {
+		s.t.Fatalf("after %s, shard 0 has offsets %d to %d, want 0 to at least 96", after, first.OldestOffset, first.NextOffset)
+	}
+}
+
+func TestAddedShardsKeepRecordsWithinTheSizeLimit(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"standalone/Memory", "standalone/Durable", "cluster/Durable", "cluster/Quorum"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				mode, durability, _ := strings.Cut(name, "/")
+				var c *simcluster.Cluster
+				if mode == "cluster" {
+					c = startCluster(t)
+				} else {
+					_, c, _ = startCore(t)
+				}
+				s := newSizedStream(t, c.Nodes()[0], durability)
+				for _, shards := range []uint32{2, 4} {
+					if st, err := s.update(admin.StreamChange{Shards: &shards}); err != nil || len(st.Warnings) > 0 {
+						t.Fatalf("update to %d shards: got %v and warnings %q, want neither", shards, err, st.Warnings)
+					}
+				}
+				s.publish(8)
+				s.wantNothingRemoved("adding shards")
+				if durability != "Memory" {
+					for _, n := range c.Nodes() {
+						n.Stop()
+						n.Start()
+					}
+					s.wantNothingRemoved("a restart")
+				}
+
+				var st admin.Stream
+				for _, records := range []int{48, 160} {
+					s.publish(records)
+					st = s.settled()
+					var retained uint64
+					for _, k := range st.Shards {
+						retained += (k.NextOffset - k.OldestOffset) * sizedRecord
+					}
+					if least, most := uint64(sizedLimit/2), uint64(sizedLimit+sizedLimit/10); retained < least || retained > most {
+						t.Fatalf("after %d more records, the stream retains %d bytes, want %d to %d", records, retained, least, most)
+					}
+				}
+				if st.ShardMaxBytes != 0 {
+					t.Errorf("the limit of evenly filled shards is %d bytes, want equal shares", st.ShardMaxBytes)
+				}
+			})
+		})
+	}
+}
+
+func TestAddedShardsThatWouldDiscardAreRefusedBeforeFinalizing(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newCluster(t).AddStandalone("core")
+		markBaseline(t, n)
+		s := newSizedStream(t, n.Start(), "Durable")
+		change := admin.StreamChange{Shards: new(uint32(4))}
+		_, err := s.update(change)
+		wantSteeringError(t, err, admin.CodeRefused, "raise the retention size to 8388608 bytes")
+		change.Retention = &admin.Retention{MaxBytes: 8388608}
+		_, err = s.update(change)
+		testkit.Must(t, err)
+		s.wantNothingRemoved("following the advice")
+	})
+}
+
+func TestRemovingTheLimitOfAMemoryStreamKeepsItsRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newCluster(t).AddStandalone("core", func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
+		s := newSizedStream(t, n.Start(), "Memory")
+		change := admin.StreamChange{Retention: &admin.Retention{}}
+		_, err := s.update(change)
+		wantSteeringError(t, err, admin.CodeRefused, "set the tail size")
+		change.TailBytes = new(int64(sizedLimit))
+		_, err = s.update(change)
+		testkit.Must(t, err)
+		s.wantNothingRemoved("following the advice")
+	})
+}
