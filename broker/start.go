@@ -216,6 +216,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := b.metrics.CollectGrowth(b.measureGrowth); err != nil {
+		return err
+	}
 	if err := b.metrics.CollectConsumerGroups(b.api.GroupMetrics); err != nil {
 		return err
 	}

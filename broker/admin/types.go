@@ -192,6 +192,8 @@ type Shard struct {
 	Keys int `json:"keys,omitempty"`
 	// Bytes that count toward the cache's size limit. Caches only.
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
+	// Memory of the shard's state on its leader, by kind, such as message_ids or dead_letters.
+	StateBytes map[string]int64 `json:"state_bytes,omitempty"`
 	// Raft group that replicates the shard. Quorum streams only.
 	Group uint32 `json:"group,omitempty"`
 	// Node id of the group's leader, if known.

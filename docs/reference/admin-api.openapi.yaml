@@ -1469,6 +1469,12 @@ components:
           description: Number of subscriptions.
           type: integer
           format: int64
+        state_bytes:
+          description: Memory of the shard's state on its leader, by kind, such as message_ids or dead_letters.
+          type: object
+          additionalProperties:
+            type: integer
+            format: int64
         keys:
           description: Number of keys and counters. Caches only.
           type: integer

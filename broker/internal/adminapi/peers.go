@@ -100,6 +100,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
 				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
+				k.StateBytes = got.StateBytes
 				continue
 			}
 			k.Error = fmt.Sprintf("%s: its broker %s did not report it", statusUnknown, node)

@@ -182,6 +182,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
 		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
+		k.StateBytes = s.StateMemory().Kinds()
 		if s.Remote != nil {
 			k.LogBytes, k.Note = s.Remote.Bytes(), s.Remote.Note()
 		}

@@ -45,6 +45,9 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	}
 	about.Row("subscriber queue", describeQueue(s.Spec.Queue))
 	about.Row("tail in memory", sizeOrDefault(s.Spec.TailBytes))
+	if state := describeStateMemory(s.Shards); state != "" {
+		about.Row("state in memory", state)
+	}
 	if s.Spec.Compression != "" {
 		about.Row("compression", s.Spec.Compression)
 	}
