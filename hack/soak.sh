@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-clients kafka-faults chaos memory stalled dist controllers e2e)
+all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-clients kafka-faults chaos memory stalled ageing dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -34,6 +34,7 @@ for name; do
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	memory) step memory 20 env OVERLOAD_FOR="${OVERLOAD_FOR:-2m}" make test-memory ;;
 	stalled) step stalled 30 make test-stalled ;;
+	ageing) step ageing 30 env OMIT= make test-ageing ;;
 	dist) step dist 45 make dist ;;
 	controllers) step controllers 75 make test-controllers test-chart ;;
 	e2e) step e2e 120 make e2e ;;
