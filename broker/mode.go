@@ -67,9 +67,20 @@ func (b *Broker) openEnv(context.Context) error {
 // backends returns the backends that work both on a standalone broker and in a cluster.
 func (b *Broker) backends(owned *local.Backend) map[catalog.Durability]backend.Backend {
 	return map[catalog.Durability]backend.Backend{
-		catalog.Memory:   owned,
-		catalog.Durable:  owned,
-		catalog.Postgres: &postgres.Backend{Env: b.env, Databases: b.databases, Dir: b.cfg.Postgres.Dir, Flat: b.cfg.Postgres.Flat},
+		catalog.Memory:  owned,
+		catalog.Durable: owned,
+		catalog.Postgres: &postgres.Backend{
+			Env: b.env, Databases: b.databases, Streams: b.streamSpecs,
+			Dir: b.cfg.Postgres.Dir, Flat: b.cfg.Postgres.Flat, ShareFiles: b.cfg.Postgres.ShareFiles,
+		},
+	}
+}
+
+func (b *Broker) streamSpecs(yield func(*catalog.StreamSpec) bool) {
+	for s := range b.streams.All() {
+		if !yield(&s.Entry.Spec) {
+			return
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"iter"
 	"path/filepath"
 
 	"felix.dev/felix/broker/admin"
@@ -18,12 +19,18 @@ type Backend struct {
 	// tenants are directly in Dir. If Dir is empty, a stream may name any absolute path.
 	Dir  string
 	Flat bool
+	// ShareFiles lets a tenant name a file that other tenants use, if Dir is empty. Streams lists the existing streams.
+	ShareFiles bool
+	Streams    iter.Seq[*catalog.StreamSpec]
 }
 
 // Validate implements backend.Backend. It rejects a DSN file that the stream's tenant may not use.
 func (b *Backend) Validate(spec *catalog.StreamSpec) error {
-	_, err := b.dsnPath(spec)
-	return err
+	path, err := b.dsnPath(spec)
+	if err != nil || b.Dir != "" || b.ShareFiles {
+		return err
+	}
+	return b.checkUnshared(spec.Name.Tenant, path)
 }
 
 // Open implements backend.Backend.
