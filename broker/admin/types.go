@@ -168,7 +168,7 @@ type Stream struct {
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Restore that created the stream, if any.
 	Restore Restore `json:"restore,omitzero"`
-	// Warnings about records that the update discards. Set only in the response to an update.
+	// Warnings about records that an update discards or a new stream shares. Set only in the responses to those requests.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -182,6 +182,8 @@ type Shard struct {
 	NextOffset uint64 `json:"next_offset"`
 	// Number of offsets between OldestOffset and NextOffset that a restore or recovery skipped.
 	GapOffsets uint64 `json:"gap_offsets,omitempty"`
+	// Number of records stored without a key while the broker has served the shard. Subscriptions by key cannot receive them.
+	KeylessRecords uint64 `json:"keyless_records,omitempty"`
 	// Size of the log in bytes.
 	LogBytes int64 `json:"log_bytes"`
 	// Bytes in the tail ring.

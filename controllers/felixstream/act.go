@@ -25,6 +25,7 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 		created, _, createErr := cluster.CreateStream(ctx, d.spec, requestID(s.stream))
 		if err = createErr; err == nil {
 			s.actual = &created
+			d.event.addWarnings(created.Warnings)
 		}
 	case callUpdate:
 		changed, updateErr := cluster.UpdateStream(ctx, wireName(s.stream), d.change)

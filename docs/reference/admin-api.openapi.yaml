@@ -1352,7 +1352,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ShardAddition'}
         warnings:
-          description: Records that the change discards. Only in the response to an update.
+          description: Records that an update discards or a new stream shares. Only in the responses to those requests.
           type: array
           items: {type: string}
         shard_max_bytes:
@@ -1451,6 +1451,10 @@ components:
           format: uint64
         next_offset:
           description: Offset of the next record.
+          type: integer
+          format: uint64
+        keyless_records:
+          description: Records stored without a key while the broker has served the shard. Subscriptions by key cannot receive them.
           type: integer
           format: uint64
         gap_offsets:

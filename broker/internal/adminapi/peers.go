@@ -99,6 +99,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 			if got := known[key]; got != nil {
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
 				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
+				k.KeylessRecords = got.KeylessRecords
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
 				k.StateBytes = got.StateBytes
 				continue

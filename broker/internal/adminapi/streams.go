@@ -106,7 +106,9 @@ func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, reques
 		return admin.Stream{}, false, adminError(err)
 	}
 	if created {
-		return streamView(v), true, nil
+		out := streamView(v)
+		out.Warnings = a.sharedRecordsWarnings(&v.Entry.Spec)
+		return out, true, nil
 	}
 	return a.view(ctx, v), false, nil
 }
@@ -181,6 +183,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
 		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
+		k.KeylessRecords = info.Keyless
 		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
 		k.StateBytes = s.StateMemory().Kinds()
 		if s.Remote != nil {

@@ -61,6 +61,9 @@ with --durability:
 			if err != nil {
 				return fmt.Errorf("create %s: %w", formatStream(name.Namespace, name.Stream), err)
 			}
+			for _, warning := range st.Warnings {
+				_, _ = fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
+			}
 			if st.Spec.Database.DSNFile != "" && len(st.Shards) > 0 && st.Shards[0].Error != "" {
 				_, _ = fmt.Fprintf(a.env.Stderr, "warning: the stream is not usable yet: %q\n", problemOf(&st.Shards[0]))
 			}

@@ -57,6 +57,13 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	if s.Spec.Durability == string(catalog.Postgres) {
 		about.Row("database", fmt.Sprintf("stream %s, connection string in %s", s.Spec.Database.Stream, s.Spec.Database.DSNFile))
 	}
+	var keyless uint64
+	for i := range s.Shards {
+		keyless += s.Shards[i].KeylessRecords
+	}
+	if keyless > 0 {
+		about.Row("records without a key", fmt.Sprintf("%d since the shards were opened; subscriptions by key do not receive them", keyless))
+	}
 	about.Row("created", fmt.Sprintf("%s (%s ago)", s.CreatedAt.Format(time.RFC3339), formatAge(s.CreatedAt)))
 	about.Row("incarnation", s.Incarnation)
 	if err := about.Write(w); err != nil {
