@@ -128,6 +128,9 @@ func (b *Broker) readiness(context.Context) []admin.Check {
 	if c, ok := b.clockCheck(); ok {
 		checks = append(checks, c)
 	}
+	if c, ok := b.backgroundCheck(); ok {
+		checks = append(checks, c)
+	}
 	if b.reserve.Full() { // stay ready, so that clients can still subscribe and delete streams
 		checks = append(checks, admin.Check{Name: "disk", Ready: true, Message: "the disk is full: delete streams, reduce retention or expand the volume"})
 	}
@@ -153,7 +156,7 @@ func (b *Broker) metricsState() metrics.State {
 
 // sampleNodeInfo returns the broker's current readiness, certificates, disk usage and shard health.
 func (b *Broker) sampleNodeInfo() admin.BrokerFacts {
-	out := admin.BrokerFacts{Ready: b.ready(), Certificates: b.certificates()}
+	out := admin.BrokerFacts{Ready: b.ready(), Certificates: b.certificates(), Failing: b.failingTasks()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.clusterCheck().Ready
 		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)

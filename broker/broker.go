@@ -26,11 +26,14 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
 )
 
 // Broker is a running broker. Start creates it, and Shutdown must be called to release its resources.
 type Broker struct {
+	background *background.Tracker
+
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics.Metrics

@@ -27,6 +27,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/background"
 )
 
 // Start starts a broker, which serves until Shutdown. ctx applies only to the start-up. If
@@ -47,12 +48,14 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	cfg.setDefaults()
 	cfg.restoreJoinedNodeID()
-	cfg.Log = loglimit.New(cfg.Log)
+	tracker := new(background.Tracker)
+	cfg.Log = tracker.Attach(loglimit.New(cfg.Log))
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())
 		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
 	b := &Broker{cfg: cfg, log: cfg.Log, stopped: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
+	b.background = tracker
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
@@ -98,6 +101,7 @@ func (b *Broker) openMetrics(context.Context) (err error) {
 	}
 	b.metrics.SetBuild(b.cfg.Version, b.cfg.Revision, runtime.Version())
 	err = errors.Join(
+		b.metrics.CollectBackground(b.background.Counts),
 		reg.Register(collectors.NewGoCollector()),
 		reg.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})),
 	)

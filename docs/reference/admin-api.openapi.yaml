@@ -2113,6 +2113,32 @@ components:
           description: Number of old copies that the broker retains, because they may be the only intact ones.
           type: integer
           format: int64
+        failing:
+          description: Background work that keeps failing.
+          type: array
+          items:
+            $ref: '#/components/schemas/FailingTask'
+    FailingTask:
+      description: A kind of background work that has failed on a broker for a minute or longer.
+      type: object
+      properties:
+        task:
+          description: Kind of work, such as raft_snapshot or retention.
+          type: string
+        count:
+          description: Number of groups, shards or files for which it fails.
+          type: integer
+          format: int64
+        subject:
+          description: The group, shard or file that has failed longest.
+          type: string
+        since:
+          description: Time of the subject's first failure.
+          type: string
+          format: date-time
+        error:
+          description: The subject's latest error.
+          type: string
     ShardHealth:
       description: Counts of the shards that a broker stores but cannot serve. It is complete once the broker is ready.
       type: object

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/background"
 )
@@ -12,7 +13,7 @@ import (
 func (env *Env) StoredShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	cfg := env.ShardConfig(spec, shard)
 	cfg.ProducerMemory = env.StateMemory.Producers()
-	cfg.ProducerExpiry = func() bool { return env.Capabilities == nil || env.Capabilities.Finalized() >= 8 }
+	cfg.ProducerExpiry = func() bool { return env.Capabilities.Enabled(capability.ProducerExpiry) }
 	subject := fmt.Sprintf("%s shard %d", cfg.Name, shard)
 	cfg.RetentionChecked = func(err error) { background.Report(env.Log, background.Retention, subject, err) }
 	return cfg

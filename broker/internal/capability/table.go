@@ -45,6 +45,7 @@ const (
 	RecordFields
 	CompactPolicy
 	ShardLimits
+	ProducerExpiry
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -75,6 +76,7 @@ var table = [...]struct {
 	RecordFields:     {"null values, producer times and record sequences", 7},
 	CompactPolicy:    {"the compact cleanup policy", 7},
 	ShardLimits:      {"shards above their share of a size limit", 8},
+	ProducerExpiry:   {"expiry of idempotent producers", 8},
 	Test:             {"the test capability", testVersion},
 }
 
