@@ -197,7 +197,7 @@ const DefaultPostgresKey = "uri"
 
 // Retention limits the size of a stream and the age of its records.
 type Retention struct {
-	// Maximum size of the stream in bytes, divided equally among its shards. If unset, retention applies no size limit.
+	// Maximum size of the stream in bytes, divided among its shards. If unset, retention applies no size limit.
 	// Can be changed.
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).isGreaterThan(quantity('0'))",message="retention.maxBytes must be greater than 0"

@@ -1398,6 +1398,14 @@ components:
           description: Shard history of the original stream. It is ignored until format version 7 is finalized.
           type: array
           items: {$ref: '#/components/schemas/ShardAddition'}
+        state_bytes:
+          description: Memory that the shard state of the Durable streams still to be restored needs. The request is rejected if the brokers lack it.
+          type: integer
+          format: uint64
+        quorum_state_bytes:
+          description: The same for one replica of the Quorum streams.
+          type: integer
+          format: uint64
     ShardAddition:
       description: One increase of a stream's shard count.
       type: object

@@ -307,7 +307,7 @@ spec:
                     - type: integer
                     - type: string
                     description: |-
-                      Maximum size of the stream in bytes, divided equally among its shards. If unset, retention applies no size limit.
+                      Maximum size of the stream in bytes, divided among its shards. If unset, retention applies no size limit.
                       Can be changed.
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
