@@ -44,6 +44,7 @@ type build struct {
 var releases = []*build{
 	{commit: "bd82a1befeeb3ebe48a82e3b60664651ccfe1c48", recordsOnly: true, format: 4},
 	{commit: "eedd08985e80e7a1a9fd1a513da65ca7a9c5312a", format: 6},
+	{commit: "6f55db56ebf412ab69c57103dbdf20f9cee6d347", format: 7},
 }
 
 var current = &build{}
