@@ -3,12 +3,13 @@ package quorum
 import (
 	"github.com/hashicorp/raft"
 
+	"felix.dev/felix/internal/logvalue"
 	"felix.dev/felix/internal/rafttrace"
 )
 
 // trace reports a group's event to the simulation that runs this node, if there is one.
 func (n *Node) trace(group uint32, e rafttrace.Event) {
-	if observe := rafttrace.From(n.cfg.Log); observe != nil {
+	if observe := logvalue.From[rafttrace.Observer](n.cfg.Log); observe != nil {
 		e.Server, e.Group = n.self, group
 		observe(e)
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/logvalue"
 )
 
 const (
@@ -41,32 +43,13 @@ type Tracker struct {
 	streaks map[Task]map[string]streak
 }
 
-// handler carries a Tracker into derived loggers.
-type handler struct {
-	slog.Handler
-	tracker *Tracker
-}
-
-// WithAttrs implements slog.Handler.
-func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.Handler.WithAttrs(attrs), h.tracker}
-}
-
-// WithGroup implements slog.Handler.
-func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.Handler.WithGroup(name), h.tracker}
-}
-
-// Attach returns a logger that writes to log and leads Report to t. Its handler must not be wrapped.
-func (t *Tracker) Attach(log *slog.Logger) *slog.Logger { return slog.New(handler{log.Handler(), t}) }
+// Attach returns a logger that writes to log and leads Report to t.
+func (t *Tracker) Attach(log *slog.Logger) *slog.Logger { return logvalue.Attach(log, t) }
 
 // Report records the outcome of one attempt at a task. The subject is a directory, a group or whatever the task works on.
 func Report(log *slog.Logger, task Task, subject string, err error) {
-	if log == nil {
-		return
-	}
-	if h, ok := log.Handler().(handler); ok {
-		h.tracker.report(task, subject, err)
+	if t := logvalue.From[*Tracker](log); t != nil {
+		t.report(task, subject, err)
 	}
 }
 

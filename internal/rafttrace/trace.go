@@ -1,7 +1,5 @@
 package rafttrace
 
-import "log/slog"
-
 // Kind is the type of an Event. A write is reported after it is durable, and a removal before it begins.
 type Kind string
 
@@ -43,26 +41,3 @@ type Event struct {
 
 // Observer receives events.
 type Observer func(Event)
-
-type carrier struct {
-	slog.Handler
-
-	observe Observer
-}
-
-// Attach returns a logger that writes to log and carries an observer. Loggers derived from the result
-// do not carry it.
-func Attach(log *slog.Logger, observe Observer) *slog.Logger {
-	if observe == nil {
-		return log
-	}
-	return slog.New(&carrier{log.Handler(), observe})
-}
-
-// From returns the observer that log carries, or nil if there is none.
-func From(log *slog.Logger) Observer {
-	if c, ok := log.Handler().(*carrier); ok {
-		return c.observe
-	}
-	return nil
-}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/logvalue"
 )
 
 const (
@@ -16,9 +16,9 @@ const (
 	maxMessages = 1000
 )
 
-// New returns a rate-limited logger that writes to log, and carries log's Raft observer if it has one.
+// New returns a rate-limited logger that writes to log.
 func New(log *slog.Logger) *slog.Logger {
-	return rafttrace.Attach(slog.New(newHandler(log.Handler())), rafttrace.From(log))
+	return logvalue.Wrap(log, func(h slog.Handler) slog.Handler { return newHandler(h) })
 }
 
 type handler struct {

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/logvalue"
 	"felix.dev/felix/internal/rafttrace"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simdisk"
@@ -99,13 +100,13 @@ func (n *Node) boot(restart bool) *process {
 		cfg.Log = logUntil(n.c.Log.With("at", n.Name), &p.killed)
 	}
 	if observe := n.ObserveRaft; observe != nil {
-		cfg.Log = rafttrace.Attach(cfg.Log, func(e rafttrace.Event) {
+		cfg.Log = logvalue.Attach(cfg.Log, rafttrace.Observer(func(e rafttrace.Event) {
 			n.crashMu.Lock()
 			defer n.crashMu.Unlock()
 			if !p.killed.Load() {
 				observe(e)
 			}
-		})
+		}))
 	}
 	n.process.Store(p)
 	n.c.tasks.Go(func() {
