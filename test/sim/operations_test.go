@@ -160,7 +160,7 @@ func (r *run) changeStream() {
 		s.shards++
 		update("add a shard", admin.StreamChange{Shards: &s.shards})
 	case 1:
-		update("change the compression", admin.StreamChange{Compression: new(pick(r, "Zstd", "None"))})
+		update("change the compression", admin.StreamChange{Compression: new(pick(r, "zstd", "none"))})
 	case 2:
 		r.load.trim()
 	case 3:
