@@ -7,9 +7,13 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/internal/background"
 )
 
-const sizeCheckInterval = 2 * time.Second
+const (
+	sizeCheckInterval = 2 * time.Second
+	sizeCheckSubject  = "the size limits of streams"
+)
 
 // watchSizes starts a goroutine that keeps streams with a raised shard limit within their size limits. In a cluster, only
 // the metadata leader acts.
@@ -38,11 +42,14 @@ func (b *Broker) watchSizes(ctx context.Context) error {
 
 func (b *Broker) checkSizes(ctx context.Context) {
 	if leads := b.env.LeadsMetadata; leads != nil && !leads() {
+		background.Forget(b.log, sizeCheckSubject)
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
-	if err := b.api.LowerShardLimits(limited); err != nil && ctx.Err() == nil {
+	err := b.api.LowerShardLimits(limited)
+	background.Report(b.log, background.Retention, sizeCheckSubject, err)
+	if err != nil && ctx.Err() == nil {
 		b.log.Warn("failed to lower the size limit of a stream's shards; retrying", slog.Any("error", err))
 	}
 }

@@ -62,7 +62,10 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 				}
 			}
 			if name == configRetentionBytes {
-				r.MaxBytes = totalBytes(limit, spec.Shards)
+				// Tools write back the rounded value that they read, which must not lower the limit.
+				if limit == 0 || limit != r.MaxBytes/int64(spec.Shards) {
+					r.MaxBytes = totalBytes(limit, spec.Shards)
+				}
 			} else if r.MaxAge = 0; limit <= math.MaxInt64/int64(time.Millisecond) { // a longer time means no limit
 				r.MaxAge = time.Duration(limit) * time.Millisecond
 			}
