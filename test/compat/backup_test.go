@@ -45,6 +45,7 @@ func checkRestores(t *testing.T, released, restorer *build) {
 	d := newCluster(t, released, 1)
 	d.startAll(t, restorer)
 	d.felix(t, restorer, "backup", "restore", target)
+	d.restored = true
 	if restorer != current {
 		stop(t, syscall.SIGKILL, d.brokers...)
 		d.startAll(t, current)

@@ -30,23 +30,27 @@ func TestCurrentClientConsumesFromARelease(t *testing.T) {
 		d.felix(t, current, "group", "dead-letters", "jobs", "workers")
 		d.felix(t, current, "group", "redrive", "jobs", "workers", "--all")
 
-		// A release does not count losses, so the client reports the unavailable offsets.
+		// Below format version 7 a broker does not count losses, so the client reports the unavailable offsets.
+		hasPolicies, loss := released.format >= 7, "offsets 0 to 1 of shard 0"
+		if hasPolicies {
+			loss = "lost 2 records of shard 0"
+		}
 		d.felix(t, current, "stream", "create", "trimmed")
 		d.felix(t, current, "group", "create", "trimmed", "workers")
 		d.publish(t, current, "trimmed", 0, 3)
 		d.felix(t, current, "stream", "trim", "trimmed", "--before", "2")
 		sub := d.cli.Start(t, current.felix, "sub", "trimmed", "--group", "workers", "--count", "1")
-		if output(t, sub); !strings.Contains(sub.Stderr(), "offsets 0 to 1 of shard 0") {
-			t.Errorf("standard error: %s", sub.Stderr())
+		if output(t, sub); !strings.Contains(sub.Stderr(), loss) {
+			t.Errorf("standard error: got %s, want %q", sub.Stderr(), loss)
 		}
 
 		for _, args := range [][]string{{"create", "jobs", "ledger", "--ordered"}, {"seek", "jobs", "ledger", "latest"}} {
-			if err := d.cli.Start(t, current.felix, append([]string{"group"}, args...)...).Wait(t); err == nil {
-				t.Errorf("felix group %v succeeded", args)
+			if err := d.cli.Start(t, current.felix, append([]string{"group"}, args...)...).Wait(t); (err == nil) != hasPolicies {
+				t.Errorf("felix group %v: got error %v, want success: %t", args, err, hasPolicies)
 			}
 		}
-		if list := d.felix(t, current, "group", "list"); strings.Contains(list, "ledger") {
-			t.Errorf("a refused command created a group:\n%s", list)
+		if list := d.felix(t, current, "group", "list"); strings.Contains(list, "ledger") != hasPolicies {
+			t.Errorf("felix group list: got\n%s\nwant the group ledger: %t", list, hasPolicies)
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestStoredData(t *testing.T) {
 // each log has segments of all formats.
 func TestSuccessiveUpgrades(t *testing.T) {
 	t.Parallel()
-	d := newCluster(t, releases[len(releases)-1], 1) // the first release's token has no cache permissions
+	d := newCluster(t, releases[1], 1) // its token covers caches, and the first release accepts its configuration
 	written := map[string][]record{"Durable": nil, "Quorum": nil}
 	var state fixtures
 	for i, b := range append(slices.Clone(releases), current) {
@@ -163,9 +163,12 @@ func (d *deployment) awaitCounter(t *testing.T, b *broker, name string) {
 
 // awaitFormats waits until a standalone broker has stored the fixtures in the formats that only background work produces.
 // Otherwise a test could pass without having opened them.
-func awaitFormats(t *testing.T, b *broker) {
+func awaitFormats(t *testing.T, b *broker, released *build) {
 	t.Helper()
 	want := []string{"segment version 1", "segment version 2", "segment version 3", "start.mark", "snapshot", "inventory"}
+	if released.format >= 7 {
+		want = append(want, "key index")
+	}
 	testkit.Retry(t, "the release stores every format", pollInterval, func(context.Context) error {
 		found := map[string]bool{}
 		err := filepath.WalkDir(b.data, func(path string, entry fs.DirEntry, err error) error {
@@ -173,6 +176,7 @@ func awaitFormats(t *testing.T, b *broker) {
 				return err
 			}
 			found[entry.Name()] = true
+			found["key index"] = found["key index"] || strings.HasSuffix(path, ".keys.tmp")
 			if filepath.Ext(path) != ".log" {
 				return nil
 			}
@@ -204,7 +208,7 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 	state := createFixtures(t, d, released, durabilities...)
 	state.write(t, d, released)
 	if len(state) > 0 && !d.clustered && d.dsnFile == "" {
-		awaitFormats(t, d.brokers[0])
+		awaitFormats(t, d.brokers[0], released)
 	}
 	if migrate != nil {
 		migrate()
@@ -231,6 +235,13 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 	}
 	state.verify(t, d, current)
 	state.write(t, d, released)
+	if released.format >= 7 { // finalizing converts the state of producers
+		d.felix(t, current, "cluster", "finalize")
+		state.write(t, d, released)
+		stop(t, signal, d.brokers...)
+		d.startAll(t, current)
+		state.write(t, d, current)
+	}
 }
 
 // catalog lists the identity and settings of every stream.

@@ -35,6 +35,7 @@ type deployment struct {
 	token     string
 	dsnFile   string // set if the deployment has a PostgreSQL server
 	clustered bool
+	restored  bool // the streams come from a backup of another deployment
 	brokers   []*broker
 	// omitPublishers leaves record_publishers unset, which would finalize an upgrade from bd82a1b.
 	omitPublishers bool

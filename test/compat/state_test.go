@@ -18,6 +18,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
 )
 
 // fixture is one kind of stored data, together with the state that the brokers must report for it.
@@ -50,6 +51,14 @@ func (s session) equal(what string, got, want any) {
 	}
 }
 
+// earlier prepares a delivery of an earlier session for settling. A restored stream is another incarnation.
+func (s session) earlier(d client.Delivery) client.Delivery {
+	if s.d.restored {
+		d.Incarnation = ""
+	}
+	return d
+}
+
 type fixtures []fixture
 
 // createFixtures creates a stream or cache for each kind of data that a build can store with the given durabilities.
@@ -75,6 +84,15 @@ func createFixtures(t *testing.T, d *deployment, with *build, durabilities ...st
 				&cacheFixture{name: create("cache", "cache", "--shards", "2").Name, entries: map[string]cacheEntry{}},
 				&commitFixture{stream: create("stream", "commits"), state: map[string]client.StateValue{}},
 				&trimFixture{stream: create("stream", "trimmed")})
+		}
+		if with.format >= 7 {
+			all = append(all, &orderedGroupFixture{stream: create("stream", "ordered")})
+		}
+		if with.format >= 7 && durability != "Postgres" {
+			all = append(all,
+				&kafkaFixture{producer: fieldtest.Producer{Stream: create("stream", "kafka").Name}},
+				&messageIDFixture{stream: create("stream", "ids")},
+				&keyIndexFixture{stream: create("stream", "keys")})
 		}
 		if durability == "Durable" {
 			all = append(all, &retentionFixture{stream: create("stream", "limited")})
@@ -194,7 +212,7 @@ func (f *groupFixture) write(s session) {
 		s.equal(f.stream.Name+": redelivered offset", again[0].Offset, f.returned.Offset)
 		s.equal(f.stream.Name+": attempts", again[0].Attempts, f.returned.Attempts+1)
 		testkit.Must(s, workers.Ack(s.Context(), again[0]))
-		testkit.Must(s, workers.Ack(s.Context(), f.claimed))
+		testkit.Must(s, workers.Ack(s.Context(), s.earlier(f.claimed)))
 	}
 
 	var payloads []string
