@@ -21,6 +21,8 @@ type FormatVersions struct {
 	Supported int `json:"supported"`
 	// Reasons why the supported version cannot be finalized now.
 	Blockers []string `json:"blockers,omitempty"`
+	// Changes of behaviour that finalizing brings to existing applications, as sentences.
+	Changes []string `json:"changes,omitempty"`
 }
 
 // FormatVersions returns the finalized and supported format versions. An older broker returns CodeNotFound.

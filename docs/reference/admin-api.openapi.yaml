@@ -1944,6 +1944,10 @@ components:
           description: Reasons why the supported version cannot be finalized now.
           type: array
           items: {type: string}
+        changes:
+          description: Changes of behaviour that finalizing brings to existing applications, as sentences.
+          type: array
+          items: {type: string}
     DivergedReplica:
       description: A replica whose history conflicted with the majority's.
       type: object

@@ -142,7 +142,11 @@ func TestRollbackBeforeFinalizing(t *testing.T) {
 			d.publish(t, released, "limited", 300, 310)
 			d.roll(t, next)
 			d.wantFinalized(t, released.format)
-			d.felix(t, current, "cluster", "finalize")
+			finalize := d.cli.Start(t, current.felix, "cluster", "finalize")
+			output(t, finalize)
+			if got := finalize.Stderr(); !strings.Contains(got, "producers expire") || strings.Contains(got, "group_policy") != (released.format < 7) {
+				t.Errorf("finalize: got %q, want the changes since format version %d", got, released.format)
+			}
 			d.felix(t, current, "stream", "create", testStream)
 
 			last := d.brokers[len(d.brokers)-1]

@@ -62,7 +62,7 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 		LostStreams: lostStreams(a.Cluster.State()),
 	}
 	if s.Cluster != "" {
-		out.Format = new(admin.FormatVersions(s.Versions))
+		out.Format = new(formatVersions(s.Versions))
 	}
 	for i := range s.Brokers {
 		b := &s.Brokers[i]

@@ -4,9 +4,17 @@ import (
 	"context"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/metadata"
 )
+
+func formatVersions(v cluster.Versions) admin.FormatVersions {
+	return admin.FormatVersions{
+		Finalized: v.Finalized, Supported: v.Supported, Blockers: v.Blockers,
+		Changes: capability.Changes(capability.Version(v.Finalized), capability.Version(v.Supported)),
+	}
+}
 
 // FormatVersions implements admin.Upgrades.
 func (a Cluster) FormatVersions(ctx context.Context) (admin.FormatVersions, error) {
@@ -14,13 +22,13 @@ func (a Cluster) FormatVersions(ctx context.Context) (admin.FormatVersions, erro
 	if s.Cluster == "" {
 		return admin.FormatVersions{}, unavailableError("the broker has not joined its cluster yet")
 	}
-	return admin.FormatVersions(s.Versions), nil
+	return formatVersions(s.Versions), nil
 }
 
 // Finalize implements admin.Upgrades.
 func (a Cluster) Finalize(ctx context.Context) (admin.FormatVersions, error) {
 	v, err := a.Cluster.Finalize(ctx)
-	return admin.FormatVersions(v), clusterError(err)
+	return formatVersions(v), clusterError(err)
 }
 
 // Standalone implements admin.Upgrades for a standalone broker.
@@ -31,7 +39,7 @@ type Standalone struct {
 
 // FormatVersions implements admin.Upgrades.
 func (a Standalone) FormatVersions(context.Context) (admin.FormatVersions, error) {
-	return admin.FormatVersions{Finalized: int(a.Capabilities.Finalized()), Supported: int(a.Capabilities.Supported())}, nil
+	return formatVersions(cluster.Versions{Finalized: int(a.Capabilities.Finalized()), Supported: int(a.Capabilities.Supported())}), nil
 }
 
 // Finalize implements admin.Upgrades.

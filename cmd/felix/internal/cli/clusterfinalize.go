@@ -30,14 +30,19 @@ the permission tenant.manage:cluster, also for a standalone broker. The token of
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			var v admin.FormatVersions
-			err := a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
-				if *dryRun {
-					v, err = q.FormatVersions(ctx)
-				} else {
-					v, err = q.Finalize(ctx, id)
-				}
+			err := a.changeCluster(ctx, "finalize", func(ctx context.Context, _ string) (err error) {
+				v, err = q.FormatVersions(ctx)
 				return err
 			})
+			for _, change := range v.Changes {
+				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
+			}
+			if err == nil && !*dryRun {
+				err = a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
+					v, err = q.Finalize(ctx, id)
+					return err
+				})
+			}
 			switch {
 			case errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
 				return fmt.Errorf("%w; connect to a broker that is upgraded to a release with finalization", err)

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/usertext"
 )
 
 func (a *app) finalizeCommand() *cobra.Command {
@@ -31,6 +32,9 @@ By default the operator finalizes 24 hours after a healthy rollout; see spec.upd
 		return a.withCluster(cmd.Context(), name, func(ctx context.Context, v *clusterView) error {
 			if err := decide.Finalize(v.broker, v.cluster); err != nil {
 				return err
+			}
+			for _, change := range v.cluster.Format.Changes {
+				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
 			}
 			var result admin.FormatVersions
 			err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {

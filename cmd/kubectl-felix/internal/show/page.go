@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/usertext"
 )
 
 // Page prints the output of the status command. If wide is set, it includes all conditions and groups, and more columns.
@@ -50,6 +51,11 @@ func printFormatVersions(w io.Writer, s *Snapshot) {
 		line += "; " + f.Message
 	}
 	fmt.Fprintln(w, line)
+	if s.Cluster != nil && s.Cluster.Format != nil {
+		for _, change := range s.Cluster.Format.Changes {
+			fmt.Fprintln(w, "after finalizing:", usertext.Escape(change))
+		}
+	}
 }
 
 func printHeadline(w io.Writer, s *Snapshot) {
