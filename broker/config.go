@@ -55,6 +55,8 @@ type Config struct {
 	Limits  Limits         `json:"limits,omitzero"`
 	Streams StreamDefaults `json:"streams,omitzero"`
 	Egress  Egress         `json:"egress,omitzero"`
+	// GroupPolicy supplies the retry settings that a consumer group leaves unset. Relays ignore it.
+	GroupPolicy admin.GroupPolicy `json:"group_policy,omitzero"`
 	// HTTP enables the HTTP data API.
 	HTTP *HTTP `json:"http,omitempty"`
 	// Kafka enables the listener for Kafka clients.
@@ -311,7 +313,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	errs = append(errs, c.Admin.validate(), d.validateAddresses())
-	errs = append(errs, c.Postgres.validate())
+	errs = append(errs, c.Postgres.validate(), c.validateGroupPolicy())
 	if d.Cluster != nil {
 		if err := d.Cluster.validate(&d); err != nil {
 			errs = append(errs, err)

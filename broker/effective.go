@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/wire"
 )
 
 // Effective returns the configuration with all defaults filled in.
@@ -62,5 +63,6 @@ func (c *Config) serverConfig() *server.Config {
 		PublishIngressWait: time.Duration(l.PublishIngressWait),
 		MaxRecordBytes:     l.MaxRecordBytes, MaxBatchBytes: l.MaxBatchBytes,
 		PartialFrameBytes: l.PartialFrameBytes, TenantLimits: c.TenantLimits, KeepExpiredSessions: c.Auth.KeepExpiredSessions,
+		GroupPolicy: wire.GroupPolicy(c.groupPolicy()),
 	}
 }

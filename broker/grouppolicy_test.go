@@ -3,15 +3,55 @@ package broker_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
+
+func TestGroupCreatedByPollingHasTheBrokersPolicy(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, n := t.Context(), newCluster(t).AddStandalone("core")
+		n.Config.GroupPolicy = admin.GroupPolicy{MaxAttempts: 5, MaxBackoff: admin.Duration(time.Millisecond)}
+		createStream(t, n.Start(), admin.StreamSpec{Name: named("s")})
+		publishNumbers(t, n.Client(), "s", 0, 1)
+		_, err := n.Admin().ApplyGroup(ctx, named("s"), "own", admin.GroupConfig{GroupPolicy: admin.GroupPolicy{MaxAttempts: 7}})
+		testkit.Must(t, err)
+		for name, want := range map[string]int{"polled": 5, "own": 7} {
+			g, attempts := n.Client().Group(streamOf("s"), name), 0
+			for range 20 {
+				deliveries, err := g.Poll(ctx, 0, client.PollOptions{})
+				testkit.Must(t, err)
+				if len(deliveries) == 0 {
+					break
+				}
+				attempts++
+				testkit.Must(t, g.Nack(ctx, deliveries[0], 0))
+			}
+			if info, err := g.Describe(ctx, 0); err != nil || attempts != want || info.DeadLetters != 1 {
+				t.Errorf("group %s: got %d immediate attempts, %+v and error %v, want a dead letter after %d", name, attempts, info, err, want)
+			}
+		}
+	})
+}
+
+func TestInvalidDefaultGroupPolicyIsRejected(t *testing.T) {
+	t.Parallel()
+	const second = admin.Duration(time.Second)
+	for _, p := range []admin.GroupPolicy{{Backoff: -second}, {Backoff: 2 * second, MaxBackoff: second}, {Visibility: 1}} {
+		cfg := broker.Config{Dev: true, GroupPolicy: p}
+		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "group_policy") {
+			t.Errorf("validate %+v: got %v, want an error that names group_policy", p, err)
+		}
+	}
+}
 
 func TestGroupPolicyAndDeadLettersSurviveFailover(t *testing.T) {
 	t.Parallel()

@@ -2,7 +2,45 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// ConsumerGroup is the desired configuration of a consumer group.
+// GroupPolicy is the default retry policy of consumer groups.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.backoff) || !has(self.maxBackoff) || duration(self.backoff) <= duration(self.maxBackoff)",message="maxBackoff must not be less than backoff"
+type GroupPolicy struct {
+	// Number of failed attempts after which a record becomes a dead letter. Defaults to 15. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	MaxAttempts int32 `json:"maxAttempts,omitempty"`
+
+	// Delay before the first retry of a record, as a duration from 1ms to 12h. It doubles with each failure, up to
+	// maxBackoff. Defaults to 1s, or to maxBackoff if that is less. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
+	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1ms') && duration(self) <= duration('12h')",message="backoff must be between 1ms and 12h"
+	Backoff *metav1.Duration `json:"backoff,omitempty"`
+
+	// Longest delay between two attempts, as a duration from 1ms to 12h. Defaults to 1m, or to backoff if that is
+	// greater. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
+	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1ms') && duration(self) <= duration('12h')",message="maxBackoff must be between 1ms and 12h"
+	MaxBackoff *metav1.Duration `json:"maxBackoff,omitempty"`
+
+	// Time for which a delivered record is hidden from other consumers, as a duration from 100ms to 12h. A record whose
+	// consumer neither settles nor extends it in that time is delivered again. Defaults to 30s. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
+	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('100ms') && duration(self) <= duration('12h')",message="visibility must be between 100ms and 12h"
+	Visibility *metav1.Duration `json:"visibility,omitempty"`
+}
+
+// ConsumerGroup is the desired configuration of a consumer group. The FelixBroker's groupPolicy replaces the defaults of
+// its retry settings.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.backoff) || !has(self.maxBackoff) || duration(self.backoff) <= duration(self.maxBackoff)",message="maxBackoff must not be less than backoff"
 type ConsumerGroup struct {

@@ -163,6 +163,11 @@ type FelixBrokerSpec struct {
 	// +optional
 	RecordPublishers bool `json:"recordPublishers,omitempty"`
 
+	// Retry settings for the consumer groups that do not set their own, including existing groups. Relays ignore it.
+	// Defaults to 15 attempts with a backoff from 1s to 1m. Changing it restarts the brokers.
+	// +optional
+	GroupPolicy *GroupPolicy `json:"groupPolicy,omitempty"`
+
 	// Source and lifetime of certificates, and client certificate authentication. Defaults to certificates issued by the
 	// operator.
 	// +optional

@@ -22,6 +22,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/tuning"
 )
@@ -90,6 +91,8 @@ type Config struct {
 	Proxy Proxy
 	// RecordPublishers stores the subject of the publisher's token with each batch, unless the subject is too long.
 	RecordPublishers bool
+	// GroupPolicy supplies the retry settings that a consumer group leaves unset.
+	GroupPolicy wire.GroupPolicy
 	// Capabilities rejects or omits formats that are not finalized in the cluster. If it is nil, all are allowed.
 	Capabilities *capability.Gate
 	// MetadataEnabled, if set, reports whether record metadata may be stored. While it reports false, publishes with
@@ -303,6 +306,7 @@ func (c *Config) serviceConfig() *service.Config {
 		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
+		GroupPolicy:      grouppolicy.Policy(c.GroupPolicy),
 		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,
 		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,

@@ -45,7 +45,14 @@ type (
 		Relay           *configRelay       `json:"relay,omitempty"`
 		TenantLimits    configTenantLimits `json:"tenant_limits,omitzero"`
 
-		RecordPublishers bool `json:"record_publishers,omitempty"`
+		RecordPublishers bool              `json:"record_publishers,omitempty"`
+		GroupPolicy      configGroupPolicy `json:"group_policy,omitzero"`
+	}
+	configGroupPolicy struct {
+		MaxAttempts int32            `json:"max_attempts,omitempty"`
+		Backoff     *metav1.Duration `json:"backoff,omitempty"`
+		MaxBackoff  *metav1.Duration `json:"max_backoff,omitempty"`
+		Visibility  *metav1.Duration `json:"visibility,omitempty"`
 	}
 	configTLS struct {
 		CertFile       string `json:"cert_file"`
@@ -160,6 +167,9 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		},
 	}
 	c.RecordPublishers = b.Spec.RecordPublishers
+	if p := b.Spec.GroupPolicy; p != nil {
+		c.GroupPolicy = configGroupPolicy(*p)
+	}
 	c.Auth.OIDC, _ = oidcIssuers(b) // unsupportedSettings reports the invalid issuers
 	c.Auth.KeepExpiredSessions, c.TenantLimits = b.Spec.Auth.KeepExpiredSessions, tenantLimits(&b.Spec.TenantLimits)
 	if a := b.Spec.TLS.ClientAuth; a != "" && a != v1alpha1.ClientAuthNone {

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
 // reconcileGroups applies spec.groups to a stream that the FelixStream owns, and returns d with the result.
@@ -98,7 +99,7 @@ func decideGroup(s *snapshot, g v1alpha1.ConsumerGroup, actual *admin.GroupSetti
 		return &pendingEvent{reason: "GroupCreated", action: "Create", text: fmt.Sprintf("created consumer group %q", g.Name)}, nil
 	case applied && statuses[i] == groupStatus(g, *actual):
 		return nil, nil
-	case report:
+	case report && !matchesSpec(s.broker, g, *actual):
 		return nil, newProblem(v1alpha1.ReasonDrifted, "group %q differs from the spec: it has %s", g.Name, formatGroup(*actual))
 	}
 	event := &pendingEvent{reason: "GroupChanged", action: "Update", text: fmt.Sprintf("updated consumer group %q, which had %s", g.Name, formatGroup(*actual))}
@@ -106,6 +107,19 @@ func decideGroup(s *snapshot, g v1alpha1.ConsumerGroup, actual *admin.GroupSetti
 		event.warning, event.reason = true, "DriftCorrected"
 	}
 	return event, nil
+}
+
+// matchesSpec reports whether a group has the settings of g and otherwise the brokers' defaults. A change of those is no drift.
+func matchesSpec(b *v1alpha1.FelixBroker, g v1alpha1.ConsumerGroup, actual admin.GroupSettings) bool {
+	convert := func(p admin.GroupPolicy) grouppolicy.Policy {
+		return grouppolicy.New(p.MaxAttempts, p.Backoff, p.MaxBackoff, p.Visibility)
+	}
+	var defaults v1alpha1.ConsumerGroup
+	if p := b.Spec.GroupPolicy; p != nil {
+		defaults = v1alpha1.ConsumerGroup{MaxAttempts: p.MaxAttempts, Backoff: p.Backoff, MaxBackoff: p.MaxBackoff, Visibility: p.Visibility}
+	}
+	want := grouppolicy.Resolve(convert(groupConfig(g).GroupPolicy), convert(groupConfig(defaults).GroupPolicy))
+	return actual.Ordered == g.Ordered && convert(actual.GroupPolicy) == want
 }
 
 func groupConfig(g v1alpha1.ConsumerGroup) admin.GroupConfig {

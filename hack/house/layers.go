@@ -138,7 +138,7 @@ var layers = map[string]int{
 var protocols = []string{"broker/internal/httpapi", "broker/internal/kafka", "broker/internal/native"}
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
-var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace", "internal/reload", "internal/usertext", "internal/yamlfile"}
+var leafPackages = []string{"internal/flagparse", "internal/grouppolicy", "internal/iolock", "internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var allowedPackages = map[string][]string{

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
 // Groups implements admin.GroupManager.
@@ -86,12 +87,8 @@ func (a Groups) configure(ctx context.Context, m *wire.GroupConfigure, cfg admin
 	default:
 		return admin.GroupSettings{}, fatalError(admin.CodeInvalidRequest, "start must be earliest or latest, got %.32q", cfg.Start)
 	}
-	// Round up, because zero means unset.
-	ms := func(d admin.Duration) uint64 {
-		return (uint64(d) + uint64(time.Millisecond) - 1) / uint64(time.Millisecond)
-	}
 	m.Ordered = cfg.Ordered
-	m.Policy = wire.GroupPolicy{MaxAttempts: cfg.MaxAttempts, BackoffMS: ms(cfg.Backoff), MaxBackoffMS: ms(cfg.MaxBackoff), VisibilityMS: ms(cfg.Visibility)}
+	m.Policy = wire.GroupPolicy(grouppolicy.New(cfg.MaxAttempts, cfg.Backoff, cfg.MaxBackoff, cfg.Visibility))
 	response, err := sendGroupRequest[*wire.GroupConfigured](ctx, a, m)
 	if err != nil {
 		return admin.GroupSettings{}, err

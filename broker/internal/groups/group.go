@@ -3,6 +3,7 @@ package groups
 import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
 // header is the part of a group that every change stores.
@@ -58,6 +59,8 @@ type shardView struct {
 	routing       wire.Routing
 	history       wire.ShardHistory
 	first         uint64 // the offset at which the shard began
+
+	defaultPolicy grouppolicy.Policy // of this broker
 
 	// shared is set if other deployments may use the shard's groups. They may run a release that reads only format
 	// version 1, so an existing group is converted only when its settings change.

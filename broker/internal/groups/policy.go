@@ -7,18 +7,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
-// With the defaults, the attempts of a record span more than seven minutes, whether they fail at once or expire.
 const (
-	defaultAttempts     = 15
-	defaultBackoffMS    = 1000
-	defaultMaxBackoffMS = 60_000
-	defaultVisibilityMS = 30_000
 	// legacyAttempts is the default limit on deliveries in format version 1.
 	legacyAttempts = 5
 
 	minVisibilityMS = 100
+	// oversizeRetryMS is the delay until the next attempt to make a dead letter of a record that cannot be delivered.
+	oversizeRetryMS = 30_000
 	// suspectExpiries is the number of uncounted expiries that make a record a suspect. One expiry usually means that a
 	// worker was stopped for a reason unrelated to its records.
 	suspectExpiries = 2
@@ -32,16 +30,19 @@ type settings struct {
 	createdShards uint32
 }
 
-func (s *settings) effectivePolicy() wire.GroupPolicy {
-	p := s.policy
-	p.MaxAttempts = cmp.Or(p.MaxAttempts, defaultAttempts)
-	p.VisibilityMS = cmp.Or(p.VisibilityMS, defaultVisibilityMS)
-	p.MaxBackoffMS = cmp.Or(p.MaxBackoffMS, max(p.BackoffMS, defaultMaxBackoffMS))
-	p.BackoffMS = cmp.Or(p.BackoffMS, min(p.MaxBackoffMS, defaultBackoffMS))
-	return p
+func (g *group) effectivePolicy() wire.GroupPolicy {
+	return wire.GroupPolicy(grouppolicy.Resolve(grouppolicy.Policy(g.policy), g.at.defaultPolicy))
 }
 
-func validatePolicy(p wire.GroupPolicy) error {
+// retriesAtOnce reports whether a nacked record is available without a delay. Clients that predate policies expect it in
+// their next poll. A maximum of 1 ms stands for no delay, because zero means unset.
+func (g *group) retriesAtOnce(e *entry) bool {
+	unset := g.policy.BackoffMS == 0 && g.at.defaultPolicy.BackoffMS == 0
+	return e.limit != 0 || e.failures == 0 && unset || g.effectivePolicy().MaxBackoffMS == 1
+}
+
+// ValidatePolicy returns an error if a duration of p is out of range.
+func ValidatePolicy(p wire.GroupPolicy) error {
 	switch {
 	case max(p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS) > maxDelayMS:
 		return invalidError("the backoff, maximum backoff and visibility of a group are limited to 12h")
@@ -64,7 +65,7 @@ func (g *group) backoff(e *entry) uint64 {
 }
 
 func (g *group) attemptLimit(e *entry) uint32 {
-	return cmp.Or(e.limit, g.policy.MaxAttempts, defaultAttempts)
+	return cmp.Or(e.limit, g.effectivePolicy().MaxAttempts)
 }
 
 // expire makes a record available if its claim or delay has ended.
@@ -115,7 +116,7 @@ func (g *group) configure(m *wire.GroupConfigure) (*wire.GroupConfigured, error)
 	default:
 		return nil, invalidError("unknown mode %.32q", m.Mode)
 	}
-	if err := validatePolicy(policy); err != nil {
+	if err := ValidatePolicy(policy); err != nil {
 		return nil, err
 	}
 	created := !g.exists

@@ -15,6 +15,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
+const defaultAttempts, defaultBackoffMS = 15, 1000
+
 // newGroup returns a fixture with a group in format version 2.
 func newGroup(t testing.TB, records int, policy wire.GroupPolicy, ordered bool) *fixture {
 	f := newFixture(t, records)

@@ -282,7 +282,7 @@ func (g *group) deliver(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
 	size := p.size(r)
 	if size > maxRecordSize {
 		if g.moveToDeadLetters(e, "the record is too large for a poll's response") != nil {
-			e.set(delayed, g.at.now+defaultVisibilityMS)
+			e.set(delayed, g.at.now+oversizeRetryMS)
 		}
 		p.unfinished = p.unfinished || e.followers > 0
 		return

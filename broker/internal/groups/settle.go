@@ -72,9 +72,7 @@ func (g *group) nack(offset uint64, attempts uint32, delayMS uint64, reason stri
 	case e == nil:
 		return err
 	case !g.legacy && e.isClaimed():
-		// Clients that predate policies expect a nacked record in their next poll.
-		atOnce := e.limit != 0 || e.failures == 0 && g.policy.BackoffMS == 0
-		return g.fail(e, delayMS, atOnce, reason)
+		return g.fail(e, delayMS, g.retriesAtOnce(e), reason)
 	case g.legacy || delayMS != 0:
 		g.delay(e, delayMS)
 	}

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -23,6 +24,8 @@ type Site struct {
 	Send func(context.Context, wire.ShardRequest) (wire.Message, error)
 	Gate *capability.Gate
 	Log  *slog.Logger
+	// DefaultPolicy supplies the fields that a group leaves unset.
+	DefaultPolicy grouppolicy.Policy
 }
 
 // Shards returns the stream's current shard count.
@@ -30,7 +33,7 @@ func (s *Site) Shards() uint32 { return uint32(len(s.Current().Places())) }
 
 func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) shardView {
 	at := newShardView(s.Shard, view, now)
-	at.pendingShards = s.Shard.PendingShards()
+	at.pendingShards, at.defaultPolicy = s.Shard.PendingShards(), s.DefaultPolicy
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
 	if int(s.Index) < len(s.Stream.FirstOffsets) {

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
 // Config holds the dependencies and limits of a Service. server.Config documents the fields and supplies the defaults.
@@ -41,6 +42,7 @@ type Config struct {
 	MetadataEnabled func() bool
 	ReadTokenSecret func() []byte
 	Capabilities    *capability.Gate
+	GroupPolicy     grouppolicy.Policy
 	Egress          *egress.Engine
 	Memory          *memory.Budget
 	Metrics         *metrics.Metrics

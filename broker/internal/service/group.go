@@ -69,7 +69,7 @@ func (s *Service) groupSite(at Location) *groups.Site {
 	}
 	return &groups.Site{
 		Shard: at.Shard, Stream: at.Stream, Index: at.Index, Send: s.GroupRequest, Gate: s.Capabilities, Log: s.Log,
-		Current: current,
+		Current: current, DefaultPolicy: s.GroupPolicy,
 	}
 }
 

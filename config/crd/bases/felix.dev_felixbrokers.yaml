@@ -771,6 +771,55 @@ spec:
                         type: string
                     type: object
                 type: object
+              groupPolicy:
+                description: |-
+                  Retry settings for the consumer groups that do not set their own, including existing groups. Relays ignore it.
+                  Defaults to 15 attempts with a backoff from 1s to 1m. Changing it restarts the brokers.
+                properties:
+                  backoff:
+                    description: |-
+                      Delay before the first retry of a record, as a duration from 1ms to 12h. It doubles with each failure, up to
+                      maxBackoff. Defaults to 1s, or to maxBackoff if that is less. Can be changed.
+                    maxLength: 32
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: backoff must be between 1ms and 12h
+                      rule: duration(self) >= duration('1ms') && duration(self) <=
+                        duration('12h')
+                  maxAttempts:
+                    description: Number of failed attempts after which a record becomes
+                      a dead letter. Defaults to 15. Can be changed.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                  maxBackoff:
+                    description: |-
+                      Longest delay between two attempts, as a duration from 1ms to 12h. Defaults to 1m, or to backoff if that is
+                      greater. Can be changed.
+                    maxLength: 32
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: maxBackoff must be between 1ms and 12h
+                      rule: duration(self) >= duration('1ms') && duration(self) <=
+                        duration('12h')
+                  visibility:
+                    description: |-
+                      Time for which a delivered record is hidden from other consumers, as a duration from 100ms to 12h. A record whose
+                      consumer neither settles nor extends it in that time is delivered again. Defaults to 30s. Can be changed.
+                    maxLength: 32
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: visibility must be between 100ms and 12h
+                      rule: duration(self) >= duration('100ms') && duration(self)
+                        <= duration('12h')
+                type: object
+                x-kubernetes-validations:
+                - message: maxBackoff must not be less than backoff
+                  rule: '!has(self.backoff) || !has(self.maxBackoff) || duration(self.backoff)
+                    <= duration(self.maxBackoff)'
               http:
                 description: |-
                   HTTP data API for curl, browsers and languages without a Felix client. If unset, it is disabled. Adding, changing

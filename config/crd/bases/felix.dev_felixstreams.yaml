@@ -150,8 +150,9 @@ spec:
                   Requires format version 7 and is not allowed with durability Memory. The GroupsApplied condition reports the
                   result. Can be changed.
                 items:
-                  description: ConsumerGroup is the desired configuration of a consumer
-                    group.
+                  description: |-
+                    ConsumerGroup is the desired configuration of a consumer group. The FelixBroker's groupPolicy replaces the defaults of
+                    its retry settings.
                   properties:
                     backoff:
                       description: |-
