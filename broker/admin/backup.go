@@ -62,6 +62,8 @@ type RestoreRequest struct {
 	StateBytes uint64 `json:"state_bytes,omitempty"`
 	// The same for one replica of the Quorum streams.
 	QuorumStateBytes uint64 `json:"quorum_state_bytes,omitempty"`
+	// Whether a shard still to be restored exceeds its equal share of a size limit. The request is then rejected before format version 8.
+	UnequalShards bool `json:"unequal_shards,omitempty"`
 	// Privileged is set by the server if the caller may change the cluster. The state may then exceed its tenant's share.
 	Privileged bool `json:"-"`
 }

@@ -17,6 +17,10 @@ type StateBackups interface {
 	ImportState(ctx context.Context, shard ShardRef, entries []byte) (ImportResult, error)
 }
 
+// CursorFirstPage makes ReadState return only the first page of a new snapshot, which the broker does not retain.
+// Earlier releases return CodeConflict.
+const CursorFirstPage = "first"
+
 // StatePage is one page of a snapshot of a shard's key-value state.
 type StatePage struct {
 	// NextOffset is the offset of the first record that the snapshot does not include.

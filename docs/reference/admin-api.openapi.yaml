@@ -277,7 +277,7 @@ paths:
       parameters:
         - name: cursor
           in: query
-          description: Cursor of the previous page. Omit it to take a new snapshot. An expired cursor is a conflict.
+          description: Cursor of the previous page. Omit it to take a new snapshot. `first` returns only the first page of a new snapshot. An expired cursor is a conflict.
           schema: {type: string}
       responses:
         '200':
@@ -1406,6 +1406,9 @@ components:
           description: The same for one replica of the Quorum streams.
           type: integer
           format: uint64
+        unequal_shards:
+          description: Whether a shard still to be restored exceeds its equal share of a size limit. The request is then rejected before format version 8.
+          type: boolean
     ShardAddition:
       description: One increase of a stream's shard count.
       type: object

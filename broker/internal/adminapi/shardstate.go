@@ -69,6 +69,14 @@ func (a Backups) requireStateFormats(entries []byte) error {
 }
 
 func readState(ctx context.Context, s *backend.Shard, cursor string) (logResponse, error) {
+	if cursor == admin.CursorFirstPage {
+		view, err := s.ReadState(ctx)
+		if err != nil {
+			return logResponse{}, err
+		}
+		entries, _ := view.Page(nil, "")
+		return logResponse{Next: view.Next, Records: entries}, nil
+	}
 	page, err := s.Exports.Read(ctx, s.Shard, cursor)
 	if errors.Is(err, shardstate.ErrCursor) {
 		err = fatalError(admin.CodeConflict, "%v", err)

@@ -185,7 +185,7 @@ func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, 
 		// After a backward seek, the record may be open already, or unread and so due for delivery anyway.
 		switch open := g.find(offset); {
 		case action != wire.GroupResolveRedrive || offset >= g.next:
-		case open != nil && open.has(revoked):
+		case open != nil && (open.has(revoked) || offset < g.at.oldest && g.dead.copySize(offset) > 0): // the copy may be the only one
 			if open.flags = open.flags&^revoked | redriven; g.dead.copySize(offset) > 0 {
 				open.flags |= copied
 			}

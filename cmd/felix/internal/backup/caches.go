@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
@@ -131,4 +132,24 @@ func (r *Repository) rewindCache(ctx context.Context, out *stateWriter, shard *s
 		return err
 	}
 	return r.replayCache(ctx, out, shard, shard.First, next)
+}
+
+// warnRewoundCache adds warnings to s for the data that rewindCache omits.
+func (r *Repository) warnRewoundCache(ctx context.Context, s *restoreSource, until time.Time) error {
+	s.warnf("restored without its counters, and without the keys whose values at --until are not in the history of backup %s, which is later", s.backup)
+	emptied := 0
+	for i := range s.Shards {
+		known, err := r.hasRecordsBy(ctx, s.Shards[i:i+1], until)
+		if err != nil {
+			return err
+		}
+		if !known && s.Shards[i].First > 0 {
+			emptied++
+		}
+	}
+	if emptied > 0 {
+		s.warnf("%d of its %d shards were restored empty, because their history begins after --until; "+
+			"for the later contents, delete the cache and restore it with --stream %s --backup %s and without --until", emptied, len(s.Shards), s.Spec.Name, s.backup)
+	}
+	return nil
 }

@@ -1,17 +1,12 @@
 package backup
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"slices"
 	"time"
 
 	"felix.dev/felix/internal/shardstate"
 )
-
-// groupFormatV2 starts a stored consumer group that has settings. See docs/internals/formats/consumer-group.md.
-const groupFormatV2 = 2
 
 // isGroupEntry reports whether an entry is part of the progress of a native or Kafka group.
 func isGroupEntry(c shardstate.Change) bool {
@@ -61,7 +56,7 @@ func restartedGroups(entries []shardstate.Change, first uint64) (restarted []sha
 }
 
 // warnGroups adds a warning to p if its restored groups can repeat or skip records.
-func (w *streamRestorer) warnGroups(p *streamRestore) {
+func (w *streamRestorer) warnGroups(p *streamRestore, canRewind func() bool) {
 	switch {
 	case w.rewoundGroups.Load() && p.baseBackup != "":
 		p.warnf("its consumer groups were restored as of backup %s, or start at the oldest record if they are newer, "+
@@ -69,33 +64,24 @@ func (w *streamRestorer) warnGroups(p *streamRestore) {
 	case w.rewoundGroups.Load():
 		p.warnf("its consumer groups start at the oldest record, because backup %s is later than --until; to skip records, use 'felix group seek'", p.backup)
 	case w.hasGroups.Load() && p.cutTime.IsZero():
-		p.warnf("an earlier release wrote backup %s, so a consumer group that was running may be ahead of its results in other streams; "+
-			"move it back with 'felix group seek', or delete the streams and restore with --until %s",
-			p.backup, p.backupTime.Format(time.RFC3339Nano))
+		remedy := "move it back with 'felix group seek'"
+		if canRewind() {
+			remedy += ", or delete the streams and restore without --backup and with --until " + p.backupTime.Format(time.RFC3339Nano) +
+				", which takes groups and caches from the preceding backup"
+		}
+		p.warnf("an earlier release wrote backup %s, so a consumer group that was running may be ahead of its results in other streams; %s", p.backup, remedy)
 	}
 }
 
-// restartedHeader returns the header of a group that has the settings of a stored group, and has read nothing from the
-// given offset on. It returns nil if the stored group has no settings.
-func restartedHeader(group []byte, offset uint64) []byte {
-	// The positions of the values in a header, which may end after its settings.
-	const cursor, next, firstSetting, settingsEnd = 0, 1, 7, 14
-	rest, ok := bytes.CutPrefix(group, []byte{groupFormatV2})
-	if !ok {
-		return nil
+// precedingBackupHasAll reports whether the streams come from one backup, and the backup before it is readable and has
+// them all. Otherwise a restore to the start of that backup would restart groups and lose cache entries.
+func (r *Repository) precedingBackupHasAll(ctx context.Context, sel selection) bool {
+	ids, err := r.listIDs(ctx)
+	i := slices.IndexFunc(ids, func(id string) bool { return id < sel.id })
+	if err != nil || i < 0 {
+		return false
 	}
-	header := []byte{groupFormatV2}
-	for i := range settingsEnd {
-		value, n := binary.Uvarint(rest)
-		switch {
-		case n <= 0:
-			return nil
-		case i == cursor, i == next:
-			value = offset
-		case i < firstSetting:
-			value = 0
-		}
-		header, rest = binary.AppendUvarint(header, value), rest[n:]
-	}
-	return header
+	has := make(map[string]bool)
+	_, err = r.readManifest(ctx, ids[i], visitor{chunk: func(chunk) {}, stream: func(s *streamBackup) { has[s.Incarnation] = true }})
+	return err == nil && !slices.ContainsFunc(sel.streams, func(s *restoreSource) bool { return s.backup != sel.id || !has[s.Incarnation] })
 }

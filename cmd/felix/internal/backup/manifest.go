@@ -64,6 +64,8 @@ type streamNotes struct {
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
 	// Groups has the committed offsets of a Postgres stream's consumer groups.
 	Groups map[string]uint64 `json:"groups,omitempty"`
+	// LargestShardBytes is set if the shards were allowed to exceed their equal shares of the size limit.
+	LargestShardBytes int64 `json:"largest_shard_bytes,omitempty"`
 }
 
 type streamBackup struct {

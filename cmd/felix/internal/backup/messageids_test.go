@@ -2,12 +2,15 @@ package backup
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestRestoresTheMessageIDsOfRestoredRecordsOnly(t *testing.T) {
@@ -36,4 +39,38 @@ func TestRestoresTheMessageIDsOfRestoredRecordsOnly(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The broker forgets an ID with the first batch that lists it.
+func TestUntilListsAReusedMessageIDOnlyInItsNewestBatch(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
+		n := c.AddStandalone("source").Start()
+		d := &deployment{Client: n.Admin(), records: n.Client(), t: t}
+		d.create(admin.StreamSpec{Name: named("orders")})
+		d.publishID("orders", 1)
+		d.publishID("orders", 2)
+		r.create(d)
+		testkit.Must(t, d.records.Close())
+		n.Stop()
+		time.Sleep(48 * time.Hour)
+		d = &deployment{Client: n.Start().Admin(), records: n.Client(), t: t}
+		for i := 0; d.publishID("orders", 1).Duplicate; i++ {
+			if time.Sleep(time.Minute); i == 120 {
+				t.Fatal("publish after two days: got a duplicate, want the ID to have expired")
+			}
+		}
+		o := ordersAs("copy")
+		o.Until = r.moment()
+		r.create(d)
+		r.restore(d, o)
+		var got []uint64
+		for _, batch := range d.state("copy").From(shardstate.TableMessageIDAges, "") {
+			got = append(got, batch.Version)
+		}
+		if want := []uint64{1, 2}; !slices.Equal(got, want) {
+			t.Errorf("offsets of the batches: got %v, want %v", got, want)
+		}
+	})
 }

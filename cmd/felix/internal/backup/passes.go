@@ -147,6 +147,7 @@ func (c *backupRun) addStreams(streams []admin.Stream) {
 			continue
 		}
 		s.Spec, s.notes.Created, s.notes.FirstOffset, s.notes.ShardHistory = st.Spec, st.CreatedAt, st.FirstOffset, st.ShardHistory
+		s.notes.LargestShardBytes = max(s.notes.LargestShardBytes, largestShardBytes(st))
 		for j := range st.Shards {
 			s.Highest = max(s.Highest, st.Shards[j].NextOffset)
 		}

@@ -259,22 +259,38 @@ func TestMessageIDsOfAnOldBackupAbsorbRepeats(t *testing.T) {
 
 func TestBackupOfEarlierReleaseWarnsAboutGroups(t *testing.T) {
 	t.Parallel()
-	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
-		source.createPipeline()
-		source.process(1)
-		r.moment()
-		m, err := r.readManifest(t.Context(), r.create(source).ID, visitor{})
-		testkit.Must(t, err)
-		m.notes.CutFrom, m.notes.CutTo = time.Time{}, time.Time{}
-		data, err := m.encode()
-		testkit.Must(t, errors.Join(err, r.Store.Put(t.Context(), manifestKey(m.ID), data)))
-		want := "--until " + m.Created.Format(time.RFC3339Nano)
-		if got := fmt.Sprint(r.restore(target, ordersAs("copy")).Streams[0].Warnings); !strings.Contains(got, want) {
-			t.Errorf("warnings: got %s, want the remedy %q", got, want)
-		}
-		r.restore(target, RestoreOptions{Until: m.Created})
-		if got := target.consume("orders", "g", 1); len(got) != 1 {
-			t.Errorf("poll after that remedy: got offsets %v, want 0", got)
-		}
-	})
+	for name, c := range map[string]struct {
+		preceding   *CreateOptions
+		adviseUntil bool
+	}{
+		"first backup":            {nil, false},
+		"first backup of a cache": {&CreateOptions{Exclude: []admin.Name{named("cache~view")}}, false},
+		"second backup of all":    {&CreateOptions{}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+				if source.createPipeline(); c.preceding != nil {
+					_, err := r.Create(t.Context(), source, *c.preceding)
+					testkit.Must(t, err)
+				}
+				source.process(1)
+				r.moment()
+				m, err := r.readManifest(t.Context(), r.create(source).ID, visitor{})
+				testkit.Must(t, err)
+				m.notes.CutFrom, m.notes.CutTo = time.Time{}, time.Time{}
+				data, err := m.encode()
+				testkit.Must(t, errors.Join(err, r.Store.Put(t.Context(), manifestKey(m.ID), data)))
+				got, until := fmt.Sprint(r.restore(target, RestoreOptions{}).Streams), "--until "+m.Created.Format(time.RFC3339Nano)
+				if !strings.Contains(got, "felix group seek") || strings.Contains(got, until) != c.adviseUntil {
+					t.Errorf("warnings: got %s, want a seek, and %q: %t", got, until, c.adviseUntil)
+				}
+				o := ordersAs("copy")
+				o.Until = m.Created
+				r.restore(target, o)
+				if got := target.consume("copy", "g", 1); len(got) != 1 {
+					t.Errorf("poll after %s: got offsets %v, want 0", until, got)
+				}
+			})
+		})
+	}
 }

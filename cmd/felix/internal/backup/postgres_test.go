@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -100,4 +101,34 @@ func TestRestoreReportsThePositionsOfPostgresGroups(t *testing.T) {
 			t.Errorf("warnings: got %s, want offset 7 of the earlier backup", got)
 		}
 	})
+}
+
+func TestPartialRestoreContinuesAfterItsStreamsWereUsed(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("events"), Durability: "Postgres", Database: admin.Database{DSNFile: r.target + "/none"}})
+		source.create(admin.StreamSpec{Name: named("orders")})
+		r.create(source)
+		for range 2 {
+			if _, err := r.Restore(t.Context(), atOtherOffset{target}, RestoreOptions{}); !errors.Is(err, ErrPartial) {
+				t.Fatalf("restore: got %v, want %v", err, ErrPartial)
+			}
+			target.publish("orders", 1, 0)
+		}
+		want := target.events("orders")
+		if got := r.restore(target, RestoreOptions{}).Streams; len(got) != 2 || len(got[1].Warnings) != 1 {
+			t.Errorf("last restore: got %+v, want both streams and a warning for orders", got)
+		}
+		target.wantEvents("orders", want)
+	})
+}
+
+// atOtherOffset makes the broker reject the first offset of every Postgres stream.
+type atOtherOffset struct{ Broker }
+
+func (b atOtherOffset) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.Stream, error) {
+	if req.Spec.Durability == "Postgres" {
+		req.FirstOffsets = []uint64{7}
+	}
+	return b.Broker.BeginRestore(ctx, req)
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // checkRepeats examines the streams that an earlier run of the same restore has completed. It returns ErrExists for one
-// that has changed since, unless this run continues an interrupted one, whose completed streams may already be in use.
+// that has changed since, unless this run continues an interrupted or partial one, whose completed streams may be in use.
 func (r *Repository) checkRepeats(ctx context.Context, b Broker, plan []streamRestore, skipExisting bool) error {
-	interrupted := slices.ContainsFunc(plan, func(p streamRestore) bool { return p.earlier != nil && p.earlier.Restore.Pending })
+	unfinished := slices.ContainsFunc(plan, func(p streamRestore) bool { return !p.skip && (p.earlier == nil || p.earlier.Restore.Pending) })
 	for i := range plan {
 		p := &plan[i]
 		if p.earlier == nil || p.earlier.Restore.Pending {
@@ -26,7 +26,7 @@ func (r *Repository) checkRepeats(ctx context.Context, b Broker, plan []streamRe
 			p.warnf("an earlier run has restored it, so its records, consumer groups and counters were left as they are")
 		case skipExisting:
 			p.skip = true
-		case interrupted:
+		case unfinished:
 			p.warnf("an earlier run has restored it, and it has changed since; to restore it again, delete it or use --as")
 		default:
 			return fmt.Errorf("stream %s already exists and has changed since it was restored from this backup, and %w; "+

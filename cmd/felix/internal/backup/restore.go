@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -87,24 +88,16 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		err = r.checkRepeats(ctx, b, plan, o.SkipExisting)
 	}
 	if err == nil {
-		err = r.announceState(ctx, plan)
+		err = r.announceState(ctx, plan, o.Until)
 	}
 	if err != nil {
 		return Restored{}, err
 	}
-	// Create all streams first, so that after an interruption each unfinished stream is marked as pending and no
-	// application can take its name.
-	streams := make([]admin.Stream, len(plan))
-	// Rejections are collected per stream, so that one rejected stream does not prevent restoring the others.
-	refused := make([]error, len(plan))
-	for i := range plan {
-		if p := &plan[i]; !p.skip {
-			streams[i], err = p.begin(ctx, b)
-			if refused[i] = firstOffsetRejection(p, err); refused[i] == nil && err != nil {
-				return Restored{}, fmt.Errorf("create stream %s: %w", p.request.Spec.Name, err)
-			}
-		}
+	streams, refused, err := beginAll(ctx, b, plan)
+	if err != nil {
+		return Restored{}, err
 	}
+	canRewind := sync.OnceValue(func() bool { return r.precedingBackupHasAll(ctx, sel) })
 	result := Restored{Backup: sel.id, Created: sel.created, Streams: make([]RestoredStream, 0, len(plan))}
 	for i := range plan {
 		if refused[i] != nil {
@@ -119,7 +112,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 				return Restored{}, fmt.Errorf("%w; unfinished streams reject clients until you repeat the restore or delete them", err)
 			}
 		}
-		w.warnGroups(&plan[i])
+		w.warnGroups(&plan[i], canRewind)
 		s := RestoredStream{
 			Name: plan[i].request.Spec.String(), Skipped: plan[i].skip, Durability: w.stream.Spec.Durability,
 			Records: w.records.Load(), Expired: w.expired.Load(), ResumeOffset: w.stream.Restore.ResumeOffset,
@@ -134,6 +127,27 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			ErrPartial, len(result.Streams), len(plan), err)
 	}
 	return result, nil
+}
+
+// beginAll creates all streams before any is filled, so that after an interruption each unfinished stream is marked as
+// pending and no application can take its name. refused has the rejections that do not prevent restoring the other streams.
+func beginAll(ctx context.Context, b Broker, plan []streamRestore) (streams []admin.Stream, refused []error, err error) {
+	streams, refused = make([]admin.Stream, len(plan)), make([]error, len(plan))
+	unequal := announceUnequalShards(plan)
+	for i := range plan {
+		p := &plan[i]
+		if p.skip {
+			continue
+		}
+		streams[i], err = p.begin(ctx, b)
+		if rejection := unequalShardsRejection(unequal, err); rejection != nil {
+			return nil, nil, rejection
+		}
+		if refused[i] = firstOffsetRejection(p, err); refused[i] == nil && err != nil {
+			return nil, nil, fmt.Errorf("create stream %s: %w", p.request.Spec.Name, err)
+		}
+	}
+	return streams, refused, nil
 }
 
 // afterGap returns the end of the offset gap that contains the given offset. If the offset is in no gap, afterGap

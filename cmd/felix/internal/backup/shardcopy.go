@@ -128,11 +128,11 @@ func (w *shardCopy) copyTo(ctx context.Context, end uint64) error {
 // copyToMark copies every record that was acknowledged before the call. It reads the state first, because that read is
 // linearizable and a read of the log is not.
 func (w *shardCopy) copyToMark(ctx context.Context) error {
-	_, entries, err := w.readStatePage(ctx, "")
+	table, err := w.currentShardTable(ctx)
 	if err != nil {
 		return err
 	}
-	w.tableAtMark, w.newestMicros = shardTableOf(entries), 0
+	w.tableAtMark, w.newestMicros = table, 0
 	return w.copyRecords(ctx)
 }
 

@@ -54,6 +54,15 @@ func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visi
 	return nil
 }
 
+func (r *Repository) eachStateEntry(ctx context.Context, shard *shardBackup, visit func(shardstate.Change)) error {
+	return r.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
+		for _, c := range entries {
+			visit(c)
+		}
+		return nil
+	})
+}
+
 // restoreState imports a shard's state. The next parameter is the offset at which the restored records end.
 func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
 	if next > shard.Next { // an earlier run of the restore has already finished the shard
@@ -80,11 +89,8 @@ func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, s
 
 // rewindStream writes the state of a shard whose backup is later than the restore time.
 func (w *streamRestorer) rewindStream(ctx context.Context, state *stateWriter, shard *shardBackup, next uint64) error {
-	if shard.earlier != nil {
-		// The earlier groups repeat records whose results' IDs may have expired before the later backup.
-		if err := w.writeEntries(ctx, state, shard.earlier, next, shardstate.Change.IsMessageID); err != nil {
-			return err
-		}
+	if err := w.writeEarlierIDs(ctx, state, shard, next); err != nil {
+		return err
 	}
 	if err := w.rewindGroups(ctx, state, shard, next); err != nil {
 		return err
@@ -96,7 +102,10 @@ func (w *streamRestorer) rewindStream(ctx context.Context, state *stateWriter, s
 	if err != nil {
 		return err
 	}
-	return w.rewind(ctx, state, shard, next)
+	if err := w.rewind(ctx, state, shard, next); err != nil {
+		return err
+	}
+	return w.keepOnlyCopies(ctx, state, shard)
 }
 
 // writeEntries writes the selected entries of a backup to a shard whose records end at next.

@@ -80,6 +80,17 @@ func (w *shardCopy) snapshot(ctx context.Context, omit func(shardstate.Change) b
 	}
 }
 
+// currentShardTable reads the shard table, and leaves no snapshot in the broker's memory.
+func (w *shardCopy) currentShardTable(ctx context.Context) (shardTable, error) {
+	_, entries, err := w.readStatePage(ctx, admin.CursorFirstPage)
+	if !errors.Is(err, &admin.Error{Code: admin.CodeConflict}) {
+		return shardTableOf(entries), err
+	}
+	// Earlier releases retain a snapshot until its last page is read.
+	u, err := w.snapshot(ctx, func(c shardstate.Change) bool { return c.Table != shardstate.TableShard })
+	return shardTableOf(slices.Collect(maps.Values(u.table))), err
+}
+
 // copyGroups stores the progress of the shard's native and Kafka groups.
 func (w *shardCopy) copyGroups(ctx context.Context) error {
 	if w.ref.Name.IsCache() {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"testing"
@@ -46,6 +47,33 @@ func TestRestoresAsMuchStateAsAStartLoads(t *testing.T) {
 			wantRefused(n.Admin(), "memory limit to more than 6")
 			if caches, err := n.Admin().Entries(ctx); err != nil || len(caches) != 1 {
 				t.Errorf("caches of %s after the refusals: got %d, %v; want 1", n.Name, len(caches), err)
+			}
+		}
+	})
+}
+
+// announcedState adds up the memory that a restore announces.
+type announcedState struct {
+	Broker
+	bytes int64
+}
+
+func (b *announcedState) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.Stream, error) {
+	b.bytes += int64(req.StateBytes)
+	return b.Broker.BeginRestore(ctx, req)
+}
+
+func TestRestoreAnnouncesOnlyTheStateThatItLeaves(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.fillCache(3, 1000)
+		early := r.moment()
+		r.create(busy(source, func() { source.put("hot", 2000) }))
+		for name, until := range map[string]time.Time{"cache~whole": {}, "cache~rewound": early} {
+			b := &announcedState{Broker: target}
+			r.restore(b, RestoreOptions{Streams: []admin.Name{named("cache~c")}, As: named(name), Until: until})
+			if want := target.state(name).Memory(); b.bytes != want {
+				t.Errorf("announced memory of %s: got %d bytes, want %d", name, b.bytes, want)
 			}
 		}
 	})

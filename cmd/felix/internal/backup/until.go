@@ -157,8 +157,7 @@ func (r *Repository) warnSingleBackup(ctx context.Context, s *restoreSource, unt
 		s.Groups[group] = s.FirstOffset
 	}
 	if s.Spec.IsCache() {
-		s.warnf("restored without its counters, and without the keys whose values at --until are not in the history of backup %s, which is later", s.backup)
-		return nil
+		return r.warnRewoundCache(ctx, s, until)
 	}
 	for i := range s.Shards {
 		if err := r.warnTrimmed(ctx, s, i, until); err != nil {
@@ -193,7 +192,7 @@ func (s *restoreSource) warnRestoredAsOfBackup(reason string) *restoreSource {
 
 // merge combines two backups of one incarnation, taken before and after the restore time. It modifies the later one.
 func (r *Repository) merge(ctx context.Context, before, after *restoreSource, until time.Time) (*restoreSource, error) {
-	after.baseBackup = before.backup
+	after.baseBackup, after.LargestShardBytes = before.backup, max(before.LargestShardBytes, after.LargestShardBytes)
 	for group := range after.Groups {
 		after.Groups[group] = max(before.Groups[group], after.FirstOffset)
 	}

@@ -167,3 +167,20 @@ func TestUntilRestoresCacheWithoutLaterChanges(t *testing.T) {
 		t.Errorf("got %q after %+v: %v", e.Value, restored, err)
 	}
 }
+
+func TestUntilReportsACacheShardThatItLeavesEmpty(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.fillCache(1, 1)
+		until := r.moment()
+		for range 8 {
+			source.put("hot", 256<<10)
+		}
+		time.Sleep(15 * time.Second) // for compaction
+		r.create(source)
+		got := strings.Join(r.restore(target, RestoreOptions{Until: until}).Streams[0].Warnings, "\n")
+		if want := "1 of its 1 shards were restored empty"; !strings.Contains(got, want) {
+			t.Errorf("warnings: got %q, want %q", got, want)
+		}
+	})
+}

@@ -1,0 +1,96 @@
+package backup
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestUntilKeepsDeadLettersWithTheOnlyCopyOfARecord(t *testing.T) {
+	t.Parallel()
+	for _, earlierBackup := range []bool{false, true} {
+		t.Run(fmt.Sprint("earlier backup ", earlierBackup), func(t *testing.T) {
+			simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+				ctx, g := t.Context(), source.group("orders", "g")
+				source.create(admin.StreamSpec{Name: named("orders")})
+				source.publish("orders", 4, 0)
+				want, err := g.Poll(ctx, 0, client.PollOptions{MaxRecords: 4, Visibility: time.Minute})
+				testkit.Must(t, err)
+				if testkit.Must(t, g.DeadLetter(ctx, want[0])); earlierBackup {
+					r.create(source)
+				}
+				for _, d := range want[1:] {
+					testkit.Must(t, g.DeadLetter(ctx, d))
+				}
+				source.trim("orders", 3)
+				until := r.moment()
+				testkit.Must(t, g.Redrive(ctx, 0, 2))
+				r.create(source)
+				r.restore(target, RestoreOptions{Until: until})
+
+				g = target.group("orders", "g")
+				if n, err := g.RedriveAll(ctx, 0); err != nil || n != 3 {
+					t.Fatalf("redrive: got %d dead letters, %v; want 3", n, err)
+				}
+				time.Sleep(time.Minute) // for the claims in the earlier backup
+				var got []client.Delivery
+				for range want {
+					for _, d := range target.poll("orders", "g", 1) {
+						got = append(got, d)
+						testkit.Must(t, g.Ack(ctx, d))
+					}
+				}
+				if !slices.EqualFunc(got, want, func(a, b client.Delivery) bool { return slices.Equal(a.Payload, b.Payload) }) {
+					t.Errorf("poll: got %+v, want %+v", got, want)
+				}
+				if info, err := g.Describe(ctx, 0); err != nil || info.DeadLetters != 0 || info.DeadLetterBytes != 0 {
+					t.Errorf("describe: got %+v, %v; want no dead letters", info, err)
+				}
+			})
+		})
+	}
+}
+
+func TestUntilOmitsDeadLettersOfLaterRecords(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		source.create(admin.StreamSpec{Name: named("orders")})
+		source.publish("orders", 1, 0)
+		until := r.moment()
+		source.publish("orders", 1, 1)
+		for _, d := range source.poll("orders", "g", 2) {
+			testkit.Must(t, source.group("orders", "g").DeadLetter(t.Context(), d))
+		}
+		source.trim("orders", 2)
+		r.create(source)
+		r.restore(target, RestoreOptions{Until: until})
+		if got, err := target.group("orders", "g").DeadLetters(t.Context(), 0); err != nil || !slices.Equal(got, []uint64{0}) {
+			t.Errorf("dead letters: got %v, %v; want offset 0", got, err)
+		}
+	})
+}
+
+func FuzzGroupEntries(f *testing.F) {
+	f.Add(new(groupHeader).encode())
+	f.Add([]byte("g\x00r\x00\x00\x00\x00\x00\x00\x00\x07"))
+	f.Add([]byte("\x09\x0d\x01\x01\x01p\x01k\x00payload"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if h := parseGroupHeader(b); h != nil && !reflect.DeepEqual(parseGroupHeader(h.encode()), h) {
+			t.Errorf("header after encoding: got %v, want %v", parseGroupHeader(h.encode()), h)
+		}
+		if k := deadLetterKeyOf(shardstate.Change{Table: shardstate.TableDeadLetters, Key: string(b)}); k.tag != 0 && k.put(nil).Key != string(b) {
+			t.Errorf("key after encoding: got %q, want %q", k.put(nil).Key, b)
+		}
+		_, want, ok := parseCopy(b)
+		if _, got, _ := parseCopy(append(slices.Clone(b), 1)); ok && got != want {
+			t.Errorf("key hash with a longer payload: got %d, want %d", got, want)
+		}
+	})
+}
