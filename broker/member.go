@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/internal/adminapi"
 	"felix.dev/felix/broker/internal/backend/local"
 	"felix.dev/felix/broker/internal/backend/raft"
+	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/internal/consistency"
 	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/internal/metadata"
@@ -87,7 +88,7 @@ func (m *member) open(ctx context.Context) error {
 	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
 		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Memory: b.memory, Log: b.log,
-		State: b.raftStateOpener(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
+		State: b.raftStateOpener(), Admit: m.replicas.AdmitEntry, AdmitSnapshot: b.admitSnapshot, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes,
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
@@ -133,6 +134,18 @@ func (m *member) open(ctx context.Context) error {
 	m.serveKafkaAddress()
 	adminapi.ClusterSubscriptions{Streams: b.api}.Register()
 	return nil
+}
+
+// largeSnapshotBytes is the size above which brokers of format version 7 cannot send or receive a Raft snapshot.
+const largeSnapshotBytes = 64 << 20
+
+// admitSnapshot implements quorum.NodeConfig.AdmitSnapshot. A rejection does not block the write-ahead log, because
+// earlier releases accept writes in the same state.
+func (b *Broker) admitSnapshot(bytes int) error {
+	if bytes <= cmp.Or(b.cfg.Tuning.LargeSnapshotBytes, largeSnapshotBytes) {
+		return nil
+	}
+	return b.capabilities.Require(capability.LargeSnapshots)
 }
 
 // raftStateOpener returns the function that opens the store for Raft terms and votes. It returns nil, which selects

@@ -46,3 +46,36 @@ func TestFailingSnapshotsLimitTheWriteAheadLog(t *testing.T) {
 		awaitUnblocked(t, n)
 	})
 }
+
+func TestLargeSnapshotsWaitForFinalizationWithoutBlockingWrites(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := addMember(newCluster(t), "a", withSmallWAL, func(cfg *broker.Config) { cfg.Tuning.LargeSnapshotBytes = 1 })
+		member := n.Config.Cluster
+		n.Config.Cluster = nil
+		markBaseline(t, n)
+		createStream(t, n.Start(), admin.StreamSpec{Name: named("durable"), Durability: "Durable"})
+		n.Stop()
+		n.Config.Cluster = member
+		createStream(t, n.Start(), admin.StreamSpec{Name: named("quorum"), Durability: "Quorum"})
+		c := n.Client()
+		for i := range 4 * keysPerMiB {
+			time.Sleep(time.Second)
+			_, err := c.Publish(t.Context(), streamOf("quorum"), client.Message{Payload: []byte(memoryValue(i))})
+			testkit.Must(t, err)
+		}
+		testkit.Must(t, publishOnce(n.Broker(), "durable"))
+		if got := glob(n, "raft/g*/*.snap"); len(got) > 0 {
+			t.Fatalf("snapshots before finalizing: got %v, want none", got)
+		}
+		time.Sleep(2 * time.Minute)
+		status, err := n.Admin().ClusterStatus(t.Context())
+		testkit.Must(t, err)
+		if got := status.Brokers[0].Facts.Failing; len(got) != 1 || !strings.Contains(got[0].Error, "felix cluster finalize") {
+			t.Errorf("failing tasks: got %v, want one that names the finalize command", got)
+		}
+		_, err = n.Admin().Finalize(t.Context(), "")
+		testkit.Must(t, err)
+		awaitUnblocked(t, n)
+	})
+}

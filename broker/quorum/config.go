@@ -61,6 +61,8 @@ type NodeConfig struct {
 	// Admit, if set, is called before a command entry is stored, and must not block. An error from Admit counts as a
 	// failed write of the log.
 	Admit func(group uint32, data []byte) error
+	// AdmitSnapshot, if set, is called with the size of a local snapshot's manifest. An error discards the snapshot.
+	AdmitSnapshot func(bytes int) error
 
 	Metrics Metrics
 	Log     *slog.Logger // if nil, nothing is logged

@@ -20,6 +20,7 @@ type fsm struct {
 	snapshotSender atomic.Pointer[Server] // sender of the snapshot being installed
 	snapshotCost   atomic.Int64           // the machine's last estimate, in bytes
 	restoring      atomic.Bool            // Machine.Restore is running
+	notAdmitted    atomic.Bool            // NodeConfig.AdmitSnapshot rejected the current snapshot; raft does not wrap errors
 }
 
 var (
@@ -98,7 +99,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fsmSnapshot{Snapshot: s, applied: f.applied.Load()}, nil
+	return fsmSnapshot{Snapshot: s, fsm: f, applied: f.applied.Load()}, nil
 }
 
 // Restore implements raft.FSM. It passes the incoming snapshot to the state machine, and then stores that snapshot as
@@ -124,6 +125,7 @@ func (f *fsm) Restore(manifest io.ReadCloser) error {
 type fsmSnapshot struct {
 	Snapshot
 
+	fsm     *fsm
 	applied uint64 // index of the last entry that the state includes
 }
 
@@ -139,6 +141,12 @@ func (z fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	manifest, err := z.Snapshot.Persist()
 	if err != nil {
 		return err
+	}
+	if admit := z.fsm.g.n.cfg.AdmitSnapshot; admit != nil {
+		if err := admit(len(manifest)); err != nil {
+			z.fsm.notAdmitted.Store(true)
+			return err
+		}
 	}
 	if ok && len(manifest) <= maxManifestBytes { // Write would copy the manifest
 		snap.local, snap.history, snap.buf = true, snap.s.history(), *bytes.NewBuffer(manifest)

@@ -79,10 +79,12 @@ func (g *Group) snapshotAdvances() bool {
 }
 
 // SnapshotsFail reports whether the last attempt to take a snapshot failed, so that the log cannot be compacted.
+// A rejection by NodeConfig.AdmitSnapshot does not count.
 func (g *Group) SnapshotsFail() bool { return g.snapshotFailed.Load() }
 
 func (g *Group) noteSnapshot(err error) {
-	g.snapshotFailed.Store(err != nil)
+	notAdmitted := g.fsm.notAdmitted.Swap(false)
+	g.snapshotFailed.Store(err != nil && !notAdmitted)
 	g.report(background.RaftSnapshot, err)
 }
 

@@ -9,6 +9,8 @@ type Overrides struct {
 	// SnapshotEntries and TrailingBytes override the fields of the same names in quorum.NodeConfig.
 	SnapshotEntries uint64
 	TrailingBytes   int64
+	// LargeSnapshotBytes is the size above which a Raft snapshot requires format version 8.
+	LargeSnapshotBytes int
 	// RedialCost is what each subscriber adds to the redial spread, whatever its transport and the number of cores.
 	RedialCost time.Duration
 	// HostClock replaces time.Now as the host's clock. The broker checks it for jumps, unlike broker.Config.Now.

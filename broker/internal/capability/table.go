@@ -46,6 +46,7 @@ const (
 	CompactPolicy
 	ShardLimits
 	ProducerExpiry
+	LargeSnapshots
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -77,6 +78,7 @@ var table = [...]struct {
 	CompactPolicy:    {"the compact cleanup policy", 7},
 	ShardLimits:      {"shards above their share of a size limit", 8},
 	ProducerExpiry:   {"expiry of idempotent producers", 8},
+	LargeSnapshots:   {"Raft snapshots above 64 MiB", 8},
 	Test:             {"the test capability", testVersion},
 }
 
