@@ -2,8 +2,11 @@ package broker_test
 
 import (
 	"bytes"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -15,22 +18,33 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// churnProducers sends a full deduplication window from each of count producers to every shard of the stream s.
-func churnProducers(t *testing.T, n *simcluster.Node, count uint64) {
+// churnProducers publishes to every shard of the stream s from new producers, until one is rejected for lack of memory.
+// Some of the producers fill their deduplication window.
+func churnProducers(t *testing.T, n *simcluster.Node) {
 	t.Helper()
 	s, err := n.Broker().Streams().Stream(stream.Name(named("s").CatalogName()))
 	testkit.Must(t, err)
 	records := wire.Records{Count: 1, Bytes: wire.AppendRecord(nil, []byte("x"))}
 	var acks sync.WaitGroup
+	var full atomic.Bool
 	done := func(r stream.Result) {
-		if r.Err != nil && !t.Failed() {
+		if e, ok := errors.AsType[*stream.Error](r.Err); ok && e.Reason == stream.ReasonMemoryFull {
+			full.Store(true)
+		} else if r.Err != nil && !t.Failed() {
 			t.Errorf("publish: got %v, want no error", r.Err)
 		}
 		acks.Done()
 	}
-	for id := range count {
+	for id := uint64(0); !full.Load(); id++ {
+		if id == 4096 {
+			t.Fatalf("publish from %d active producers: got no rejection, want %s", id, stream.ReasonMemoryFull)
+		}
+		batches := uint64(1)
+		if id%4 == 0 {
+			batches = 64
+		}
 		for _, shard := range s.Places() {
-			for sequence := range uint64(64) {
+			for sequence := range batches {
 				acks.Add(1)
 				shard.Publish(&stream.Publish{Records: records, HasProducer: true, Producer: id + 1, Sequence: sequence, Done: done})
 			}
@@ -58,17 +72,22 @@ func TestProducerChurnStaysWithinItsShareOnAllReplicas(t *testing.T) {
 			testkit.Must(t, idle.Flush(t.Context()))
 		}
 		publish()
-		churnProducers(t, a, 820)
+		churnProducers(t, a)
+		publish()
+		time.Sleep(12 * time.Minute) // the producers become idle
 		publish()
 		z.Start() // installs a snapshot
 		c.AwaitInSync()
 		a.Kill()
 		a.Start()
 		c.AwaitInSync()
-		time.Sleep(time.Second)
-		state := func(n *simcluster.Node) []byte {
-			return n.Broker().Streams().Get(named("s").CatalogName()).Status(0).Shard.State().Producers
+		shard := func(n *simcluster.Node) *stream.Shard {
+			return n.Broker().Streams().Get(named("s").CatalogName()).Status(0).Shard.Shard
 		}
+		time.Sleep(time.Second)
+		testkit.Eventually(t, "a has replayed its log", func() bool { return shard(a).Mark() == shard(z).Mark() })
+		synctest.Wait()
+		state := func(n *simcluster.Node) []byte { return shard(n).State().Producers }
 		for _, n := range c.Nodes() {
 			budget := n.Broker().Env().Memory
 			if got, share := budget.Used(memory.Producers), budget.StoredLimit()/8; got < share/2 || got > share {

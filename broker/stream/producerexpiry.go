@@ -45,6 +45,7 @@ func cutoffOf(command *shardstate.Command) (producerCutoff, bool) {
 type producerExpiry struct {
 	shard     *Shard
 	producers *producers  // nil for a mirror
+	loaded    int64       // size of the state when the shard opened
 	full      atomic.Bool // set while recent entries fill the allowance, so new producers are rejected
 
 	mu        sync.Mutex
@@ -62,7 +63,7 @@ func (s *Shard) expiresProducers() bool { return s.cfg.ProducerExpiry != nil && 
 
 // start begins the accounting for an open shard.
 func (x *producerExpiry) start(s *Shard, ps *producers) {
-	x.shard, x.producers = s, ps
+	x.shard, x.producers, x.loaded = s, ps, ps.usage().bytes
 	ps.update(func() { ps.resized = x.resized })
 	x.resized()
 }
@@ -147,7 +148,11 @@ func (x *producerExpiry) cutDone(Result) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.cutting, x.afterCut = false, x.charged
-	x.full.Store(x.charged > x.allowance && x.producers.usage().guardBytes > x.allowance/2)
+	limit := x.allowance
+	if x.ages.retry.offset == 0 { // all loaded producers still count as active, and would exclude new ones after each restart
+		limit += min(x.loaded, x.allowance) / 2
+	}
+	x.full.Store(x.charged > limit && x.producers.protectedBytes(&x.ages) > x.allowance/2)
 }
 
 // admit rejects the batch of a new producer if making space for it could cause duplicates.

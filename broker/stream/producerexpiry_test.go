@@ -71,11 +71,11 @@ func TestIdleProducersShrinkAndCanContinue(t *testing.T) {
 
 func TestFullProducerShareRejectsNewProducersInsteadOfDuplicating(t *testing.T) {
 	for name, c := range map[string]struct {
-		first func(id uint64) Batch
-		retry any
+		first           func(id uint64) Batch
+		leavesTombstone bool
 	}{
-		"native": {func(id uint64) Batch { return produced(id, 0, "x") }, UnknownProducer},
-		"Kafka":  {func(id uint64) Batch { return numbered(id, 0, 0, 1, wire.RecordSequence) }, 0},
+		"native": {func(id uint64) Batch { return produced(id, 0, "x") }, true},
+		"Kafka":  {func(id uint64) Batch { return numbered(id, 0, 0, 1, wire.RecordSequence) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -88,12 +88,13 @@ func TestFullProducerShareRejectsNewProducersInsteadOfDuplicating(t *testing.T) 
 					}
 				}
 				time.Sleep(producerRetryTime)
-				if got := sendBatch(s, c.first(0)); got != fmt.Sprint(c.retry) {
-					t.Errorf("retry of the oldest batch: got %s, want %v", got, c.retry)
-				}
+				expectBatch(t, s, c.first(0), 0)
 				expectBatch(t, s, c.first(id-1), id-1)
 				time.Sleep(producerRetryTime)
 				expectBatch(t, s, c.first(id), id)
+				if c.leavesTombstone {
+					expectBatch(t, s, c.first(0), UnknownProducer)
+				}
 				closeShard(t, s, EndShutdown)
 				if got := budget.Used(memory.Producers); got != 0 {
 					t.Errorf("charge of a closed shard: got %d, want 0", got)
@@ -101,6 +102,65 @@ func TestFullProducerShareRejectsNewProducersInsteadOfDuplicating(t *testing.T) 
 			})
 		})
 	}
+}
+
+// fillProducerShare sends batches from new producers until one is rejected, and returns its ID.
+func fillProducerShare(t *testing.T, s *Shard, id, batches uint64) uint64 {
+	t.Helper()
+	for ; sendBatch(s, produced(id, 0, "x")) != ReasonMemoryFull; id++ {
+		if id*producerBytes > 2*producerShare {
+			t.Fatalf("publish from active producer %d: got no rejection, want %s", id, ReasonMemoryFull)
+		}
+		for sequence := uint64(1); sequence < batches; sequence++ {
+			expectBatch(t, s, produced(id, sequence, "x"), s.Mark())
+		}
+	}
+	return id
+}
+
+func TestActiveProducersKeepTheirRetryStateAtTheLimit(t *testing.T) {
+	for _, batches := range []uint64{1, dedupWindow} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, _ := withProducerShare(true)
+			s := openShard(t, cfg, nil)
+			count := fillProducerShare(t, s, 0, batches)
+			time.Sleep(producerRetryTime)
+			for i := range count * batches {
+				expectBatch(t, s, produced(i/batches, i%batches, "x"), i)
+			}
+		})
+	}
+}
+
+func TestWindowsOfActiveProducersAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, budget := withProducerShare(true)
+		s := openShard(t, cfg, nil)
+		for id := range fillProducerShare(t, s, 0, 1) {
+			for sequence := uint64(1); sequence < dedupWindow/2; sequence++ {
+				expectBatch(t, s, produced(id, sequence, "x"), s.Mark())
+			}
+		}
+		if got, want := budget.Used(memory.Producers), int64(producerShare*9/4); got > want {
+			t.Errorf("charge: got %d, want at most %d", got, want)
+		}
+		expectBatch(t, s, produced(0, 0, "x"), SequenceExpired)
+	})
+}
+
+func TestShardThatOpensAtItsLimitAdmitsNewProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stored = producerShare / producerBytes
+		cfg, _ := withProducerShare(true)
+		s := openShard(t, cfg, nil)
+		for id := range uint64(stored) {
+			expectBatch(t, s, produced(id, 0, "x"), id)
+		}
+		s.producerExpiry.start(s, s.producerExpiry.producers) // as after loading the state
+		if got := fillProducerShare(t, s, stored, 1) - stored; got < stored/3 {
+			t.Errorf("new producers admitted: got %d, want at least %d", got, stored/3)
+		}
+	})
 }
 
 func TestProducerStateKeepsItsFormatUntilFinalized(t *testing.T) {

@@ -39,9 +39,15 @@ func (a *producerAges) advance(elapsed time.Duration, now producerPosition) {
 	a.expiry.advance(elapsed, producerExpiryTime, now)
 }
 
+// mayRetry reports whether p may have published within producerRetryTime.
+func (a *producerAges) mayRetry(p *producer) bool { return p.last.offset >= a.retry.offset }
+
 // plan returns the cutoff that removes the expired entries, or the zero value if there is nothing to remove. If the table
 // exceeds its allowance, the cutoff also shrinks it towards three quarters of that, least recently active producers
-// first. Windows and producers each keep a quarter of the allowance, so that active producers are not affected.
+// first. Windows and producers each keep a quarter of the allowance.
+//
+// A producer that may still retry is never evicted. Windows grow after their producers are admitted, so such a producer
+// loses its window above 175% of the allowance. Its sequence number then still prevents duplicates.
 func (t *producerTable) plan(ages *producerAges, allowance int64) (c producerCutoff) {
 	excess, expired := int64(0), ages.expiry.producerPosition
 	if t.bytes() > allowance {
@@ -64,11 +70,12 @@ func (t *producerTable) plan(ages *producerAges, allowance int64) (c producerCut
 	ids, windows := t.byActivity(), t.windowBytes
 	for _, id := range ids {
 		p := t.byID[id]
-		if size := int64(cap(p.window)); size > 0 && (p.last.offset < ages.window.offset || excess > 0 && windows > allowance/4) {
+		needed := windows > allowance/4 && (excess > allowance || excess > 0 && !ages.mayRetry(p))
+		if size := int64(cap(p.window)); size > 0 && (p.last.offset < ages.window.offset || needed) {
 			c.Windows, excess, windows = p.last.offset+1, excess-size, windows-size
 		}
 	}
-	for ; excess > 0 && int64(len(ids))*producerBytes > allowance/4; ids = ids[1:] {
+	for ; excess > 0 && int64(len(ids))*producerBytes > allowance/4 && !ages.mayRetry(t.byID[ids[0]]); ids = ids[1:] {
 		c.Producers, excess = t.byID[ids[0]].last.offset+1, excess-producerBytes+tombstoneBytes
 	}
 	return c

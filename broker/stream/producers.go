@@ -143,15 +143,28 @@ func (ps *producers) knows(id uint64) bool {
 
 // producerUsage summarizes a producerTable. It is zero for a table that has never been used.
 type producerUsage struct {
-	bytes, guardBytes int64
-	nextTombstone     uint64
-	expires           bool
+	bytes         int64
+	nextTombstone uint64
+	expires       bool
 }
 
 func (ps *producers) usage() producerUsage {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	return producerUsage{ps.bytes(), ps.guardBytes(), ps.nextTombstone(), ps.expires}
+	return producerUsage{ps.bytes(), ps.nextTombstone(), ps.expires}
+}
+
+// protectedBytes returns the size of the entries that retries may need.
+func (ps *producers) protectedBytes(ages *producerAges) int64 {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	bytes := ps.guardBytes()
+	for _, p := range ps.byID {
+		if ages.mayRetry(p) {
+			bytes += producerBytes + int64(cap(p.window))
+		}
+	}
+	return bytes
 }
 
 // planCutoff calls plan, and reports whether the cutoff would change the table.
