@@ -167,7 +167,8 @@ func (m *member) listen(ctx context.Context, book *cluster.Book) error {
 	}
 	m.peers, err = peer.Listen(ctx, peer.Config{
 		NodeID: m.self.Node, Cluster: book.Cluster, Listen: cfg.Listen, Certificate: m.certFiles.Certificate, CAs: m.certFiles.CAs,
-		Resolve: book.Resolve, DialNet: cfg.DialNet, Network: b.cfg.Network, MaxCallBytes: 2 * wire.MaxPayload, Log: b.log,
+		Recovering: book.Recovering, Resolve: book.Resolve,
+		DialNet: cfg.DialNet, Network: b.cfg.Network, MaxCallBytes: 2 * wire.MaxPayload, Log: b.log,
 	})
 	return err
 }
@@ -212,10 +213,7 @@ func (m *member) start(ctx context.Context) error {
 	b := m.b
 	m.warnAboutQuarantine()
 	b.nodeInfo.Start()
-	// The peer handshake reveals a recovered cluster's id, which fences the old members. They must remain possible
-	// survivors until this broker has proven its data by finishing the recovery.
-	recovering := m.book.Recovering()
-	if !recovering {
+	if !m.cluster.AbandonedRecovery() { // the handshake would report that recovery, and so block the new survivor
 		m.peers.Serve()
 	}
 	if err := m.cluster.Start(ctx); err != nil {
@@ -240,9 +238,6 @@ func (m *member) start(ctx context.Context) error {
 	m.tasks.Go(func() { m.cluster.WatchStateMemory(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return fmt.Errorf("%w. No other broker was fenced, so you can also choose another survivor", err)
-	}
-	if recovering {
-		m.peers.Serve()
 	}
 	return b.metrics.CollectCluster(m.clusterMetrics)
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,9 @@ import (
 )
 
 // surveyPeers contacts every known peer address once and returns the other brokers that are running as members of this
-// cluster. If a response shows that the cluster was recovered without this broker, fenceIfSuperseded stops this broker.
-func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
+// cluster, and another broker that is recovering it, if any. If a response shows that the cluster was recovered without
+// this broker, fenceIfSuperseded stops this broker.
+func (c *Cluster) surveyPeers(ctx context.Context) (running []string, survivor string) {
 	addrs := slices.Clone(c.cfg.Join)
 	for _, p := range c.cfg.Book.current().Brokers {
 		addrs = append(addrs, p.Peer)
@@ -23,11 +25,13 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	slices.Sort(addrs)
 	addrs = slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return addr == c.cfg.Broker.Peer })
 	running = make([]string, len(addrs))
+	survivors := make([]string, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
 			a, err := c.sendHello(ctx, addr)
 			c.fenceIfSuperseded(err)
+			survivors[i] = c.otherSurvivor(err)
 			if err == nil && a.Cluster == c.cfg.Book.Cluster() && a.Instance != c.cfg.Self.Instance && !a.AwaitsRecovery {
 				running[i] = a.Node
 			}
@@ -35,19 +39,45 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	}
 	wg.Wait()
 	slices.Sort(running)
-	return slices.DeleteFunc(slices.Compact(running), func(node string) bool { return node == "" })
+	return slices.DeleteFunc(slices.Compact(running), func(node string) bool { return node == "" }), cmp.Or(survivors...)
+}
+
+// supersedingRefusal returns err if it is a refusal for the given reason by a broker whose recovery excludes this
+// broker. Otherwise it returns nil.
+func (c *Cluster) supersedingRefusal(err error, reason peer.Reason) *peer.RefusedError {
+	refused, ok := errors.AsType[*peer.RefusedError](err)
+	if !ok || refused.Reason != reason {
+		return nil
+	}
+	stored := c.cfg.Book.current()
+	if clusterid.Supersedes(refused.Cluster, stored.Cluster) || stored.Recovering && clusterid.Siblings(refused.Cluster, stored.Cluster) {
+		return refused
+	}
+	return nil
+}
+
+// otherSurvivor returns the broker that err shows to be recovering this cluster, or "" if there is none.
+func (c *Cluster) otherSurvivor(err error) string {
+	if refused := c.supersedingRefusal(err, peer.RefusedRecovering); refused != nil {
+		return refused.Node
+	}
+	return ""
+}
+
+// stopIfRecovering stops a serving member if err shows a recovery in progress, which would discard its writes. The
+// member is not fenced, so it remains a possible survivor.
+func (c *Cluster) stopIfRecovering(err error) {
+	if survivor := c.otherSurvivor(err); survivor != "" && c.caughtUp.Load() && !c.cfg.Book.Recovering() {
+		c.fail(permanentError(CodeRefused, "broker %s stopped because broker %s is recovering the cluster. "+
+			"To keep the old cluster, stop broker %[2]s before it finishes, and start this broker again", c.cfg.Self.Node, survivor))
+	}
 }
 
 // fenceIfSuperseded stops this broker if err is a refusal by a cluster that was recovered without this broker. The
 // fence is persisted, so that old members cannot form a majority while the recovered cluster is down.
 func (c *Cluster) fenceIfSuperseded(err error) {
-	refused, ok := errors.AsType[*peer.RefusedError](err)
-	if !ok || refused.Reason != peer.RefusedCluster {
-		return
-	}
-	stored := c.cfg.Book.current()
-	overtaken := stored.Recovering && clusterid.Siblings(refused.Cluster, stored.Cluster) // another survivor finished first
-	if !overtaken && !clusterid.Supersedes(refused.Cluster, stored.Cluster) {
+	refused := c.supersedingRefusal(err, peer.RefusedCluster)
+	if refused == nil {
 		return
 	}
 	if err := c.cfg.Book.update(func(p *bookState) { p.SupersededBy = refused.Cluster }); err != nil {
@@ -71,6 +101,9 @@ func (c *Cluster) awaitsRecovery() bool {
 	return r.Cluster == stored.Cluster || stored.Recovering && clusterid.Follows(stored.Cluster, r.Cluster)
 }
 
+// AbandonedRecovery reports whether this broker began a recovery, but its configuration now names another survivor.
+func (c *Cluster) AbandonedRecovery() bool { return c.cfg.Book.Recovering() && c.awaitsRecovery() }
+
 // checkFence returns an error if this broker is fenced and must not open its Raft groups. If another broker is to
 // recover the cluster, checkFence blocks until that recovery has finished. Naming the wrong survivor therefore
 // fences nothing.
@@ -78,14 +111,23 @@ func (c *Cluster) checkFence(ctx context.Context) error {
 	if successor := c.cfg.Book.current().SupersededBy; successor != "" {
 		return fencedError(c.cfg.Self, successor)
 	}
-	for logged := (time.Time{}); c.awaitsRecovery(); {
+	if c.awaitsRecovery() {
+		return c.awaitFence(ctx, c.cfg.Recover.Survivor)
+	}
+	return c.Err()
+}
+
+// awaitFence blocks until this broker is fenced or ctx ends, and returns the cause. It continues to wait if the survivor
+// becomes unreachable, because 'felix cluster recover' exits when it has finished.
+func (c *Cluster) awaitFence(ctx context.Context, survivor string) error {
+	for logged := (time.Time{}); c.Err() == nil; {
 		if time.Since(logged) > waitLogInterval {
 			logged = time.Now()
-			c.cfg.Log.Warn("waiting for the forced recovery of the cluster", "survivor", c.cfg.Recover.Survivor)
+			c.cfg.Log.Warn("waiting for the forced recovery of the cluster", "survivor", survivor)
 		}
 		c.surveyPeers(ctx)
 		if err := c.waitRetry(ctx); err != nil {
-			return fmt.Errorf("wait for broker %s to recover the cluster: %w", c.cfg.Recover.Survivor, err)
+			return fmt.Errorf("wait for broker %s to recover the cluster: %w", survivor, err)
 		}
 	}
 	return c.Err()

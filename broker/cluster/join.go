@@ -25,18 +25,27 @@ func (c *Cluster) join(ctx context.Context) error {
 	if err := c.checkFence(ctx); err != nil {
 		return err
 	}
+	if err := c.checkSoleRecovery(ctx); err != nil {
+		return err
+	}
 	c.peers.start()
 	c.wg.Go(c.followCatalog)
 	switch cluster, bootstrapping := book.Cluster(), book.bootstrapping(); {
 	case bootstrapping:
 		return c.bootstrap(ctx, cluster)
+	case book.Recovering():
+		return c.rejoin(ctx)
 	case cluster != "":
 		// After a forced recovery, the excluded members could form a majority among themselves. Check that the cluster
 		// was not recovered without this broker before serving.
 		var survey sync.WaitGroup
-		survey.Go(func() { c.surveyPeers(ctx) })
+		var survivor string
+		survey.Go(func() { _, survivor = c.surveyPeers(ctx) })
 		err := c.rejoin(ctx)
 		survey.Wait()
+		if err == nil && survivor != "" {
+			err = c.awaitFence(ctx, survivor)
+		}
 		return cmp.Or(c.Err(), err)
 	}
 	if c.cfg.Found {

@@ -130,6 +130,7 @@ func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 				n.c.placementController.suspectRemoval()
 			}
 			n.c.fenceIfSuperseded(err)
+			n.c.stopIfRecovering(err)
 			n.recordFailure(node, err)
 			timer.Reset(jittered(min(t.Retry*time.Duration(failures), t.Exchange)))
 		}

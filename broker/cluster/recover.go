@@ -37,12 +37,15 @@ func (c *Cluster) beginRecovery() error {
 	case stored.Cluster != r.Cluster:
 		return permanentError(CodeForeign, "cannot recover cluster %q: the data directory belongs to cluster %s", r.Cluster, stored.Cluster)
 	}
-	running := c.surveyPeers(c.ctx)
+	running, other := c.surveyPeers(c.ctx)
 	if c.cfg.Book.current().SupersededBy != "" {
 		return nil // this broker is fenced; Start returns the error
 	}
 	if _, err := c.cfg.Book.PlanRecovery(); err != nil {
 		return err
+	}
+	if other != "" {
+		return permanentError(CodeRefused, "cannot recover from broker %s while broker %s is recovering the cluster. Nothing was changed", r.Survivor, other)
 	}
 	if len(running) > 0 {
 		return permanentError(CodeRefused, "cannot recover from broker %s while other members are running (%s): "+
@@ -54,6 +57,19 @@ func (c *Cluster) beginRecovery() error {
 	id := clusterid.Successor(stored.Cluster)
 	c.cfg.Log.Warn("starting a forced recovery; changes that this broker did not receive are lost", "from", stored.Cluster, "cluster", id)
 	return c.cfg.Book.update(func(p *bookState) { p.Cluster, p.Recovering = id, true })
+}
+
+// checkSoleRecovery returns an error if both this broker and another are recovering the cluster. Each survivor responds
+// to handshakes before it makes this check, so at least one of two that began simultaneously finds the other.
+func (c *Cluster) checkSoleRecovery(ctx context.Context) error {
+	if !c.cfg.Book.Recovering() {
+		return nil
+	}
+	if _, other := c.surveyPeers(ctx); other != "" {
+		return permanentError(CodeRefused, "cannot recover from broker %s, because broker %s is also recovering the cluster: "+
+			"continue with only one of them", c.cfg.Self.Node, other)
+	}
+	return c.Err()
 }
 
 // recoverCatalog makes the survivor the only broker in the catalog.
@@ -76,7 +92,7 @@ func (c *Cluster) recoverCatalog(ctx context.Context) error {
 // FinishRecovery completes a forced recovery after Start, and does nothing if no recovery is in progress. It waits
 // until this broker has taken over every group and calls skipOffsets, which must move every shard past the offsets that
 // may have been lost. Until FinishRecovery returns, other brokers cannot join and the caller must not accept publishes.
-// The caller should not accept peer connections either, because an old member that sees the new cluster id is fenced.
+// Set peer.Config.Recovering to Book.Recovering, so that no old member is fenced before then.
 func (c *Cluster) FinishRecovery(ctx context.Context, skipOffsets func(context.Context) error) error {
 	if !c.cfg.Book.Recovering() {
 		return nil

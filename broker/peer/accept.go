@@ -121,6 +121,9 @@ func (t *Transport) serverHandshake(s *socket) (*Conn, error) {
 
 // validateHello returns the reason for rejecting a hello, or 0 if its fields are acceptable.
 func (t *Transport) validateHello(h *hello, tlsConn *tls.Conn) (Reason, error) {
+	if t.cfg.Recovering != nil && t.cfg.Recovering() { // checked first, because RefusedCluster fences an old member
+		return RefusedRecovering, fmt.Errorf("broker %s is recovering the cluster", t.cfg.NodeID)
+	}
 	if localCluster := t.cfg.Cluster(); h.cluster != "" && localCluster != "" && h.cluster != localCluster {
 		return RefusedCluster, fmt.Errorf("local cluster is %q, but the hello names %q", localCluster, h.cluster)
 	}

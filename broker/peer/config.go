@@ -20,6 +20,9 @@ type Config struct {
 	// Cluster returns the broker's cluster ID and is called for each connection. If it is nil or returns "", the broker
 	// belongs to no cluster yet and cluster IDs are not compared.
 	Cluster func() string
+	// Recovering, if set, is called for each incoming connection. While it returns true, the connection is rejected with
+	// RefusedRecovering.
+	Recovering func() bool
 	// Listen is the TCP address to listen on. Required.
 	Listen string
 

@@ -35,6 +35,7 @@ const (
 	RefusedKind        Reason = 6 // the connection's Kind has no handler
 	RefusedBusy        Reason = 7 // too many connections
 	RefusedClosing     Reason = 8 // the broker is shutting down
+	RefusedRecovering  Reason = 9 // the broker has not finished its forced recovery
 )
 
 func (r Reason) String() string {
@@ -55,6 +56,8 @@ func (r Reason) String() string {
 		return "too many connections"
 	case RefusedClosing:
 		return "shutting down"
+	case RefusedRecovering:
+		return "forced recovery in progress"
 	}
 	return fmt.Sprintf("reason %d", byte(r))
 }
@@ -77,9 +80,9 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// Temporary reports whether the peer is busy, shutting down or has no handler yet, so that a retry may succeed.
+// Temporary reports whether the peer is busy, recovering, shutting down or has no handler yet, so that a retry may succeed.
 func (e *RefusedError) Temporary() bool {
-	return e.Reason == RefusedBusy || e.Reason == RefusedClosing || e.Reason == RefusedKind
+	return e.Reason == RefusedBusy || e.Reason == RefusedClosing || e.Reason == RefusedKind || e.Reason == RefusedRecovering
 }
 
 // Error codes that the transport returns. Handlers may define others.

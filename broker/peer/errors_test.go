@@ -12,10 +12,10 @@ func TestKindAndReasonStrings(t *testing.T) {
 		}
 	}
 	var texts []string
-	for r := RefusedHello; r <= RefusedClosing+1; r++ {
+	for r := RefusedHello; r <= RefusedRecovering+1; r++ {
 		texts = append(texts, r.String())
 	}
-	if slices.Sort(texts); len(slices.Compact(texts)) != int(RefusedClosing)+1 {
+	if slices.Sort(texts); len(slices.Compact(texts)) != int(RefusedRecovering)+1 {
 		t.Errorf("reasons share a text: %q", texts)
 	}
 }
