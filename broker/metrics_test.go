@@ -125,6 +125,9 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		`felix_shard_problems{problem="memory"}`, // TestStandaloneBrokerStartsWithMoreStateThanMemory checks it
 		"felix_handshakes_deferred_total",        // TestWaitForAHandshakeTurnIsLimited in package server checks it
 		`felix_subscriptions_ended_total{reason="moved"}`, `felix_subscriptions_ended_total{reason="deposed"}`,
+		// TestHistoryGaugesGrowWithTheirStructures and TestRemovedBrokerRejoinsAsNewInstance check these.
+		`felix_history_bytes{structure="kafka_members"}`, `felix_history_bytes{structure="key_indexes"}`,
+		`felix_history_bytes{structure="deleted_incarnations"}`, `felix_history_bytes{structure="removed_brokers"}`,
 	} {
 		w.moved[s] = true
 	}

@@ -42,6 +42,7 @@ func TestRemovedBrokerRejoinsAsNewInstance(t *testing.T) {
 		testkit.Eventually(t, "nothing is on z", func() bool { return holdings(t, a, "z") == "" })
 		z.Stop()
 		testkit.Eventually(t, "z is removed", func() bool { return a.Broker().Cluster().Remove(ctx, "z", false) == nil })
+		testkit.Eventually(t, "the removal is measured", func() bool { return metric(t, a, "felix_history_bytes{removed_brokers}") > 0 })
 		publish(20)
 
 		z.Config.Cluster.Rejoin = false

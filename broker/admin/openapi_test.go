@@ -62,6 +62,8 @@ type apiSchema struct {
 	Format     string
 	Items      *apiSchema
 	Properties map[string]apiSchema
+
+	AdditionalProperties *apiSchema
 }
 
 // apiType is a schema's type. Go slices are always nullable, so it does not distinguish nullable arrays.
@@ -168,6 +170,8 @@ func schemaOf(typ reflect.Type, components map[string]apiSchema) apiSchema {
 		return schemaOf(typ.Elem(), components)
 	case kind == reflect.Slice:
 		return apiSchema{Type: "array", Items: new(schemaOf(typ.Elem(), components))}
+	case kind == reflect.Map:
+		return apiSchema{Type: "object", AdditionalProperties: new(schemaOf(typ.Elem(), components))}
 	case kind == reflect.Struct:
 		properties := map[string]apiSchema{}
 		for _, f := range reflect.VisibleFields(typ) {
