@@ -16,6 +16,7 @@ import (
 func (c Config) Effective() Config {
 	c.setDefaults()
 	c.DiskReserveBytes = c.diskReserve()
+	c.fillGroupPolicy()
 
 	server := c.serverConfig()
 	server.Memory = memory.New(c.memoryLimit().Budget(), nil)

@@ -14,6 +14,12 @@ func (c *Config) groupPolicy() grouppolicy.Policy {
 	return grouppolicy.New(p.MaxAttempts, p.Backoff, p.MaxBackoff, p.Visibility)
 }
 
+func (c *Config) fillGroupPolicy() {
+	p, resolved := &c.GroupPolicy, grouppolicy.Resolve(grouppolicy.Policy{}, c.groupPolicy())
+	p.MaxAttempts = resolved.MaxAttempts
+	p.Backoff, p.MaxBackoff, p.Visibility = grouppolicy.Durations[Duration](resolved)
+}
+
 func (c *Config) validateGroupPolicy() error {
 	if p := c.GroupPolicy; min(p.Backoff, p.MaxBackoff, p.Visibility) < 0 {
 		return errors.New("broker: group_policy: backoff, max_backoff and visibility must not be negative")

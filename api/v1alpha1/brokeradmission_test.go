@@ -52,6 +52,11 @@ func brokerExamples() []example {
 	)
 	return []example{
 		{name: "the least", to: "image: felix"},
+		{name: "group policy", from: volumes, to: volumes + "groupPolicy: {maxAttempts: 5, maxBackoff: 1ms}"},
+		{name: "zero backoff", to: volumes + "groupPolicy: {backoff: 0s}", want: "backoff must be between"},
+		{name: "long maximum backoff", to: volumes + "groupPolicy: {maxBackoff: 13h}", want: "maxBackoff must be between"},
+		{name: "backoff above its maximum", to: volumes + "groupPolicy: {backoff: 2s, maxBackoff: 1s}", want: "must not be less"},
+		{name: "short visibility", to: volumes + "groupPolicy: {visibility: 1ms}", want: "visibility must be between"},
 		{name: "HTTP", to: relay + "http: {allowedOrigins: ['*', 'http://localhost:3000']}"},
 		{name: "HTTP on the health port", to: relay + "http: {port: 8080}", want: "reserved"},
 		{name: "HTTP on the client port", to: relay + "http: {port: 5000}", want: "no listener may"},

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// BuiltInBackoffMS is the first delay if neither a group nor the brokers set one.
+const BuiltInBackoffMS = 1000
+
 // Policy has the fields of wire.GroupPolicy. A zero field is unset.
 type Policy struct {
 	MaxAttempts                           uint32
@@ -17,10 +20,16 @@ func New[D ~int64](maxAttempts uint32, backoff, maxBackoff, visibility D) Policy
 	return Policy{MaxAttempts: maxAttempts, BackoffMS: ms(backoff), MaxBackoffMS: ms(maxBackoff), VisibilityMS: ms(visibility)}
 }
 
+// Durations is the inverse of New.
+func Durations[D ~int64](p Policy) (backoff, maxBackoff, visibility D) {
+	const ms = uint64(time.Millisecond)
+	return D(p.BackoffMS * ms), D(p.MaxBackoffMS * ms), D(p.VisibilityMS * ms)
+}
+
 // Resolve returns a group's own policy with every field set.
 func Resolve(own, brokerDefault Policy) Policy {
 	// With these, the attempts of a record span more than seven minutes, whether they fail at once or expire.
-	builtIn := Policy{MaxAttempts: 15, BackoffMS: 1000, MaxBackoffMS: 60_000, VisibilityMS: 30_000}
+	builtIn := Policy{MaxAttempts: 15, BackoffMS: BuiltInBackoffMS, MaxBackoffMS: 60_000, VisibilityMS: 30_000}
 	return own.fill(brokerDefault.fill(builtIn))
 }
 

@@ -46,9 +46,9 @@ func sendGroupRequest[M wire.Message](ctx context.Context, a Groups, m wire.Shar
 }
 
 func groupSettings(p wire.GroupPolicy, ordered, created bool) admin.GroupSettings {
-	duration := func(ms uint64) admin.Duration { return admin.Duration(time.Duration(ms) * time.Millisecond) }
+	backoff, maxBackoff, visibility := grouppolicy.Durations[admin.Duration](grouppolicy.Policy(p))
 	return admin.GroupSettings{Ordered: ordered, Created: created, GroupPolicy: admin.GroupPolicy{
-		MaxAttempts: p.MaxAttempts, Backoff: duration(p.BackoffMS), MaxBackoff: duration(p.MaxBackoffMS), Visibility: duration(p.VisibilityMS),
+		MaxAttempts: p.MaxAttempts, Backoff: backoff, MaxBackoff: maxBackoff, Visibility: visibility,
 	}}
 }
 

@@ -37,7 +37,7 @@ func (g *group) effectivePolicy() wire.GroupPolicy {
 // retriesAtOnce reports whether a nacked record is available without a delay. Clients that predate policies expect it in
 // their next poll. A maximum of 1 ms stands for no delay, because zero means unset.
 func (g *group) retriesAtOnce(e *entry) bool {
-	unset := g.policy.BackoffMS == 0 && g.at.defaultPolicy.BackoffMS == 0
+	unset := g.policy.BackoffMS == 0 && g.at.defaultPolicy.BackoffMS <= grouppolicy.BuiltInBackoffMS
 	return e.limit != 0 || e.failures == 0 && unset || g.effectivePolicy().MaxBackoffMS == 1
 }
 
