@@ -2,9 +2,7 @@ package broker_test
 
 import (
 	"bytes"
-	"errors"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,33 +16,22 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// churnProducers publishes to every shard of the stream s from new producers, until one is rejected for lack of memory.
-// Some of the producers fill their deduplication window.
-func churnProducers(t *testing.T, n *simcluster.Node) {
+// churnProducers sends a full deduplication window from each of count producers to every shard of the stream s.
+func churnProducers(t *testing.T, n *simcluster.Node, count uint64) {
 	t.Helper()
 	s, err := n.Broker().Streams().Stream(stream.Name(named("s").CatalogName()))
 	testkit.Must(t, err)
 	records := wire.Records{Count: 1, Bytes: wire.AppendRecord(nil, []byte("x"))}
 	var acks sync.WaitGroup
-	var full atomic.Bool
 	done := func(r stream.Result) {
-		if e, ok := errors.AsType[*stream.Error](r.Err); ok && e.Reason == stream.ReasonMemoryFull {
-			full.Store(true)
-		} else if r.Err != nil && !t.Failed() {
+		if r.Err != nil && !t.Failed() {
 			t.Errorf("publish: got %v, want no error", r.Err)
 		}
 		acks.Done()
 	}
-	for id := uint64(0); !full.Load(); id++ {
-		if id == 4096 {
-			t.Fatalf("publish from %d active producers: got no rejection, want %s", id, stream.ReasonMemoryFull)
-		}
-		batches := uint64(1)
-		if id%4 == 0 {
-			batches = 64
-		}
+	for id := range count {
 		for _, shard := range s.Places() {
-			for sequence := range batches {
+			for sequence := range uint64(64) {
 				acks.Add(1)
 				shard.Publish(&stream.Publish{Records: records, HasProducer: true, Producer: id + 1, Sequence: sequence, Done: done})
 			}
@@ -72,9 +59,7 @@ func TestProducerChurnStaysWithinItsShareOnAllReplicas(t *testing.T) {
 			testkit.Must(t, idle.Flush(t.Context()))
 		}
 		publish()
-		churnProducers(t, a)
-		publish()
-		time.Sleep(12 * time.Minute) // the producers become idle
+		churnProducers(t, a, 820)
 		publish()
 		z.Start() // installs a snapshot
 		c.AwaitInSync()

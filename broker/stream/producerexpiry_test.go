@@ -118,15 +118,15 @@ func fillProducerShare(t *testing.T, s *Shard, id, batches uint64) uint64 {
 	return id
 }
 
-func TestActiveProducersKeepTheirRetryStateAtTheLimit(t *testing.T) {
-	for _, batches := range []uint64{1, dedupWindow} {
+func TestActiveProducersKeepTheirLastBatchAtTheLimit(t *testing.T) {
+	for _, batches := range []uint64{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg, _ := withProducerShare(true)
 			s := openShard(t, cfg, nil)
 			count := fillProducerShare(t, s, 0, batches)
 			time.Sleep(producerRetryTime)
-			for i := range count * batches {
-				expectBatch(t, s, produced(i/batches, i%batches, "x"), i)
+			for id := range count {
+				expectBatch(t, s, produced(id, batches-1, "x"), (id+1)*batches-1)
 			}
 		})
 	}
@@ -141,7 +141,7 @@ func TestWindowsOfActiveProducersAreLimited(t *testing.T) {
 				expectBatch(t, s, produced(id, sequence, "x"), s.Mark())
 			}
 		}
-		if got, want := budget.Used(memory.Producers), int64(producerShare*9/4); got > want {
+		if got, want := budget.Used(memory.Producers), int64(producerShare*7/4); got > want {
 			t.Errorf("charge: got %d, want at most %d", got, want)
 		}
 		expectBatch(t, s, produced(0, 0, "x"), SequenceExpired)

@@ -46,8 +46,8 @@ func (a *producerAges) mayRetry(p *producer) bool { return p.last.offset >= a.re
 // exceeds its allowance, the cutoff also shrinks it towards three quarters of that, least recently active producers
 // first. Windows and producers each keep a quarter of the allowance.
 //
-// A producer that may still retry is never evicted. Windows grow after their producers are admitted, so such a producer
-// loses its window above 175% of the allowance. Its sequence number then still prevents duplicates.
+// A producer that may still retry is never evicted. It can lose its window, so that publishers that have just exited do not
+// exclude new ones. Its sequence number then still prevents duplicates.
 func (t *producerTable) plan(ages *producerAges, allowance int64) (c producerCutoff) {
 	excess, expired := int64(0), ages.expiry.producerPosition
 	if t.bytes() > allowance {
@@ -70,7 +70,7 @@ func (t *producerTable) plan(ages *producerAges, allowance int64) (c producerCut
 	ids, windows := t.byActivity(), t.windowBytes
 	for _, id := range ids {
 		p := t.byID[id]
-		needed := windows > allowance/4 && (excess > allowance || excess > 0 && !ages.mayRetry(p))
+		needed := excess > 0 && windows > allowance/4
 		if size := int64(cap(p.window)); size > 0 && (p.last.offset < ages.window.offset || needed) {
 			c.Windows, excess, windows = p.last.offset+1, excess-size, windows-size
 		}

@@ -154,14 +154,14 @@ func (ps *producers) usage() producerUsage {
 	return producerUsage{ps.bytes(), ps.nextTombstone(), ps.expires}
 }
 
-// protectedBytes returns the size of the entries that retries may need.
+// protectedBytes returns the size of the entries that prevent duplicates.
 func (ps *producers) protectedBytes(ages *producerAges) int64 {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	bytes := ps.guardBytes()
 	for _, p := range ps.byID {
 		if ages.mayRetry(p) {
-			bytes += producerBytes + int64(cap(p.window))
+			bytes += producerBytes
 		}
 	}
 	return bytes
