@@ -70,7 +70,8 @@ func TestAddedShardsKeepRecordsWithinTheSizeLimit(t *testing.T) {
 				if mode == "cluster" {
 					c = startCluster(t)
 				} else {
-					_, c, _ = startCore(t)
+					c = newCluster(t)
+					c.AddStandalone("core").Start()
 				}
 				s := newSizedStream(t, c.Nodes()[0], durability)
 				for _, shards := range []uint32{2, 4} {
