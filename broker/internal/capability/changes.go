@@ -10,7 +10,8 @@ var changes = []struct {
 	{GroupPolicies, "Dead letters store a copy of their record, which outlasts retention."},
 	{EventTags, "HTTP event ids gain a tag that identifies the stream. Earlier ids remain valid."},
 	{ShardLimits, "When a stream gains shards, an existing shard can keep more than its equal share of the size limit."},
-	{ProducerExpiry, "Idle idempotent producers expire after 24 hours, or after 10 minutes if their memory is full."},
+	{ProducerExpiry, "Idle idempotent producers expire after 24 hours, or after 10 minutes if their memory is full. " +
+		"With full memory, a retry of any but the last batch can fail with sequence_expired."},
 }
 
 // Changes describes how the behaviour of existing applications changes when version to replaces version from.

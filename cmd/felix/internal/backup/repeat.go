@@ -27,7 +27,8 @@ func (r *Repository) checkRepeats(ctx context.Context, b Broker, plan []streamRe
 		case skipExisting:
 			p.skip = true
 		case unfinished:
-			p.warnf("an earlier run has restored it, and it has changed since; to restore it again, delete it or use --as")
+			p.warnf("an earlier run has restored it, and it has changed since, so its consumer groups can be ahead of the streams restored now; " +
+				"move them back with 'felix group seek', or delete the stream and restore it again")
 		default:
 			return fmt.Errorf("stream %s already exists and has changed since it was restored from this backup, and %w; "+
 				"delete it, or use --skip-existing or --as", p.request.Spec.Name, ErrExists)
