@@ -13,11 +13,15 @@ const stackBytes = 8 << 10
 var errStalled = errors.New("egress: the subscriber stopped reading while the broker was short of memory")
 
 // Holding implements memory.Holder.
-func (f *feeder) Holding() (bytes int64, progress uint64, response bool) {
+func (f *feeder) Holding() (bytes int64, progress uint64, owner any) {
 	if f.sub.Blocks() { // an early end would let a Memory stream evict the subscriber's records
-		return 0, 0, false
+		return 0, 0, nil
 	}
-	return f.retained.Load(), f.writes.Load(), false
+	progress = f.writes.Load()
+	if shared, ok := f.w.(interface{ SharedWrites() uint64 }); ok { // the feeder may be waiting for another shard's event
+		progress += shared.SharedWrites()
+	}
+	return f.retained.Load(), progress, nil
 }
 
 // End implements memory.Holder. The subscription ends as it does after the slow-consumer timeout.

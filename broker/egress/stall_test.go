@@ -104,15 +104,22 @@ func checkStalledReplays(t *testing.T, o stream.SubscribeOptions, size int, from
 	}
 }
 
+// busyResponse blocks one shard's writes while the subscriber reads another shard's event.
+type busyResponse struct{ *fakeStream }
+
+func (busyResponse) SharedWrites() uint64 { return uint64(time.Now().UnixMilli()) }
+
 func TestStalledSubscribersEndEarlyOnlyUnderPressure(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit     int64
 		queue     stream.Queue
+		shared    bool
 		wantEnded bool
 	}{
-		"enough memory": {limit: 1 << 30},
-		"pressure":      {limit: 1 << 20, wantEnded: true},
-		"blocking":      {limit: 1 << 20, queue: stream.Queue{OnFull: stream.Block}},
+		"enough memory":         {limit: 1 << 30},
+		"pressure":              {limit: 1 << 20, wantEnded: true},
+		"reading another shard": {limit: 1 << 20, shared: true},
+		"blocking":              {limit: 1 << 20, queue: stream.Queue{OnFull: stream.Block}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -122,7 +129,11 @@ func TestStalledSubscribersEndEarlyOnlyUnderPressure(t *testing.T) {
 				for range 100 {
 					w := newFakeStream(0)
 					defer w.drop()
-					_, end := x.run(t, w)
+					var writer Writer = w
+					if c.shared {
+						writer = busyResponse{w}
+					}
+					_, end := x.run(t, writer)
 					ends = append(ends, end)
 				}
 				healthy := newFakeStream(1 << 30)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/internal/memory"
@@ -16,6 +17,7 @@ type eventWriter struct {
 	abort  context.CancelFunc
 	sink   sink
 	memory *memory.Budget
+	writes atomic.Uint64
 
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
 	eventID
@@ -77,6 +79,7 @@ func (w *eventWriter) write(b []byte) error {
 		return err
 	}
 	w.wrote = true
+	w.writes.Add(1)
 	err := w.sink.write(w.ctx, b)
 	if err != nil {
 		w.abort()

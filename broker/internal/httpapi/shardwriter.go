@@ -172,6 +172,9 @@ func (s *shardWriter) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
+// SharedWrites counts the writes of all shards to the response, so that waiting for one of them is no stall.
+func (s *shardWriter) SharedWrites() uint64 { return s.out.writes.Load() }
+
 // Close aborts the response if the subscription ended inside an event, so that the client discards the partial event.
 func (s *shardWriter) Close() error {
 	if s.inEvent {

@@ -375,6 +375,7 @@ func (c *conn) writeVectored(frame *vectoredFrame) error {
 		return err
 	}
 	binary.BigEndian.PutUint32(frame.parts[0], uint32(frame.size-4))
+	c.queue.SetResponseOwner(c.session.ResponseOwner())
 	defer c.queue.Retain(0, 0)
 	secure, isTLS := c.socket.(*tlsSocket)
 	switch size := int64(frame.size); {

@@ -200,7 +200,6 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			}
 			if f.bytes+size > service.RequestOverhead {
 				if e := f.c.session.ReserveResponse(int64(size)); e != nil {
-					f.c.svc.Memory.NoteRefusedResponse()
 					return e
 				}
 				f.reserved += int64(size)

@@ -23,27 +23,29 @@ const (
 
 // A Holder retains memory until a client reads. It charges that memory itself.
 type Holder interface {
-	// Holding returns the bytes that End would free, and a counter that changes when the client reads. response reports
-	// whether the bytes count against the limit on unread responses. Holding must not take a lock.
-	Holding() (bytes int64, progress uint64, response bool)
+	// Holding returns the bytes that End would free, and a counter that changes when the client reads. If the bytes
+	// count against a tenant's limit on unread responses, owner identifies that limit. Holding must not take a lock.
+	Holding() (bytes int64, progress uint64, owner any)
 	// End disconnects the client or ends its subscription. It must not block.
 	End()
 }
 
 type pressure struct {
-	high, sweeping, responseRefused atomic.Bool
+	high, sweeping atomic.Bool
 
 	mu      sync.Mutex
 	holders map[Holder]*stall
+	refused []any // the arguments of NoteRefusedResponse since the last sweep
 }
 
 // stall is the state of a Holder at the last sweep.
 type stall struct {
-	holder          Holder
-	bytes           int64
-	progress        uint64
-	sweeps          int // since the last progress, or since the holder was ended
-	response, ended bool
+	holder   Holder
+	bytes    int64
+	progress uint64
+	sweeps   int // since the last progress, or since the holder was ended
+	owner    any
+	ended    bool
 }
 
 // UnderPressure reports whether data for clients uses too much memory. Writers must then retain at most SmallWriteBytes
@@ -68,12 +70,26 @@ func (b *Budget) Unwatch(h Holder) {
 	}
 }
 
-// NoteRefusedResponse reports that the limit on unread responses is reached. The budget then ends their stalled holders.
-func (b *Budget) NoteRefusedResponse() {
-	if b != nil {
-		b.pressure.responseRefused.Store(true)
-		b.scheduleSweep()
+// NoteRefusedResponse reports that an owner has reached its limit on unread responses, or the whole broker if owner is nil.
+// The budget then ends the stalled holders of those responses.
+func (b *Budget) NoteRefusedResponse(owner any) {
+	if b == nil {
+		return
 	}
+	p := &b.pressure
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !slices.Contains(p.refused, owner) {
+		p.refused = append(p.refused, owner)
+	}
+	b.scheduleSweep()
+}
+
+func (p *pressure) takeRefused() (owners []any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	owners, p.refused = p.refused, nil
+	return owners
 }
 
 // egressThreshold returns the use of Egress above which the budget is under pressure. The other half of the available
@@ -101,7 +117,7 @@ func (b *Budget) scheduleSweep() {
 
 // sweep ends the holders that have stalled the longest. It repeats while memory is short and holders have some.
 func (b *Budget) sweep() {
-	need := shortage{spared: b.Guaranteed(), sweeps: stalledSweeps, responses: b.pressure.responseRefused.Swap(false)}
+	need := shortage{spared: b.Guaranteed(), sweeps: stalledSweeps, responses: b.pressure.takeRefused()}
 	if b.updatePressure() {
 		need.bytes = b.Used(Egress) - b.egressThreshold()/4*3
 	}
@@ -130,7 +146,7 @@ func (p *pressure) sample() (stalls []*stall) {
 	defer p.mu.Unlock()
 	for h, s := range p.holders {
 		before := s.progress
-		s.bytes, s.progress, s.response = h.Holding()
+		s.bytes, s.progress, s.owner = h.Holding()
 		if s.sweeps++; s.bytes == 0 || s.progress != before {
 			s.sweeps = 0
 		}
@@ -146,7 +162,7 @@ type shortage struct {
 	bytes     int64
 	spared    int64 // stalled holders may always retain this much together
 	sweeps    int   // the shortest stall that may be ended
-	responses bool  // whether to end the stalled holders of responses, regardless of bytes
+	responses []any // the owners whose stalled responses end regardless of bytes; a nil element selects all
 }
 
 // choose returns the holders to end. It sorts stalls.
@@ -162,7 +178,7 @@ func (n shortage) choose(stalls []*stall) (victims []*stall) {
 	slices.SortFunc(stalls, func(a, b *stall) int { return cmp.Or(b.sweeps-a.sweeps, cmp.Compare(b.bytes, a.bytes)) })
 	for _, s := range stalls {
 		forBytes := n.bytes > 0 && stalled > n.spared && s.sweeps >= n.sweeps
-		forResponses := n.responses && s.response && s.sweeps >= urgentSweeps
+		forResponses := s.owner != nil && s.sweeps >= urgentSweeps && (slices.Contains(n.responses, s.owner) || slices.Contains(n.responses, nil))
 		if !s.ended && (forBytes || forResponses) {
 			victims, n.bytes, stalled = append(victims, s), n.bytes-s.bytes, stalled-s.bytes
 		}

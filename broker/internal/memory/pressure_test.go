@@ -16,12 +16,14 @@ func TestShortageEndsTheLongestStalls(t *testing.T) {
 		"short stalls are spared": {shortage{bytes: 900, sweeps: stalledSweeps}, []int{70, 60}},
 		"urgent":                  {shortage{bytes: 900, sweeps: urgentSweeps}, []int{70, 60, 20}},
 		"a few are spared":        {shortage{bytes: 900, spared: 200, sweeps: urgentSweeps}, []int{70}},
-		"responses":               {shortage{sweeps: stalledSweeps, responses: true}, []int{20}},
+		"responses":               {shortage{sweeps: stalledSweeps, responses: []any{nil}}, []int{20}},
+		"the tenant's responses":  {shortage{sweeps: stalledSweeps, responses: []any{"a"}}, []int{20}},
+		"another tenant's":        {shortage{sweeps: stalledSweeps, responses: []any{"b"}}, nil},
 	} {
 		var got []int
 		for _, s := range c.need.choose([]*stall{
-			{bytes: 100, response: true},
-			{bytes: 100, sweeps: 20, response: true},
+			{bytes: 100, owner: "a"},
+			{bytes: 100, sweeps: 20, owner: "a"},
 			{bytes: 100, sweeps: 60},
 			{bytes: 100, sweeps: 70},
 			{bytes: 100, sweeps: 12, ended: true},

@@ -171,11 +171,19 @@ func classify(err error, repeatable bool) *stream.Error {
 // ReserveResponse charges a large response to the budgets for unread responses, or fails without waiting if they are
 // full. ReserveResponse and ReleaseResponse may be called from any goroutine.
 func (s *Session) ReserveResponse(n int64) *stream.Error {
-	if !acquireAll(s.unreadBudgets(), n, nil) {
-		return s.svc.Overloaded("response_queue_full", "too many responses are unread")
+	switch acquireEach(s.unreadBudgets(), n, nil) {
+	case nil:
+		return nil
+	case &s.home.requests.Unread:
+		s.svc.Memory.NoteRefusedResponse(s.ResponseOwner())
+	case &s.svc.Requests.Unread:
+		s.svc.Memory.NoteRefusedResponse(nil)
 	}
-	return nil
+	return s.svc.Overloaded("response_queue_full", "too many responses are unread")
 }
+
+// ResponseOwner identifies the tenant whose budget ReserveResponse charges.
+func (s *Session) ResponseOwner() any { return s.home }
 
 // ReleaseResponse undoes ReserveResponse.
 func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unreadBudgets(), n) }
@@ -191,15 +199,20 @@ func (s *Session) unreadBudgets() []*Budget {
 
 // acquireAll acquires n bytes of each budget, or of none. It does not block if wait is nil.
 func acquireAll(budgets []*Budget, n int64, wait *WaitBudget) bool {
+	return acquireEach(budgets, n, wait) == nil
+}
+
+// acquireEach is like acquireAll, but returns the budget that is full, or nil if it succeeds.
+func acquireEach(budgets []*Budget, n int64, wait *WaitBudget) *Budget {
 	for i, b := range budgets {
 		if wait == nil && !b.TryAcquire(n) || wait != nil && !b.acquire(n, wait) {
 			for _, acquired := range budgets[:i] {
 				acquired.Release(n)
 			}
-			return false
+			return b
 		}
 	}
-	return true
+	return nil
 }
 
 func releaseAll(budgets []*Budget, n int64) {

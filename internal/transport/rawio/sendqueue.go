@@ -38,6 +38,7 @@ type SendQueue struct {
 	unmeasured  atomic.Int64 // bytes written since the last measurement
 	unsentLimit atomic.Int32 // the limit without pressure, or 0 for the system's default
 	throttled   atomic.Bool
+	owner       atomic.Value
 
 	// These change under mu.
 	heap, kernel, response atomic.Int64
@@ -108,9 +109,19 @@ func (q *SendQueue) Retain(heap, response int64) {
 	q.startPolling()
 }
 
-// Holding returns the retained bytes, the bytes that the peer has acknowledged, and whether a response is retained.
-func (q *SendQueue) Holding() (bytes int64, progress uint64, response bool) {
-	return q.bytes(), q.acknowledged.Load(), q.response.Load() > 0
+// SetResponseOwner identifies the limit that responses are charged to. owner must be comparable and not nil.
+func (q *SendQueue) SetResponseOwner(owner any) {
+	if q != nil {
+		q.owner.Store(owner)
+	}
+}
+
+// Holding returns the retained bytes, the bytes that the peer has acknowledged, and the owner of a retained response.
+func (q *SendQueue) Holding() (bytes int64, progress uint64, owner any) {
+	if q.response.Load() > 0 {
+		owner = q.owner.Load()
+	}
+	return q.bytes(), q.acknowledged.Load(), owner
 }
 
 // End fails the reads and writes of a watched socket. The peer receives a reset when the owner closes the socket.
