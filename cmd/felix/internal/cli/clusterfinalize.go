@@ -37,7 +37,8 @@ the permission tenant.manage:cluster, also for a standalone broker. The token of
 			for _, change := range v.Changes {
 				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
 			}
-			if err == nil && !*dryRun {
+			// A token that may not read the versions gets the error that names the permission to finalize.
+			if !*dryRun && (err == nil || errors.Is(err, &admin.Error{Code: admin.CodeForbidden})) {
 				err = a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
 					v, err = q.Finalize(ctx, id)
 					return err
