@@ -42,6 +42,7 @@ type restoreSource struct {
 	backupTime time.Time // start time of that backup
 	cutTime    time.Time // its notes.CutTo
 	baseBackup string    // id of the earlier backup that a point-in-time restore merged in, or ""
+	undoesTrim bool      // whether that merge returns trimmed records
 	warnings   []string
 }
 

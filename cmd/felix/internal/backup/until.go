@@ -206,14 +206,6 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 			after.ShardHistory = slices.DeleteFunc(after.ShardHistory, func(a wire.ShardAddition) bool { return a.To > after.Spec.Shards })
 		}
 	}
-	// Use the higher limits, because a limit that was lowered after --until could remove the restored records.
-	if a, b := &after.Spec.Retention, before.Spec.Retention; a.MaxBytes != b.MaxBytes || a.MaxAge != b.MaxAge {
-		a.MaxBytes, a.MaxAge = higherLimit(a.MaxBytes, b.MaxBytes), higherLimit(a.MaxAge, b.MaxAge)
-		if a.MaxBytes == b.MaxBytes {
-			a.OnFull = b.OnFull
-		}
-		after.warnf("its retention differs between backups %s and %s, so the higher limits were restored", before.backup, after.backup)
-	}
 	for i := range after.Shards {
 		var err error
 		if i < len(before.Shards) {
@@ -225,15 +217,8 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 			return nil, fmt.Errorf("shard %d: %w", i, err)
 		}
 	}
+	after.mergeRetention(before)
 	return after, nil
-}
-
-// higherLimit returns the less restrictive of two limits. Zero is no limit.
-func higherLimit[T ~int64](a, b T) T {
-	if a == 0 || b == 0 {
-		return 0
-	}
-	return max(a, b)
 }
 
 // mergeShard modifies shard i of the later backup so that it has the records that it had at the restore time. Records
@@ -264,6 +249,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	// The trim happened before the restore time, so the trimmed records are not restored.
 	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First:
 	case continues:
+		after.undoesTrim = after.undoesTrim || trimmedTo > a.First
 		b.earlierTable, err = r.readShardTable(ctx, a)
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
 		b.First, b.Chunks = a.First, append(older, b.Chunks...)
