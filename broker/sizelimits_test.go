@@ -109,6 +109,30 @@ func TestAddedShardsKeepRecordsWithinTheSizeLimit(t *testing.T) {
 	}
 }
 
+func TestReadersAndFreeSpaceUseNoneOfAMemoryStreamsLimit(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newSizedStream(t, startCluster(t).Nodes()[0], "Memory")
+		_, err := s.update(admin.StreamChange{Shards: new(uint32(16))})
+		testkit.Must(t, err)
+		s.publish(16)
+		sub, err := s.node.Client().Subscribe(t.Context(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+		testkit.Must(t, err)
+		for range 96 {
+			_, err := sub.Next(bounded(t))
+			testkit.Must(t, err)
+		}
+		s.wantNothingRemoved("a read")
+		var rings int64
+		for _, k := range s.settled().Shards {
+			rings += k.TailBytes
+		}
+		if rings <= sizedLimit {
+			t.Errorf("size of the rings: got %d, want more than the limit of %d", rings, sizedLimit)
+		}
+	})
+}
+
 func TestAddedShardsThatWouldDiscardAreRefusedBeforeFinalizing(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -188,6 +188,8 @@ type Shard struct {
 	LogBytes int64 `json:"log_bytes"`
 	// Bytes in the tail ring.
 	TailBytes int64 `json:"tail_bytes"`
+	// Part of the tail ring that records occupy, without free space and the encodings cached for subscribers.
+	TailRecordBytes int64 `json:"tail_record_bytes,omitempty"`
 	// Number of subscriptions.
 	Subscriptions int `json:"subscriptions"`
 	// Number of keys and counters. Caches only.

@@ -129,12 +129,13 @@ type ShardInfo struct {
 	Dropped             uint64 // records dropped for subscriptions since the shard was opened
 	Err                 error  // set if the log is poisoned
 	KeyIndexBytes       int64
+	TailRecordBytes     int64 // TailBytes without free space and the encodings cached for subscribers
 }
 
 // Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blockedPublishes.Load(), Dropped: s.droppedRecords.Load()}
-	i.Keyless = s.keylessRecords.Load()
+	i.Keyless, i.TailRecordBytes = s.keylessRecords.Load(), s.tail.filledBytes()
 	stats := s.store.logStats()
 	i.LogBytes, i.KeyIndexBytes = stats.Bytes, stats.KeyIndexBytes
 	s.subs.mu.Lock()

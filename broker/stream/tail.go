@@ -259,6 +259,17 @@ func (t *tail) bytes() int64 {
 	return t.allocatedBytes
 }
 
+// filledBytes is like bytes, but excludes the space that is free for further frames.
+func (t *tail) filledBytes() int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if len(t.chunks) == 0 {
+		return 0
+	}
+	last := t.chunks[len(t.chunks)-1]
+	return t.allocatedBytes - int64(len(last.buf)-last.stagedBytes)
+}
+
 func (t *tail) timeAt(c *chunk, base uint64) int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

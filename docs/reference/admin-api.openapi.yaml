@@ -1484,6 +1484,10 @@ components:
           description: Number of subscriptions.
           type: integer
           format: int64
+        tail_record_bytes:
+          description: Part of the tail ring that records occupy, without free space and the encodings cached for subscribers.
+          type: integer
+          format: int64
         state_bytes:
           description: Memory of the shard's state on its leader, by kind, such as message_ids or dead_letters.
           type: object

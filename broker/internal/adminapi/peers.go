@@ -98,6 +98,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 			k := at[key]
 			if got := known[key]; got != nil {
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
+				k.TailRecordBytes = got.TailRecordBytes
 				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
 				k.KeylessRecords = got.KeylessRecords
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes

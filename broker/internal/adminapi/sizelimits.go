@@ -21,7 +21,7 @@ func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change ca
 	if s := a.Registry.Get(e.Spec.Name); s != nil && max(e.Spec.Retention.MaxBytes, after.Retention.MaxBytes) > 0 {
 		st = a.view(ctx, s)
 	}
-	sizes := shardSizes(e, &st)
+	sizes := shardSizes(e, &st, wholeRing)
 	err := sizelimit.CheckRemoval(&e.Spec, &after, sizes, a.DefaultTailBytes)
 	switch {
 	case !a.Capabilities.Enabled(capability.ShardLimits):
@@ -29,7 +29,7 @@ func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change ca
 	case change.ShardLimit != nil:
 		change.ShardLimit = &catalog.ShardLimit{Bytes: change.ShardLimit.Bytes, Basis: e.Spec}
 	default:
-		change.ShardLimit = &catalog.ShardLimit{Bytes: sizelimit.AfterChange(&e.Spec, &after, sizes), Basis: e.Spec}
+		change.ShardLimit = &catalog.ShardLimit{Bytes: sizelimit.AfterChange(&e.Spec, &after, shardSizes(e, &st, ringRecords)), Basis: e.Spec}
 	}
 	if err != nil {
 		return change, fatalError(admin.CodeRefused, "cannot update stream %s: %v", e.Spec.Name, err)
@@ -37,8 +37,14 @@ func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change ca
 	return change, nil
 }
 
+// wholeRing measures a Memory shard for a refusal, which must not underestimate.
+func wholeRing(k *admin.Shard) int64 { return k.TailBytes }
+
+// ringRecords measures a Memory shard for dividing the limit, where an overestimate would evict records.
+func ringRecords(k *admin.Shard) int64 { return k.TailRecordBytes }
+
 // shardSizes returns the bytes that each shard of e counts toward the size limit. st may be older than e.
-func shardSizes(e *catalog.Entry, st *admin.Stream) []int64 {
+func shardSizes(e *catalog.Entry, st *admin.Stream, ring func(*admin.Shard) int64) []int64 {
 	sizes := make([]int64, e.Spec.Shards)
 	for i := range sizes {
 		sizes[i] = sizelimit.Unknown
@@ -47,7 +53,7 @@ func shardSizes(e *catalog.Entry, st *admin.Stream) []int64 {
 		}
 		switch k := &st.Shards[i]; {
 		case e.Spec.Durability == catalog.Memory && k.Error == "":
-			sizes[i] = k.TailBytes
+			sizes[i] = ring(k)
 		case k.LogBytes > 0 && k.OldestOffset+k.GapOffsets >= k.NextOffset: // only headers and removed records
 			sizes[i] = 0
 		case k.LogBytes > 0:
@@ -72,7 +78,7 @@ func (a Streams) LowerShardLimits(ctx context.Context) error {
 	a.fillRemoteStatus(ctx, views)
 	var errs []error
 	for i, e := range entries {
-		limit := sizelimit.AfterGrowth(&e.Spec, shardSizes(e, &views[i]))
+		limit := sizelimit.AfterGrowth(&e.Spec, shardSizes(e, &views[i], ringRecords))
 		if limit == e.Spec.ShardBytes {
 			continue
 		}

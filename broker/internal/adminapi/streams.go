@@ -183,6 +183,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
 		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
+		k.TailRecordBytes = info.TailRecordBytes
 		k.KeylessRecords = info.Keyless
 		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
 		k.StateBytes = s.StateMemory().Kinds()
