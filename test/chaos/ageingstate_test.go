@@ -167,7 +167,7 @@ func (a *ageing) fillProducers() {
 	})
 	a.checks[nameOf("producers")] = func() {
 		got := 0
-		for from := uint64(0); ; {
+		for from := a.shards("producers")[0].OldestOffset; ; { // above 0 once tombstones have been evicted
 			events, next, err := a.cl.Read(a.t.Context(), streamOf("producers"), client.ReadConfig{From: from, MaxRecords: 10_000})
 			testkit.Must(a.t, err)
 			if next == from {
