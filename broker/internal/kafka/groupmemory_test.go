@@ -21,13 +21,20 @@ func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
 	defer log.Close()
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
-		m, n, name := f.groupMember("n1", f.Token), f.Node("n1"), topicName("filler").CacheName()
-		_, _, err := n.Admin().CreateCache(t.Context(), admin.CacheSpec{CacheName: name}, "")
-		testkit.Must(t, err)
-		cache := n.Client().Cache("default", name.Cache)
-		for key, size := 0, 64<<10; size > 0; key++ {
-			if _, err := cache.Put(t.Context(), strconv.Itoa(key), make([]byte, size), 0); err != nil {
-				size /= 4
+		m, n := f.groupMember("n1", f.Token), f.Node("n1")
+		c := n.Client()
+		// One cache cannot use all of the memory.
+		for i, stored := 0, true; stored; i++ {
+			name := topicName("filler" + strconv.Itoa(i)).CacheName()
+			_, _, err := n.Admin().CreateCache(t.Context(), admin.CacheSpec{CacheName: name}, "")
+			testkit.Must(t, err)
+			stored = false
+			for key, size := 0, 64<<10; size > 0; key++ {
+				if _, err := c.Cache("default", name.Cache).Put(t.Context(), strconv.Itoa(key), make([]byte, size), 0); err != nil {
+					size /= 4
+				} else {
+					stored = true
+				}
 			}
 		}
 		const commits = 50
@@ -38,7 +45,7 @@ func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
 		if n := strings.Count(string(text), "group=billing"); err != nil || n == 0 || n >= commits || !strings.Contains(string(text), "has no memory") {
 			t.Errorf("%d lines for %d commits (%v):\n%s", n, commits, err, text)
 		}
-		_, _, err = cache.Delete(t.Context(), "0")
+		_, _, err = c.Cache("default", "filler0").Delete(t.Context(), "0")
 		testkit.Must(t, err)
 		wantCode(t, m.commit("orders", 0, 7, ""), nil)
 	}, func(cfg *broker.Config) {
