@@ -17,7 +17,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
@@ -45,9 +44,7 @@ func TestReleaseRejectsBackupsOfKafkaData(t *testing.T) {
 	producer := &fieldtest.Producer{Stream: "nulls"}
 	producer.Extend(t, source.dial(t))
 	source.publish(t, current, "offsets", 0, 10)
-	ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: source.client.Tenant, Namespace: "default", Stream: "offsets"}, Group: "billing"}
-	_, err := source.dial(t).Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: 7}, nil)
-	testkit.Must(t, err)
+	testkit.Must(t, source.commitKafkaOffset(t, source.dial(t), "offsets", 7))
 	source.felix(t, current, "backup", "create", target)
 	stop(t, syscall.SIGKILL, source.brokers...)
 
@@ -73,9 +70,7 @@ func TestReleaseRejectsBackupsOfKafkaData(t *testing.T) {
 		d.felix(t, current, "backup", "restore", target, "--stream", stream)
 	}
 	producer.Verify(t, d.dial(t))
-	if got := d.felix(t, current, "group", "describe", "offsets", "billing", "-o", "json"); !strings.Contains(strings.Join(strings.Fields(got), ""), `"committed":7,`) {
-		t.Errorf("the restored group is %s", got)
-	}
+	d.wantKafkaOffset(t, current, "offsets", 7)
 }
 
 // newRelay returns a relay that is not started, and its client address. It shares the first broker's certificate.

@@ -3,13 +3,31 @@
 package compat
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
+
+const kafkaGroup = "billing"
+
+func (d *deployment) commitKafkaOffset(t *testing.T, c *client.Client, stream string, offset int64) error {
+	ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: d.client.Tenant, Namespace: "default", Stream: stream}, Group: kafkaGroup}
+	_, err := c.Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: offset}, nil)
+	return err
+}
+
+func (d *deployment) wantKafkaOffset(t *testing.T, with *build, stream string, offset int64) {
+	t.Helper()
+	got := strings.Join(strings.Fields(d.felix(t, with, "group", "describe", stream, kafkaGroup, "-o", "json")), "")
+	if want := fmt.Sprintf(`"committed":%d,`, offset); !strings.Contains(got, want) {
+		t.Fatalf("describe the Kafka group of %s: got %s, want %s", stream, got, want)
+	}
+}
 
 // TestKafkaOffsetsAfterAnUpgrade verifies that a Kafka group's offset is rejected until format version 7 is finalized,
 // and is then stored durably in shards that a release created.
@@ -26,9 +44,7 @@ func TestKafkaOffsetsAfterAnUpgrade(t *testing.T) {
 	commit := func(name string) error {
 		c := d.dial(t)
 		defer c.Close()
-		ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: d.client.Tenant, Namespace: "default", Stream: name}, Group: "billing"}
-		_, err := c.Request(t.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: 7}, nil)
-		return err
+		return d.commitKafkaOffset(t, c, name, 7)
 	}
 	d.roll(t, current)
 	if err := commit("Quorum"); err == nil || !strings.Contains(err.Error(), "felix cluster finalize") {
@@ -45,10 +61,8 @@ func TestKafkaOffsetsAfterAnUpgrade(t *testing.T) {
 		stop(t, signal, d.brokers...)
 		d.startAll(t, current)
 		for _, name := range streams {
-			got := d.felix(t, current, "group", "describe", name, "billing", "-o", "json")
-			if !strings.Contains(strings.Join(strings.Fields(got), ""), `"committed":7,`) {
-				t.Fatalf("%s after %v: %s", name, signal, got)
-			}
+			t.Log("after", signal)
+			d.wantKafkaOffset(t, current, name, 7)
 		}
 	}
 }

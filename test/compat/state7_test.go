@@ -5,10 +5,8 @@ package compat
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
@@ -19,7 +17,7 @@ import (
 // kafkaFixture stores the batches and sequences of an idempotent Kafka producer, and the offset of a Kafka group.
 type kafkaFixture struct {
 	producer  fieldtest.Producer
-	committed uint64
+	committed int64
 }
 
 func (f *kafkaFixture) write(s session) {
@@ -27,17 +25,12 @@ func (f *kafkaFixture) write(s session) {
 		f.producer.Extend(s.T, s.client)
 	}
 	f.committed++
-	ref := wire.GroupRef{StreamRef: wire.StreamRef{TenantID: s.d.client.Tenant, Namespace: "default", Stream: f.producer.Stream}, Group: "billing"}
-	_, err := s.client.Request(s.Context(), &wire.KafkaOffsetCommit{GroupRef: ref, Offset: int64(f.committed)}, nil)
-	testkit.Must(s, err)
+	testkit.Must(s, s.d.commitKafkaOffset(s.T, s.client, f.producer.Stream, f.committed))
 }
 
 func (f *kafkaFixture) verify(s session) {
 	f.producer.Verify(s.T, s.client)
-	got := strings.Join(strings.Fields(s.felix("group", "describe", f.producer.Stream, "billing", "-o", "json")), "")
-	if want := fmt.Sprintf(`"committed":%d,`, f.committed); !strings.Contains(got, want) {
-		s.Fatalf("describe the Kafka group of %s: got %s, want %s", f.producer.Stream, got, want)
-	}
+	s.d.wantKafkaOffset(s.T, s.with, f.producer.Stream, f.committed)
 }
 
 // messageIDFixture stores records with message IDs. Publishing one of them again must add nothing.

@@ -7,20 +7,16 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestRetentionRemovesNoRecordOfTheRestoreTime(t *testing.T) {
 	t.Parallel()
-	testkit.Simulate(t, func(t *testing.T) {
-		ctx, r := t.Context(), openRepository(t, t.TempDir())
-		n := simcluster.New(t, testkit.Seed(t)).AddStandalone("core").Start()
-		d := &deployment{Client: n.Admin(), records: n.Client(), t: t}
+	simulate(t, func(t *testing.T, d, _ *deployment, r *testRepository) {
+		ctx := t.Context()
 		update := func(name string, change admin.StreamChange) {
 			_, err := d.UpdateStream(ctx, named(name), change)
 			testkit.Must(t, err)
 		}
-		r.moment()
 		for name, onFull := range map[string]string{"rejecting": "RejectNew", "trimmed": "DropOldest"} {
 			d.create(admin.StreamSpec{Name: named(name), Retention: admin.Retention{MaxBytes: 2 << 20, OnFull: onFull}})
 			d.publish(name, 96, 16<<10)
@@ -30,9 +26,8 @@ func TestRetentionRemovesNoRecordOfTheRestoreTime(t *testing.T) {
 		r.create(d)
 		d.trim("trimmed", 90)
 		time.Sleep(15 * time.Second)
-		resharded := n.Client()
 		for range 96 {
-			_, err := resharded.Publish(ctx, client.Stream{Namespace: "default", Name: "trimmed"}, client.Message{Key: []byte("b"), Payload: make([]byte, 16<<10)})
+			_, err := d.records.Publish(ctx, client.Stream{Namespace: "default", Name: "trimmed"}, client.Message{Key: []byte("b"), Payload: make([]byte, 16<<10)})
 			testkit.Must(t, err)
 		}
 		until := r.moment()
