@@ -162,7 +162,7 @@ test-postgres: ## Test PostgreSQL streams against a real server
 test-kafka: bin/felix ## Test the Kafka listener with kcat and franz-go, against one broker and three
 	hack/need.sh kcat
 	RACE=0 hack/test.sh -tags kafka -count=1 -timeout 4m ./test/kafka
-	RACE=0 hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/kafka
+	RACE=0 hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/protocol/kafka
 
 .PHONY: test-kafka-compare
 test-kafka-compare: bin/felix ## Compare the Kafka listener's responses with Apache Kafka's

@@ -5,7 +5,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/internal/protocol/httpapi"
 	"felix.dev/felix/broker/server"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/adminapi"
-	"felix.dev/felix/broker/internal/console"
-	"felix.dev/felix/broker/internal/nodeinfo"
+	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/internal/ops/console"
+	"felix.dev/felix/broker/internal/ops/nodeinfo"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wal"

@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/datadir"
-	"felix.dev/felix/broker/internal/oidc"
+	"felix.dev/felix/broker/internal/access/oidc"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/kubeauth"
 	"felix.dev/felix/broker/stream"
 )

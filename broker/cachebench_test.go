@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/broker/internal/cache"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
+	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/testkit"

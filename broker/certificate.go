@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/peer/pki"
 	"felix.dev/felix/broker/server"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/datadir"
-	"felix.dev/felix/broker/internal/wallclock"
+	"felix.dev/felix/broker/internal/base/wallclock"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 )
 
 // clockStopWait limits how long shutdown waits for the clock to save its state, which a hung disk may block.

@@ -15,7 +15,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
-	"felix.dev/felix/broker/internal/oidc"
+	"felix.dev/felix/broker/internal/access/oidc"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"

@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
 )
 
 // Sizes of the disk reserve. A cluster member reserves more, because it must store records that are already in flight.

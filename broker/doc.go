@@ -1,13 +1,13 @@
 // Package broker starts a [Broker] from a [Config], wiring together everything from the
 // catalog to the QUIC listener, and shuts it down in order.
 //
-// Subpackages accept client connections (server), serve requests (internal/native, internal/service, admin), order
+// Subpackages accept client connections (server), serve requests (internal/protocol/native, internal/service, admin), order
 // records (stream) and store them (seglog). None of them imports this package.
 //
 // The configuration selects one of three modes: standalone broker, cluster member or relay.
-// A mode supplies a metadata store and backends to the reconciler in internal/registry, which
+// A mode supplies a metadata store and backends to the reconciler in internal/lifecycle/registry, which
 // implements the stream lifecycle for all three. docs/internals/architecture.md describes the
-// packages, and internal/datadir the data directory.
+// packages, and internal/lifecycle/datadir the data directory.
 //
 // # Shutdown
 //

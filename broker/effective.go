@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/server"

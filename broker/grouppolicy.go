@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/grouppolicy"
 )

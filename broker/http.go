@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/internal/protocol/httpapi"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"

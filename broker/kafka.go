@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/adminapi"
-	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/broker/server"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/internal/state/kafkagroups"
 )
 
 const (

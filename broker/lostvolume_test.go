@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/adminapi"
+	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"

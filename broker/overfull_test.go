@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/memory"
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"net"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/client"

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"felix.dev/felix/broker/internal/adminapi"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
+	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/vfs"
 )

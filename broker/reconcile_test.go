@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )

@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	relaybackend "felix.dev/felix/broker/internal/backend/relay"
+	relaybackend "felix.dev/felix/broker/internal/lifecycle/backend/relay"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/backend"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/internal/background"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )

@@ -8,9 +8,9 @@ import (
 	"log/slog"
 
 	"felix.dev/felix/broker/cluster"
-	"felix.dev/felix/broker/internal/capability"
-	"felix.dev/felix/broker/internal/datadir"
-	"felix.dev/felix/broker/internal/metadata"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/metadata"
 )
 
 // checkVersion rejects a data directory whose finalized format version this release does not support. It also sets

@@ -11,8 +11,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/internal/capability"
-	"felix.dev/felix/broker/internal/datadir"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"

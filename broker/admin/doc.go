@@ -3,7 +3,7 @@
 // See docs/reference/admin-api.md for the endpoints and their permissions.
 //
 // The [Server] stores no broker state. It delegates to interfaces such as [Streams], [Subscriptions] and [Cluster],
-// which package broker/internal/adminapi implements.
+// which package broker/internal/ops/adminapi implements.
 //
 // /healthz, /readyz, /metrics and /ui/ are unauthenticated. Every path under /v1 requires a
 // bearer token or the operator's client certificate.

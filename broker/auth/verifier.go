@@ -9,7 +9,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"felix.dev/felix/broker/internal/ttlcache"
+	"felix.dev/felix/broker/internal/base/ttlcache"
 )
 
 // MaxTokenBytes is the maximum length of a token. A longer token is rejected as malformed.

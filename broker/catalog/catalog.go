@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/iolock"
 )

@@ -3,7 +3,7 @@ package catalog
 import (
 	"errors"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 // Finalize raises the finalized format version. It rejects versions up to capability.Implicit, because a release that

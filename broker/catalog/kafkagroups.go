@@ -4,7 +4,7 @@ import (
 	"errors"
 	"iter"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 const (

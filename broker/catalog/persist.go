@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/background"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 // finalizedCluster returns a cluster of n brokers that may use the rebalancing commands.

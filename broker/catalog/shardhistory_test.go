@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )

@@ -3,7 +3,7 @@ package catalog
 import (
 	"slices"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 // A command is encoded in the lowest version that can represent it, so that brokers of earlier releases can

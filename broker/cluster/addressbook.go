@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/iolock"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/broker/internal/wallclock"
+	"felix.dev/felix/broker/internal/base/wallclock"
 )
 
 // exchangeReports sends this broker's status report to a peer and records the peer's report from the response. Clocks

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/internal/iolock"
 )

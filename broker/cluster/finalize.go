@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 // The finalized format version is replicated in two ways. Versions up to capability.Implicit are sent in status

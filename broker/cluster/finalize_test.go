@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/internal/testkit"
 )
 

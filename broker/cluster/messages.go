@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
-	"felix.dev/felix/broker/internal/statemem"
-	"felix.dev/felix/broker/internal/wallclock"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/statemem"
+	"felix.dev/felix/broker/internal/base/wallclock"
 	"felix.dev/felix/broker/quorum"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/internal/testkit"
 )

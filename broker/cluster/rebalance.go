@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/placement"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/internal/clusterid"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/quorum"
 )
 

@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 )
 
 // StateCapacity returns each broker's memory for shard state, and the lowest replica count of any shard group. It returns

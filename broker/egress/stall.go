@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 // stackBytes estimates the goroutine of a feeder that is not parked.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/ttlcache"
+	"felix.dev/felix/broker/internal/base/ttlcache"
 )
 
 // reviewResult is the outcome of a review. Unless err is set, it contains the decision and its expiry time.

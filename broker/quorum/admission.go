@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 )
 
 // historyProtocol is the version of the protocol with which servers compare log histories. A dialer offers the version

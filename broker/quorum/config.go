@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"

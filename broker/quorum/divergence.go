@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 )
 
 // termIDBytes is the size of the ID that a leader stores in the first entry of its term.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 var (

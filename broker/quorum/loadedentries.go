@@ -1,6 +1,6 @@
 package quorum
 
-import "felix.dev/felix/broker/internal/memory"
+import "felix.dev/felix/broker/internal/base/memory"
 
 const (
 	// smallLoadBytes is the entry data up to which a request is neither limited nor charged to the memory budget.

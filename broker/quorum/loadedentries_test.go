@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 func TestLargeRequestsToOneServerAreLimitedAndCharged(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
 )
 

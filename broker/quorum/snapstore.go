@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/iolock"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"felix.dev/felix/broker/internal/lineage"
+	"felix.dev/felix/broker/internal/base/lineage"
 )
 
 // Stores reports whether this server has a replica of a group on disk.

@@ -3,7 +3,7 @@ package relay
 import (
 	"testing"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 func TestHistoryReadersScaleWithTheMemoryBudget(t *testing.T) {

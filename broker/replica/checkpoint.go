@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/shardstate"

@@ -3,7 +3,7 @@ package replica
 import (
 	"time"
 
-	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/broker/internal/base/commitdelay"
 	"felix.dev/felix/broker/stream"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/internal/shardstate"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/broker/internal/base/commitdelay"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/statelog"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 // ReceiverConfig configures a Receiver. A zero value selects the default.

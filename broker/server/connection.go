@@ -10,7 +10,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/internal/native"
+	"felix.dev/felix/broker/internal/protocol/native"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/transport"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/transport"

@@ -9,7 +9,7 @@ import (
 	"net"
 	"net/http"
 
-	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/internal/protocol/httpapi"
 	"felix.dev/felix/broker/internal/service"
 )
 

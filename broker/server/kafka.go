@@ -8,7 +8,7 @@ import (
 	"net"
 	"strconv"
 
-	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/internal/transport/network"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/internal/httpapi"
-	"felix.dev/felix/broker/internal/kafka"
+	"felix.dev/felix/broker/internal/protocol/httpapi"
+	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/broker/internal/native"
+	"felix.dev/felix/broker/internal/protocol/native"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/iolock"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/internal/filecache"
+	"felix.dev/felix/broker/internal/base/filecache"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"

@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/protocol/wsapi"
 	"felix.dev/felix/broker/internal/service"
-	"felix.dev/felix/broker/internal/wsapi"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/ssetest"

@@ -3,7 +3,7 @@ package server
 import (
 	"sync"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/internal/transport"
 )
 

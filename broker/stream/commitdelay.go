@@ -3,7 +3,7 @@ package stream
 import (
 	"time"
 
-	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/broker/internal/base/commitdelay"
 )
 
 // minDelayRecords is the minimum number of just-committed and queued records that enables the commit delay. With fewer

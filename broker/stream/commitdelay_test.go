@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/broker/internal/base/commitdelay"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
-	"felix.dev/felix/broker/internal/producermem"
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/base/producermem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/wire"
 )
 

@@ -3,7 +3,7 @@ package stream
 import (
 	"slices"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 // Detached is the memory of a piece that its subscription no longer references.

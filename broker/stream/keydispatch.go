@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
 )
 

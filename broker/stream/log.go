@@ -3,7 +3,7 @@ package stream
 import (
 	"errors"
 
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
-	"felix.dev/felix/broker/internal/producermem"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/base/producermem"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )

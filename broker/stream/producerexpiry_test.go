@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
-	"felix.dev/felix/broker/internal/producermem"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/base/producermem"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )

@@ -1,7 +1,7 @@
 package stream
 
 import (
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/seglog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"felix.dev/felix/broker/internal/commitdelay"
+	"felix.dev/felix/broker/internal/base/commitdelay"
 	"felix.dev/felix/internal/shardstate"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/bufpool"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
 )
 

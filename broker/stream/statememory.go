@@ -1,7 +1,7 @@
 package stream
 
 import (
-	"felix.dev/felix/broker/internal/statemem"
+	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )

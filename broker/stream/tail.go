@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"weak"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )

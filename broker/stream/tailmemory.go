@@ -3,7 +3,7 @@ package stream
 import (
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
 )
 

@@ -3,7 +3,7 @@ package wal
 import (
 	"fmt"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 // maxRetainedBuf is the largest buffer capacity that is reused for the next batch. A larger buffer is freed.

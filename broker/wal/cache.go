@@ -1,6 +1,6 @@
 package wal
 
-import "felix.dev/felix/broker/internal/memory"
+import "felix.dev/felix/broker/internal/base/memory"
 
 // cache stores the newest entries of a store in memory. It is guarded by Entries.mu.
 type cache struct {

@@ -3,7 +3,7 @@
 # needs only Go. With --check, fails if they are out of date. Run it with `make js`, which puts tsc and esbuild on PATH.
 set -euo pipefail
 cd "$(dirname "$0")"
-module=../../broker/internal/httpapi/felix.js
+module=../../broker/internal/protocol/httpapi/felix.js
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-js.XXXXXX")
 trap 'rm -rf "$work"' EXIT

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-pack.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/package"
-cp -R broker/internal/httpapi/felix.js client/js/types LICENSE "$work/package"
+cp -R broker/internal/protocol/httpapi/felix.js client/js/types LICENSE "$work/package"
 sed "s/\"version\": \"0.0.0\"/\"version\": \"$version\"/" client/js/package.json >"$work/package/package.json"
 
 owner=(--uid 0 --gid 0)

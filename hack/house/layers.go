@@ -21,14 +21,14 @@ var layers = map[string]int{
 	"broker/udp":     0,
 	"broker/bufpool": 0,
 
-	"broker/internal/lineage":  0,
-	"broker/internal/console":  0,
-	"broker/internal/ttlcache": 0,
-	"broker/internal/oidc":     3,
+	"broker/internal/base/lineage":  0,
+	"broker/internal/ops/console":   0,
+	"broker/internal/base/ttlcache": 0,
+	"broker/internal/access/oidc":   3,
 
-	"broker/internal/commitdelay": 0,
-	"broker/internal/capability":  0,
-	"broker/internal/memory":      0,
+	"broker/internal/base/commitdelay": 0,
+	"broker/internal/base/capability":  0,
+	"broker/internal/base/memory":      0,
 
 	"internal/background": 0,
 
@@ -46,9 +46,9 @@ var layers = map[string]int{
 	"broker/peer/pki":      1,
 	"broker/peer/faultnet": 1,
 
-	"broker/internal/filecache": 1,
-	"broker/internal/wallclock": 1,
-	"internal/multiplex":        1,
+	"broker/internal/base/filecache": 1,
+	"broker/internal/base/wallclock": 1,
+	"internal/multiplex":             1,
 
 	"broker/wal":     2,
 	"broker/catalog": 2,
@@ -59,11 +59,11 @@ var layers = map[string]int{
 	"internal/shardstate": 1,
 	"internal/logpage":    2,
 
-	"broker/internal/statemem":    2,
-	"broker/internal/producermem": 1,
+	"broker/internal/base/statemem":    2,
+	"broker/internal/base/producermem": 1,
 
-	"broker/internal/readtoken": 3,
-	"broker/internal/sizelimit": 3,
+	"broker/internal/access/readtoken":    3,
+	"broker/internal/lifecycle/sizelimit": 3,
 
 	"internal/inventory": 3,
 	"internal/statelog":  3,
@@ -78,34 +78,34 @@ var layers = map[string]int{
 	"broker/relay":       4,
 	"broker/route":       4,
 
-	"broker/internal/cache":  4,
-	"broker/internal/groups": 4,
+	"broker/internal/state/cache":  4,
+	"broker/internal/state/groups": 4,
 
-	"broker/internal/kafkagroups": 4,
+	"broker/internal/state/kafkagroups": 4,
 
-	"broker/admin":            5,
-	"broker/internal/service": 5,
-	"broker/internal/httpapi": 6,
-	"broker/internal/kafka":   6,
-	"broker/internal/wsapi":   5,
-	"internal/steering":       6,
-	"broker/internal/native":  6,
-	"broker/server":           7,
+	"broker/admin":                     5,
+	"broker/internal/service":          5,
+	"broker/internal/protocol/httpapi": 6,
+	"broker/internal/protocol/kafka":   6,
+	"broker/internal/protocol/wsapi":   5,
+	"internal/steering":                6,
+	"broker/internal/protocol/native":  6,
+	"broker/server":                    7,
 
-	"broker/internal/notify":           0,
-	"broker/internal/loglimit":         0,
-	"broker/internal/datadir":          5,
-	"broker/internal/consistency":      6,
-	"broker/internal/backend":          6,
-	"broker/internal/metadata":         7,
-	"broker/internal/backend/local":    8,
-	"broker/internal/backend/postgres": 8,
-	"broker/internal/backend/raft":     8,
-	"broker/internal/backend/relay":    8,
-	"broker/internal/registry":         8,
-	"broker/internal/nodeinfo":         9,
-	"broker/internal/transfer":         9,
-	"broker/internal/adminapi":         10,
+	"broker/internal/base/notify":                0,
+	"broker/internal/base/loglimit":              0,
+	"broker/internal/lifecycle/datadir":          5,
+	"broker/internal/ops/consistency":            6,
+	"broker/internal/lifecycle/backend":          6,
+	"broker/internal/lifecycle/metadata":         7,
+	"broker/internal/lifecycle/backend/local":    8,
+	"broker/internal/lifecycle/backend/postgres": 8,
+	"broker/internal/lifecycle/backend/raft":     8,
+	"broker/internal/lifecycle/backend/relay":    8,
+	"broker/internal/lifecycle/registry":         8,
+	"broker/internal/ops/nodeinfo":               9,
+	"broker/internal/lifecycle/transfer":         9,
+	"broker/internal/ops/adminapi":               10,
 
 	"broker": 11,
 
@@ -135,7 +135,7 @@ var layers = map[string]int{
 }
 
 // protocols are the client protocols. Each calls broker/internal/service, and none may import another.
-var protocols = []string{"broker/internal/httpapi", "broker/internal/kafka", "broker/internal/native"}
+var protocols = []string{"broker/internal/protocol/httpapi", "broker/internal/protocol/kafka", "broker/internal/protocol/native"}
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/grouppolicy", "internal/iolock", "internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace", "internal/reload", "internal/usertext", "internal/yamlfile"}

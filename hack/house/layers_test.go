@@ -66,17 +66,17 @@ func TestLayerViolations(t *testing.T) {
 			want: []string{"broker/server imports broker/admin: the client listeners do not depend on the admin API"},
 		},
 		{
-			name: "protocol imports a protocol", from: "broker/internal/native",
-			imports: []string{module + "/broker/internal/service", module + "/broker/internal/httpapi"},
-			want:    []string{"broker/internal/native imports broker/internal/httpapi: protocols share code only through broker/internal/service"},
+			name: "protocol imports a protocol", from: "broker/internal/protocol/native",
+			imports: []string{module + "/broker/internal/service", module + "/broker/internal/protocol/httpapi"},
+			want:    []string{"broker/internal/protocol/native imports broker/internal/protocol/httpapi: protocols share code only through broker/internal/service"},
 		},
 		{
-			name: "protocol imports the listeners", from: "broker/internal/httpapi", imports: []string{module + "/broker/server"},
-			want: []string{"broker/internal/httpapi imports broker/server: broker/server is not in a layer below broker/internal/httpapi"},
+			name: "protocol imports the listeners", from: "broker/internal/protocol/httpapi", imports: []string{module + "/broker/server"},
+			want: []string{"broker/internal/protocol/httpapi imports broker/server: broker/server is not in a layer below broker/internal/protocol/httpapi"},
 		},
 		{
-			name: "service imports a protocol", from: "broker/internal/service", imports: []string{module + "/broker/internal/native"},
-			want: []string{"broker/internal/service imports broker/internal/native: broker/internal/native is not in a layer below broker/internal/service"},
+			name: "service imports a protocol", from: "broker/internal/service", imports: []string{module + "/broker/internal/protocol/native"},
+			want: []string{"broker/internal/service imports broker/internal/protocol/native: broker/internal/protocol/native is not in a layer below broker/internal/service"},
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import { root } from "./support/host.js";
 
-const { Client } = await import(`data:text/javascript;base64,${readFileSync(join(root, "broker/internal/httpapi/felix.js"), "base64")}`);
+const { Client } = await import(`data:text/javascript;base64,${readFileSync(join(root, "broker/internal/protocol/httpapi/felix.js"), "base64")}`);
 
 /** Returns a client with simulated time. `serve(request, socket)` receives every message except `auth`. */
 function setUp(t, serve, options) {

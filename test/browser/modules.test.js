@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EventParser } from "../../broker/internal/console/ui/events.js";
-import { layOut } from "../../broker/internal/console/ui/layout.js";
-import { rateHistory, sample } from "../../broker/internal/console/ui/rates.js";
+import { EventParser } from "../../broker/internal/ops/console/ui/events.js";
+import { layOut } from "../../broker/internal/ops/console/ui/layout.js";
+import { rateHistory, sample } from "../../broker/internal/ops/console/ui/rates.js";
 
 test("fuzz: events survive arbitrary text and chunk boundaries", () => {
   let seed = 1;

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/cache"
+	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"

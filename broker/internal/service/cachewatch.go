@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"felix.dev/felix/broker/internal/cache"
+	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

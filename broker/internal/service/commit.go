@@ -8,7 +8,7 @@ import (
 	"math"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

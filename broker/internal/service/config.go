@@ -7,9 +7,9 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
-	"felix.dev/felix/broker/internal/capability"
-	"felix.dev/felix/broker/internal/kafkagroups"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/groups"
+	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/capability"
-	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/background"

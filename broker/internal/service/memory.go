@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
 )
 

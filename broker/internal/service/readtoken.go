@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/broker/internal/readtoken"
+	"felix.dev/felix/broker/internal/access/readtoken"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

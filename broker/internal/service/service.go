@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/internal/cache"
-	"felix.dev/felix/broker/internal/groups"
-	"felix.dev/felix/broker/internal/kafkagroups"
+	"felix.dev/felix/broker/internal/state/cache"
+	"felix.dev/felix/broker/internal/state/groups"
+	"felix.dev/felix/broker/internal/state/kafkagroups"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"

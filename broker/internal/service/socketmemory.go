@@ -1,7 +1,7 @@
 package service
 
 import (
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/transport/rawio"
 )

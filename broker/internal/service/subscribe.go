@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
-	"felix.dev/felix/broker/internal/memory"
+	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )

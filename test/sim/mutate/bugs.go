@@ -67,12 +67,12 @@ var bugs = []bug{
 		"if BUG { maxIDs = 2 }; ${0}",
 	},
 	{
-		"failed-record-overtaken", "broker/internal/groups/ordered.go",
+		"failed-record-overtaken", "broker/internal/state/groups/ordered.go",
 		"if e.key != 0 && e.status != waiting",
 		"${0} && !((e.failures > 0 || e.expiries > 0) && BUG)",
 	},
 	{
-		"cache-accepts-old-version", "broker/internal/cache/machine.go",
+		"cache-accepts-old-version", "broker/internal/state/cache/machine.go",
 		"versioned && old.Offset != c.operand",
 		"${0} && !(old.Offset > c.operand && BUG)",
 	},

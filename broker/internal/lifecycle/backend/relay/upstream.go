@@ -1,0 +1,122 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/relay"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
+)
+
+// OpenTimeout limits how long Request and Describe wait for the upstream brokers. The client's request then fails.
+const OpenTimeout = 5 * time.Second
+
+// Upstream implements metadata.Store and backend.Backend for the streams that a relay has opened on upstream brokers.
+type Upstream struct {
+	// Relay is the connection to upstream.
+	Relay *relay.Relay
+
+	reconcile func(catalog.Name)
+
+	mu      sync.Mutex
+	streams map[catalog.Name]*snapshot
+}
+
+// snapshot is an immutable view of an open upstream stream. It is replaced when the stream gains shards.
+type snapshot struct {
+	source *relay.Stream
+	entry  catalog.Entry
+	shards []backend.Status
+}
+
+// New returns an Upstream that calls the reconcile callback after each change to a stream. The callback must not return
+// until this relay serves the changed stream.
+func New(cfg relay.Config, reconcile func(catalog.Name)) (*Upstream, error) {
+	u := &Upstream{reconcile: reconcile, streams: make(map[catalog.Name]*snapshot)}
+	cfg.Gone, cfg.Grown = u.update, u.update
+	var err error
+	u.Relay, err = relay.New(cfg)
+	return u, err
+}
+
+// Request opens a stream upstream and adds it to the streams that the relay serves.
+func (u *Upstream) Request(name stream.Name) error {
+	ctx, cancel := context.WithTimeout(context.Background(), OpenTimeout)
+	defer cancel()
+	s, err := u.Relay.Open(ctx, name)
+	if err == nil {
+		u.update(s)
+	}
+	return err
+}
+
+// update refreshes the snapshot of a stream that was opened, gained shards or was closed, and reconciles the stream.
+func (u *Upstream) update(s *relay.Stream) {
+	name := catalog.Name(s.Name)
+	u.mu.Lock()
+	current := u.streams[name]
+	switch known := current != nil && current.source == s; {
+	case s.Retired():
+		if known {
+			delete(u.streams, name)
+		}
+	case !known || len(current.shards) < len(s.Mirrors()):
+		u.streams[name] = newSnapshot(s)
+	}
+	u.mu.Unlock()
+	u.reconcile(name)
+}
+
+func newSnapshot(s *relay.Stream) *snapshot {
+	mirrors, handles := s.Mirrors(), s.Places() // read mirrors first, so that handles is long enough if s gains shards meanwhile
+	out := &snapshot{source: s}
+	out.entry.Spec = catalog.StreamSpec{Name: catalog.Name(s.Name), Shards: uint32(len(mirrors)), Durability: catalog.Memory, Routing: s.Routing}
+	for i, m := range mirrors {
+		shard := &backend.Shard{Shard: m, Skipped: func() uint64 { return s.Hidden(i) }}
+		out.shards = append(out.shards, backend.Status{Shard: shard, Handle: handles[i], Route: route.State{Local: m}})
+	}
+	return out
+}
+
+func (u *Upstream) snapshot(name catalog.Name) *snapshot {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.streams[name]
+}
+
+// Describe implements server.Config.Describe.
+func (u *Upstream) Describe(name stream.Name, via []string) (server.Description, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), OpenTimeout)
+	defer cancel()
+	got, err := u.Relay.Describe(ctx, name, via)
+	if err != nil {
+		return server.Description{}, err
+	}
+	out := server.Description{Shards: got.Count, Routing: got.Routing}
+	if got.Details != nil {
+		out.Details = *got.Details
+	}
+	return out, nil
+}
+
+// Check reports upstream errors. The relay stays ready, because its subscribers would have to wait on any other relay too.
+func (u *Upstream) Check() admin.Check {
+	c := admin.Check{Name: "upstream", Ready: true}
+	errs := u.Relay.Trouble()
+	for _, tenant := range slices.Sorted(maps.Keys(errs)) {
+		if c.Message != "" {
+			c.Message += "; "
+		}
+		c.Message += fmt.Sprintf("tenant %s: %v", tenant, errs[tenant])
+	}
+	return c
+}

@@ -1,0 +1,105 @@
+package registry
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Get returns a stream, or nil if there is none.
+func (r *Registry) Get(name catalog.Name) *Stream {
+	v, _ := r.byName.Load(name)
+	s, _ := v.(*Stream)
+	return s
+}
+
+// All yields the streams in no particular order.
+func (r *Registry) All() iter.Seq[*Stream] {
+	return func(yield func(*Stream) bool) {
+		for _, v := range r.byName.Range {
+			if s, ok := v.(*Stream); ok && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// List returns the streams ordered by name.
+func (r *Registry) List() []*Stream {
+	return slices.SortedFunc(r.All(), func(a, b *Stream) int {
+		x, y := a.Entry.Spec.Name, b.Entry.Spec.Name
+		return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Stream, y.Stream))
+	})
+}
+
+// Stream implements server.Directory.
+func (r *Registry) Stream(name stream.Name) (*stream.Stream, error) {
+	if catalog.Name(name).IsCache() {
+		return nil, notFound("stream " + name.String())
+	}
+	return r.Entry(name)
+}
+
+func notFound(subject string) error {
+	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + subject}
+}
+
+// Entry is like Stream, but also accepts the catalog name of a cache.
+func (r *Registry) Entry(name stream.Name) (*stream.Stream, error) {
+	v := r.Get(catalog.Name(name))
+	switch {
+	case v == nil:
+		return nil, notFound(catalog.Name(name).Describe())
+	case v.serving == nil:
+		return nil, v.Rejection
+	}
+	return v.serving, nil
+}
+
+// Generation implements server.Directory. It increases with every change of a stream.
+func (r *Registry) Generation() uint64 { return r.generation.Load() }
+
+// Brokers implements server.Directory.
+func (r *Registry) Brokers() []wire.Broker {
+	if r.cfg.Brokers == nil {
+		return nil
+	}
+	return r.cfg.Brokers()
+}
+
+// Watch implements server.Config.Watch.
+func (r *Registry) Watch(name stream.Name, changed func(*stream.Stream)) (stop func()) {
+	return r.watchers.watch(name, changed)
+}
+
+// Status returns the status of the shard that key identifies. Outside a cluster it reports every shard as gone.
+func (r *Registry) Status(key route.Key) backend.Status {
+	v, _ := r.byIncarnation.Load(key.Incarnation)
+	s, ok := v.(*Stream)
+	if !ok || key.Shard >= s.Entry.Spec.Shards {
+		return backend.Status{Route: route.State{Gone: true}}
+	}
+	return s.backend.Status(int(key.Shard))
+}
+
+// Lookup implements route.Table.
+func (r *Registry) Lookup(key route.Key) route.State {
+	at := r.Status(key).Route
+	if at.Local == nil && !at.Gone && r.cfg.Cluster.ShardLost(key) {
+		return route.State{Lost: true, Reason: stream.ReasonOwnerUnavailable, Generation: at.Generation}
+	}
+	if at.Node != "" {
+		at.Addr = r.cfg.Cluster.ClientAddr(at.Node)
+	}
+	return at
+}
+
+// Changed implements route.Table.
+func (r *Registry) Changed() <-chan struct{} { return r.cfg.Routes.Next() }

@@ -1,0 +1,149 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/route"
+)
+
+const (
+	methodStatus = "shards.show"
+	// maxShardsPerCall limits the size of a response, about 300 bytes per shard. Larger queries use several calls.
+	maxShardsPerCall = 4096
+	statusTimeout    = 2 * time.Second // shards that are not reported in time are shown as unknown or missing
+	statusUnknown    = "shard status is unknown"
+)
+
+// Peers exchanges shard status with other brokers. Only the broker that serves a shard knows its offsets and subscribers.
+type Peers struct {
+	Node      string
+	Transport *peer.Transport
+	Cluster   *cluster.Cluster
+}
+
+type shardStatus struct {
+	Incarnation string `json:"incarnation"`
+	admin.Shard
+}
+
+// Register installs the handlers through which peers query and operate on the shards that this broker serves.
+func (s *Peers) Register(streams *registry.Registry) {
+	s.registerLogs(streams)
+	s.registerGroups(streams)
+	s.registerFences(streams)
+	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
+		var keys []route.Key
+		if err := json.Unmarshal(body, &keys); err != nil {
+			return nil, fmt.Errorf("broker: decode shard status request: %w", err)
+		}
+		out := make([]shardStatus, 0, len(keys))
+		for _, key := range keys {
+			if st := streams.Status(key); st.Route.Local != nil || st.Problem != nil {
+				shard := admin.Shard{Shard: key.Shard}
+				describeShard(&shard, &st)
+				out = append(out, shardStatus{key.Incarnation, shard})
+			}
+		}
+		return out, nil
+	})
+}
+
+func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	defer s.addReplicas(streams)
+	at := make(map[route.Key]*admin.Shard)
+	byNode := make(map[string][]route.Key)
+	for i := range streams {
+		for j := range streams[i].Shards {
+			k := &streams[i].Shards[j]
+			node := k.Leader
+			if k.Group == 0 {
+				node = k.Owner
+			}
+			if node == "" || node == s.Node || k.Error != "" {
+				continue
+			}
+			key := route.Key{Incarnation: streams[i].Incarnation, Shard: k.Shard}
+			at[key] = k
+			byNode[node] = append(byNode[node], key)
+		}
+	}
+	var wg sync.WaitGroup
+	for node, keys := range byNode {
+		wg.Go(func() { s.queryStatus(ctx, node, keys, at) }) // no lock is needed, because each shard belongs to one node
+	}
+	wg.Wait()
+}
+
+func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
+	for len(keys) > 0 {
+		page := keys[:min(len(keys), maxShardsPerCall)]
+		keys = keys[len(page):]
+		var response []shardStatus
+		err := s.Transport.Call(ctx, node, methodStatus, page, &response)
+		known := make(map[route.Key]*shardStatus, len(response))
+		for i := range response {
+			known[route.Key{Incarnation: response[i].Incarnation, Shard: response[i].Shard.Shard}] = &response[i]
+		}
+		for _, key := range page {
+			k := at[key]
+			if got := known[key]; got != nil {
+				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
+				k.TailRecordBytes = got.TailRecordBytes
+				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
+				k.KeylessRecords = got.KeylessRecords
+				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
+				k.StateBytes = got.StateBytes
+				continue
+			}
+			k.Error = fmt.Sprintf("%s: its broker %s did not report it", statusUnknown, node)
+			if err != nil {
+				k.Detail = err.Error()
+			}
+		}
+	}
+}
+
+// addReplicas fills in each shard's replicas and in-sync replicas from the last status reports.
+func (s *Peers) addReplicas(streams []admin.Stream) {
+	st := s.Cluster.LastStatus()
+	up := make(map[string]bool, len(st.Brokers))
+	for i := range st.Brokers {
+		up[st.Brokers[i].NodeID] = st.Brokers[i].Up
+	}
+	type holders struct{ all, inSync []string }
+	groups := make(map[uint32]holders, len(st.Groups))
+	for i := range st.Groups {
+		var h holders
+		for _, m := range st.Groups[i].Members {
+			h.all = append(h.all, m.Node)
+			if m.Voter && m.Up && m.CaughtUp && m.State == "" {
+				h.inSync = append(h.inSync, m.Node)
+			}
+		}
+		groups[st.Groups[i].ID] = h
+	}
+	for i := range streams {
+		for j := range streams[i].Shards {
+			k := &streams[i].Shards[j]
+			switch {
+			case k.Group != 0:
+				k.Replicas, k.InSync = groups[k.Group].all, groups[k.Group].inSync
+			case k.Owner != "":
+				k.Replicas = []string{k.Owner}
+				if up[k.Owner] && k.Error == "" {
+					k.InSync = k.Replicas
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/internal/state/groups"
+	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/logpage"
+)
+
+const (
+	methodLog  = "shard.log.v1"
+	logTimeout = 20 * time.Second
+	// maxGaps limits a shard's offset gaps; an import that exceeds it is rejected. Each earlier restore or recovery
+	// left one gap. The time to append and reopen grows quadratically with the gaps, and blocks the Raft group.
+	maxGaps = 1000
+)
+
+type logOp string
+
+const (
+	opRead   logOp = "read"   // read records from Offset
+	opImport logOp = "import" // append Records
+	opFinish logOp = "finish" // check that the shard has reached Offset, and finish its restore
+
+	opReadState   logOp = "read_state"   // read the page of state at Cursor
+	opImportState logOp = "import_state" // load the state entries in Records
+)
+
+// logRequest is an idempotent operation on a shard's log, run by the broker that serves the shard.
+type logRequest struct {
+	Op          logOp      `json:"op"`
+	Name        admin.Name `json:"name"`
+	Incarnation string     `json:"incarnation"`
+	Shard       uint32     `json:"shard"`
+	Offset      uint64     `json:"offset,omitempty"`
+	Cursor      string     `json:"cursor,omitempty"`
+	Records     []byte     `json:"records,omitempty"`
+	// GroupPolicies reports that the sender has finalized the format of consumer groups with policies.
+	GroupPolicies bool `json:"group_policies,omitempty"`
+	// Privileged is admin.ShardRef.Privileged. Earlier releases ignore it.
+	Privileged bool `json:"privileged,omitempty"`
+}
+
+type logResponse struct {
+	Oldest  uint64       `json:"oldest"`
+	Next    uint64       `json:"next"`
+	State   bool         `json:"state,omitempty"`
+	Cursor  string       `json:"cursor,omitempty"`
+	Records []byte       `json:"records,omitempty"`
+	Error   *admin.Error `json:"error,omitempty"`
+}
+
+func (s *Peers) registerLogs(streams *registry.Registry) {
+	s.Transport.HandleCall(methodLog, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
+		var req logRequest
+		if err := json.Unmarshal(body, &req); err != nil {
+			return nil, fmt.Errorf("broker: decode shard log request: %w", err)
+		}
+		return req.run(ctx, streams), nil
+	})
+}
+
+// dispatch runs a request locally or on the broker that serves the shard.
+func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	if !a.Capabilities.Enabled(capability.RecordMetadata) && hasMetadata(req.Records) {
+		if err := a.Capabilities.Require(capability.RecordMetadata); err != nil {
+			return resp, adminError(err)
+		}
+	}
+	req.GroupPolicies = req.Op == opFinish && a.Capabilities.Enabled(capability.GroupPolicies)
+	if !a.Capabilities.Enabled(capability.RecordFields) && hasFields(req.Records) {
+		if err := a.Capabilities.Require(capability.RecordFields); err != nil {
+			return resp, adminError(err)
+		}
+	}
+	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
+		resp = req.run(ctx, a.Registry)
+	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
+		if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+			return resp, unavailableError("broker %s is starting or runs a release without backups", st.Route.Node)
+		}
+		return resp, unavailableError("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
+	}
+	if resp.Error != nil {
+		return resp, resp.Error
+	}
+	return resp, nil
+}
+
+func hasMetadata(page []byte) bool {
+	records, _ := logpage.Parse(page) // a malformed page is rejected later, by toImport
+	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
+}
+
+func hasFields(page []byte) bool {
+	records, _ := logpage.Parse(page)
+	return slices.ContainsFunc(records, func(r seglog.Record) bool {
+		batch, _ := wire.FrameRecords(r.Frame) // the result is empty for a control record
+		return batch.Meta.HasFields()
+	})
+}
+
+func (req *logRequest) findShard(streams *registry.Registry) (*catalog.Entry, backend.Status) {
+	s := streams.Get(req.Name.CatalogName())
+	if s == nil || s.Entry.Incarnation != req.Incarnation || req.Shard >= s.Entry.Spec.Shards {
+		return nil, backend.Status{}
+	}
+	return s.Entry, s.Status(int(req.Shard))
+}
+
+func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (resp logResponse) {
+	var err error
+	switch e, st := req.findShard(streams); {
+	case st.Problem != nil:
+		err = fatalError(admin.CodeStorage, "%s", st.Problem)
+	case st.Route.Local == nil || st.Shard.Archive == nil:
+		err = unavailableError("the shard has no available leader or owner")
+	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
+		err = unavailableError("the restore of the stream is incomplete")
+	case req.Op == opRead:
+		resp, err = readLog(st.Shard, req.Offset)
+	case req.Op == opReadState:
+		resp, err = readState(ctx, st.Shard, req.Cursor)
+	case req.Op == opImportState:
+		resp, err = importState(ctx, e, st.Shard, req)
+	default:
+		var in stream.Import
+		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {
+			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), e.ShardHistory, req.GroupPolicies)
+		}
+		if err == nil {
+			resp.Next, err = st.Shard.Archive.Import(ctx, in)
+		}
+	}
+	if err != nil {
+		return logResponse{Error: logError(err)}
+	}
+	return resp
+}
+
+func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now time.Time) (stream.Import, error) {
+	resume := e.Restore.ResumeOffset
+	switch {
+	case !e.Restore.Pending && (req.Op != opFinish || resume == 0):
+		return stream.Import{}, notRestoringError(e)
+	case req.Op == opFinish && mark < req.Offset:
+		return stream.Import{}, fatalError(admin.CodeConflict, "shard %d ends at offset %d instead of %d", req.Shard, mark, req.Offset)
+	case req.Op == opFinish:
+		return stream.Import{SkipTo: resume, TimeMicros: now.UnixMicro()}, nil
+	}
+	records, err := logpage.Parse(req.Records)
+	if n := len(records); n > 0 && records[n-1].Next() >= resume {
+		err = fmt.Errorf("the records reach the resume offset %d", resume)
+	}
+	for i := range records {
+		if records[i].Kind != seglog.KindGap || records[i].Base < mark {
+			continue
+		}
+		if gaps++; gaps > maxGaps {
+			return stream.Import{}, fatalError(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
+		}
+	}
+	if err != nil {
+		return stream.Import{}, fatalError(admin.CodeInvalidRequest, "%v", err)
+	}
+	return stream.Import{Records: records}, nil
+}
+
+func readLog(s *backend.Shard, from uint64) (logResponse, error) {
+	oldest, mark := s.Oldest(), s.Mark()
+	resp := logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
+	if from = max(from, oldest); from >= mark {
+		return resp, nil
+	}
+	records, err := s.Archive.Records(from, logpage.TargetBytes)
+	if err != nil {
+		return resp, err
+	}
+	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
+	if len(records) == 0 {
+		return resp, fmt.Errorf("the local log lacks committed offset %d", from)
+	}
+	records, err = seglog.RecordsFrom(records, from)
+	resp.Records = logpage.Append(nil, records...)
+	return resp, err
+}
+
+// logError converts err to an admin API error. Unknown errors are retryable, because every request is idempotent.
+func logError(err error) *admin.Error {
+	if e, ok := errors.AsType[*admin.Error](adminError(err)); ok {
+		return e
+	}
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+		return fatalError(admin.CodeStorage, "%v", err)
+	}
+	if errors.Is(err, stream.ErrImportOffset) {
+		return fatalError(admin.CodeConflict, "%v", err)
+	}
+	return unavailableError("%v", err)
+}

@@ -1,0 +1,93 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
+)
+
+// protectRecords completes a change so that the stream keeps the records that fit its size limit. It returns an error if
+// that is impossible.
+func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+	after := change.Apply(e.Spec)
+	if after.Shards < e.Spec.Shards || after.Validate() != nil {
+		return change, nil //nolint:nilerr // the catalog rejects the change with its own error
+	}
+	var st admin.Stream
+	if s := a.Registry.Get(e.Spec.Name); s != nil && max(e.Spec.Retention.MaxBytes, after.Retention.MaxBytes) > 0 {
+		st = a.view(ctx, s)
+	}
+	sizes := shardSizes(e, &st, wholeRing)
+	err := sizelimit.CheckRemoval(&e.Spec, &after, sizes, a.DefaultTailBytes)
+	switch {
+	case !a.Capabilities.Enabled(capability.ShardLimits):
+		change.ShardLimit, err = nil, errors.Join(err, sizelimit.CheckEqualShares(&e.Spec, &after, sizes))
+	case change.ShardLimit != nil:
+		change.ShardLimit = &catalog.ShardLimit{Bytes: change.ShardLimit.Bytes, Basis: e.Spec}
+	default:
+		change.ShardLimit = &catalog.ShardLimit{Bytes: sizelimit.AfterChange(&e.Spec, &after, shardSizes(e, &st, ringRecords)), Basis: e.Spec}
+	}
+	if err != nil {
+		return change, fatalError(admin.CodeRefused, "cannot update stream %s: %v", e.Spec.Name, err)
+	}
+	return change, nil
+}
+
+// wholeRing measures a Memory shard for a refusal, which must not underestimate.
+func wholeRing(k *admin.Shard) int64 { return k.TailBytes }
+
+// ringRecords measures a Memory shard for dividing the limit, where an overestimate would evict records.
+func ringRecords(k *admin.Shard) int64 { return k.TailRecordBytes }
+
+// shardSizes returns the bytes that each shard of e counts toward the size limit. st may be older than e.
+func shardSizes(e *catalog.Entry, st *admin.Stream, ring func(*admin.Shard) int64) []int64 {
+	sizes := make([]int64, e.Spec.Shards)
+	for i := range sizes {
+		sizes[i] = sizelimit.Unknown
+		if st.Incarnation != e.Incarnation || i >= len(st.Shards) {
+			continue
+		}
+		switch k := &st.Shards[i]; {
+		case e.Spec.Durability == catalog.Memory && k.Error == "":
+			sizes[i] = ring(k)
+		case k.LogBytes > 0 && k.OldestOffset+k.GapOffsets >= k.NextOffset: // only headers and removed records
+			sizes[i] = 0
+		case k.LogBytes > 0:
+			sizes[i] = k.LogBytes
+		}
+	}
+	return sizes
+}
+
+// LowerShardLimits lowers the shard limit of each stream whose shards together exceed the stream's size limit.
+func (a Streams) LowerShardLimits(ctx context.Context) error {
+	var entries []*catalog.Entry
+	var views []admin.Stream
+	for _, s := range a.Registry.List() {
+		if e := s.Entry; e.Spec.ShardBytes != 0 && !e.Deleting && !e.Restore.Pending {
+			entries, views = append(entries, e), append(views, streamView(s))
+		}
+	}
+	if len(views) == 0 {
+		return nil
+	}
+	a.fillRemoteStatus(ctx, views)
+	var errs []error
+	for i, e := range entries {
+		limit := sizelimit.AfterGrowth(&e.Spec, shardSizes(e, &views[i], ringRecords))
+		if limit == e.Spec.ShardBytes {
+			continue
+		}
+		_, err := a.Registry.Update(ctx, e.Spec.Name, catalog.Change{
+			ShardLimit: &catalog.ShardLimit{Bytes: limit, Basis: e.Spec}, If: catalog.Condition{Incarnation: e.Incarnation},
+		})
+		if !errors.Is(err, catalog.ErrConflict) && !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrDeleting) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,205 @@
+package adminapi
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/metadata"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/internal/state/cache"
+	"felix.dev/felix/broker/relay"
+)
+
+// The response to an update waits up to openWait for the status of shards that are still opening.
+const (
+	openWait         = 2 * time.Second
+	openPollInterval = 20 * time.Millisecond
+)
+
+// Streams implements admin.Streams and admin.Subscriptions.
+type Streams struct {
+	Registry *registry.Registry
+	// Capabilities decides which formats a restore may write. It is nil on a relay.
+	Capabilities *capability.Gate
+	// Now returns the time by which this broker timestamps records. It is nil on a relay.
+	Now func() time.Time
+	// DefaultTailBytes is the size of a tail ring whose stream sets none.
+	DefaultTailBytes int64
+	// Peers is nil outside a cluster.
+	Peers *Peers
+	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
+	Proxy *relay.Relay
+	// Loading reports whether the broker is still loading its catalog. It may be nil.
+	Loading func() bool
+}
+
+// requireCatalog returns a retryable error while the catalog is loading, so that existing streams are not reported
+// missing.
+func (a Streams) requireCatalog() error {
+	if a.Loading != nil && a.Loading() {
+		return unavailableError("the broker is starting and has not loaded its streams yet")
+	}
+	return nil
+}
+
+func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return nil, err
+	}
+	if s := a.Registry.Get(name); s != nil {
+		return s, nil
+	}
+	return nil, metadata.NotFound(name)
+}
+
+func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
+	if a.Peers != nil {
+		markLost(a.Peers.Cluster.State(), streams)
+		a.Peers.fillRemoteStatus(ctx, streams)
+	}
+}
+
+// view describes a stream, including the shards that other brokers serve.
+func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
+	out := []admin.Stream{streamView(s)}
+	a.fillRemoteStatus(ctx, out)
+	return out[0]
+}
+
+// Stream returns one stream with the status of its shards, including those that other brokers serve.
+func (a Streams) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
+	v, err := a.lookup(name.CatalogName())
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	return a.view(ctx, v), nil
+}
+
+// Streams returns all streams with the status of their shards, including those that other brokers serve.
+func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return nil, err
+	}
+	all := a.Registry.List()
+	out := make([]admin.Stream, 0, len(all))
+	for _, v := range all {
+		out = append(out, streamView(v))
+	}
+	a.fillRemoteStatus(ctx, out)
+	return out, nil
+}
+
+// CreateStream creates a stream. Repeating a request succeeds, but the boolean result is then false.
+func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (admin.Stream, bool, error) {
+	s, err := spec.CatalogSpec()
+	if err != nil {
+		return admin.Stream{}, false, err
+	}
+	v, created, err := a.Registry.Create(ctx, spec.Owner.CatalogOwner(), s, requestID)
+	if err != nil {
+		return admin.Stream{}, false, adminError(err)
+	}
+	if created {
+		out := streamView(v)
+		out.Warnings = a.sharedRecordsWarnings(&v.Entry.Spec)
+		return out, true, nil
+	}
+	return a.view(ctx, v), false, nil
+}
+
+// UpdateStream changes a stream's settings. It rejects adding shards while any shard stores commit state.
+func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
+	if err := a.requireCatalog(); err != nil {
+		return admin.Stream{}, err
+	}
+	v, err := a.update(ctx, name.CatalogName(), change.CatalogChange())
+	if err != nil {
+		return admin.Stream{}, adminError(err)
+	}
+	return a.updatedView(ctx, v), nil
+}
+
+// updatedView is like view, but waits up to openWait for other brokers to open added shards or elect their leaders.
+func (a Streams) updatedView(ctx context.Context, s *registry.Stream) admin.Stream {
+	for deadline := time.Now().Add(openWait); ; {
+		out := a.view(ctx, s)
+		if !slices.ContainsFunc(out.Shards, func(k admin.Shard) bool { return strings.HasPrefix(k.Error, statusUnknown) && k.Detail == "" }) ||
+			time.Now().After(deadline) {
+			return out
+		}
+		select {
+		case <-time.After(openPollInterval):
+		case <-ctx.Done():
+			return out
+		}
+	}
+}
+
+// DeleteStream removes a stream and its records.
+func (a Streams) DeleteStream(ctx context.Context, name admin.Name) error {
+	return a.DeleteStreamIf(ctx, name, admin.StreamCondition{})
+}
+
+// DeleteStreamIf removes a stream and its records only if the stream satisfies the given admin.StreamCondition.
+func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	if err := a.requireCatalog(); err != nil {
+		return err
+	}
+	return adminError(a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition()))
+}
+
+func streamView(s *registry.Stream) admin.Stream {
+	e := s.Entry
+	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
+	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
+	out.ShardHistory, out.ShardMaxBytes = e.ShardHistory, e.Spec.ShardBytes
+	if e.Spec.Durability == catalog.Postgres {
+		out.FirstOffset = e.FirstOffsets[0]
+	}
+	for i := range out.Shards {
+		k, st := &out.Shards[i], s.Status(i)
+		k.Shard = uint32(i)
+		if i < len(e.Places) {
+			k.SetPlace(e.Places[i])
+			k.Leader = st.Leader
+		}
+		describeShard(k, &st)
+		if (st.Shard == nil || e.Restore.Pending) && k.Error == "" && s.Rejection != nil {
+			k.Error = s.Rejection.Message
+		}
+	}
+	return out
+}
+
+func describeShard(k *admin.Shard, st *backend.Status) {
+	if s := st.Shard; s != nil {
+		info := s.Info()
+		k.OldestOffset, k.NextOffset = info.Oldest, info.Mark
+		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
+		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
+		k.TailRecordBytes = info.TailRecordBytes
+		k.KeylessRecords = info.Keyless
+		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
+		k.StateBytes = s.StateMemory().Kinds()
+		if s.Remote != nil {
+			k.LogBytes, k.Note = s.Remote.Bytes(), s.Remote.Note()
+		}
+	}
+	if p := problemOf(st); p != nil {
+		k.Error, k.Detail = p.Advice(), p.Err.Error()
+	}
+}
+
+func problemOf(st *backend.Status) *backend.Problem {
+	if st.Shard == nil || st.Problem != nil {
+		return st.Problem
+	}
+	info := st.Shard.Info()
+	return st.Shard.Problem(&info)
+}

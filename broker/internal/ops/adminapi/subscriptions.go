@@ -1,0 +1,85 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/relay"
+	"felix.dev/felix/broker/stream"
+)
+
+// Subscriptions returns this broker's subscriptions to a stream, or to all streams if the name is zero.
+func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subscription, error) {
+	var all []*registry.Stream
+	if name == (admin.Name{}) {
+		all = a.Registry.List()
+	} else {
+		v, err := a.lookup(name.CatalogName())
+		if err != nil {
+			return nil, err
+		}
+		all = []*registry.Stream{v}
+	}
+	var out []admin.Subscription
+	for _, v := range all {
+		for _, k := range subscribableShards(v, a.Proxy) {
+			for _, i := range k.Subscriptions() {
+				out = append(out, subscriptionView(&i))
+			}
+		}
+	}
+	return out, nil
+}
+
+// Subscription returns this broker's subscription with the given id, or a not-found error.
+func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscription, error) {
+	all, err := a.Subscriptions(ctx, admin.Name{})
+	if err != nil {
+		return admin.Subscription{}, err
+	}
+	for i := range all {
+		if all[i].ID == id {
+			return all[i], nil
+		}
+	}
+	return admin.Subscription{}, noSubscriptionError(id)
+}
+
+// EndSubscription ends a subscription. Its client may resubscribe.
+func (a Streams) EndSubscription(_ context.Context, id uint64) error {
+	for _, v := range a.Registry.List() {
+		for _, k := range subscribableShards(v, a.Proxy) {
+			if k.End(id) {
+				return nil
+			}
+		}
+	}
+	return noSubscriptionError(id)
+}
+
+// subscribableShards returns a stream's local shards and the mirrors of its proxied shards.
+func subscribableShards(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shard) {
+	for _, k := range v.LocalShards() {
+		shards = append(shards, k.Shard)
+	}
+	if proxy != nil {
+		shards = append(shards, proxy.Mirrors(stream.Name(v.Entry.Spec.Name))...)
+	}
+	return shards
+}
+
+func noSubscriptionError(id uint64) error {
+	return &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("there is no subscription %d", id)}
+}
+
+func subscriptionView(i *stream.SubscriptionInfo) admin.Subscription {
+	return admin.Subscription{
+		ID:    i.ID,
+		Name:  admin.Name{Tenant: i.Stream.Tenant, Namespace: i.Stream.Namespace, Stream: i.Stream.Stream},
+		Shard: i.Shard, Remote: i.Conn, Principal: i.Principal, State: i.State.String(), OnFull: i.OnFull.String(),
+		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes,
+		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since,
+	}
+}

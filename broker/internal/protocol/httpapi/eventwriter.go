@@ -1,0 +1,150 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/wire"
+)
+
+// eventWriter merges the events of several shards into one response. A failed write aborts the response.
+type eventWriter struct {
+	ctx    context.Context // ends with the response
+	abort  context.CancelFunc
+	sink   sink
+	memory *memory.Budget
+	writes atomic.Uint64
+
+	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
+	eventID
+	shards    int  // number of shards in the response; a resumed cursor can list more
+	wrote     bool // whether bytes were written since the last keep-alive check
+	keepAlive *time.Timer
+}
+
+const keepAliveComment = ": keep-alive\n\n"
+
+// Values of gap.Reason.
+const (
+	reasonRecreated = "recreated" // From is an offset of an earlier stream with the same name
+	reasonTruncated = "truncated" // the log has lost its end, so To is below From
+)
+
+// gap reports that delivery continues at To instead of From. Without a reason, the offsets between them were removed.
+type gap struct {
+	Shard  uint32 `json:"shard"`
+	From   uint64 `json:"from"`
+	To     uint64 `json:"to"`
+	Reason string `json:"reason,omitempty"`
+}
+
+// appendNotice appends an event that is not a record. An id without a cursor omits the id line.
+func appendNotice(dst []byte, name string, data any, id eventID) []byte {
+	text, _ := json.Marshal(data) // cannot fail, because data contains only strings and numbers
+	dst = fmt.Appendf(dst, "event: %s\ndata: %s\n", name, text)
+	if id.cursor == nil {
+		return append(dst, '\n')
+	}
+	return append(id.append(append(dst, idField...)), eventEnd...)
+}
+
+// lock takes the write lock, or returns false if the response has ended. The holder's write timeout limits the wait.
+func (w *eventWriter) lock() bool {
+	select {
+	case w.writeLock <- struct{}{}:
+		return true
+	case <-w.ctx.Done():
+		return false
+	}
+}
+
+func (w *eventWriter) tryLock() bool {
+	select {
+	case w.writeLock <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (w *eventWriter) unlock() { <-w.writeLock }
+
+// write sends b to the sink. The caller holds the write lock.
+func (w *eventWriter) write(b []byte) error {
+	if err := w.ctx.Err(); err != nil {
+		return err
+	}
+	w.wrote = true
+	w.writes.Add(1)
+	err := w.sink.write(w.ctx, b)
+	if err != nil {
+		w.abort()
+	}
+	return err
+}
+
+// open sends head, which ends with the first events. at is the id of the last of them. A keepAlive of 0 disables
+// keep-alive comments.
+func (w *eventWriter) open(to sink, head []byte, at eventID, keepAlive time.Duration) {
+	w.writeLock <- struct{}{}
+	defer w.unlock()
+	w.sink, w.eventID = to, at
+	if keepAlive > 0 {
+		w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
+	}
+	_ = w.write(head)
+}
+
+func (w *eventWriter) sendKeepAlive(interval time.Duration) {
+	if !w.lock() {
+		return
+	}
+	defer w.unlock()
+	if w.wrote || w.write([]byte(keepAliveComment)) == nil {
+		w.wrote = false
+		w.keepAlive.Reset(interval)
+	}
+}
+
+// addShards makes the response cover n shards, and returns the index of the first added shard.
+func (w *eventWriter) addShards(n int) int {
+	if !w.lock() {
+		return n
+	}
+	defer w.unlock()
+	first := w.shards
+	w.shards, w.cursor = max(first, n), w.cursor.extend(n, earliest)
+	return first
+}
+
+// sendNotice sends an event that moves shard i to the given position.
+func (w *eventWriter) sendNotice(i int, to wire.Start, name string, data any) {
+	if w.lock() {
+		defer w.unlock()
+		w.cursor[i] = to
+		_ = w.write(appendNotice(nil, name, data, w.eventID))
+	}
+}
+
+func (w *eventWriter) sendEnd(cause error) {
+	if !w.lock() {
+		return
+	}
+	defer w.unlock()
+	if w.write(appendNotice(nil, "end", bodyOf(cause), w.eventID)) == nil {
+		w.sink.finish(w.ctx)
+	}
+	w.abort()
+}
+
+// close takes the write lock permanently and stops the keep-alive timer. The response must have been aborted.
+func (w *eventWriter) close() {
+	w.writeLock <- struct{}{}
+	if w.keepAlive != nil {
+		w.keepAlive.Stop()
+	}
+}

@@ -1,0 +1,259 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// mergeBytes is divided among the shards of a merge. Each shard can exceed its share by one event.
+	mergeBytes = 1 << 20
+	// maxMergeBytes limits the buffers of a merge, unless the selected shard's buffer alone is larger.
+	maxMergeBytes = 2 * mergeBytes
+)
+
+// shardCountWait limits the wait for the metadata leader, so that subscriptions can start without it.
+const shardCountWait = time.Second
+
+// mergesKeys reports whether the response can have a key's stored records from several shards.
+func (f *follower) mergesKeys() bool {
+	return f.shard == allShards && !f.request.keys.IsZero() && (f.others.Kind != wire.StartLatest || f.since != nil)
+}
+
+// syncShardCount makes this broker learn of added shards. It returns false if the count is known to be unconfirmed.
+func (f *follower) syncShardCount() bool {
+	if f.svc.RelayID != "" { // a relay first refreshes an old description
+		_, e := f.request.Describe(f.request.name, nil)
+		return e == nil
+	}
+	ctx, cancel := context.WithTimeout(f.out.ctx, shardCountWait)
+	defer cancel()
+	return f.svc.SyncStream(ctx, f.request.target)
+}
+
+// shardHistory returns the additions of shards to a stream, and whether they could be determined.
+func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {
+	if st.FirstOffsets != nil {
+		return st.History, true
+	}
+	d, e := r.Describe(r.name, nil) // a relay has the history only in the stream's description
+	if e != nil {
+		return st.History, false
+	}
+	return d.Details.History(), true
+}
+
+// mayHaveOlderRecords reports whether a shard can have unread records of a key that has since moved to another shard.
+// It ignores the filter's keys, because a Kafka producer can have stored any key in any shard. It ignores the position,
+// because publishers that adopt a count late store older records at offsets that only the shard knows.
+func mayHaveOlderRecords(history wire.ShardHistory, shard int) bool {
+	return len(history) > 0 && shard < int(history[len(history)-1].From)
+}
+
+// backlog is the part of a shard's stored records that a merge has not sent.
+type backlog struct {
+	shardWriter
+	next, live uint64 // the unread range
+	limit      int    // the records to request with the next page
+	encoded    []byte
+	events     []rankedEvent // the events in encoded
+	reserved   int64         // the memory that is reserved for encoded
+}
+
+// reserve charges the encoded events to the budget until discard is called.
+func (b *backlog) reserve(budget *memory.Budget) error {
+	size := int64(cap(b.encoded))
+	if err := budget.Reserve(memory.Egress, size); err != nil {
+		return stream.NoMemory(err)
+	}
+	b.reserved = size
+	return nil
+}
+
+func (b *backlog) discard(budget *memory.Budget) {
+	budget.Release(memory.Egress, b.reserved)
+	b.encoded, b.events, b.reserved = nil, nil, 0
+}
+
+// rewind discards the unsent events, so that they are read again when they are due. The merge retains their first rank.
+func (b *backlog) rewind(budget *memory.Budget) {
+	if len(b.events) > 0 {
+		b.next = b.events[0].from
+	}
+	b.discard(budget)
+}
+
+type rankedEvent struct {
+	rank wire.Rank
+	from uint64 // the offset at which to read the event again
+	size int
+}
+
+// startMerge sends the stored records of a filtered response in the order of f.merge, and then follows the shards. It
+// reads pages, because a feeder cannot pause between two records.
+func (f *follower) startMerge(subs []*subscription) {
+	backlogs, blocks := make([]backlog, len(subs)), make([]bool, len(subs))
+	for i, sub := range subs {
+		if sub != nil {
+			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
+			blocks[i] = sub.Info().OnFull == stream.Block
+			sub.Cancel()
+			f.reportGap(i, f.from[i], backlogs[i].next)
+		}
+	}
+	f.tasks.Go(func() {
+		merged := &historyTurn{done: make(chan struct{})}
+		for i := range blocks {
+			blocks[i] = blocks[i] && f.followAfter(merged, &backlogs[i])
+		}
+		if err := f.sendMerged(backlogs); err != nil {
+			f.out.sendEnd(err)
+			return
+		}
+		merged.reached(0)
+		for i, sub := range subs {
+			if sub == nil {
+				f.resumeShard(i, f.from[i])
+			} else if !blocks[i] {
+				f.resumeShard(i, wire.StartAt(backlogs[i].next))
+			}
+		}
+	})
+}
+
+// followAfter subscribes to a shard's new records, so that the Block policy protects them while they wait for the merge.
+// The backlog then ends where the subscription starts. followAfter reports whether it has subscribed.
+func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
+	sub, err := f.subscribe(b.index, wire.Start{Kind: wire.StartLatest}, false, 0)
+	if err != nil { // the merge retries the shard, or reports the error
+		return false
+	}
+	if sub.StartOffset() < b.live { // the subscription would repeat records
+		sub.Cancel()
+		return false
+	}
+	b.live = sub.StartOffset()
+	f.turns[b.index] = &historyTurn{previous: merged, done: make(chan struct{})}
+	f.startFeeder(b.index, wire.StartAt(b.live), sub)
+	return true
+}
+
+func (f *follower) sendMerged(backlogs []backlog) (err error) {
+	buffer := f.request.source.OpenPageBuffer()
+	defer buffer.Close()
+	defer func() {
+		for i := range backlogs {
+			backlogs[i].discard(f.svc.Memory)
+		}
+	}()
+	for i, ok := f.merge.Next(); ok && err == nil; i, ok = f.merge.Next() {
+		switch b := &backlogs[i]; {
+		case f.out.ctx.Err() != nil:
+			err = f.out.ctx.Err()
+		case len(b.events) > 0:
+			if err = b.sendAdmitted(f.merge); len(b.events) == 0 {
+				b.discard(f.svc.Memory)
+			}
+		case b.next < b.live:
+			if err = f.fill(b, mergeBytes/len(backlogs)); err == nil {
+				err = f.retain(b, backlogs, buffer)
+			}
+		default:
+			f.merge.Finish()
+		}
+	}
+	return err
+}
+
+// retain counts a backlog that was just filled against the limits, and rewinds other backlogs if necessary. At the
+// connection's limit it rewinds all of them and waits, so that merges cannot deadlock.
+func (f *follower) retain(filled *backlog, backlogs []backlog, buffer *service.PageBuffer) error {
+	size := int64(cap(filled.encoded))
+	for i := range backlogs {
+		b := &backlogs[i]
+		if b.reserved > 0 && size+b.reserved > maxMergeBytes {
+			b.rewind(f.svc.Memory)
+		}
+		size += b.reserved
+	}
+	if buffer.TryGrow(size) {
+		return filled.reserve(f.svc.Memory)
+	}
+	for i := range backlogs {
+		backlogs[i].rewind(f.svc.Memory)
+	}
+	return buffer.Await(f.out.ctx, max(size, mergeBytes))
+}
+
+func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
+	size := 0
+	for ; len(b.events) > 0 && m.Admit(b.events[0].rank); b.events = b.events[1:] {
+		size += b.events[0].size
+	}
+	if size > 0 {
+		if _, err = b.Write(b.encoded[:size]); err != nil {
+			_ = b.Close() // releases the write lock if the write failed inside an event; never fails
+		}
+		b.encoded = b.encoded[size:]
+	}
+	return err
+}
+
+// fill reads the next page into an empty backlog, or reports a gap. It retries for up to resumeWait.
+func (f *follower) fill(b *backlog, maxBytes int) error {
+	deadline := time.Now().Add(resumeWait)
+	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
+		from := wire.StartAt(b.next)
+		var encodeErr error
+		err := f.request.source.Read(f.out.ctx, uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
+		cursor, outside := errors.AsType[*stream.CursorError](err)
+		switch {
+		case f.replaced():
+			return f.recreatedError()
+		case encodeErr != nil || b.next > from.Offset:
+			return encodeErr
+		case outside && cursor.Available > b.next:
+			b.next = min(cursor.Available, b.live) // a subscription may still have the later records
+			f.reportGap(b.index, from, b.next)
+			return nil
+		case outside || err == nil:
+			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "this broker does not have offset %d yet", b.next)
+		}
+		if !retryable(err) || time.Now().After(deadline) || !f.sleep(delay) {
+			return nameShard(err, uint32(b.index))
+		}
+	}
+}
+
+func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err error) {
+	reported := b.next
+	b.next, b.encoded = min(p.Next, b.live), nil
+	for i := range p.Records {
+		r, size := &p.Records[i], len(b.encoded)
+		if r.Offset >= b.live || size >= maxBytes {
+			b.next = min(r.Offset, b.live)
+			break
+		}
+		if !f.asJSON {
+			b.encoded = textShape{f.tag}.appendEvent(b.encoded, r)
+		} else if b.encoded, err = (jsonShape{uint32(b.index), f.tag}).appendEvent(b.encoded, r); err != nil {
+			return err
+		}
+		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
+		reported = r.Offset + 1
+	}
+	if len(b.events) > 0 {
+		b.limit = min(2*len(b.events), maxLimit)
+	}
+	if size := len(b.encoded); b.next > reported { // move the event id past the records of other keys
+		b.encoded = appendID(b.encoded, b.next, f.tag)
+		b.events = append(b.events, rankedEvent{from: reported, size: len(b.encoded) - size})
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package httpapi
+
+import (
+	"slices"
+
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// identify sets the response's tag, and determines whether the requested position is in an earlier incarnation.
+func (f *follower) identify(st *stream.Stream) error {
+	current := identityOf(st)
+	if current.Incarnation == "" && f.svc.RelayID != "" {
+		if err := f.probe(st); err != nil {
+			return err
+		}
+		current = identityOf(st)
+	}
+	f.identity = current.Incarnation
+	if f.keys != nil || f.svc.Capabilities.Enabled(capability.EventTags) { // earlier releases reject a stream's id with a tag
+		f.tag = tagOf(current.Incarnation)
+	}
+	// A restore preserves offsets, but it undoes the changes that a watch has seen since the backup.
+	f.recreated = f.id.outdated(current) && (f.keys != nil || !current.Restored())
+	return nil
+}
+
+// identityOf returns the identity of the first shard that has one.
+func identityOf(st *stream.Stream) (id stream.Identity) {
+	for i := 0; i < len(st.Places()) && id.Incarnation == ""; i++ {
+		id = st.Identity(uint32(i))
+	}
+	return id
+}
+
+// probe briefly subscribes to the selected shards, because a relay learns a stream's identity from its first upstream
+// subscription. It succeeds if any shard is available.
+func (f *follower) probe(st *stream.Stream) error {
+	first, errs := 0, make([]error, len(st.Places()))
+	if f.shard != allShards {
+		first, errs = min(f.shard, len(errs)-1), errs[:1]
+	}
+	for i := range errs {
+		f.tasks.Go(func() {
+			sub, err := f.request.source.Subscribe(uint32(first+i), wire.Start{}, nil)
+			if errs[i] = err; err == nil {
+				sub.Cancel()
+			}
+		})
+	}
+	if f.tasks.Wait(); slices.Contains(errs, nil) {
+		return nil
+	}
+	return errs[0]
+}
+
+// replaced reports whether the name now belongs to another stream than the one that the response began with.
+func (f *follower) replaced() bool {
+	st, err := f.request.source.Stream()
+	if err != nil {
+		return false
+	}
+	current := identityOf(st).Incarnation // on a relay, st.Incarnation does not follow the upstream's
+	return st.Incarnation != f.incarnation || current != "" && current != f.identity
+}
+
+// recreatedError ends a response whose stream was replaced. The client's next request reads the new stream's shards.
+func (f *follower) recreatedError() error {
+	return newError(wire.CodeShardUnavailable, reasonRecreated, "the %s was recreated or reopened; resume from the last event id", f.noun())
+}
+
+// fallback returns where to resume instead of a position that was rejected with e, or false if that position may
+// still become available.
+func (f *follower) fallback(from wire.Start, e *stream.CursorError) (wire.Start, bool) {
+	switch {
+	case e.Reason == stream.TooOld:
+		return wire.StartAt(e.Available), e.Available > from.Offset
+	case f.keys != nil:
+		return earliest, f.holdsLog
+	case f.id.tag == "": // most likely the broker has lost its data, so none of its records has been delivered
+		return earliest, f.holdsLog
+	}
+	return wire.StartAt(e.Available), f.holdsLog
+}
+
+// appendRecreation appends a "gap" event for each shard that both the old and the new stream have, or a "reset"
+// event for a whole cache. at is the position in the new stream.
+func (f *follower) appendRecreation(dst []byte, at eventID) []byte {
+	if f.keys != nil {
+		return appendNotice(dst, "reset", shardNotice{}, at)
+	}
+	for i, old := range f.id.cursor[:min(len(f.id.cursor), len(at.cursor))] {
+		dst = appendNotice(dst, "gap", gap{f.shardAt(i), old.Offset, at.cursor[i].Offset, reasonRecreated}, at)
+	}
+	return dst
+}
+
+// reportGap sends a "gap" event if shard i starts at another offset than the client expects.
+func (f *follower) reportGap(i int, from wire.Start, start uint64) {
+	// If the shard was added after the client began to read, the client expects all of its records.
+	if resumed := len(f.id.cursor) > 0 && !f.recreated; from == earliest && (resumed || i >= f.initialShards) {
+		from = f.firstRecord(i)
+	}
+	if from.Kind != wire.StartOffset || from.Offset == start {
+		return
+	}
+	g := gap{Shard: f.shardAt(i), From: from.Offset, To: start}
+	if g.To < g.From {
+		if g.Reason = reasonTruncated; f.id.tag == "" {
+			g.Reason = reasonRecreated
+		}
+	}
+	f.out.sendNotice(i, wire.StartAt(start), "gap", g)
+}
+
+// firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.
+func (f *follower) firstRecord(i int) wire.Start {
+	if st, err := f.request.source.Stream(); err == nil {
+		if id := st.Identity(f.shardAt(i)); id.Incarnation != "" {
+			return wire.StartAt(id.First)
+		}
+	}
+	return earliest
+}

@@ -1,0 +1,285 @@
+package kafka
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	// maxFetchBytes limits a response, unless its first batch is larger.
+	maxFetchBytes = 4<<20 - 256<<10
+	// maxFetchWait limits a long poll. It is below the time after which an unused mirror stops.
+	maxFetchWait = 10 * time.Second
+	// locateTimeout limits the time in which a fetch finds its shards, and ListOffsets each shard, so that one without a
+	// leader delays the others only briefly.
+	locateTimeout = 2 * time.Second
+	// errorWait is how long a response with transient errors waits for records, so that the client does not spin.
+	errorWait = 100 * time.Millisecond
+	// minVectoredBytes is the size from which a batch is written directly from the cache. A smaller one is cheaper to copy.
+	minVectoredBytes = 4 << 10
+)
+
+var _ = handle(4, 12, (*conn).fetch)
+
+// fetchedPartition is one partition's part of a Fetch response.
+type fetchedPartition struct {
+	topic  string
+	index  int32
+	reader *partitionReader // nil after an error
+	code   int16
+	bounds stream.Bounds
+
+	next     uint64 // offset after the collected batches
+	batches  []*encodedBatch
+	bytes    int
+	maxBytes int
+	full     bool // whether more records exist than fit
+}
+
+func (f *fetch) fail(p *fetchedPartition, err error) {
+	if isOutage(err) && time.Since(f.began) > errorWait {
+		f.c.outages.add(topicPartition{p.topic, p.index})
+	}
+	if p.reader != nil {
+		p.reader.waiter.Store(nil)
+	}
+	if p.reader = nil; len(p.batches) == 0 { // otherwise the next fetch reports the error
+		p.code = f.c.readErrorCode(p.topic, err)
+	}
+}
+
+// fetch is a Fetch request in progress.
+type fetch struct {
+	c          *conn
+	partitions []fetchedPartition // in the order of the request
+	began      time.Time
+
+	bytes, maxBytes int
+	vectoredBytes   int   // part of bytes that is not copied into the response buffer
+	reserved        int64 // bytes charged to the budgets for unread responses
+}
+
+func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
+	if req.SessionEpoch > 0 { // an incremental request needs a session, and none is ever created
+		resp := kmsg.NewPtrFetchResponse()
+		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
+		return resp
+	}
+	f := &fetch{c: c, began: time.Now(), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	defer func() {
+		if f.reserved > 0 {
+			c.session.ReleaseResponse(f.reserved)
+		}
+	}()
+	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxFetchWait)
+	f.open(c.locating.get(c.ctx, locateTimeout), req)
+	f.poll(c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout), int(req.MinBytes), wait)
+	if f.respond(req) != nil {
+		return nil
+	}
+	return responseHandled
+}
+
+func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
+	f.c.readers.beginFetch()
+	for _, topic := range req.Topics {
+		for _, wanted := range topic.Partitions {
+			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes)}
+			var err error
+			if p.reader, err = f.c.openPartition(ctx, p.topic, p.index, wanted.FetchOffset); err != nil {
+				f.fail(&p, err)
+			}
+			f.partitions = append(f.partitions, p)
+		}
+	}
+}
+
+// poll collects records until there are minBytes of them, a partition has failed or the wait has passed.
+func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
+	c := f.c
+	if c.longPoll == nil {
+		c.longPoll = newLongPoll(c.ctx, c.svc.Polls())
+	}
+	f.setWaiter(c.longPoll)
+	defer f.setWaiter(nil)
+	for began := time.Now(); ; {
+		if c.svc.Memory.UnderPressure() {
+			f.maxBytes = min(f.maxBytes, memory.SmallWriteBytes)
+			minBytes = min(minBytes, f.maxBytes)
+		}
+		full, failed := f.collect(ctx)
+		if failed {
+			wait = min(wait, errorWait)
+		}
+		if full || f.bytes >= minBytes || !c.longPoll.wait(began.Add(wait)) {
+			return
+		}
+	}
+}
+
+func (f *fetch) setWaiter(waiter *longPoll) {
+	for i := range f.partitions {
+		if r := f.partitions[i].reader; r != nil {
+			r.waiter.Store(waiter)
+		}
+	}
+}
+
+// collect adds the available records. It starts at another partition for each request, so that none starves.
+func (f *fetch) collect(ctx context.Context) (full, failed bool) {
+	for n := range f.partitions {
+		p := &f.partitions[(n+f.c.readers.fetches)%len(f.partitions)]
+		if p.reader != nil && !p.full {
+			err := f.collectPartition(ctx, p)
+			if isOutOfRange(err) {
+				err = f.recheckOffset(ctx, p)
+			}
+			if err != nil {
+				f.fail(p, err)
+			}
+		}
+		full, failed = full || p.full, failed || p.reader == nil
+	}
+	return full, failed
+}
+
+// recheckOffset asks the leader about an offset that is outside the local bounds. Those can be stale, or retention may
+// have removed only control records. With OFFSET_OUT_OF_RANGE, a consumer would by default skip to the end.
+func (f *fetch) recheckOffset(ctx context.Context, p *fetchedPartition) error {
+	name, err := f.c.streamName(p.topic)
+	if err != nil {
+		return err
+	}
+	leader, readable, err := f.c.session.CheckLeaderOffset(ctx, name, uint32(p.index), p.next)
+	if err != nil {
+		return err
+	}
+	if !readable {
+		return errOutOfRange
+	}
+	p.next = max(p.next, leader.Oldest)
+	if err := f.collectPartition(ctx, p); !isOutOfRange(err) {
+		return err
+	}
+	return errorf(kerr.NotLeaderForPartition, "this broker's copy of the shard lacks the offset")
+}
+
+func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err error) {
+	r := p.reader
+	bounds, err := r.bounds(ctx, p.next)
+	if err != nil {
+		return err
+	}
+	for p.bounds = bounds; p.next < min(bounds.End, bounds.Mark); {
+		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
+		if p.full = room <= 0 && f.bytes > 0; p.full {
+			return nil
+		}
+		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room)
+		if len(batches) == 0 {
+			return err
+		}
+		if err := r.CheckFields(ctx); err != nil {
+			return err
+		}
+		for _, b := range batches {
+			size := len(b.data)
+			// The first batch of a response may exceed the limits, so that the client always makes progress.
+			if p.full = f.bytes > 0 && size > min(p.maxBytes-p.bytes, f.maxBytes-f.bytes); p.full {
+				return nil
+			}
+			if f.bytes+size > service.RequestOverhead {
+				if e := f.c.session.ReserveResponse(int64(size)); e != nil {
+					return e
+				}
+				f.reserved += int64(size)
+			}
+			p.batches, p.bytes, f.bytes = append(p.batches, b), p.bytes+size, f.bytes+size
+			p.next, r.next = b.next, b.next
+			if b.vectored() {
+				f.vectoredBytes += size
+			}
+		}
+	}
+	return nil
+}
+
+// vectored reports whether b is written from the cache, instead of being copied into the response buffer.
+func (b *encodedBatch) vectored() bool { return len(b.data) >= minVectoredBytes }
+
+// respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
+func (f *fetch) respond(req *kmsg.FetchRequest) error {
+	v, flexible, size := req.Version, req.IsFlexible(), 64+f.bytes+48*len(f.partitions)
+	for _, topic := range req.Topics {
+		size += len(topic.Topic) + 8
+	}
+	if overhead := int64(size - f.bytes); overhead > service.RequestOverhead {
+		if e := f.c.session.ReserveResponse(overhead); e != nil {
+			return e
+		}
+		f.reserved += overhead
+	}
+	buf := bufpool.Take(size - f.vectoredBytes)
+	defer buf.Give()
+	appendLen, appendString, noTags := kbin.AppendArrayLen, kbin.AppendString, ""
+	if flexible {
+		appendLen, appendString, noTags = kbin.AppendCompactArrayLen, kbin.AppendCompactString, "\x00"
+	}
+	out := kbin.AppendInt32(appendResponseHeader(buf.B, f.c.header.correlationID, flexible), 0) // throttle time
+	if v >= 7 {
+		out = kbin.AppendInt32(kbin.AppendInt16(out, 0), 0) // error code and session ID
+	}
+	out = appendLen(out, len(req.Topics))
+	var frame vectoredFrame // the response before out
+	_, isTCP := f.c.raw.Conn.(*net.TCPConn)
+	rest := f.partitions
+	for _, topic := range req.Topics {
+		out = appendLen(appendString(out, topic.Topic), len(topic.Partitions))
+		for i := range topic.Partitions {
+			p := &rest[i]
+			end, oldest := int64(p.bounds.End), int64(p.bounds.Oldest)
+			if p.code != 0 {
+				end, oldest = -1, -1
+			} else if from := topic.Partitions[i].FetchOffset; from < oldest && oldest == end && p.bytes == 0 {
+				end, oldest = from, from // only removed control records follow, so the client has reached the end
+			}
+			out = kbin.AppendInt16(kbin.AppendInt32(out, p.index), p.code)
+			if out = kbin.AppendInt64(kbin.AppendInt64(out, end), end); v >= 5 { // high watermark and last stable offset
+				out = kbin.AppendInt64(out, oldest)
+			}
+			if out = appendLen(out, 0); v >= 11 { // aborted transactions
+				out = kbin.AppendInt32(out, -1) // preferred read replica
+			}
+			if out = appendLen(out, p.bytes); isTCP && f.c.srv.cfg.TLS == nil {
+				f.c.srv.batches.files.noteFetch(p.batches)
+			}
+			for _, b := range p.batches {
+				if b.vectored() {
+					frame.addBytes(out)
+					frame.addBatch(b)
+					out = out[len(out):]
+				} else {
+					out = append(out, b.data...)
+				}
+			}
+			out = append(out, noTags...)
+		}
+		out, rest = append(out, noTags...), rest[len(topic.Partitions):]
+	}
+	f.c.svc.Metrics.Kafka.FetchedBytes.Add(float64(f.bytes))
+	if out = append(out, noTags...); frame.size == 0 && len(out) <= maxTLSRecordBytes {
+		return f.c.write(setSize(out))
+	}
+	frame.addBytes(out)
+	return f.c.writeVectored(&frame)
+}
