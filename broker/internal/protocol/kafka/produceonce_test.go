@@ -91,9 +91,14 @@ func TestProduceWaitsForTheOutcomeUpToItsTimeout(t *testing.T) {
 				result := c.receiveProduced()
 				wantCode(t, result.ErrorCode, nil)
 				f.AwaitInSync()
-				fetched := f.login(site, f.Token).fetch("orders", result.BaseOffset)
+				// A mirror of the shard may still be waiting to resubscribe after the outage.
+				poll := fetchRequest("orders", result.BaseOffset, 10*time.Second)
+				fetched := call[*kmsg.FetchResponse](f.login(site, f.Token), poll).Topics[0].Partitions[0]
 				wantCode(t, fetched.ErrorCode, nil)
 				parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: result.BaseOffset}, &fetched, kgo.DefaultDecompressor(), nil)
+				if len(parsed.Records) == 0 {
+					t.Fatalf("fetch at the acknowledged offset %d: got no records, want some", result.BaseOffset)
+				}
 				equal(t, "value at the acknowledged offset", string(parsed.Records[0].Value), want[len(want)-3+i])
 			}
 		}
