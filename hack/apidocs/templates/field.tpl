@@ -16,7 +16,9 @@ object (keys:string, values:quantity)
 {{- end -}}
 
 {{- define "text" -}}
-{{- with .Doc }}{{ . | markdownRenderFieldDoc | replace "<br />" " " }} {{ end }}
+{{- /* A description must stand alone in kubectl explain. Here the Default column and the introduction state these sentences. */ -}}
+{{- $default := printf " Defaults to %s. " .Default }}
+{{- with .Doc }}{{ print (markdownRenderFieldDoc .) " " | replace "<br />" " " | replace $default " " | replace " Can be changed. " " " }}{{ end }}
 {{- range .Validation }}
 {{- if hasPrefix "Required" . }}**Required.** {{ end }}
 {{- if hasPrefix "Enum: [" . }}One of `{{ . | trimPrefix "Enum: [" | trimSuffix "]" | splitList " " | join "`, `" }}`. {{ end }}

@@ -5,7 +5,8 @@
 This page lists the fields, defaults and validation rules of FelixBroker, FelixStream and FelixCache. `kubectl explain felixbroker.spec`
 shows the same descriptions. See also the [Kubernetes guide](../guides/kubernetes.md) and the [samples](../../config/samples).
 
-Fields are optional unless marked as required. A change that restarts the brokers is rolled out according to `spec.updateStrategy`.
+Fields are optional unless marked as required. You can change a `spec` field unless its description or a validation rule states otherwise.
+A change that restarts the brokers is rolled out according to `spec.updateStrategy`.
 A `quantity` is a Kubernetes quantity such as `500m`, `64Mi` or `1k`. A `duration` is a string such as `30s`, `15m` or `1h30m`.
 {{ range . }}
 {{- $gv := . }}

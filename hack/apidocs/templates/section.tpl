@@ -12,15 +12,17 @@ Appears in: {{ range $i, $t := .SortedReferences }}{{ if $i }}, {{ end }}{{ mark
 {{- end }}
 
 | Field | Type | Default | Description |
-| --- | --- | --- | --- |
+|---|---|---|---|
 {{- range .Members }}
 | `{{ .Name }}` | {{ template "type" .Type }} | {{ template "default" .Default }}| {{ template "text" . }}|
 {{- end }}
 {{- with index .Markers "kubebuilder:validation:XValidation" }}
 
 Validation:
-{{ range . }}
-- {{ .Message }}
+{{ $messages := list }}
+{{- range . }}{{ $messages = append $messages .Message }}{{ end }}
+{{- range uniq $messages }}
+- {{ . }}
 {{- end }}
 {{- end }}
 {{ end -}}
