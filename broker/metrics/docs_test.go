@@ -36,8 +36,8 @@ func documented(t *testing.T) map[string][]string {
 		if _, twice := rows[name]; twice {
 			t.Errorf("%s has two lines", name)
 		}
-		if len(cells) != 6 {
-			t.Errorf("%s: got %d columns, want 6", name, len(cells))
+		if len(cells) != 5 {
+			t.Errorf("%s: got %d columns, want 5", name, len(cells))
 			continue
 		}
 		rows[name] = cells
@@ -142,7 +142,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 			labels = append(labels, l[1])
 		}
 		slices.Sort(labels)
-		got := metricDesc{Type: row[1], Labels: strings.Join(labels, ", "), Meaning: row[5]}
+		got := metricDesc{Type: row[1], Labels: strings.Join(labels, ", "), Meaning: row[4]}
 		if diff := cmp.Diff(got, c); diff != "" {
 			t.Errorf("%s (-docs +code):\n%s", name, diff)
 		}

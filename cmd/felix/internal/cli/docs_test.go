@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/broker/admin"
 )
 
 func page(t *testing.T, name string) string {
@@ -87,11 +86,11 @@ func TestConfigurationExample(t *testing.T) {
 }
 
 // TestJSONPage verifies that docs/reference/scripting.md mentions every field of the commands' JSON output.
+// The page refers to the OpenAPI document for the admin API's types, which TestOpenAPISchemasMatchTypes checks.
 func TestJSONPage(t *testing.T) {
 	text := page(t, "reference/scripting.md")
 	for _, of := range []reflect.Type{
-		reflect.TypeFor[jsonRecord](), reflect.TypeFor[admin.Stream](), reflect.TypeFor[admin.SubscriptionList](), reflect.TypeFor[admin.ClusterStatus](),
-		reflect.TypeFor[inspectedLog](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
+		reflect.TypeFor[jsonRecord](), reflect.TypeFor[inspectedLog](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
 		reflect.TypeFor[deadLetter](), reflect.TypeFor[groupShard](), reflect.TypeFor[pendingRetry](),
 	} {
 		names := map[string]bool{}
