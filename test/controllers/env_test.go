@@ -47,6 +47,7 @@ type testEnv struct {
 	frozen    atomic.Bool // brokers make no progress on moves
 
 	stopOperator func()
+	starts       atomic.Int32 // of the operator
 }
 
 // background returns a context for cleanup, which outlives the test's context.
@@ -111,6 +112,7 @@ func (l *testEnv) startOperator() {
 		Clock: l.clock, Dialer: l.mask, Registry: prometheus.NewRegistry(), Namespace: "felix-system", Namespaces: []string{l.namespace},
 	}))
 	l.stopOperator = l.background("operator", mgr.Start)
+	l.starts.Add(1)
 }
 
 func (l *testEnv) must(err error) {
@@ -120,10 +122,20 @@ func (l *testEnv) must(err error) {
 	}
 }
 
-// eventually waits until check returns nil.
+// eventually waits until check returns nil. Each instance of the operator gets the whole timeout, because a test may
+// crash dozens of them before one can finish a reconcile.
 func (l *testEnv) eventually(what string, check func() error) {
 	l.Helper()
-	testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error { return check() })
+	for done := false; !done; {
+		instance := l.starts.Load()
+		testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error {
+			err := check()
+			if done = err == nil; l.starts.Load() != instance {
+				return nil
+			}
+			return err
+		})
+	}
 }
 
 // always verifies that a condition stays true for the given duration.
