@@ -13,4 +13,6 @@
 // # Goroutines
 //
 // Setup starts none. The manager owns the controllers' goroutines and waits for them.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package controllers

@@ -36,4 +36,6 @@
 //
 // The package starts no goroutines and is safe for concurrent use. Get and List take no
 // lock and do no disk I/O. Changes to a Catalog are serialized and do not block reads.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package catalog

@@ -40,4 +40,6 @@
 //     group.
 //   - shardMover migrates unreplicated shards to this broker.
 //   - followCatalog updates the address book, and pushCommits propagates catalog commits to the followers.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package cluster

@@ -20,4 +20,6 @@
 //     after a final message (lagged, moved or an error), or when the subscribed stream was deleted.
 //   - Before a feeder allocates a buffer larger than 256 KiB, it reserves the memory from a budget.
 //   - Every feeder exits before Engine.Close returns.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package egress

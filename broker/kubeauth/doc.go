@@ -26,4 +26,6 @@
 //
 // Each review runs on its own goroutine so that it can outlive the first caller. Close
 // cancels the reviews and waits for them. An Authenticator is safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package kubeauth

@@ -21,4 +21,6 @@
 //
 // The package starts no goroutines. Counters are safe for concurrent use. Scrapes are
 // serialized and call the Source on the gathering goroutine.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package metrics

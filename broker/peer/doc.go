@@ -41,4 +41,6 @@
 // the handshake and then runs the handler; a call connection has a second one. Each
 // outgoing call connection has a reader goroutine. Close cancels the handlers' contexts and
 // waits for all goroutines.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package peer

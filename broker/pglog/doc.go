@@ -35,4 +35,6 @@
 // Each database has one goroutine that checks its DSN file, schema and availability, one that refreshes cached shard
 // state, and one that listens for notifications. Each stream has a tailer, a retention goroutine and, while publishes
 // are pending, an appender. Close waits for all of them. All methods are safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package pglog

@@ -27,4 +27,6 @@
 //   - The stages do not undo each other. Counts never move the leader of a group with
 //     traffic. Storage moves keep the replica counts and the traffic balanced.
 //   - The same view yields the same plan.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package placement

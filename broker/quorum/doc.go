@@ -45,4 +45,6 @@
 // raft's goroutines and four that forward requests, proposal results, leadership changes and the commit index.
 // raft's goroutines call Machine.Apply, Snapshot and Restore. Close waits for all of them until its context
 // ends.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package quorum

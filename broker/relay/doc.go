@@ -26,4 +26,6 @@
 //
 // A relay has one maintenance goroutine and one goroutine per feed. Lookups and refreshes use short-lived goroutines. A
 // closing stream has a goroutine until its subscribers have left. Close waits for all of them.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package relay

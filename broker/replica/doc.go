@@ -38,4 +38,6 @@
 // The Raft group's goroutine calls Recover, Apply, Snapshot and Restore. A started group
 // has five goroutines, for acknowledgements, leadership, repair, retention and freeing space,
 // plus one per dropped shard until its data is removed. Close waits for all of them.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package replica

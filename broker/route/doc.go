@@ -36,4 +36,6 @@
 // a watchdog per connection. Forwarder.Close waits for them. Responses are delivered on
 // these goroutines or on the committing goroutine. Receiver.Serve starts one goroutine to
 // write responses and waits for it.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package route

@@ -37,4 +37,6 @@
 // space. The indexer goroutine builds the key index for [Log.FindKeys].
 // An idle log has no goroutines, and Close waits for all of them. A Cursor is not safe for
 // concurrent use; everything else is, unless its documentation states otherwise.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package seglog

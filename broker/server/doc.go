@@ -13,4 +13,6 @@
 // # Concurrency
 //
 // A connection has two accept loops over QUIC or one read loop over TCP, and one goroutine per open stream.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package server

@@ -26,4 +26,6 @@
 //
 // An idle shard has no goroutine. The publisher that finds the sequencer idle runs it, and the log's callback commits.
 // docs/internals/locks.md gives the lock order.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package stream

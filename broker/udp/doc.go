@@ -17,4 +17,6 @@
 //
 // ReadBatch, ReadFrom and ReadMsgUDP share state and must be called from one goroutine
 // at a time, as quic-go does. All other methods are safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package udp

@@ -17,4 +17,6 @@
 //
 // All methods are safe for concurrent use. [OS] is the real file system. Package faultfs is
 // an in-memory implementation that simulates power loss.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package vfs

@@ -28,4 +28,6 @@
 // All methods are safe for concurrent use. A log has three goroutines. The committer performs all writes
 // and notifies their waiters. The cleaner drops files. The third calls Config.Pressure and Config.Reclaim,
 // which may block, to ask owners to release data. Close waits for all three.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package wal

@@ -28,4 +28,6 @@
 // # Goroutines
 //
 // None. Results depend only on the arguments, which include the time and are never modified.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package autoscale

@@ -16,4 +16,6 @@
 // # Goroutines
 //
 // None. All functions are safe for concurrent use and do not modify their arguments.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package desired

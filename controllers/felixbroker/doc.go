@@ -23,4 +23,6 @@
 // Relays are polled concurrently, by goroutines that end before Reconcile returns. Reconcile runs concurrently for
 // different objects, but never for the same object. The in-memory caches have their own mutexes, which are not held
 // during I/O.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package felixbroker

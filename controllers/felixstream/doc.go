@@ -45,4 +45,6 @@
 // # Goroutines
 //
 // The package starts none. The manager's workers call Reconcile, never concurrently for the same object.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package felixstream

@@ -22,4 +22,6 @@
 //
 // The only goroutines are those of net/http for idle connections, which Close and Forget stop. A [Fleet] and the
 // clusters that it returns are safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package fleet

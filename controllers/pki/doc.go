@@ -26,4 +26,6 @@
 //   - Step is idempotent: a second call on its output returns identical Secret contents.
 //   - A leaf certificate never outlives its CA. Rotation starts before the CA's expiry would shorten a leaf's validity.
 //   - Unparsable data is treated as missing, so a corrupt Secret cannot make Step fail.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package pki

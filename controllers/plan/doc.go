@@ -32,4 +32,6 @@
 //     data.
 //   - The planner never forces a new quorum. Without quorum, it replaces only pods that cannot run.
 //   - Every [Wait] has a reason from api/v1alpha1 and a message that does not depend on the current time.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package plan

@@ -17,4 +17,6 @@
 // # Goroutines
 //
 // None. All functions are safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package status

@@ -1,6 +1,7 @@
 // Package house implements the repository checks that the compiler cannot enforce:
 //
-//   - Imports follow the package layers.
+//   - Imports follow the package layers, which the architecture page lists.
+//   - The exported names of public packages are those listed in testdata.
 //   - Every direct dependency and every mutex is documented.
 //   - Every package has a package comment, and packages that start goroutines test for leaks.
 //   - Go files stay within the length limit, and no file contains a host-specific path.
@@ -8,6 +9,4 @@
 //   - Every Go block in a Markdown file is a copy of code that a test runs.
 //
 // The rules are pure functions. The tests apply them to the repository and need only Go and git.
-//
-// .golangci.yml repeats the import rules for editors (depguard). This package is authoritative.
 package house

@@ -1,6 +1,8 @@
 package house
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,19 +49,19 @@ func TestLayerViolations(t *testing.T) {
 		},
 		{
 			name: "internal package imports a higher layer", from: "internal/statelog", imports: []string{module + "/broker/replica"},
-			want: []string{"internal/statelog imports broker/replica: broker/replica is not in a layer below internal/statelog"},
+			want: []string{"internal/statelog imports broker/replica: broker/replica is in a layer above internal/statelog"},
 		},
 		{
-			name: "internal package without a layer", from: "internal/misc", imports: []string{"io"},
-			want: []string{"internal/misc: has no layer: assign one in hack/house/layers.go"},
+			name: "internal package without a layer", from: "broker/internal/misc", imports: []string{"io"},
+			want: []string{"broker/internal/misc: has no layer: move it to a layer's directory"},
 		},
 		{
 			name: "up", from: "broker/stream", imports: []string{module + "/broker/egress"},
-			want: []string{"broker/stream imports broker/egress: broker/egress is not in a layer below broker/stream"},
+			want: []string{"broker/stream imports broker/egress: broker/egress is in a layer above broker/stream"},
 		},
 		{
 			name: "sideways", from: "broker/route", imports: []string{module + "/broker/egress"},
-			want: []string{"broker/route imports broker/egress: broker/egress is not in a layer below broker/route"},
+			want: []string{"broker/route imports broker/egress: the components of the layer Distribution share code only through lower layers"},
 		},
 		{
 			name: "listeners and admin API", from: "broker/server", imports: []string{module + "/broker/admin"},
@@ -68,15 +70,15 @@ func TestLayerViolations(t *testing.T) {
 		{
 			name: "protocol imports a protocol", from: "broker/internal/protocol/native",
 			imports: []string{module + "/broker/internal/service", module + "/broker/internal/protocol/httpapi"},
-			want:    []string{"broker/internal/protocol/native imports broker/internal/protocol/httpapi: protocols share code only through broker/internal/service"},
+			want:    []string{"broker/internal/protocol/native imports broker/internal/protocol/httpapi: the components of the layer Protocols share code only through lower layers"},
 		},
 		{
 			name: "protocol imports the listeners", from: "broker/internal/protocol/httpapi", imports: []string{module + "/broker/server"},
-			want: []string{"broker/internal/protocol/httpapi imports broker/server: broker/server is not in a layer below broker/internal/protocol/httpapi"},
+			want: []string{"broker/internal/protocol/httpapi imports broker/server: broker/server is in a layer above broker/internal/protocol/httpapi"},
 		},
 		{
 			name: "service imports a protocol", from: "broker/internal/service", imports: []string{module + "/broker/internal/protocol/native"},
-			want: []string{"broker/internal/service imports broker/internal/protocol/native: broker/internal/protocol/native is not in a layer below broker/internal/service"},
+			want: []string{"broker/internal/service imports broker/internal/protocol/native: broker/internal/protocol/native is in a layer above broker/internal/service"},
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},
@@ -100,12 +102,16 @@ func TestLayerViolations(t *testing.T) {
 			want: []string{"api/v1alpha1 imports sigs.k8s.io/controller-runtime/pkg/scheme: api/v1alpha1 may import only the external modules [k8s.io/api k8s.io/apimachinery]"},
 		},
 		{
-			name: "a controller without a place", from: "controllers/misc", imports: []string{"io"},
-			want: []string{"controllers/misc: has no layer: assign one in hack/house/layers.go"},
+			name: "new controller", from: "controllers/misc", imports: []string{module + "/broker/catalog"},
+			want: []string{"controllers/misc imports broker/catalog: controllers/misc may import only the Felix packages [" + strings.Join(controllerImports, " ") + "]"},
+		},
+		{
+			name: "new protocol", from: "broker/internal/protocol/mqtt", imports: []string{module + "/broker/internal/service", module + "/client"},
+			want: []string{"broker/internal/protocol/mqtt imports client: of the broker's parts, only relays use the client"},
 		},
 		{
 			name: "no place", from: "broker/misc", imports: []string{"io"},
-			want: []string{"broker/misc: has no layer: assign one in hack/house/layers.go"},
+			want: []string{"broker/misc: has no layer: move it to a layer's directory"},
 		},
 		{
 			name: "towards no place", from: "cmd/felix", imports: []string{module + "/hack/house"},
@@ -121,27 +127,37 @@ func TestLayerViolations(t *testing.T) {
 	}
 }
 
-// Every directory that the tables mention has a layer, so that a move cannot leave an ineffective rule behind.
+// Every directory that the rules mention exists, so that a move cannot leave an ineffective rule behind.
 func TestLayerTablesAreConsistent(t *testing.T) {
 	exists := map[string]bool{}
-	for _, p := range list(t, "./...") {
-		exists[strings.TrimPrefix(p.ImportPath, module+"/")] = true
+	for _, p := range packagePaths(t) {
+		c := componentOf(p)
+		exists[c.path], exists[c.member] = true, true
 	}
-	for home := range layers {
-		if !exists[home] {
-			t.Errorf("level names %s, which is no package", home)
-		}
+	names := slices.AppendSeq(slices.Clone(leafPackages), maps.Keys(allowedModules))
+	for _, l := range layers {
+		names = append(names, strings.Fields(l.members)...)
 	}
 	for home, targets := range allowedPackages {
-		for _, name := range append([]string{home}, targets...) {
-			if _, ok := layers[name]; !ok {
-				t.Errorf("only[%s] names %s, which has no level", home, name)
-			}
+		names = append(append(names, home), targets...)
+	}
+	for _, name := range names {
+		if !exists[name] {
+			t.Errorf("a rule names %s: got no such component, want one", name)
 		}
 	}
-	for home := range allowedModules {
-		if _, ok := layers[home]; !ok {
-			t.Errorf("outside names %s, which has no level", home)
-		}
+}
+
+func TestLayersAreDocumented(t *testing.T) {
+	const page = "docs/internals/architecture.md"
+	before, rest, _ := strings.Cut(string(read(t, page)), "| Layer |")
+	_, after, _ := strings.Cut(rest, "\n\n")
+	expectFile(t, page, before+layerTable(packagePaths(t))+"\n"+after)
+}
+
+func packagePaths(t *testing.T) (paths []string) {
+	for _, p := range list(t, "./...") {
+		paths = append(paths, strings.TrimPrefix(p.ImportPath, module+"/"))
 	}
+	return paths
 }

@@ -4,13 +4,33 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"io"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
+
+var update = flag.Bool("update", false, "rewrite the layer table and the lists of exported names")
+
+// expectFile compares a file of the repository with the text that is derived from the source.
+func expectFile(t *testing.T, name, want string) {
+	t.Helper()
+	path := filepath.Join(root(t), name)
+	if *update {
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if diff := cmp.Diff(strings.Split(string(read(t, name)), "\n"), strings.Split(want, "\n")); diff != "" {
+		t.Errorf("%s (-got +want):\n%s\nIf the change is intended, run: go test ./hack/house -run %s -update", name, diff, t.Name())
+	}
+}
 
 // root returns the repository's root directory.
 func root(t *testing.T) string {

@@ -8,6 +8,8 @@ import (
 	"go/types"
 	"maps"
 	"os"
+	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,7 +26,11 @@ type packageSet map[string]*types.Package
 
 func loadPackages(b *build) (packageSet, error) {
 	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
-	loaded, err := packages.Load(cfg, "./api/...", "./broker/...", "./client/...", "./controllers/...", "./"+settingsPackage)
+	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/...", "./" + settingsPackage}
+	if _, err := os.Stat(filepath.Join(b.dir, "felixtest")); err == nil { // not every release has it
+		patterns = append(patterns, "./felixtest")
+	}
+	loaded, err := packages.Load(cfg, patterns...)
 	set := packageSet{}
 	for _, p := range loaded {
 		for _, e := range p.Errors {
@@ -72,12 +78,25 @@ var (
 	qualifiedName = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+\.\w+`)
 )
 
-// onlyAliased reports whether a change disappears once aliases are resolved. apidiff compares types from other
+// movedTo returns the current directory of a released package. Those in broker/internal moved into their layer's
+// directory. Programs can use their types through public fields, but cannot name them.
+func movedTo(dir string, set packageSet) string {
+	if name, ok := strings.CutPrefix(dir, "broker/internal/"); ok && set[dir] == nil {
+		for moved := range set {
+			if match, _ := path.Match("broker/internal/*/"+name, moved); match {
+				return moved
+			}
+		}
+	}
+	return dir
+}
+
+// onlyAliased reports whether a change disappears once aliases and moves are resolved. apidiff compares types from other
 // packages by name, so it reports every use of a type that was renamed and left an alias.
 func onlyAliased(message string, set packageSet) bool {
 	resolve := func(qualified string) string {
 		dir, name, _ := strings.Cut(strings.TrimPrefix(qualified, module+"/"), ".")
-		if p := set[dir]; p != nil && p.Scope().Lookup(name) != nil {
+		if p := set[movedTo(dir, set)]; p != nil && p.Scope().Lookup(name) != nil {
 			return types.Unalias(p.Scope().Lookup(name).Type()).String()
 		}
 		return qualified

@@ -37,4 +37,6 @@
 //
 // Each connection has two reader and two writer goroutines. The cleanup that New registers
 // closes all connections and waits for them.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package faultnet

@@ -22,4 +22,6 @@
 //
 // To rotate the CA, add the new CA to every broker's trust file, replace the node
 // certificates, and then remove the old CA.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package pki

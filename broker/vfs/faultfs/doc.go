@@ -46,4 +46,6 @@
 //
 // Counts returns the number of calls to each operation. All methods are safe for concurrent
 // use, and a blocked operation holds no lock.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package faultfs

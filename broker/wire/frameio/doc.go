@@ -11,4 +11,6 @@
 //     returns io.ErrUnexpectedEOF.
 //
 // A Reader is not safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package frameio

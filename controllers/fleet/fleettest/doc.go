@@ -15,4 +15,6 @@
 // # Goroutines
 //
 // None. All methods are safe for concurrent use.
+//
+// This package is implementation. It stays compatible, but is not meant for applications.
 package fleettest
