@@ -92,6 +92,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 		if cn.features.Has(wire.FeatureExtended) {
 			cn.featuresHi = ok.ServerFeaturesHi
 		}
+		cn.featuresHi = cn.featuresHi.Resolve(ok.Extensions)
 	}
 	cn.CanProxy = cn.featuresHi.Has(wire.FeatureHiProxy) && c.cfg.Peers == nil
 	cn.initialStream = st

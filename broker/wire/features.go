@@ -43,7 +43,8 @@ const (
 // Has reports whether all bits of want are set.
 func (f Features) Has(want Features) bool { return f&want == want }
 
-// FeaturesHi is the second word of feature bits. It is valid only with FeatureExtended.
+// FeaturesHi is the second word of feature bits. It is valid only with FeatureExtended. Extensions to the base protocol
+// are negotiated by name, and Resolve converts the names to bits.
 type FeaturesHi uint32
 
 // Feature bits of the second word.
@@ -55,8 +56,7 @@ const (
 	FeatureHiHeadTrim      FeaturesHi = 0x10
 	// FeatureHiMultiplex enables the Multiplex message. It is an extension to the base protocol.
 	FeatureHiMultiplex FeaturesHi = 0x0800_0000
-	// FeatureHiResharding enables the PinShards and ShardsChanged messages. It is an extension to the base protocol, so
-	// its bit is far from the bits that the base protocol assigns.
+	// FeatureHiResharding enables the PinShards and ShardsChanged messages. It is an extension to the base protocol.
 	FeatureHiResharding FeaturesHi = 0x4000_0000
 	// FeatureHiProxy enables Subscribe.ProxyFor. It is an extension to the base protocol.
 	FeatureHiProxy FeaturesHi = 0x1000_0000

@@ -11,6 +11,8 @@ type Auth struct {
 	ClientFeaturesHi FeaturesHi `json:"client_features_hi,omitempty"`
 	// ProbeIntervalMS asks the broker to assign the connection a probe interval, preferably no shorter than this.
 	ProbeIntervalMS uint32 `json:"probe_interval_ms,omitempty"`
+	// Extensions names the extensions that the client offers, separated by spaces. See FeaturesHi.Resolve.
+	Extensions string `json:"felix_dev_extensions,omitempty"`
 }
 
 // MessageType returns "auth".
@@ -26,6 +28,7 @@ func (m *Auth) Offer() Offer {
 	if o.Features.Has(FeatureExtended) {
 		o.FeaturesHi = m.ClientFeaturesHi
 	}
+	o.FeaturesHi = o.FeaturesHi.Resolve(m.Extensions)
 	return o
 }
 
@@ -47,6 +50,8 @@ type AuthOK struct {
 	// RedialSpreadMS accompanies ProbeIntervalMS on a broker with many subscribers. If the broker stops, they should
 	// spread their dials over this time.
 	RedialSpreadMS uint32 `json:"redial_spread_ms,omitempty"`
+	// Extensions names those of Auth.Extensions that the broker serves.
+	Extensions string `json:"felix_dev_extensions,omitempty"`
 }
 
 // MessageType returns "auth_ok".

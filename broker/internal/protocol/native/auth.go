@@ -41,7 +41,12 @@ func (s *session) authenticate(m *wire.Auth) error {
 		return s.respond(&wire.OK{}, nil)
 	}
 	ok := Advertised(s.svc)
-	if ok.ServerFeaturesHi &= s.Offer.FeaturesHi; ok.ServerFeaturesHi != 0 {
+	ok.ServerFeaturesHi &= s.Offer.FeaturesHi
+	if m.Extensions != "" { // respond with names only, because the bits may have another meaning for this client
+		ok.Extensions = ok.ServerFeaturesHi.ExtensionNames()
+		ok.ServerFeaturesHi &^= wire.FeaturesHi(0).Resolve(ok.Extensions)
+	}
+	if ok.ServerFeaturesHi != 0 {
 		ok.ServerFeatures |= wire.FeatureExtended
 	}
 	ok.PublishWindow = s.grantWindow()
