@@ -181,6 +181,16 @@ func (l *connLimiter) crowded() bool {
 	return l.total*4 > l.max*3 || l.tcp > l.maxTCP/4*3
 }
 
+// nearLimit is like crowded, but also considers the slots of one address and the memory for connections.
+func (l *connLimiter) nearLimit(remote net.Addr) bool {
+	if l.crowded() || l.memory.Used(memory.Connections) > l.memory.LimitFor(memory.Connections)/4*3 {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byAddr[addrOf(remote)] >= l.perAddr-l.perAddr/4
+}
+
 func (l *connLimiter) connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -58,7 +58,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 	}
 	cfg := &httpapi.ListenerConfig{
 		Addr: h.Listen, Network: s.cfg.Network, Handler: httpapi.WithHealthChecks(s.ready, s.httpHandler),
-		AllowedOrigins: h.AllowedOrigins, Admit: s.admitTCP, Crowded: s.connLimiter.crowded,
+		AllowedOrigins: h.AllowedOrigins, Admit: s.admitTCP, Crowded: s.connLimiter.crowded, NearLimit: s.connLimiter.nearLimit,
 		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.cfg.Log, Memory: service.SocketMemory{Budget: s.cfg.Memory},
 	}
 	if !h.Plaintext {

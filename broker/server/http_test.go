@@ -26,8 +26,9 @@ import (
 
 type httpFixture struct {
 	*harness
-	client *http.Client
-	url    string
+	transport *http.Transport
+	client    *http.Client
+	url       string
 }
 
 // startHTTPFixture serves "plain", "tls", "h2", or "mounted" on another server.
@@ -58,7 +59,7 @@ func startHTTPFixture(t *testing.T, protocol string, out egress.Config, change .
 		t.Cleanup(other.Close)
 		base = other.URL
 	}
-	return &httpFixture{h, &http.Client{Transport: transport, Timeout: testWait}, base + "/v1/streams/t1/default/"}
+	return &httpFixture{h, transport, &http.Client{Transport: transport, Timeout: testWait}, base + "/v1/streams/t1/default/"}
 }
 
 func eachHTTPProtocol(t *testing.T, out egress.Config, test func(*testing.T, *httpFixture)) {

@@ -129,11 +129,11 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	}
 	setEventHeaders(w)
 	if conn := hijack(w, r, h.writeTimeout); conn != nil {
-		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)
+		f.start(conn, responseHead(w.Header()), subs, min(h.keepAlive, maxKeepAlive))
 		go f.wait() // Service.Close waits for this goroutine, because it closes req
 		return nil
 	}
-	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, h.keepAlive)
+	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, min(h.keepAlive, maxKeepAlive))
 	f.wait()
 	return nil
 }

@@ -28,6 +28,9 @@ type eventWriter struct {
 
 const keepAliveComment = ": keep-alive\n\n"
 
+// maxKeepAlive limits the time between keep-alive comments, because proxies end silent responses.
+const maxKeepAlive = 10 * time.Second
+
 // Values of gap.Reason.
 const (
 	reasonRecreated = "recreated" // From is an offset of an earlier stream with the same name

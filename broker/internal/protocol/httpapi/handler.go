@@ -57,7 +57,7 @@ var routes = map[string]map[string]operation{
 }
 
 // NewHandler returns the API's routes, without CORS. The routes set their own deadlines. An idle event stream receives
-// a comment at the keepAlive interval.
+// a comment at the keepAlive interval, or every 10 s if that is shorter.
 func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout()}, http.NewServeMux()
 	for path, methods := range routes {

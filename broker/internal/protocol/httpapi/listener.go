@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -21,6 +22,9 @@ const (
 	maxHeaderBytes = 96 << 10 // large enough for the longest allowed token
 	// maxRequests limits the concurrent requests of an HTTP/2 connection. Further streams are refused.
 	maxRequests = 250
+	// reuseTimeout is how long a connection stays open between requests. A load balancer must close first, or it may
+	// send a request on a closing connection and report 502. Google's reuses connections for a fixed 600 s.
+	reuseTimeout = 620 * time.Second
 	// refusalTimeout is how long a connection over a limit may stay open to receive its error.
 	refusalTimeout        = 5 * time.Second
 	reasonConnectionLimit = "connection_limit"
@@ -38,7 +42,10 @@ type ListenerConfig struct {
 	// After a *transport.Refusal, the connection first receives the error as a response.
 	Admit func(context.Context, net.Addr) error
 	// Crowded reports whether connection slots are scarce. A connection must then authenticate within HeaderTimeout.
-	Crowded                    func() bool
+	Crowded func() bool
+	// NearLimit reports whether any connection limit that applies to an address is nearly reached. A connection without
+	// requests is then closed after IdleTimeout instead of reuseTimeout.
+	NearLimit                  func(net.Addr) bool
 	HeaderTimeout, IdleTimeout time.Duration
 	Log                        *slog.Logger
 	// Memory, if set, is charged for the bytes that were written but not delivered.
@@ -65,18 +72,27 @@ func Listen(ctx context.Context, cfg *ListenerConfig) (*Listener, error) {
 	}
 	return &Listener{socket: socket, server: &http.Server{
 		Handler:           allowOrigins(cfg.AllowedOrigins, reportRefusals(cfg.Handler)),
-		ReadHeaderTimeout: cfg.HeaderTimeout, IdleTimeout: cfg.IdleTimeout,
+		ReadHeaderTimeout: cfg.HeaderTimeout, IdleTimeout: max(reuseTimeout, cfg.IdleTimeout),
 		ReadTimeout: transferTimeout, WriteTimeout: transferTimeout,
 		MaxHeaderBytes: maxHeaderBytes,
 		HTTP2:          &http.HTTP2Config{MaxConcurrentStreams: maxRequests, MaxReadFrameSize: 16 << 10, WriteByteTimeout: cfg.IdleTimeout},
 		ErrorLog:       slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			if secure, ok := c.(*tls.Conn); ok {
-				c = secure.NetConn()
+			return context.WithValue(ctx, connKey{}, withoutTLS(c))
+		},
+		ConnState: func(c net.Conn, state http.ConnState) {
+			if c, ok := withoutTLS(c).(*admittedConn); ok {
+				c.setIdle(cfg, state == http.StateIdle)
 			}
-			return context.WithValue(ctx, connKey{}, c)
 		},
 	}}, nil
+}
+
+func withoutTLS(c net.Conn) net.Conn {
+	if secure, ok := c.(*tls.Conn); ok {
+		return secure.NetConn()
+	}
+	return c
 }
 
 // Addr returns the bound address.
@@ -164,6 +180,31 @@ type admittedConn struct {
 	release       context.CancelFunc
 	refusal       *transport.Refusal // nil unless the connection is over a limit
 	authenticated atomic.Bool        // whether any request on the connection has been authorized
+	idle          atomic.Bool        // whether the connection is between requests
+	idleCheck     *time.Timer        // nil until the connection is first idle
+}
+
+// setIdle starts or stops a check, every IdleTimeout, that closes c if its slot is needed. Calls must not overlap.
+func (c *admittedConn) setIdle(cfg *ListenerConfig, idle bool) {
+	c.idle.Store(idle)
+	if !idle {
+		if c.idleCheck != nil {
+			c.idleCheck.Stop()
+		}
+		return
+	}
+	if c.idleCheck == nil {
+		c.idleCheck = time.AfterFunc(math.MaxInt64, func() { // armed below, once the field is set
+			switch needed := cfg.NearLimit(c.RemoteAddr()); {
+			case !c.idle.Load():
+			case needed:
+				_ = c.Close() // fails only if the connection is already closed
+			default:
+				c.idleCheck.Reset(cfg.IdleTimeout)
+			}
+		})
+	}
+	c.idleCheck.Reset(cfg.IdleTimeout)
 }
 
 func (c *admittedConn) Close() error {
