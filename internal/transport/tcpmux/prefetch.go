@@ -27,7 +27,7 @@ func (c *PushConn) PrefetchPush(l *prefetch.List, top io.Writer) {
 func addWritePath(l *prefetch.List, top io.Writer, s *socket) {
 	l.Add(s, &s.direct)
 	conn, ok := top.(*tls.Conn)
-	if !ok {
+	if !ok || !privateTLSAccess {
 		return
 	}
 	if mu := tlsWriteLock(conn); mu != nil { // a key update replaces the cipher under this lock; no write to s blocks

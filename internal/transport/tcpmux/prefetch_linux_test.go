@@ -15,7 +15,11 @@ func TestPrefetchReachesCipherAndDescriptor(t *testing.T) {
 	if got := plain.Len(); got != 5 {
 		t.Errorf("got %d objects, want the socket, its closure, the raw connection, the descriptor and its poll state", got)
 	}
-	if got := secure.Len() - plain.Len(); got != 3 {
-		t.Errorf("TLS adds %d objects, want the connection, the nonce wrapper and the cipher", got)
+	want := 0
+	if privateTLSAccess {
+		want = 3 // the connection, the nonce wrapper and the cipher
+	}
+	if got := secure.Len() - plain.Len(); got != want {
+		t.Errorf("TLS adds %d objects, want %d", got, want)
 	}
 }

@@ -5,8 +5,17 @@ import (
 	"crypto/tls"
 	"io"
 	"reflect"
+	"runtime"
+	"strings"
 	"unsafe"
 )
+
+// privateTLSAccess enables the use of private fields of tls.Conn. Their names and types are checked at run time, but a
+// Go release could change their meaning. Without it, connections only use more memory and CPU time.
+var privateTLSAccess = isTestedGo(runtime.Version())
+
+// isTestedGo reports whether releaseReadBuffers and addWritePath have been checked against a Go version's crypto/tls.
+func isTestedGo(version string) bool { return strings.HasPrefix(version, "go1.26.") }
 
 // readBufferOffsets locates the private buffers into which a tls.Conn reads records and handshake messages. They keep
 // their largest size for the life of the connection, which is 3.5 KiB after a handshake and over 16 KiB after a full
@@ -24,7 +33,7 @@ var readBufferOffsets = func() (offsets []uintptr) {
 // be in progress. Writes do not use these buffers.
 func releaseReadBuffers(secure io.Reader) {
 	conn, ok := secure.(*tls.Conn)
-	if !ok {
+	if !ok || !privateTLSAccess {
 		return
 	}
 	for _, offset := range readBufferOffsets {
