@@ -3,7 +3,7 @@
 #
 #   VERSION       version stamped into the binaries and file names (default: git describe)
 #   IMAGE         image of the chart and the install manifest, NAME:TAG or NAME@DIGEST (default: felix:VERSION)
-#   PLATFORMS     space-separated OS/ARCH pairs (default: Linux and macOS, amd64 and arm64)
+#   PLATFORMS     space-separated OS/ARCH pairs (default: Linux and macOS on amd64 and arm64, Windows on amd64)
 #   DIST          output directory (default: dist)
 #   DOWNLOAD_URL  where the files will be published, for the krew manifest (default: the output directory)
 set -euo pipefail
@@ -20,11 +20,11 @@ sha256() {
 
 version=${VERSION:-$(git describe --tags --always --dirty 2>/dev/null || echo unknown)}
 image=${IMAGE:-felix:$version}
-platforms=${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}
+platforms=${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}
 
 [[ $version =~ ^[A-Za-z0-9][A-Za-z0-9._-]*$ ]] || fail "VERSION '$version' may contain only letters, digits, '.', '_' and '-'"
 for platform in $platforms; do
-	[[ $platform =~ ^(linux|darwin)/[a-z0-9]+$ ]] || fail "PLATFORMS entry '$platform' must be linux/ARCH or darwin/ARCH"
+	[[ $platform =~ ^(linux|darwin|windows)/[a-z0-9]+$ ]] || fail "PLATFORMS entry '$platform' must be linux/ARCH, darwin/ARCH or windows/ARCH"
 done
 
 tag='' digest=''
@@ -57,6 +57,10 @@ archive_name() { # PROGRAM PLATFORM
 	echo "$1_${version}_${2%/*}_${2#*/}.tar.gz"
 }
 
+binary_name() { # PROGRAM PLATFORM
+	if [[ $2 == windows/* ]]; then echo "$1.exe"; else echo "$1"; fi
+}
+
 build_archives() { # PLATFORM
 	local dir=$work/$1 program owner=(--uid 0 --gid 0)
 	if [[ $(tar --version) == *GNU* ]]; then owner=(--owner 0 --group 0); fi
@@ -66,7 +70,7 @@ build_archives() { # PLATFORM
 		-ldflags "-s -w -X main.version=$version" -o "$dir/" ./cmd/felix ./cmd/kubectl-felix
 	cp LICENSE "$dir"
 	for program in felix kubectl-felix; do
-		tar "${owner[@]}" -czf "$out/$(archive_name "$program" "$1")" -C "$dir" "$program" LICENSE
+		tar "${owner[@]}" -czf "$out/$(archive_name "$program" "$1")" -C "$dir" "$(binary_name "$program" "$1")" LICENSE
 	done
 }
 
@@ -113,7 +117,7 @@ EOF
         matchLabels: {os: "${platform%/*}", arch: "${platform#*/}"}
       uri: "${url%/}/$archive"
       sha256: "${sum%% *}"
-      bin: kubectl-felix
+      bin: $(binary_name kubectl-felix "$platform")
 EOF
 	done
 }

@@ -2,7 +2,10 @@
 
 package datadir
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
-// lockFile does nothing, because this platform has no lock that is released when the process exits.
-func lockFile(*os.File) error { return nil }
+// lockFile fails, because locking and syncing a directory are not implemented for this platform.
+func lockFile(*os.File) error { return errors.New("a data directory requires Linux or macOS") }

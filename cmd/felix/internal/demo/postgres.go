@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/pglog"
-	"felix.dev/felix/broker/pglog/pgserver"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
@@ -40,14 +39,21 @@ type PostgresConfig struct {
 	Log   *slog.Logger // if nil, nothing is logged
 }
 
+// postgresServer is the part of pgserver.Server that the demo uses. That type exists only on Unix.
+type postgresServer interface {
+	DSN() string
+	DSNOf(database string) string
+	Stop() error
+}
+
 type postgresDemo struct {
 	PostgresConfig
 
 	db          *pgx.Conn
 	name        string // name of the stream in both the broker and the database
 	subscribers []*client.Subscription
-	server      *pgserver.Server // nil if the user provided the database
-	next        uint64           // next offset that the subscribers should receive
+	server      postgresServer // nil if the user provided the database
+	next        uint64         // next offset that the subscribers should receive
 }
 
 // Postgres demonstrates a stream that is stored in PostgreSQL. It returns an error if a check fails.
@@ -102,12 +108,12 @@ func (d *postgresDemo) printDim(format string, args ...any) {
 }
 
 // startServer starts a temporary PostgreSQL server under dir, writes its DSN to a file and sets d.DSNFile.
-func (d *postgresDemo) startServer(ctx context.Context, dir string) (*pgserver.Server, error) {
+func (d *postgresDemo) startServer(ctx context.Context, dir string) (postgresServer, error) {
 	home := filepath.Join(dir, "postgres")
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(home, 0o700)); err != nil { //nolint:gosec // the database may run as another user
 		return nil, err
 	}
-	s, err := pgserver.Start(ctx, home)
+	s, err := startPostgres(ctx, home)
 	if err != nil {
 		return nil, err
 	}
