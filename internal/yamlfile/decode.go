@@ -152,7 +152,14 @@ func (d decoder) decodeScalar(n *yaml.Node, v reflect.Value, field string) error
 	case v.CanInt():
 		return setInt(v, field, n.Value)
 	}
-	return n.Decode(v.Addr().Interface())
+	err := n.Decode(v.Addr().Interface())
+	switch {
+	case err != nil && v.CanUint():
+		return fmt.Errorf("expected an integer from 0 to %d", uint64(1)<<v.Type().Bits()-1)
+	case err != nil && v.CanFloat():
+		return errors.New("expected a number")
+	}
+	return err
 }
 
 func setInt(v reflect.Value, field, text string) error {

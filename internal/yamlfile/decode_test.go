@@ -13,6 +13,8 @@ type settings struct {
 	On     bool              `json:"on"`
 	Count  int32             `json:"count"`
 	Bytes  int64             `json:"tail_bytes"`
+	Tries  uint32            `json:"tries"`
+	Rate   float64           `json:"rate"`
 	List   []string          `json:"list"`
 	Keys   map[string]string `json:"keys"`
 	Inner  *settings         `json:"inner"`
@@ -49,6 +51,8 @@ func TestErrorsNameLineAndField(t *testing.T) {
 		"count: 2.000":               "line 1: count: 2.000 is ambiguous",
 		"count: 3000000000":          "too large",
 		"```yaml\nname: a\n```":      "Markdown code fence",
+		"tries: -1":                  "line 1: tries: expected an integer from 0 to 4294967295",
+		"rate: fast":                 "line 1: rate: expected a number",
 		"on: maybe":                  "expected true or false",
 		"list: a":                    "expected a list",
 		"name: [a]":                  "expected a single value",
