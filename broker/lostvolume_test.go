@@ -50,8 +50,8 @@ func TestLostDurableShardIsReportedUntilStreamIsRecreated(t *testing.T) {
 		s, err := api.Stream(ctx, spec.Name)
 		testkit.Must(t, err)
 		lost := s.Shards[slices.IndexFunc(s.Shards, func(k admin.Shard) bool { return k.Owner == "z" })]
-		if !strings.Contains(lost.Error, cause) {
-			t.Errorf("shard status %+v", lost)
+		if lost.Reason != admin.ReasonShardLost || !strings.Contains(lost.Error, cause) {
+			t.Errorf("shard status: got reason %q and error %q, want %q and %q", lost.Reason, lost.Error, admin.ReasonShardLost, cause)
 		}
 		for _, through := range []*client.Client{a.Client(), z.Client()} {
 			_, subscribed := through.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Shard: lost.Shard})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"felix.dev/felix/broker/auth"
@@ -73,6 +74,20 @@ func (e *Error) Error() string { return fmt.Sprintf("admin: %s: %s", e.Code, e.M
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && t.Message == ""
+}
+
+const (
+	reasonUnknownPath = "unknown_path"
+	unknownPathText   = "no such path" // releases up to 6f55db56 send no reason, and their message starts with this
+)
+
+// IsUnknownPath reports whether err means that the broker lacks the requested route, as an earlier release may.
+func IsUnknownPath(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	if ok && e.Detail != nil {
+		return e.Detail.Reason == reasonUnknownPath
+	}
+	return ok && strings.HasPrefix(e.Message, unknownPathText)
 }
 
 func (c Code) status() int {

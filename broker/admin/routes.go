@@ -19,7 +19,9 @@ func (s *Server) routes() http.Handler {
 	s.register(mux)
 	s.consoleRoutes(mux)
 	mux.Handle("/", s.wrap(func(_ http.ResponseWriter, r *http.Request) error {
-		return notFound("no such path: %s", r.URL.Path)
+		e := notFound("%s: %s", unknownPathText, r.URL.Path)
+		e.Detail = &Detail{Reason: reasonUnknownPath}
+		return e
 	}))
 	return mux
 }

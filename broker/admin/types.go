@@ -214,11 +214,16 @@ type Shard struct {
 	InSync []string `json:"in_sync,omitempty"`
 	// Why the shard cannot be read or written, and the remedy.
 	Error string `json:"error,omitempty"`
+	// Machine-readable cause of some errors, "lost" or "not_reported".
+	Reason string `json:"reason,omitempty"`
 	// Underlying cause of the error.
 	Detail string `json:"detail,omitempty"`
 	// Warning about a shard that is still usable.
 	Note string `json:"note,omitempty"`
 }
+
+// ReasonShardLost is the Reason of a Shard whose only copy is permanently lost.
+const ReasonShardLost = "lost"
 
 // Subscription is the delivery state of one subscription.
 type Subscription struct {

@@ -29,5 +29,6 @@ const ReasonUpstreamUnavailable = "upstream_unavailable"
 const ReasonUpstreamForbidden = "upstream_forbidden"
 
 // UpstreamDenialText occurs in the message of a ReasonUpstreamForbidden error unless the relay's token is merely invalid,
-// for example because it awaits renewal. Released clients rely on one reason for both cases.
+// for example because it awaits renewal. Released clients rely on one reason for both cases, and a binary
+// acknowledgement has no further field. The text is therefore part of the protocol and must not be reworded.
 const UpstreamDenialText = "lacks a permission upstream"

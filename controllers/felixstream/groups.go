@@ -61,7 +61,7 @@ func (r *Reconciler) reconcileGroup(ctx context.Context, s *snapshot, api fleet.
 	switch settings, err := api.GroupSettings(ctx, wireName(s.stream), g.Name); {
 	case err == nil:
 		actual = &settings
-	case lacksRoute(err) || !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
+	case admin.IsUnknownPath(err) || !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
 		return nil, err
 	}
 	event, drift := decideGroup(s, g, actual)
@@ -165,7 +165,7 @@ type groupError struct {
 func classifyGroupError(b *v1alpha1.FelixBroker, group string, err error) groupError {
 	response, responded := errors.AsType[*admin.Error](err)
 	switch {
-	case lacksRoute(err), responded && response.Detail != nil && response.Detail.Reason == "not_finalized":
+	case admin.IsUnknownPath(err), responded && response.Detail != nil && response.Detail.Reason == "not_finalized":
 		return groupError{affectsAll: true, problem: newProblem(v1alpha1.ReasonNotSupported,
 			"spec.groups requires format version 7; upgrade FelixBroker %s and finalize the upgrade", b.Name)}
 	case responded && response.Code == "feature_not_enabled":
@@ -173,11 +173,4 @@ func classifyGroupError(b *v1alpha1.FelixBroker, group string, err error) groupE
 	}
 	v := classifyError(b, err)
 	return groupError{affectsAll: !v.permanent, retry: !v.permanent, problem: newProblem(v.problem.Reason, "group %q: %s", group, v.problem.Message)}
-}
-
-// lacksRoute reports whether the broker is of a release without the requested route. Only the message distinguishes
-// that response from a missing group.
-func lacksRoute(err error) bool {
-	response, responded := errors.AsType[*admin.Error](err)
-	return responded && response.Code == admin.CodeNotFound && strings.HasPrefix(response.Message, "no such path")
 }

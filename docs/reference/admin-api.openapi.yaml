@@ -1526,6 +1526,9 @@ components:
         error:
           description: Why the shard cannot be read or written, and the remedy.
           type: string
+        reason:
+          description: Machine-readable cause of some errors, "lost" or "not_reported".
+          type: string
         detail:
           description: Underlying cause of the error.
           type: string

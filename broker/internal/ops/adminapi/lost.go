@@ -24,13 +24,13 @@ func lostStreams(st *catalog.State) (names []string) {
 	return names
 }
 
-// markLost sets the Error field of each shard whose only copy is permanently lost.
+// markLost sets the error of each shard whose only copy is permanently lost.
 func markLost(st *catalog.State, streams []admin.Stream) {
 	for i := range streams {
 		e := st.ByIncarnation(streams[i].Incarnation)
 		for j := range streams[i].Shards {
 			if k := &streams[i].Shards[j]; st.ShardLost(e, k.Shard) {
-				k.Error = stream.LostShardError().Message
+				k.Error, k.Reason = stream.LostShardError().Message, admin.ReasonShardLost
 			}
 		}
 	}

@@ -17,9 +17,9 @@ import (
 const (
 	methodStatus = "shards.show"
 	// maxShardsPerCall limits the size of a response, about 300 bytes per shard. Larger queries use several calls.
-	maxShardsPerCall = 4096
-	statusTimeout    = 2 * time.Second // shards that are not reported in time are shown as unknown or missing
-	statusUnknown    = "shard status is unknown"
+	maxShardsPerCall  = 4096
+	statusTimeout     = 2 * time.Second // shards that are not reported in time are shown as unknown or missing
+	reasonNotReported = "not_reported"
 )
 
 // Peers exchanges shard status with other brokers. Only the broker that serves a shard knows its offsets and subscribers.
@@ -105,7 +105,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.StateBytes = got.StateBytes
 				continue
 			}
-			k.Error = fmt.Sprintf("%s: its broker %s did not report it", statusUnknown, node)
+			k.Error, k.Reason = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node), reasonNotReported
 			if err != nil {
 				k.Detail = err.Error()
 			}

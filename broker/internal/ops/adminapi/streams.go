@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -129,7 +128,7 @@ func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin
 func (a Streams) updatedView(ctx context.Context, s *registry.Stream) admin.Stream {
 	for deadline := time.Now().Add(openWait); ; {
 		out := a.view(ctx, s)
-		if !slices.ContainsFunc(out.Shards, func(k admin.Shard) bool { return strings.HasPrefix(k.Error, statusUnknown) && k.Detail == "" }) ||
+		if !slices.ContainsFunc(out.Shards, func(k admin.Shard) bool { return k.Reason == reasonNotReported && k.Detail == "" }) ||
 			time.Now().After(deadline) {
 			return out
 		}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -95,7 +94,7 @@ func retry[T any](ctx context.Context, request func(context.Context) (T, error))
 		}
 		return v, err
 	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryTimeout), backoff.WithNotify(report))
-	if e, ok := errors.AsType[*admin.Error](err); ok && strings.HasPrefix(e.Message, "no such path") {
+	if admin.IsUnknownPath(err) {
 		err = fmt.Errorf("the broker does not support backups and must be upgraded: %w", err)
 	}
 	return v, err

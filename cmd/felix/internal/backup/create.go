@@ -104,10 +104,9 @@ func checkStreams(streams []admin.Stream, exclude []admin.Name) error {
 	return nil
 }
 
-// isLost reports whether a shard's only copy is permanently gone. It matches the error text, because brokers have no
-// error code for this condition.
+// isLost reports whether a shard's only copy is permanently gone. Releases up to 6f55db56 report only the text.
 func isLost(shard admin.Shard) bool {
-	return strings.Contains(shard.Error, "were lost with its broker's volume")
+	return shard.Reason == admin.ReasonShardLost || strings.Contains(shard.Error, "were lost with its broker's volume")
 }
 
 // commit completes the backup by writing its manifest, after checking that the chunks exist and the lease is valid.

@@ -86,7 +86,7 @@ func TestForbiddenNamesAccount(t *testing.T) {
 	w := newTestEnv(t)
 	w.OnPod = func(p *corev1.Pod) {
 		kubelet(1)(p)
-		p.Status.ContainerStatuses[0].State.Terminated.Message = "felix: forbidden: stream.publish is not granted\n"
+		p.Status.ContainerStatuses[0].State.Terminated.Message = "felix: any wording (forbidden, fatal)\n"
 	}
 	w.fails(`ServiceAccount "default"; select another with --account`, "pub", "--via=pod", "orders", "x")
 	w.fails(`ServiceAccount "shop"`, "sub", "--via=pod", "orders", "--account", "shop")

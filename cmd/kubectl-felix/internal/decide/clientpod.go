@@ -144,8 +144,8 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 }
 
 // forbiddenPattern matches the error code "forbidden" in a failed container's termination message, which is the end of
-// the container's log. The pattern excludes upstream_forbidden, which concerns a relay's permissions.
-var forbiddenPattern = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
+// the container's log. Every release prints the code in this form after the message, whose wording does not matter.
+var forbiddenPattern = regexp.MustCompile(`(?m)^felix: .* \(forbidden, `)
 
 // fatalWaitReasons lists the container waiting reasons that do not resolve automatically.
 var fatalWaitReasons = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
