@@ -149,9 +149,10 @@ test-stalled: ## Stall subscribers of every protocol on a broker in a 512 MiB cg
 		hack/test.sh -tags chaos -count=1 -timeout 29m -run "TestStalledSubscribersUnderMemoryLimit/($${CASES:-.})" ./test/chaos
 
 .PHONY: test-ageing
-test-ageing: ## Take three brokers in 512 MiB cgroups to the limits of their state (needs root or FELIX_CGROUP_PARENT; OMIT= adds three slow steps)
-	FELIX_AGEING=1 FELIX_AGEING_OMIT="$${OMIT-term history,tombstones,shard additions}" RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
-		hack/test.sh -tags chaos -count=1 -timeout 29m -run TestAgeingUnderMemoryLimit ./test/chaos
+test-ageing: ## Take three brokers in 512 MiB cgroups to the limits of their state (needs root or FELIX_CGROUP_PARENT; OMIT= adds four slow steps)
+	hack/need.sh postgres
+	FELIX_AGEING=1 FELIX_AGEING_OMIT="$${OMIT-removed brokers,term history,tombstones,shard additions}" RACE=0 TEST_FORMAT=$${TEST_FORMAT:-standard-verbose} \
+		hack/test.sh -tags chaos -count=1 -timeout 44m -run TestAgeingUnderMemoryLimit ./test/chaos
 
 .PHONY: test-postgres
 test-postgres: ## Test PostgreSQL streams against a real server

@@ -34,7 +34,7 @@ for name; do
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	memory) step memory 20 env OVERLOAD_FOR="${OVERLOAD_FOR:-2m}" make test-memory ;;
 	stalled) step stalled 30 make test-stalled ;;
-	ageing) step ageing 30 env OMIT= make test-ageing ;;
+	ageing) step ageing 45 env OMIT= make test-ageing ;;
 	dist) step dist 45 make dist ;;
 	controllers) step controllers 75 make test-controllers test-chart ;;
 	e2e) step e2e 120 make e2e ;;

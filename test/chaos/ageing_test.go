@@ -41,6 +41,7 @@ func TestAgeingUnderMemoryLimit(t *testing.T) {
 		t.Skip("run 'make test-ageing', which creates cgroups")
 	}
 	a := startAgeing(t)
+	a.step("removed brokers", a.fillRemovedBrokers)
 	a.step("term history", a.fillTerms)
 	a.step("tombstones", a.fillTombstones)
 	a.step("token caches", a.fillTokenCaches)
@@ -51,7 +52,10 @@ func TestAgeingUnderMemoryLimit(t *testing.T) {
 	a.step("dead letters", func() { a.fillDeadLetters("dead", 10_001, 16, "too_many_dead_letters") })
 	a.step("Kafka offsets", a.fillKafkaOffsets)
 	a.step("Kafka members", a.fillKafkaMembers)
+	a.step("large Kafka group", a.fillKafkaGroup)
 	a.step("producers", a.fillProducers)
+	a.step("PostgreSQL producers", a.fillPostgresProducers)
+	a.step("key index", a.fillKeyIndex)
 
 	// The most message IDs and the most copies of dead letters do not fit in memory together.
 	a.step("message IDs", a.fillMessageIDs)
@@ -69,6 +73,8 @@ func TestAgeingUnderMemoryLimit(t *testing.T) {
 type ageing struct {
 	*cluster
 	cgroups   []*memoryCgroup
+	spare     *process // a fourth broker, which joins only to be removed
+	dsnFile   string
 	kafkaAddr string
 	api       *admin.Client
 	cl        *client.Client
@@ -79,13 +85,17 @@ type ageing struct {
 
 func startAgeing(t *testing.T) *ageing {
 	keys, mint := newOtherTenant(t)
-	c, configs := prepare(t, 3, steady, func(cfg *broker.Config) {
+	dsnFile := startDatabase(t)
+	c, configs := prepare(t, 4, steady, func(cfg *broker.Config) {
 		cfg.Streams, cfg.Cluster.Groups, cfg.Limits.MemoryBytes = broker.StreamDefaults{}, 1, 0
 		cfg.Kafka = &broker.Kafka{Listen: testkit.FreeAddr(t), Plaintext: true}
 		cfg.Auth.Keys[otherTenant] = keys
+		cfg.Postgres = broker.Postgres{Dir: filepath.Dir(dsnFile), Flat: true}
 	})
 	a := &ageing{cluster: c, kafkaAddr: configs[0].Kafka.Listen, mint: mint, checks: map[admin.Name]func(){}}
-	for _, cfg := range configs {
+	a.spare, a.dsnFile = c.newMember(configs[3]), dsnFile
+	for _, cfg := range configs[:3] {
+		cfg.Cluster.Join = slices.DeleteFunc(cfg.Cluster.Join, func(addr string) bool { return addr == configs[3].Cluster.Listen })
 		g := newMemoryCgroup(t, cgroupBytes)
 		p := c.newMember(cfg)
 		p.launcher = g.launcher()
@@ -257,7 +267,9 @@ func (a *ageing) survive() {
 	a.step("backup", func() { a.felix("backup", "create", dir) })
 	a.step("restore", func() {
 		for name := range a.checks {
-			a.deleteEntry(name)
+			if name != nameOf("postgres") { // its records are backed up with the database
+				a.deleteEntry(name)
+			}
 		}
 		a.felix("backup", "restore", dir, "--skip-existing")
 		a.start()

@@ -6,21 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/kafkatest"
 )
 
 // The steps of the ageing test that fill the catalog and other structures of a whole broker. Their numbers are the
@@ -39,7 +34,7 @@ func newOtherTenant(t *testing.T) (keys string, mint func(subject string) (strin
 	return keys, func(subject string) (string, error) {
 		return auth.Mint(key, auth.Claims{
 			Subject: subject, Tenant: otherTenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
-			Permissions: []string{"stream.manage:stream:" + otherTenant + "/*"},
+			Permissions: []string{"stream.manage:stream:" + otherTenant + "/*", "stream.subscribe:stream:" + otherTenant + "/*"},
 		})
 	}
 }
@@ -121,36 +116,4 @@ func (a *ageing) fillMetricSeries() {
 	}
 	a.expectEqual("series of a stream metric, with the one for all further streams", counts["felix_log_bytes"], 501)
 	a.expectEqual("series of a group metric", counts["felix_consumer_group_lag_records"], 2000)
-}
-
-// fillKafkaMembers joins groups with large assignments until the catalog stores no more for the tenant.
-func (a *ageing) fillKafkaMembers() {
-	const groups, assignmentBytes, limit, sessionMillis = 48, 100 << 10, 4 << 20, 30 * 60 * 1000
-	assignment := make([]byte, assignmentBytes)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(assignment) // incompressible; Read never fails
-	subscription := kmsg.ConsumerMemberMetadata{Topics: []string{"traffic"}}
-	a.eachKafka("join Kafka group", groups, func(ctx context.Context, c *kafkatest.Client, i int) error {
-		group := "members" + strconv.Itoa(i)
-		joined, err := kafkatest.Call[*kmsg.JoinGroupResponse](ctx, c, &kmsg.JoinGroupRequest{
-			Version: 7, Group: group, InstanceID: &group, SessionTimeoutMillis: sessionMillis, RebalanceTimeoutMillis: sessionMillis,
-			ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription.AppendTo(nil)}},
-		})
-		if err != nil {
-			return err
-		}
-		if joined.ErrorCode != 0 {
-			return kerr.ErrorForCode(joined.ErrorCode)
-		}
-		synced, err := kafkatest.Call[*kmsg.SyncGroupResponse](ctx, c, &kmsg.SyncGroupRequest{
-			Version: 4, Group: group, InstanceID: &group, MemberID: joined.MemberID, Generation: joined.Generation,
-			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: joined.MemberID, MemberAssignment: assignment}},
-		})
-		if err != nil {
-			return err
-		}
-		return kerr.ErrorForCode(synced.ErrorCode)
-	})
-	if got := a.historyBytes("kafka_members"); got < limit-2*assignmentBytes || got > limit {
-		a.t.Errorf("stored Kafka members: got %.0f bytes, want just below %d", got, limit)
-	}
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -166,17 +168,67 @@ func (a *ageing) fillProducers() {
 		return err
 	})
 	a.checks[nameOf("producers")] = func() {
-		got := 0
-		for from := a.shards("producers")[0].OldestOffset; ; { // above 0 once tombstones have been evicted
-			events, next, err := a.cl.Read(a.t.Context(), streamOf("producers"), client.ReadConfig{From: from, MaxRecords: 10_000})
-			testkit.Must(a.t, err)
-			if next == from {
-				break
-			}
-			got, from = got+len(events), next
-		}
-		a.expectEqual("records of the producers", got, producers*(nativeBatches+kafkaBatches))
+		a.expectEqual("records of the producers", a.count("producers", client.KeyFilter{}), producers*(nativeBatches+kafkaBatches))
 	}
+}
+
+// count reads a stream's first shard and returns the number of matching records.
+func (a *ageing) count(stream string, keys client.KeyFilter) (n int) {
+	for from := a.shards(stream)[0].OldestOffset; ; { // above 0 once tombstones have been evicted
+		events, next, err := a.cl.Read(a.t.Context(), streamOf(stream), client.ReadConfig{From: from, Keys: keys})
+		testkit.Must(a.t, err)
+		if next == from {
+			return n
+		}
+		n, from = n+len(events), next
+	}
+}
+
+func (a *ageing) fillPostgresProducers() {
+	const limit, producers = 4096, 4200
+	a.create("postgres", "Postgres", func(s *admin.StreamSpec) {
+		s.Database.DSNFile, s.Retention.MaxBytes = "dsn", 1<<30 // with a limit, eviction runs more often
+	})
+	a.each("publisher", producers, func(ctx context.Context, _ int) error { return a.send(ctx, "postgres", 1, 1, messagesOfSize(16)) })
+	db, err := pgx.Connect(a.t.Context(), string(testkit.ReadFile(a.t, a.dsnFile)))
+	testkit.Must(a.t, err)
+	defer db.Close(a.t.Context())
+	var rows any
+	a.until("the database has 4,096 producers", func() bool {
+		testkit.Must(a.t, db.QueryRow(a.t.Context(), "SELECT count(*) FROM felix.producers").Scan(&rows))
+		return rows == int64(limit)
+	}, &rows)
+	a.checks[nameOf("postgres")] = func() {
+		a.expectEqual("records of the PostgreSQL producers", a.count("postgres", client.KeyFilter{}), producers)
+	}
+}
+
+// fillKeyIndex replaces all records of an indexed stream several times. Retention must limit the index.
+func (a *ageing) fillKeyIndex() {
+	const rounds, records, retained, entryBytes = 8, 250_000, 8 << 20, 16
+	a.create("keyed", "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = retained })
+	key := func(i int) string { return "user/" + strconv.Itoa(i) }
+	var sizes []float64
+	for round := range rounds {
+		testkit.Must(a.t, a.send(a.t.Context(), "keyed", records, 1000, func(i int) client.Message {
+			return client.Message{Key: []byte(key(round*records + i)), Payload: filled(1, 16)}
+		}))
+		a.checks[nameOf("keyed")] = func() {
+			events, _, err := a.cl.Read(a.t.Context(), streamOf("keyed"), client.ReadConfig{Last: 1, Keys: client.Keys(key(round*records + records*3/4))})
+			testkit.Must(a.t, err)
+			a.expectEqual("records of one key", len(events), 1)
+		}
+		var size float64
+		var last any
+		a.until("the key index covers about the retained records", func() bool {
+			a.checks[nameOf("keyed")]()
+			size = a.scrape(a.leader("keyed", 0))[`felix_history_bytes{structure="key_indexes"}`]
+			last = size
+			return size > records*entryBytes/4 && size < 4*records*entryBytes
+		}, &last)
+		sizes = append(sizes, size/(1<<20))
+	}
+	a.t.Logf("key index in MiB, by round: %.1f", sizes)
 }
 
 func (a *ageing) fillMessageIDs() {
