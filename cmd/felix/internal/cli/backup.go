@@ -44,11 +44,6 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 	output := outputFlag(cmd)
 	cmd.Args = checkArgs(cobra.ExactArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		for _, name := range []string{"backup", "as"} { // an unset shell variable must not select the default
-			if f.Changed(name) && f.Lookup(name).Value.String() == "" {
-				return usagef("--%s must not be empty", name)
-			}
-		}
 		store, err := objstore.Open(args[0], s3)
 		if err != nil {
 			return err
