@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // ConsumeConfig configures Consume. The zero value handles one record at a time and follows the group's policy.
@@ -122,10 +123,8 @@ func handlerContext(ctx context.Context, grace time.Duration) (context.Context, 
 	}
 	handlers, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		select {
-		case <-time.After(grace):
+		if sleep.For(handlers, grace) == nil {
 			cancel(ErrGracePeriodEnded)
-		case <-handlers.Done():
 		}
 	})
 	return handlers, func(cause error) {

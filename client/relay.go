@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Frame is one encoded batch of records, as returned by [Subscription.NextFrames].
@@ -108,7 +108,7 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 	r.route = c.requestRoutes.get(&r.target)
 	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
 	var unavailable error // the last response that the shard is unavailable
-	for delay := minRequestRetryDelay; ; delay = min(2*delay, maxRequestRetryDelay) {
+	for delays := sleep.Doubling(minRequestRetryDelay, maxRequestRetryDelay); ; {
 		response, err := r.attempt(ctx)
 		if err == nil {
 			return response, nil
@@ -119,11 +119,9 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 		if ctx.Err() != nil || !resendable(err) || codeOf(err) == wire.CodeOverloaded && r.callerRetriesOverload() {
 			return nil, err
 		}
-		pause, left := max(delay/2+rand.N(delay/2), retryAfterOf(err)), time.Until(r.deadline) //nolint:gosec // jitter
-		select {
-		case <-time.After(min(pause, left)):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		pause, left := max(sleep.Jitter(delays.NextBackOff()), retryAfterOf(err)), time.Until(r.deadline)
+		if err := sleep.For(ctx, min(pause, left)); err != nil {
+			return nil, err
 		}
 		if codeOf(err) == wire.CodeShardUnavailable {
 			unavailable = err

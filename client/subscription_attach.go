@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
 	"felix.dev/felix/client/internal/eventstream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxRedirects limits the consecutive redirects that a request or publish queue follows before the attempt fails.
@@ -282,11 +282,11 @@ func (s *Subscription) startLeaderProbe(a *attachment) {
 	t := s.target
 	t.noProxy = true
 	s.client.goBackground(func() {
-		for wait := minProbeInterval; ; wait = min(2*wait, maxProbeInterval) {
+		for delays := sleep.Doubling(minProbeInterval, maxProbeInterval); ; {
 			select {
 			case <-a.closed:
 				return
-			case <-time.After(wait/2 + rand.N(wait/2)): //nolint:gosec // jitter
+			case <-time.After(sleep.Jitter(delays.NextBackOff())):
 			}
 			if probe, leader, err := s.client.attach(s.lifetime, t, Latest(), a.conn.Addr); err == nil {
 				probe.close()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/wallclock"
+	"felix.dev/felix/internal/sleep"
 )
 
 // exchangeReports sends this broker's status report to a peer and records the peer's report from the response. Clocks
@@ -40,7 +41,7 @@ func (c *Cluster) startClock(ctx context.Context) {
 func (c *Cluster) watchClock(ctx context.Context) {
 	var reported wallclock.Problem
 	var shed time.Time
-	for sleepFor(ctx, c.cfg.Timings.Retry) == nil {
+	for sleep.For(ctx, c.cfg.Timings.Retry) == nil {
 		problem := c.cfg.Clock.Reading().Problem
 		if problem != reported {
 			reported = problem

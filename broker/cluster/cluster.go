@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/internal/iolock"
 )
@@ -22,8 +23,8 @@ type Cluster struct {
 	meta     atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
 	caughtUp atomic.Bool                  // set once Start has caught up with the cluster's catalog
 
-	catalogNotifier *notifier // signals a catalog change
-	leaderNotifier  *notifier // signals that a group's known leader may have changed
+	catalogNotifier notify.Signal // signals a catalog change
+	leaderNotifier  notify.Signal // signals that a group's known leader may have changed
 	// leaderTable has the leaders known from the catalog and the peers' status reports, by group.
 	leaderTable atomic.Pointer[map[uint32]leaderReport]
 
@@ -77,7 +78,7 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg: cfg, startID: startID, catalogNotifier: newNotifier(), leaderNotifier: newNotifier(), done: make(chan struct{}),
+		cfg: cfg, startID: startID, done: make(chan struct{}),
 		commitSignal: newWakeup(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -197,11 +198,11 @@ func (c *Cluster) State() *catalog.State { return c.machine.state.Load() }
 
 // Changed returns a channel that is closed at the next catalog change. To avoid missing a change, call Changed before
 // State.
-func (c *Cluster) Changed() <-chan struct{} { return c.catalogNotifier.changed() }
+func (c *Cluster) Changed() <-chan struct{} { return c.catalogNotifier.Next() }
 
 // LeadersChanged returns a channel that is closed when a group's known leader may have changed. To avoid missing a
 // change, call LeadersChanged before Leader.
-func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaderNotifier.changed() }
+func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaderNotifier.Next() }
 
 // Group returns this broker's replica of a group, or false if the replica is not open.
 func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
@@ -224,7 +225,7 @@ func (c *Cluster) onCatalogChange(st *catalog.State) {
 	if err := c.checkSupported(capability.Version(st.Finalized())); err != nil {
 		c.fail(err)
 	}
-	c.catalogNotifier.notify()
+	c.catalogNotifier.Notify()
 }
 
 func removedError(st *catalog.State, self quorum.Server) error {

@@ -16,7 +16,7 @@ func (c *Cluster) onLeadership(group uint32) {
 	if rep := (*c.replicas.open.Load())[group]; rep != nil {
 		rep.wake.signal()
 	}
-	c.leaderNotifier.notify()
+	c.leaderNotifier.Notify()
 	c.peers.broadcast()
 }
 

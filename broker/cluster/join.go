@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/sleep"
 )
 
 // waitLogInterval is how often a starting broker logs the reason why it is waiting.
@@ -159,7 +160,7 @@ func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) 
 			lastLogged = time.Now()
 			c.cfg.Log.Info("checking for an existing cluster", "waiting", strings.Join(waiting, "; "))
 		}
-		if err := sleepFor(ctx, c.retryDelaySince(began)); err != nil {
+		if err := sleep.For(ctx, c.retryDelaySince(began)); err != nil {
 			return false, fmt.Errorf("bootstrap cluster: not all peers have confirmed that no cluster exists: %s: %w", strings.Join(waiting, "; "), err)
 		}
 	}
@@ -174,24 +175,13 @@ func (c *Cluster) sendHello(ctx context.Context, addr string) (helloResponse, er
 }
 
 func (c *Cluster) waitRetry(ctx context.Context) error {
-	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
+	return sleep.For(ctx, jittered(c.cfg.Timings.Retry))
 }
 
 // retryDelaySince returns a retry delay that grows with the time already spent waiting, up to about Timings.Retry. The
 // first delays are short, because brokers that start together usually wait for each other only briefly.
 func (c *Cluster) retryDelaySince(began time.Time) time.Duration {
 	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
-}
-
-func sleepFor(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // bootstrap creates a cluster with this broker as the only member. Given a cluster id, it resumes the interrupted

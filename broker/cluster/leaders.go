@@ -52,7 +52,7 @@ func (c *Cluster) refreshLeaderTable() {
 		}
 	}
 	if before := c.leaderTable.Swap(&table); !maps.Equal(*before, table) {
-		c.leaderNotifier.notify()
+		c.leaderNotifier.Notify()
 	}
 }
 

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/placement"
+	"felix.dev/felix/internal/sleep"
 )
 
 // staleIntervals is the number of status exchange intervals after which a measurement is no longer reported.
@@ -20,7 +22,7 @@ const staleIntervals = 3
 type loadMonitor struct {
 	c        *Cluster
 	wake     wakeup
-	measured *notifier // signals the end of a measurement
+	measured notify.Signal // signals the end of a measurement
 
 	begun, ended atomic.Uint64 // numbers of measurements
 	latest       atomic.Pointer[measuredLoad]
@@ -35,7 +37,7 @@ type measuredLoad struct {
 }
 
 func newLoadMonitor(c *Cluster) *loadMonitor {
-	return &loadMonitor{c: c, wake: newWakeup(), measured: newNotifier()}
+	return &loadMonitor{c: c, wake: newWakeup()}
 }
 
 func (m *loadMonitor) start() {
@@ -85,8 +87,8 @@ func (m *loadMonitor) run(ctx context.Context) {
 			}
 		}
 		m.ended.Add(1)
-		m.measured.notify()
-		if !debounce(ctx) { // limits the rate of requested measurements
+		m.measured.Notify()
+		if sleep.For(ctx, debounceDelay) != nil { // limits the rate of requested measurements
 			return
 		}
 		select {
@@ -123,7 +125,7 @@ func (m *loadMonitor) measure(ctx context.Context) {
 	next := m.begun.Load() + 1
 	m.wake.signal()
 	for {
-		measured := m.measured.changed()
+		measured := m.measured.Next()
 		if m.ended.Load() >= next {
 			return
 		}

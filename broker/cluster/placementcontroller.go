@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/placement"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
 )
 
 // placementController reconciles placement and leadership while this broker leads the metadata group. Otherwise it
@@ -88,7 +89,7 @@ func (s *placementController) run(ctx context.Context) {
 		case <-timer.C:
 		}
 		timer.Stop()
-		if !debounce(ctx) {
+		if sleep.For(ctx, debounceDelay) != nil {
 			return
 		}
 	}

@@ -46,7 +46,7 @@ func (c *Cluster) ProposeInTerm(ctx context.Context, term uint64, cmd catalog.Co
 	var lastErr error
 	maybeAppended := false // whether an earlier attempt may have reached the log
 	for {
-		changed := c.leaderNotifier.changed()
+		changed := c.leaderNotifier.Next()
 		index, err := c.appendEntry(ctx, data)
 		if err == nil {
 			return c.awaitApplied(ctx, index, outcome)
@@ -137,7 +137,7 @@ func (c *Cluster) appendRemote(ctx context.Context, leader string, data []byte) 
 		err = c.cfg.Peer.Call(ctx, leader, methodPropose, proposeRequest{Entry: data}, &resp)
 	}()
 	for {
-		changed := c.leaderNotifier.changed()
+		changed := c.leaderNotifier.Next()
 		if current, ok := c.metadataLeader(); ok && current != leader {
 			cancel()
 		}

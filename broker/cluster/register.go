@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer"
+	"felix.dev/felix/internal/sleep"
 )
 
 // register records this broker's instance and addresses in the catalog. It retries through all known peers
@@ -28,7 +29,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 			lastLogged = time.Now()
 			c.cfg.Log.Info("failed to join the cluster; retrying", "tried", strings.Join(failures, "; "))
 		}
-		if err := sleepFor(ctx, c.retryDelaySince(began)); err != nil {
+		if err := sleep.For(ctx, c.retryDelaySince(began)); err != nil {
 			return 0, fmt.Errorf("no broker accepted the join request: %s: %w", strings.Join(failures, "; "), err)
 		}
 	}

@@ -300,6 +300,6 @@ func (r *replicaManager) closeReplica(ctx context.Context, rep *replica) error {
 	if r.c.cfg.Stopped != nil {
 		err = r.c.cfg.Stopped(graceCtx, rep.id, false)
 	}
-	r.c.leaderNotifier.notify()
+	r.c.leaderNotifier.Notify()
 	return err
 }

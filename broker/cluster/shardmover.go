@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxConcurrentCopies limits the shards that this broker copies at a time. Further moves wait.
@@ -112,7 +113,7 @@ func (m *shardMover) run(ctx context.Context) {
 		case <-changed:
 		case <-ctx.Done():
 		}
-		if !debounce(ctx) {
+		if sleep.For(ctx, debounceDelay) != nil {
 			return
 		}
 	}
@@ -147,7 +148,7 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove, in *incomingMo
 		in.progress.Copied, in.progress.Total = copied, total
 	}
 	began, timings := time.Now(), m.c.cfg.Timings
-	for delay := timings.Retry; ; delay = min(2*delay, timings.Exchange) {
+	for delays := sleep.Doubling(timings.Retry, timings.Exchange); ; {
 		err := m.attempt(ctx, move)
 		if err != nil && ctx.Err() != nil {
 			return
@@ -160,12 +161,11 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove, in *incomingMo
 			return
 		}
 		log.Warn("failed to migrate a shard to this broker; retrying", "error", err)
+		delay := delays.NextBackOff()
 		if errors.Is(err, ErrOutrun) {
-			delay = outrunPause
+			delay, delays = outrunPause, sleep.Doubling(timings.Exchange, timings.Exchange)
 		}
-		select {
-		case <-time.After(jittered(delay)):
-		case <-ctx.Done():
+		if sleep.For(ctx, jittered(delay)) != nil {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/quorum"
 )
 
@@ -54,7 +55,7 @@ type stateMachine struct {
 	mu            sync.Mutex
 	waiters       map[string]chan applyResult // receive the results of proposals, by entry id; capacity 1
 	index         uint64                      // last applied log index
-	indexAdvanced chan struct{}               // closed and replaced when index advances
+	indexAdvanced notify.Signal
 }
 
 type applyResult struct {
@@ -65,7 +66,7 @@ type applyResult struct {
 var _ quorum.Machine = (*stateMachine)(nil)
 
 func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMachine {
-	m := &stateMachine{onChange: onChange, onFailure: onFailure, waiters: make(map[string]chan applyResult), indexAdvanced: make(chan struct{})}
+	m := &stateMachine{onChange: onChange, onFailure: onFailure, waiters: make(map[string]chan applyResult)}
 	m.state.Store(catalog.New())
 	return m
 }
@@ -175,8 +176,7 @@ func (m *stateMachine) advance(st *catalog.State, index uint64, id string, resul
 	}
 	if index > m.index {
 		m.index = index
-		close(m.indexAdvanced)
-		m.indexAdvanced = make(chan struct{})
+		m.indexAdvanced.Notify()
 	}
 }
 
@@ -198,7 +198,7 @@ func (m *stateMachine) addWaiter(id string) (outcome <-chan applyResult, unregis
 func (m *stateMachine) appliedIndex() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.index, m.indexAdvanced
+	return m.index, m.indexAdvanced.Next()
 }
 
 // Snapshot captures the current state, which is immutable.

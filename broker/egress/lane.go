@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/sleep"
 )
 
 // LanePolicy picks the lane of a subscription.
@@ -152,10 +153,7 @@ func (g *group) WakeLater() {
 		l.mu.Lock()
 		l.dirty = append(l.dirty, g)
 		l.mu.Unlock()
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		sleep.Wake(l.wake)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
+	"felix.dev/felix/internal/sleep"
 )
 
 // acceptPause is the delay after a failed Accept, which gives file descriptors time to be released.
@@ -29,10 +30,8 @@ func (t *Transport) acceptLoop() {
 			return
 		default:
 			t.cfg.Log.Warn("failed to accept peer connection", slog.Any("error", err))
-			select {
-			case <-t.ctx.Done():
+			if sleep.For(t.ctx, acceptPause) != nil {
 				return
-			case <-time.After(acceptPause):
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package pglog
 
 import (
-	"context"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -23,17 +22,4 @@ func newBackoff(limit time.Duration) *backoff.ExponentialBackOff {
 // jittered returns d plus or minus up to an eighth of d. The jitter callback returns a number in [0,1).
 func jittered(d time.Duration, jitter func() float64) time.Duration {
 	return d - d/8 + time.Duration(jitter()*float64(d)/4)
-}
-
-// sleep waits until d has passed, wakeup is signaled or ctx ends. It reports whether ctx ended.
-func sleep(ctx context.Context, d time.Duration, wakeup <-chan struct{}) (canceled bool) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return true
-	case <-wakeup:
-	case <-t.C:
-	}
-	return false
 }

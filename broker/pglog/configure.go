@@ -2,6 +2,7 @@ package pglog
 
 import (
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Configure applies Shard, MaxBytes and MaxAge of cfg without interrupting publishers or
@@ -13,10 +14,7 @@ func (l *Log) Configure(cfg StreamConfig) error {
 	l.configMu.Lock()
 	defer l.configMu.Unlock()
 	l.settings.Store(&cfg)
-	select {
-	case l.retainNow <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.retainNow)
 	if s := l.shard.Load(); s != nil {
 		return s.Reconfigure(cfg.Shard)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 var _ stream.LeaderConfirmer = (*publisher)(nil)
@@ -53,7 +54,7 @@ func (l *Log) readEnd(ctx context.Context) (uint64, error) {
 // markWaker is a stream.Waker that signals a channel.
 type markWaker chan struct{}
 
-func (w markWaker) Wake() { wake(w) }
+func (w markWaker) Wake() { sleep.Wake(w) }
 
 // awaitMark wakes the tailer and waits until the shard's committed mark reaches an offset.
 func (l *Log) awaitMark(ctx context.Context, offset uint64) error {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/sleep"
 )
 
 // database is the connection pool, health state and page cache that all streams with one DSN file share.
@@ -70,7 +71,7 @@ func (d *database) run(ctx context.Context) {
 		} else {
 			r.Reset()
 		}
-		if sleep(ctx, wait, d.checkNow) {
+		if sleep.UntilWoken(ctx, wait, d.checkNow) != nil {
 			return
 		}
 	}
@@ -126,7 +127,7 @@ func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error)
 	d.pool.Store(next)
 	if current != nil {
 		d.tasks.Go(current.retire)
-		wake(d.poolChanged)
+		sleep.Wake(d.poolChanged)
 	}
 	return next, nil
 }
@@ -155,7 +156,7 @@ func (d *database) borrowPool() (*pool, error) {
 // reportFailure counts a failed operation and requests an immediate health check.
 func (d *database) reportFailure() {
 	d.cfg.Metrics.Errors.Inc()
-	wake(d.checkNow)
+	sleep.Wake(d.checkNow)
 }
 
 func (d *database) wakeAll() {
@@ -215,13 +216,5 @@ func (d *database) close() {
 	d.tasks.Wait()
 	if p := d.pool.Load(); p != nil {
 		p.Close()
-	}
-}
-
-// wake signals a channel of capacity 1 without blocking.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

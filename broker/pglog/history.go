@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -121,7 +122,7 @@ func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 		if r.l.isClosing() {
 			return nil, seglog.ErrClosed
 		}
-		if canceled := sleep(r.ctx, wait.NextBackOff(), r.l.tailerDone); canceled || ctx.Err() != nil {
+		if sleep.UntilWoken(r.ctx, wait.NextBackOff(), r.l.tailerDone) != nil || ctx.Err() != nil {
 			return nil, err
 		}
 	}

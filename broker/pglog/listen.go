@@ -9,6 +9,8 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/jackc/pgx/v5"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // After listenerIdle without a notification, the listener pings the server. It reconnects if there is no response
@@ -26,7 +28,7 @@ func (d *database) listen(ctx context.Context) {
 	for {
 		p := d.pool.Load()
 		if p == nil {
-			if sleep(ctx, firstBackoff, d.poolChanged) {
+			if sleep.UntilWoken(ctx, firstBackoff, d.poolChanged) != nil {
 				return
 			}
 			continue
@@ -39,7 +41,7 @@ func (d *database) listen(ctx context.Context) {
 			continue
 		}
 		d.setError(&d.listenErr, err, "database notifications are unavailable, falling back to polling", "")
-		if sleep(ctx, r.NextBackOff(), d.poolChanged) {
+		if sleep.UntilWoken(ctx, r.NextBackOff(), d.poolChanged) != nil {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Log serves one stream from a database.
@@ -117,7 +118,7 @@ func (l *Log) setError(err error) {
 	}
 }
 
-func (l *Log) wake() { wake(l.wakeup) }
+func (l *Log) wake() { sleep.Wake(l.wakeup) }
 
 // Stop stops the goroutine that reads new records from the database, and waits for it. If the shard has not been
 // created by then, it never will be. Records that the shard has already received remain readable.

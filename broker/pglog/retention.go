@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -26,7 +27,7 @@ func (l *Log) runRetention(ctx context.Context) {
 	defer background.Forget(l.log, subject)
 	warned := false
 	wait := interval
-	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) {
+	for sleep.UntilWoken(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) == nil {
 		limits := l.settings.Load()
 		wait = interval
 		if limits.MaxBytes == 0 && limits.MaxAge == 0 {

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/sleep"
 )
 
 // stateSchemaVersion is the first schema version that stores shard state.
@@ -168,7 +169,7 @@ func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batc
 // refreshStates periodically reloads the cached shard state of all streams until ctx ends. It does not log database
 // errors, because each stream's tailer goroutine does.
 func (d *database) refreshStates(ctx context.Context) {
-	for wait := d.cfg.PollInterval; !sleep(ctx, jittered(wait, d.cfg.Jitter), nil); {
+	for wait := d.cfg.PollInterval; sleep.For(ctx, jittered(wait, d.cfg.Jitter)) == nil; {
 		wait = d.cfg.PollInterval
 		d.mu.Lock()
 		logs := slices.Collect(maps.Keys(d.logs))

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // runTailer is the goroutine that copies new records from the database to the shard. It opens the stream, retrying
@@ -26,7 +27,7 @@ func (l *Log) runTailer(ctx context.Context) {
 		} else {
 			r.Reset()
 		}
-		if sleep(ctx, wait, l.wakeup) {
+		if sleep.UntilWoken(ctx, wait, l.wakeup) != nil {
 			return
 		}
 	}

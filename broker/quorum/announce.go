@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // announceDelay is how long a leader waits for new entries to carry the commit index before sending it separately.
@@ -25,10 +27,7 @@ func (a *announcer) notify() {
 	if !a.leading.Load() {
 		return
 	}
-	select {
-	case a.wake <- struct{}{}:
-	default: // already signalled
-	}
+	sleep.Wake(a.wake)
 }
 
 // onFollowerAck schedules an announcement if a follower that acknowledged entries has not been sent the commit index.

@@ -3,6 +3,8 @@ package quorum
 import (
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // heartbeatBatcher sends one follower the heartbeats of all groups that this server leads, in one frame per node tick.
@@ -73,10 +75,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, 
 	if !running {
 		return heartbeatResponse{err: ErrClosed}
 	}
-	select {
-	case b.wake <- struct{}{}:
-	default: // already signalled
-	}
+	sleep.Wake(b.wake)
 	timer := time.NewTimer(timings.tickInterval() + timings.heartbeatRPCTimeout())
 	defer timer.Stop()
 	select {
@@ -116,14 +115,7 @@ func (b *heartbeatBatcher) loop() {
 // sleeps between them. It returns false when the node closes.
 func (n *Node) waitForTick() bool {
 	interval := n.cfg.Timings.tickInterval()
-	timer := time.NewTimer(interval - time.Since(n.startedAt)%interval)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-n.ctx.Done():
-		return false
-	}
+	return sleep.For(n.ctx, interval-time.Since(n.startedAt)%interval) == nil
 }
 
 // flush sends a frame. It returns false if no group needs a heartbeat.

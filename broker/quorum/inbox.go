@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/internal/sleep"
 )
 
 var (
@@ -92,12 +93,7 @@ func (b *inbox) put(c *inbound, f frame) error {
 	return nil
 }
 
-func (b *inbox) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default: // already signalled
-	}
-}
+func (b *inbox) signal() { sleep.Wake(b.wake) }
 
 // rejectSupersededInstalls rejects the queued installs from a leader that has sent a newer snapshot.
 func (b *inbox) rejectSupersededInstalls(from Server) {

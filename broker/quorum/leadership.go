@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // leadership reports leadership changes to GroupConfig.OnLeader. It follows raft's notifications, except that a stuck
@@ -68,10 +70,7 @@ func (g *Group) handleStuckChange(stuck *StuckError) {
 	} else {
 		g.logger.Info("Raft group is no longer stuck")
 	}
-	select {
-	case g.leader.wake <- struct{}{}:
-	default: // already signalled
-	}
+	sleep.Wake(g.leader.wake)
 }
 
 // electionTrigger makes a follower start an election promptly. raft checks for leader contact only at random intervals

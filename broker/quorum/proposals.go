@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -58,10 +59,7 @@ func (q *proposals) put(submit func() raft.ApplyFuture) *Proposal {
 		return p
 	}
 	q.waiting = append(q.waiting, pendingProposal{p: p, future: q.bindToShutdown(submit())})
-	select {
-	case q.wake <- struct{}{}:
-	default: // already signalled
-	}
+	sleep.Wake(q.wake)
 	return p
 }
 

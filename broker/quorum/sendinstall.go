@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // installProgressTimeout is how long a leader waits for a follower's next progress frame before it fails the install.
@@ -48,12 +50,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 			}
 			done <- err
 		},
-		progress: func() {
-			select {
-			case alive <- struct{}{}:
-			default: // already signalled
-			}
-		},
+		progress: func() { sleep.Wake(alive) },
 	}, encodeInstall(args), manifest)
 	if err != nil {
 		return err

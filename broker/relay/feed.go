@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"time"
 
 	"felix.dev/felix/broker/internal/base/memory"
@@ -14,6 +13,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Backoff limits for resubscribing after the upstream client has given up its own retries.
@@ -24,7 +24,7 @@ const (
 
 // feedMirror feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
 func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
-	delay := minRetryDelay
+	delays := sleep.Doubling(minRetryDelay, maxRetryDelay)
 	buffer := feedMemory{account: sh.stream.relay.cfg.Shard.Memory.Account(memory.Ingress, 0)}
 	defer buffer.account.Clear()
 	defer sh.feedDenial.Store(nil)
@@ -34,7 +34,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 			buffer.hold(frames)
 			err = sh.feedFrames(ctx, frames)
 			buffer.shrink()
-			delay = minRetryDelay
+			delays.Reset()
 		}
 		if err == nil {
 			continue
@@ -56,10 +56,9 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 			}
 			sh.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", sh.stream.Name.String()),
 				slog.Int("shard", int(sh.index)), slog.Uint64("position", sh.mirror.Mark()), slog.Any("error", err))
-			if !sleep(ctx, delay/2+rand.N(delay/2)) { //nolint:gosec // retry jitter needs no secure source
+			if sleep.For(ctx, sleep.Jitter(delays.NextBackOff())) != nil {
 				return
 			}
-			delay = min(2*delay, maxRetryDelay)
 			sub, err = sh.subscribe(ctx, client.At(sh.mirror.Mark()))
 			sh.feedDenial.Store(sh.stream.relay.asDenial(err))
 		}
@@ -143,16 +142,4 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		next = f.Next()
 	}
 	return flush()
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

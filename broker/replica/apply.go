@@ -1,13 +1,13 @@
 package replica
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // These are the initial and maximum delays before a failed write is retried.
@@ -155,11 +155,11 @@ func (s *shard) applyBatches(index, term uint64, at int64, batches []stream.Batc
 	s.rememberSum(before)
 	if s.Tables().Trimmed() != before.Trimmed() {
 		s.saveDue.Store(true)
-		wake(s.g.reclaimWake)
+		sleep.Wake(s.g.reclaimWake)
 	}
 	if s.Oldest() > s.log.Oldest() {
 		s.trimDue.Store(true)
-		wake(s.g.reclaimWake)
+		sleep.Wake(s.g.reclaimWake)
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (s *shard) recoverLog(err error) error {
 // retryWrite retries a storage operation with backoff, and reports the group as stuck in the meantime. It
 // returns false if it was interrupted.
 func (g *Group) retryWrite(do func() error, key string, value any) bool {
-	wait := minApplyRetryDelay
+	delays := sleep.Doubling(minApplyRetryDelay, maxApplyRetryDelay)
 	for first := true; ; first = false {
 		err := do()
 		if err == nil {
@@ -233,10 +233,9 @@ func (g *Group) retryWrite(do func() error, key string, value any) bool {
 			g.cfg.Log.Error("failed to apply entries; retrying", key, value, "err", err)
 		}
 		g.setStuck(fmt.Errorf("replica: %s %v: %w", key, value, err))
-		if !sleep(g.ctx, wait) {
+		if sleep.For(g.ctx, delays.NextBackOff()) != nil {
 			return false
 		}
-		wait = min(2*wait, maxApplyRetryDelay)
 	}
 }
 
@@ -249,15 +248,4 @@ func (g *Group) setStuck(err error) {
 	}
 	g.stuck.Store(&failure{err})
 	g.proposer.rejectQueued(storageError(err))
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

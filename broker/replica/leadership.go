@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // leadershipState stores the latest leadership notification for leadershipLoop.
@@ -32,7 +33,7 @@ func (g *Group) OnLeader(l quorum.Leadership) {
 	if cancel != nil {
 		cancel()
 	}
-	wake(m.wake)
+	sleep.Wake(m.wake)
 }
 
 // take returns the latest leadership notification and a context that is canceled by the next notification.
@@ -80,7 +81,7 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 		if ctx.Err() == nil {
 			g.cfg.Log.Warn("the leader cannot serve yet", "err", err)
 		}
-		sleep(ctx, 50*time.Millisecond)
+		_ = sleep.For(ctx, 50*time.Millisecond)
 	}
 }
 
@@ -131,7 +132,7 @@ func (g *Group) stepDown(ctx context.Context) {
 	}
 	deadline := time.Now().Add(g.cfg.HandOver)
 	for !g.otherLeaderKnown(g.State()) && time.Now().Before(deadline) {
-		if !sleep(ctx, 10*time.Millisecond) {
+		if sleep.For(ctx, 10*time.Millisecond) != nil {
 			return // the leadership changed again, and this broker may be the leader
 		}
 	}

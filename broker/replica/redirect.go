@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // redirectGradually redirects a former leader's subscribers in batches, and leaves the last batch to the caller. The
@@ -32,7 +33,7 @@ func (g *Group) redirectGradually(ctx context.Context) bool {
 			sub.Redirect(to)
 		}
 		waiting = waiting[n:]
-		if !sleep(ctx, stream.RedirectInterval) {
+		if sleep.For(ctx, stream.RedirectInterval) != nil {
 			return false
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/sleep"
 )
 
 type shard struct {
@@ -153,7 +154,7 @@ func (s *shard) markForRepair(err error) {
 		s.g.cfg.Metrics.Broken()
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
-	wake(s.g.repairWake)
+	sleep.Wake(s.g.repairWake)
 }
 
 func (s *shard) onCorruption(err error) { s.markForRepair(err) }
@@ -182,11 +183,4 @@ func (s *shard) shutdown(ctx context.Context, reason stream.EndReason) error {
 		err = closeErr
 	}
 	return err
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

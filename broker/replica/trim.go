@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxTrims is the number of shards that one trim entry can list. Further shards go into another entry.
@@ -23,7 +24,7 @@ func (g *Group) trimLoop() {
 		case <-g.ctx.Done():
 			return
 		}
-		wake(g.reclaimWake) // retry failed segment removals, because an idle shard may get no further trim entry
+		sleep.Wake(g.reclaimWake) // retry failed segment removals, because an idle shard may get no further trim entry
 		if g.Serving() {
 			g.proposeTrims()
 		}
@@ -111,7 +112,7 @@ func (g *Group) applyTrims(trims []trim) {
 		s.positionMu.Unlock()
 		s.trimDue.Store(true)
 	}
-	wake(g.reclaimWake)
+	sleep.Wake(g.reclaimWake)
 }
 
 // saveTrim writes a checkpoint after a trim without waiting for the next Raft snapshot. Offline CLI commands do not

@@ -3,6 +3,8 @@ package replica
 import (
 	"errors"
 	"math"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // UnknownEnd is the result of Seal for a shard that has deferred entries, whose offsets this replica does not know.
@@ -54,7 +56,7 @@ func (s *shard) markUnloaded(revision uint64, cause error) {
 	if s.unloaded.Swap(&failure{cause}) == nil && !s.streamDeleted() {
 		s.g.cfg.Log.Error("shard state does not fit in memory; this replica does not serve the shard until it fits", "shard", s.key, "err", cause)
 	}
-	wake(s.g.repairWake)
+	sleep.Wake(s.g.repairWake)
 }
 
 // clearBacklog ends the deferral of the shard's entries. The caller must hold positionMu.

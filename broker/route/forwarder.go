@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Forwarder sends publishes to the brokers that own their shards. It is safe for concurrent use.
@@ -121,10 +122,7 @@ func (f *Forwarder) scheduleCheck(p *Place) {
 	f.mu.Lock()
 	f.dirty = append(f.dirty, p)
 	f.mu.Unlock()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(f.wake)
 }
 
 // Stats is the current load of a forwarder.

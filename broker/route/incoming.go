@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxTargets is the number of shards at which a connection clears incomingConn.shards, to limit its memory.
@@ -225,12 +226,7 @@ func (in *incomingConn) awaitCapacity() {
 	in.mu.Unlock()
 }
 
-func (in *incomingConn) wake() {
-	select {
-	case in.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (in *incomingConn) wake() { sleep.Wake(in.wakeup) }
 
 // close discards the pending responses and stops the writer.
 func (in *incomingConn) close() {

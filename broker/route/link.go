@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // link carries publishes to one owner. It connects on demand and disconnects when it has been idle.
@@ -99,12 +100,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 }
 
 // wake signals the write loop. It never blocks, so the caller may hold mu.
-func (l *link) wake() {
-	select {
-	case l.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (l *link) wake() { sleep.Wake(l.wakeup) }
 
 // load returns the number of publishes in flight, and whether the link is connected.
 func (l *link) load() (n int, up bool) {

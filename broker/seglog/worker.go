@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // workerLinger is the flusher goroutine's minimum lifetime, so that a busy log does not start a goroutine per append.
@@ -32,12 +34,7 @@ func (w *worker) enable(loop func()) {
 }
 
 // notify signals the loop without starting it.
-func (w *worker) notify() {
-	select {
-	case w.signal <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) notify() { sleep.Wake(w.signal) }
 
 // wake makes the loop run at least once more. It does not block.
 func (w *worker) wake() {

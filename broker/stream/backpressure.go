@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // blockedRetryAfter is the retry delay of a publish that was rejected because a subscriber blocked it.
@@ -53,10 +54,7 @@ func (b *blockers) remove(s *Subscription) {
 // signal wakes the writer, if it is waiting, to check the subscriptions again.
 func (b *blockers) signal() {
 	if b.waiting.Load() {
-		select {
-		case b.progress <- struct{}{}:
-		default:
-		}
+		sleep.Wake(b.progress)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxRetainedBuf is the largest buffer capacity that is reused for the next batch. A larger buffer is freed.
@@ -63,7 +64,7 @@ func (l *Log) beginAppend(o owner, size int) (*batch, error) {
 	l.mu.Lock()
 	for l.errLocked() == nil && !l.pending.empty() && len(l.pending.buf)+size > l.cfg.BatchBytes {
 		l.blockedAppends++
-		wake(l.wakeCommitter)
+		sleep.Wake(l.wakeCommitter)
 		l.batchTaken.Wait()
 		l.blockedAppends--
 	}
@@ -105,7 +106,7 @@ func (l *Log) endAppend(b *batch, records uint32, w waiter) {
 	b.account.Set(int64(cap(b.buf)))
 	b.waiters = append(b.waiters, w)
 	l.mu.Unlock()
-	wake(l.wakeCommitter)
+	sleep.Wake(l.wakeCommitter)
 }
 
 // appendLazyLocked adds a record without a waiter, which is written with the next commit.

@@ -1,5 +1,7 @@
 package wal
 
+import "felix.dev/felix/internal/sleep"
+
 // Carry rewrites the journal's unreleased records at the end of the write-ahead log, so that they no longer pin old
 // files. Use it when the segment log that owns the journal is corrupt or not open, and so cannot release the records.
 // The caller must not append to the journal meanwhile.
@@ -32,6 +34,6 @@ func (j *Journal) Carry() error {
 			delete(f.pins, j)
 		}
 	}
-	wake(l.wakeCleaner)
+	sleep.Wake(l.wakeCleaner)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
 )
 
 // dropRetryDelay is how long the cleaner waits before it tries again to drop a file.
@@ -42,7 +43,7 @@ func (l *Log) runCleaner() {
 			return
 		}
 		if l.overLimit() || len(l.reclaimablePins()) > 0 {
-			wake(l.wakePressure)
+			sleep.Wake(l.wakePressure)
 		}
 	}
 }

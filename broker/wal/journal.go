@@ -3,6 +3,8 @@ package wal
 import (
 	"fmt"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // Journal stores the records of another log until that log has synced them in its own files. One goroutine at a time
@@ -83,7 +85,7 @@ func (j *Journal) Release(upTo uint64) {
 	j.modified, j.recovered = true, nil
 	l.appendLazyLocked(&j.ownerBase, kindRelease, upTo)
 	if len(l.files) > 1 {
-		wake(l.wakeCleaner)
+		sleep.Wake(l.wakeCleaner)
 	}
 }
 
@@ -105,7 +107,7 @@ func (j *Journal) Discard() error {
 	defer l.mu.Unlock()
 	j.discardLocked()
 	j.modified = true
-	wake(l.wakeCleaner)
+	sleep.Wake(l.wakeCleaner)
 	return nil
 }
 
@@ -130,7 +132,7 @@ func (j *Journal) Forget() {
 	}
 	l.forgetLocked(j)
 	j.recovered = nil
-	wake(l.wakeCleaner)
+	sleep.Wake(l.wakeCleaner)
 }
 
 // Replay calls f for each durable, unreleased append, in append order, and stops at the first error. The

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Log is an open write-ahead log. It is safe for concurrent use.
@@ -96,7 +97,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	go l.runCommitter()
 	go l.runCleaner()
 	go l.runPressure()
-	wake(l.wakeCleaner)
+	sleep.Wake(l.wakeCleaner)
 	return l, rec, nil
 }
 
@@ -222,11 +223,4 @@ func (l *Log) wrapNonFatal(op string, err error) error {
 
 func (l *Log) wrapError(op string, err error) error {
 	return fmt.Errorf("wal: %s in %s: %w", op, l.cfg.Dir, err)
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/sleep"
 )
 
 // spareFile is a dropped file that a roll can recycle. Its blocks are already allocated, so overwriting them
@@ -61,7 +62,7 @@ func (l *Log) roll() error {
 	l.files = append(l.files, f)
 	l.mu.Unlock()
 	l.active = f
-	wake(l.wakeCleaner)
+	sleep.Wake(l.wakeCleaner)
 	return l.syncDirIfNeeded()
 }
 

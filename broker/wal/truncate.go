@@ -1,5 +1,7 @@
 package wal
 
+import "felix.dev/felix/internal/sleep"
+
 // TruncateFrom durably removes the entries whose index is at least the given index.
 func (e *Entries) TruncateFrom(index uint64) error {
 	e.writeMu.Lock()
@@ -27,7 +29,7 @@ func (e *Entries) TruncateTo(index uint64) error {
 		return err
 	}
 	e.removeTo(index)
-	wake(e.l.wakeCleaner)
+	sleep.Wake(e.l.wakeCleaner)
 	return nil
 }
 
@@ -45,7 +47,7 @@ func (e *Entries) Forget() error {
 	e.l.forgetLocked(e)
 	e.l.mu.Unlock()
 	e.removeTo(e.last.Load() + 1)
-	wake(e.l.wakeCleaner)
+	sleep.Wake(e.l.wakeCleaner)
 	return nil
 }
 

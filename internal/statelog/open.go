@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/sleep"
 )
 
 const maxSegmentBytes = 2 << 20
@@ -111,10 +112,7 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 	return l.cfg.Open(seglog.Config{
 		FS: l.cfg.FS, Dir: l.cfg.path(), Incarnation: l.cfg.Incarnation, SegmentBytes: l.cfg.SegmentBytes, Prefill: true, Log: l.cfg.Log,
 		Committed: func(uint64, error) {
-			select {
-			case flushed <- struct{}{}:
-			default:
-			}
+			sleep.Wake(flushed)
 		},
 	}, fresh)
 }

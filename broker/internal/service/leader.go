@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -70,18 +71,17 @@ func (l *Location) NewLeader() *stream.Elsewhere {
 // awaitLeader repeats attempt while it reports no leader, until limit has passed or ctx ends. It returns an error only
 // during a shutdown.
 func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
-	for interval := minLeaderPollInterval; attempt(); interval = min(2*interval, maxLeaderPollInterval) {
+	for delays := sleep.Doubling(minLeaderPollInterval, maxLeaderPollInterval); attempt(); {
 		if s.Draining() {
 			return DrainingError()
 		}
 		if limit <= 0 {
 			break
 		}
+		interval := delays.NextBackOff()
 		limit -= interval
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-			return nil
+		if sleep.For(ctx, interval) != nil {
+			break
 		}
 	}
 	return nil

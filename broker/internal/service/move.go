@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 // SubscriberConns returns the number of client connections that have subscriptions.
@@ -30,10 +31,8 @@ func (s *Service) MoveSubscribers(ctx context.Context, limit time.Duration, to [
 	defer closing.Wait()
 	moved := map[*Conn]bool{} // a client that cannot reach the other brokers returns, and then stays
 	for deadline := time.Now().Add(limit); ; {
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, stream.RedirectInterval) != nil {
 			return
-		case <-time.After(stream.RedirectInterval):
 		}
 		var movable []*Conn
 		byConn, remaining := s.subscriptionsByConn(), 0

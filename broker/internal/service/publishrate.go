@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and
@@ -52,10 +53,7 @@ func (s *Session) throttle(n int) *stream.Error {
 	defer s.Wait.unblock()
 	s.svc.Metrics.Sessions.TenantThrottled.Add(wait.Seconds())
 	s.Wait.StartDeferred()
-	select {
-	case <-time.After(wait):
-	case <-s.conn.ctx.Done():
-	}
+	_ = sleep.For(s.conn.ctx, wait)
 	if s.svc.Draining() {
 		return DrainingError()
 	}

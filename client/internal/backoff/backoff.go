@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // Each delay is random between 0 and twice the base delay. The base delay starts at Initial and doubles up to shortBase.
@@ -66,10 +68,5 @@ func (b *Backoff) Wait(ctx context.Context, atLeast time.Duration) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return sleep.For(ctx, d)
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/transport/network"
 )
 
@@ -47,10 +48,8 @@ func whilePortOpen(parent context.Context, from network.Host, addr string) (_ co
 	var checking sync.WaitGroup
 	checking.Go(func() {
 		for pause := PortCheckAfter; ; pause *= 2 {
-			select {
-			case <-ctx.Done():
+			if sleep.For(ctx, pause) != nil {
 				return
-			case <-time.After(pause):
 			}
 			if PortClosed(ctx, from, addr) {
 				cancel(errPortClosed)

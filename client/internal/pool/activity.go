@@ -10,6 +10,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -61,10 +62,7 @@ func (a *activity) sleep(seen *usage, until time.Time, minPause time.Duration, w
 func (a *activity) wakeMonitor() {
 	if !a.sleepUntil.IsZero() {
 		a.sleepUntil = time.Time{}
-		select {
-		case a.wake <- struct{}{}:
-		default:
-		}
+		sleep.Wake(a.wake)
 	}
 }
 

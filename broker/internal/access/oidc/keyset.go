@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // refreshWait is how long a token with an unknown key waits for a fetch. Verification then fails with a retryable
@@ -57,7 +59,7 @@ func (s *keySet) run(ctx context.Context, cfg *Config) {
 		}
 		s.state.Store(&keyState{keys, err})
 		close(*done)
-		if !sleep(ctx, cfg.MinInterval, nil) || !sleep(ctx, wait-cfg.MinInterval, s.fetchRequests) {
+		if sleep.For(ctx, cfg.MinInterval) != nil || sleep.UntilWoken(ctx, wait-cfg.MinInterval, s.fetchRequests) != nil {
 			return
 		}
 	}
@@ -75,24 +77,10 @@ func (s *keySet) logSkipped(ctx context.Context, log *slog.Logger, skipped, logg
 	}
 }
 
-// sleep waits for d or for wake. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-wake:
-	case <-time.After(d):
-	}
-	return true
-}
-
 // refresh requests a fetch, waits up to refreshWait for it, and returns its error.
 func (s *keySet) refresh(ctx context.Context) error {
 	done := s.nextFetch.Load()
-	select {
-	case s.fetchRequests <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s.fetchRequests)
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)
 	defer cancel()
 	select {

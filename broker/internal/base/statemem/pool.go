@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/producermem"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Limits, in percent of memory.Budget.StoredLimit.
@@ -129,10 +130,7 @@ func (p *Pool) signalChange() {
 		return
 	}
 	p.signalledFree.Store(free)
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(p.changed)
 }
 
 func (p *Pool) limit(percent int64) int64 { return p.budget.StoredLimit() / 100 * percent }

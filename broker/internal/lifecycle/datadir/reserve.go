@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -188,10 +189,7 @@ func (r *Reserve) setFull() {
 		return
 	}
 	r.log.Warn("disk is full, rejecting new records: delete streams, reduce retention or expand the volume", slog.String("dir", r.dir))
-	select {
-	case r.becameFull <- struct{}{}:
-	default:
-	}
+	sleep.Wake(r.becameFull)
 }
 
 // release shrinks the reserve by up to n bytes, not below floor, and reports whether it shrank. The caller holds mu.

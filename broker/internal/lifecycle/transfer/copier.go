@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -358,10 +359,8 @@ func (c *copier) pace(ctx context.Context) error {
 		if wait <= 0 || c.phase == phaseFinal {
 			break
 		}
-		select {
-		case <-time.After(min(wait, statusInterval)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := sleep.For(ctx, min(wait, statusInterval)); err != nil {
+			return err
 		}
 		c.throttledAt = time.Now()
 		if wait > statusInterval {

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/route"
+	"felix.dev/felix/internal/sleep"
 )
 
 // refusal is an owner's response that its shard cannot replace this broker's copy.
@@ -57,10 +58,8 @@ func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch
 // waitUntil waits for a time. It calls keepAlive, unless it is nil, after every statusInterval and at the end.
 func waitUntil(ctx context.Context, at time.Time, keepAlive func(context.Context) error) error {
 	for {
-		select {
-		case <-time.After(min(time.Until(at), statusInterval)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := sleep.For(ctx, min(time.Until(at), statusInterval)); err != nil {
+			return err
 		}
 		if keepAlive != nil {
 			if err := keepAlive(ctx); err != nil {

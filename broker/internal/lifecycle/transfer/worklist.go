@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/route"
+	"felix.dev/felix/internal/sleep"
 )
 
 // worklist is a set of shards that need attention. It holds each shard at most once.
@@ -18,10 +19,7 @@ func newWorklist() *worklist { return &worklist{added: make(chan struct{}, 1)} }
 
 func (w *worklist) add(key route.Key) {
 	w.keys.Store(key, struct{}{})
-	select {
-	case w.added <- struct{}{}:
-	default:
-	}
+	sleep.Wake(w.added)
 }
 
 // run calls handle for each added shard until ctx ends. If handle returns false, it is called again within interval.

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -100,12 +101,7 @@ func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog
 
 // awaitRetry waits for fenceRetryInterval. It reports false if ctx ends first.
 func awaitRetry(ctx context.Context) bool {
-	select {
-	case <-time.After(fenceRetryInterval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, fenceRetryInterval) == nil
 }
 
 func outcomeUnknown(ctx context.Context, err error) bool {

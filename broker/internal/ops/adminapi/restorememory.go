@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/base/statemem"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -42,10 +43,7 @@ func (a BudgetedBackups) checkMemory(ctx context.Context, req *admin.RestoreRequ
 	if single+replicated == 0 || check() == nil {
 		return nil
 	}
-	select {
-	case <-time.After(memoryReleaseDelay):
-	case <-ctx.Done():
-	}
+	_ = sleep.For(ctx, memoryReleaseDelay)
 	if err := check(); err != nil {
 		return fatalError(admin.CodeConflict, "%v", err)
 	}

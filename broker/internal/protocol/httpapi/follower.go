@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -155,7 +156,7 @@ func unavailable(err error) bool {
 // resuming, it moves a position that the log does not have to one that it has.
 func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*subscription, error) {
 	deadline := time.Now().Add(wait)
-	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
+	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
 		sub, err := f.subscribeOnce(f.shardAt(i), from)
 		if f.replaced() {
 			if sub != nil {
@@ -171,7 +172,7 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 			// Retry, because this broker may be a deposed leader that is behind the broker that issued the event id.
 			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "%s", classify(err).Message)
 		}
-		if err == nil || !unavailable(err) || time.Now().After(deadline) || !f.sleep(delay) {
+		if err == nil || !unavailable(err) || time.Now().After(deadline) || sleep.For(f.out.ctx, delays.NextBackOff()) != nil {
 			return sub, nameShard(err, f.shardAt(i))
 		}
 	}
@@ -193,16 +194,6 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		return nil, err
 	}
 	return &sub, nil
-}
-
-// sleep waits for d. It returns false if the response ends first.
-func (f *follower) sleep(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-f.out.ctx.Done():
-		return false
-	}
 }
 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
@@ -284,7 +275,7 @@ func (f *follower) addShards(st *stream.Stream) {
 
 func (f *follower) resumeShard(i int, from wire.Start) {
 	f.tasks.Go(func() {
-		if !f.sleep(firstRetry) {
+		if sleep.For(f.out.ctx, firstRetry) != nil {
 			return
 		}
 		sub, err := f.subscribe(i, from, true, resumeWait)

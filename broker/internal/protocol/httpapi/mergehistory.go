@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -208,7 +209,7 @@ func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
 // fill reads the next page into an empty backlog, or reports a gap. It retries for up to resumeWait.
 func (f *follower) fill(b *backlog, maxBytes int) error {
 	deadline := time.Now().Add(resumeWait)
-	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
+	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
 		from := wire.StartAt(b.next)
 		var encodeErr error
 		err := f.request.source.Read(f.out.ctx, uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
@@ -225,7 +226,7 @@ func (f *follower) fill(b *backlog, maxBytes int) error {
 		case outside || err == nil:
 			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "this broker does not have offset %d yet", b.next)
 		}
-		if !retryable(err) || time.Now().After(deadline) || !f.sleep(delay) {
+		if !retryable(err) || time.Now().After(deadline) || sleep.For(f.out.ctx, delays.NextBackOff()) != nil {
 			return nameShard(err, uint32(b.index))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/protocol/wsapi"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // socketEnd is the JSON object of an End message.
@@ -235,10 +236,7 @@ func (c *socketCall) follow(f *follower, subs []*subscription) {
 
 func (c *socketCall) addCredit(n int64) {
 	c.credit.Add(min(n, wsapi.MaxCredit-c.credit.Load())) // only this method increases the credit
-	select {
-	case c.credited <- struct{}{}:
-	default:
-	}
+	sleep.Wake(c.credited)
 }
 
 func (c *socketCall) writable() bool {

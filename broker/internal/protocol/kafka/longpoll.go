@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // longPoll lets a connection's fetches wait for records, a deadline and the end of several contexts on one channel.
@@ -39,12 +41,7 @@ func (p *longPoll) close() {
 }
 
 // wake ends the current or next wait. It may be called from any goroutine.
-func (p *longPoll) wake() {
-	select {
-	case p.woken <- struct{}{}:
-	default:
-	}
-}
+func (p *longPoll) wake() { sleep.Wake(p.woken) }
 
 // wait blocks until the deadline or a call of wake, and may return earlier. It returns false without blocking if the
 // deadline has passed or a context has ended.

@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // catchUpWait is how long pin_shards blocks its stream while this broker has fewer shards than the client declared.
@@ -93,10 +94,7 @@ func (s *session) watchPinned(name stream.Name) {
 	s.pin.watched, s.pin.changed = name, changed
 	s.pin.unwatch = s.svc.Watch(name, func(st *stream.Stream) {
 		s.sendShardsChanged(st)
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		sleep.Wake(changed)
 	})
 }
 

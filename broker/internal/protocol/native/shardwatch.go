@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -39,12 +40,7 @@ type shardWatch struct {
 	stopCleanup func() bool // cancels the removal of the watch at the end of the connection
 }
 
-func (w *watchedStream) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
+func (w *watchedStream) signal() { sleep.Wake(w.wake) }
 
 // add arranges for c to be notified once when the stream's shard count differs from shards. It returns false if the
 // client must poll instead.

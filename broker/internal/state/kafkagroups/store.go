@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -68,12 +69,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 	}
 }
 
-func (c *Coordinator) wakeWorker() {
-	select {
-	case c.work <- struct{}{}:
-	default:
-	}
-}
+func (c *Coordinator) wakeWorker() { sleep.Wake(c.work) }
 
 // storeWorker is the state of Run.
 type storeWorker struct {

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -182,7 +183,7 @@ func (l *cacheLoad) awaitWatchers(ctx context.Context, lag int64, end time.Time)
 		if time.Since(end) > cacheDrainTimeout {
 			return errors.New("bench: the watchers did not receive every change")
 		}
-		if err := sleep(ctx, time.Millisecond); err != nil {
+		if err := sleep.For(ctx, time.Millisecond); err != nil {
 			return err
 		}
 	}

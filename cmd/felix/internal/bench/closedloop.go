@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 )
 
 // ackCounts counts the responses that a closed-loop publisher has received.
@@ -76,7 +77,7 @@ func (p *publisher) awaitAck(ctx context.Context, f *inflightRecord, a *ackCount
 			return fmt.Errorf("bench: publish: %w", err)
 		}
 		a.retried++
-		if err := sleep(ctx, retryAfter(err)); err != nil {
+		if err := sleep.For(ctx, retryAfter(err)); err != nil {
 			return err
 		}
 		if f.pending, err = p.publishAsync(ctx, f.seq); err != nil {

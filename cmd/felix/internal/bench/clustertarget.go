@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/internal/sleep"
 )
 
 // cluster is a target with one child process per broker. It is not safe for concurrent use.
@@ -126,7 +127,7 @@ func (c *cluster) balanceLeaders(ctx context.Context) error {
 				return nil
 			}
 		}
-		if err := sleep(ctx, 100*time.Millisecond); err != nil {
+		if err := sleep.For(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -164,7 +165,7 @@ func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, er
 			c.cfg.Addrs = c.entryAddrs(owners[0].Addr)
 			return streams, nil
 		}
-		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := sleep.For(ctx, 50*time.Millisecond); err != nil {
 			return nil, fmt.Errorf("bench: stream %v has no leader: %w", streams[0], err)
 		}
 	}

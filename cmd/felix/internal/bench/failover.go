@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -79,7 +80,7 @@ func (b *bench) killLeader(ctx context.Context, c *devcluster.Cluster, pipe *pip
 			}
 		}
 	}
-	if err := errors.Join(sleep(ctx, time.Duration(b.p.Warmup)), pipe.awaitNext(ctx)); err != nil {
+	if err := errors.Join(sleep.For(ctx, time.Duration(b.p.Warmup)), pipe.awaitNext(ctx)); err != nil {
 		return 0, err
 	}
 	leader, err := failoverLeader(ctx, c)
@@ -103,7 +104,7 @@ func failoverLeader(ctx context.Context, c *devcluster.Cluster) (*devcluster.Bro
 		if len(owners) == 1 && owners[0].Addr != "" {
 			return c.Broker(owners[0].NodeID), nil
 		}
-		if over := sleep(ctx, 20*time.Millisecond); over != nil {
+		if over := sleep.For(ctx, 20*time.Millisecond); over != nil {
 			return nil, fmt.Errorf("find the leader: %w", errors.Join(over, err))
 		}
 	}

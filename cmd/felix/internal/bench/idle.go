@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // idleReport describes the broker's memory and CPU usage for subscriptions that receive no records.
@@ -91,7 +93,7 @@ func (s *session) measureIdleSubscriptions(ctx context.Context) (*idleReport, er
 // measureIdleCPU waits for the warm-up, and returns the broker's CPU usage over the configured duration as a percentage
 // of one core.
 func (s *session) measureIdleCPU(ctx context.Context) (float64, error) {
-	m, err := s.measure(ctx, func(ctx context.Context, d time.Duration, _ uint64) error { return sleep(ctx, d) })
+	m, err := s.measure(ctx, func(ctx context.Context, d time.Duration, _ uint64) error { return sleep.For(ctx, d) })
 	if err != nil {
 		return 0, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // idleClusterReport is the cost of a cluster with idle streams, summed over all brokers.
@@ -52,7 +54,7 @@ func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 // measureIdle waits for the warm-up and measures the target's usage without load.
 func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
 	s.progress.startPhase("settling", time.Duration(s.p.Warmup), s.progressCount)
-	if err := sleep(ctx, time.Duration(s.p.Warmup)); err != nil {
+	if err := sleep.For(ctx, time.Duration(s.p.Warmup)); err != nil {
 		return nil, err
 	}
 	begin, err := s.target.usage(ctx, sampleBegin)
@@ -64,7 +66,7 @@ func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
 	}
 	start := time.Now()
 	s.progress.startPhase("idle", time.Duration(s.p.Duration), s.progressCount)
-	if err := sleep(ctx, time.Duration(s.p.Duration)); err != nil {
+	if err := sleep.For(ctx, time.Duration(s.p.Duration)); err != nil {
 		return nil, err
 	}
 	end, err := s.target.usage(ctx, sampleEnd)

@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // settleDelay is the time between the last subscribe and the first record, in which connections finish their
@@ -23,7 +25,7 @@ type measurement struct {
 // measure runs the warm-up and the measurement. The work callback must publish for the given duration and at least the
 // given number of records per publisher, and return once they are delivered.
 func (s *session) measure(ctx context.Context, work func(context.Context, time.Duration, uint64) error) (m measurement, err error) {
-	if err := sleep(ctx, settleDelay); err != nil {
+	if err := sleep.For(ctx, settleDelay); err != nil {
 		return m, err
 	}
 	if m.idle, err = s.target.usage(ctx, sampleNow); err != nil {
@@ -87,7 +89,7 @@ func (s *session) publishAtRate(ctx context.Context, d time.Duration, _ uint64) 
 	}
 	// Wait until the end of the duration, so that the idle time after the last record is measured too. At a low rate,
 	// keep-alives account for much of the broker's CPU time.
-	if err := sleep(ctx, start+d-s.clock.now()); err != nil {
+	if err := sleep.For(ctx, start+d-s.clock.now()); err != nil {
 		return err
 	}
 	return s.drain(ctx)

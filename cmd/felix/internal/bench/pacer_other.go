@@ -5,6 +5,8 @@ package bench
 import (
 	"context"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // pacer performs short waits with the precision of Go's timers.
@@ -16,7 +18,7 @@ func (p *pacer) wait(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
-	return sleep(ctx, d)
+	return sleep.For(ctx, d)
 }
 
 func (p *pacer) close() {}

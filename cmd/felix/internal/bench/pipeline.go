@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // pipeline writes numbered lines to `felix pub` and verifies that `felix sub` prints each one once and in order.
@@ -67,7 +69,7 @@ func (l *pipeline) writeLines(ctx context.Context, pub *exec.Cmd) error {
 	if err := pub.Start(); err != nil {
 		return err
 	}
-	for err == nil && sleep(ctx, time.Second/time.Duration(l.p.Rate)) == nil {
+	for err == nil && sleep.For(ctx, time.Second/time.Duration(l.p.Rate)) == nil {
 		_, err = fmt.Fprintln(in, l.formatLine(l.sent.Add(1)))
 	}
 	return errors.Join(err, in.Close(), pub.Wait())
@@ -101,7 +103,7 @@ func (l *pipeline) awaitReceived(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	for l.received.Load() < n {
-		if err := sleep(ctx, time.Millisecond); err != nil {
+		if err := sleep.For(ctx, time.Millisecond); err != nil {
 			return fmt.Errorf("wait for record %d: %w", n, err)
 		}
 	}

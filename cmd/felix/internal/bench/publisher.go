@@ -114,14 +114,3 @@ func retryAfter(err error) time.Duration {
 	}
 	return 10 * time.Millisecond
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 )
 
 // reconnectTimeout limits the wait for all subscribers to resume in the reconnect scenario.
@@ -63,7 +64,7 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 			if err == nil {
 				return s.saturate(ctx, 0, 1)
 			}
-			if time.Now().After(deadline) || sleep(ctx, 100*time.Millisecond) != nil {
+			if time.Now().After(deadline) || sleep.For(ctx, 100*time.Millisecond) != nil {
 				return err
 			}
 		}

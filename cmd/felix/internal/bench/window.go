@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // errStalled ends a run in which nothing was delivered for a window's stallTimeout.
@@ -111,10 +113,7 @@ func (w *window) pause(ctx context.Context) error {
 // notifyDelivery wakes a blocked publisher. Subscribers call it after each batch.
 func (w *window) notifyDelivery() {
 	if w.wake != nil && w.waiting.Load() {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		sleep.Wake(w.wake)
 	}
 }
 

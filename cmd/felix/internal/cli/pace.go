@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // pacer limits records to an even rate. After a pause, it makes up at most 100 ms or one record, whichever is more, so
@@ -34,12 +36,8 @@ func (p *pacer) wait(ctx context.Context) error {
 	if !due.After(now) {
 		return nil
 	}
-	timer := time.NewTimer(due.Sub(now))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if sleep.For(ctx, due.Sub(now)) != nil {
 		return ctx.Err()
 	}
+	return nil
 }

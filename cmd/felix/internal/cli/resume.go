@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/sleep"
 )
 
 // resumeTimeoutFlag is the value of --resume-timeout. It is 0 if the flag is not given.
@@ -104,10 +105,7 @@ func (a *app) awaitBroker(ctx context.Context, timeout time.Duration, notices *r
 		if e, ok := errors.AsType[*client.Error](err); ok {
 			delay = max(delay, e.RetryAfter)
 		}
-		select {
-		case <-time.After(delay):
-		case <-attempts.Done():
-		}
+		_ = sleep.For(attempts, delay)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

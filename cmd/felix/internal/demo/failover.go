@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/internal/sleep"
 )
 
 // FailoverConfig configures Failover. A zero field selects its default.
@@ -211,7 +212,7 @@ func (f *failover) killLeaders(ctx context.Context) error {
 	part := f.cfg.For / time.Duration(f.cfg.Kills)
 	for n := range f.cfg.Kills {
 		begin := time.Now()
-		if err := pause(ctx, part/4); err != nil {
+		if err := sleep.For(ctx, part/4); err != nil {
 			return err
 		}
 		leader, err := f.awaitLeader(ctx)
@@ -230,7 +231,7 @@ func (f *failover) killLeaders(ctx context.Context) error {
 		k.Leader = f.awaitNewLeader(ctx, leader.Name)
 		f.kills = append(f.kills, k)
 		f.cfg.Say("acknowledgements resumed after %v; the new leader is broker %s", next.Round(time.Millisecond), k.Leader)
-		if err := pause(ctx, part/8); err != nil {
+		if err := sleep.For(ctx, part/8); err != nil {
 			return err
 		}
 		f.cfg.Say("restarting broker %s", leader.Name)
@@ -241,21 +242,10 @@ func (f *failover) killLeaders(ctx context.Context) error {
 			return err
 		}
 		if n == f.cfg.Kills-1 || time.Since(begin) < part {
-			if err := pause(ctx, part-time.Since(begin)); err != nil {
+			if err := sleep.For(ctx, part-time.Since(begin)); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 type failoverLoad struct {
@@ -32,7 +34,7 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 				if err := r.readUntilCaughtUp(ctx, publishers); err != nil && ctx.Err() == nil {
 					cancel(err)
 				}
-				_ = pause(ctx, time.Millisecond) // pause fails only if ctx has ended, which the loop condition checks
+				_ = sleep.For(ctx, time.Millisecond) // it fails only if ctx has ended, which the loop condition checks
 			}
 		})
 	}
@@ -47,7 +49,7 @@ func (l *failoverLoad) finish(ctx context.Context, timeout time.Duration) {
 	l.publishing.Wait()
 	deadline := time.Now().Add(timeout)
 	for _, r := range l.subscribers {
-		for !r.caughtUp(l.publishers) && time.Now().Before(deadline) && pause(ctx, 5*time.Millisecond) == nil {
+		for !r.caughtUp(l.publishers) && time.Now().Before(deadline) && sleep.For(ctx, 5*time.Millisecond) == nil {
 			continue
 		}
 	}

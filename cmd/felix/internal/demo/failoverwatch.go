@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/internal/sleep"
 )
 
 // awaitLeader polls until it finds a running broker that leads the stream.
@@ -19,7 +20,7 @@ func (f *failover) awaitLeader(ctx context.Context) (*devcluster.Broker, error) 
 		if b := f.cluster.Broker(owner.NodeID); err == nil && b != nil && b.Running() {
 			return b, nil
 		}
-		if pause(ctx, 20*time.Millisecond) != nil {
+		if sleep.For(ctx, 20*time.Millisecond) != nil {
 			return nil, errors.Join(errors.New("timed out waiting for the stream's leader"), err)
 		}
 	}
@@ -51,7 +52,7 @@ func (f *failover) awaitNewLeader(ctx context.Context, old string) string {
 		if owner, err := f.queryOwner(ctx); err == nil && owner.NodeID != old {
 			return owner.NodeID
 		}
-		if pause(ctx, 20*time.Millisecond) != nil {
+		if sleep.For(ctx, 20*time.Millisecond) != nil {
 			return "?"
 		}
 	}
@@ -92,7 +93,7 @@ func (f *failover) awaitNextAck(ctx context.Context, at time.Time) (time.Duratio
 // kill interrupts them. It returns the number in flight.
 func (f *failover) awaitFullWindow(ctx context.Context) int {
 	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < publishWindow; {
-		if pause(ctx, 100*time.Microsecond) != nil {
+		if sleep.For(ctx, 100*time.Microsecond) != nil {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 )
 
 // minRecordSize is the size of a record's sequence number, and so the smallest record size.
@@ -79,11 +80,7 @@ func (p *publisher) publishBatch(ctx context.Context, pub *client.Publisher, num
 	}
 	p.longestWait = max(p.longestWait, time.Since(begin))
 	if pause > 0 {
-		timer := time.NewTimer(pause)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
+		if sleep.For(ctx, pause) != nil {
 			return nil, ctx.Err()
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -56,9 +57,7 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 		if !*once && *output == "" && isTerminal(a.env.Stdout) {
 			return a.runLiveView(ctx, m, *interval)
 		}
-		select {
-		case <-time.After(*interval):
-		case <-ctx.Done():
+		if sleep.For(ctx, *interval) != nil {
 			return ctx.Err()
 		}
 		load, err := m.measureLoad(ctx)
