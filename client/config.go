@@ -196,27 +196,27 @@ func (c *Config) Validate() error {
 func (c *Config) withDefaults() Config {
 	f := *c
 	if f.Device {
-		setDefault(&f.Transport, TransportAuto)
-		setDefault(&f.DialTimeout, deviceDialTimeout)
-		setDefault(&f.SilenceTimeout, deviceSilenceTimeout)
+		f.Transport = cmp.Or(f.Transport, TransportAuto)
+		f.DialTimeout = cmp.Or(f.DialTimeout, deviceDialTimeout)
+		f.SilenceTimeout = cmp.Or(f.SilenceTimeout, deviceSilenceTimeout)
 	}
 	switch {
 	case f.probes(): // KeepAlive and IdleTimeout stay 0
 	case f.Device:
-		setDefault(&f.IdleTimeout, 2*f.KeepAlive+deviceResponseTimeout)
-		setDefault(&f.KeepAlive, min(wire.MaxProbeInterval, f.IdleTimeout/3))
+		f.IdleTimeout = cmp.Or(f.IdleTimeout, 2*f.KeepAlive+deviceResponseTimeout)
+		f.KeepAlive = cmp.Or(f.KeepAlive, min(wire.MaxProbeInterval, f.IdleTimeout/3))
 	default:
-		setDefault(&f.KeepAlive, DefaultKeepAlive)
-		setDefault(&f.IdleTimeout, DefaultIdleTimeout)
+		f.KeepAlive = cmp.Or(f.KeepAlive, DefaultKeepAlive)
+		f.IdleTimeout = cmp.Or(f.IdleTimeout, DefaultIdleTimeout)
 	}
-	setDefault(&f.Transport, TransportQUIC)
-	setDefault(&f.StreamWindow, DefaultStreamWindow)
-	setDefault(&f.MaxSubscriptionsPerConn, DefaultMaxSubscriptionsPerConn)
-	setDefault(&f.DialTimeout, DefaultDialTimeout)
-	setDefault(&f.DialStagger, DefaultDialStagger)
-	setDefault(&f.RequestTimeout, DefaultRequestTimeout)
-	setDefault(&f.PublishTimeout, DefaultPublishTimeout)
-	setDefault(&f.SilenceTimeout, DefaultSilenceTimeout)
+	f.Transport = cmp.Or(f.Transport, TransportQUIC)
+	f.StreamWindow = cmp.Or(f.StreamWindow, DefaultStreamWindow)
+	f.MaxSubscriptionsPerConn = cmp.Or(f.MaxSubscriptionsPerConn, DefaultMaxSubscriptionsPerConn)
+	f.DialTimeout = cmp.Or(f.DialTimeout, DefaultDialTimeout)
+	f.DialStagger = cmp.Or(f.DialStagger, DefaultDialStagger)
+	f.RequestTimeout = cmp.Or(f.RequestTimeout, DefaultRequestTimeout)
+	f.PublishTimeout = cmp.Or(f.PublishTimeout, DefaultPublishTimeout)
+	f.SilenceTimeout = cmp.Or(f.SilenceTimeout, DefaultSilenceTimeout)
 	if f.Log == nil {
 		f.Log = slog.New(slog.DiscardHandler)
 	}
@@ -248,13 +248,6 @@ func (c *Config) dialerConfig() *dialer.Config {
 		StreamWindow: f.StreamWindow, MaxStreamWindow: cmp.Or(c.StreamWindow, maxStreamWindow),
 		DialTimeout: f.DialTimeout, KeepAlive: f.KeepAlive, IdleTimeout: f.IdleTimeout, SilenceTimeout: f.SilenceTimeout,
 		Peers: f.Peers, Network: f.Network, Log: f.Log,
-	}
-}
-
-func setDefault[T comparable](v *T, d T) {
-	var zero T
-	if *v == zero {
-		*v = d
 	}
 }
 

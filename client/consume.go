@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -95,9 +96,9 @@ func (c *Client) Consume(ctx context.Context, s Stream, group string, cfg Consum
 	if err := s.validate(); err != nil {
 		return err
 	}
-	setDefault(&cfg.Concurrency, 1)
-	setDefault(&cfg.MaxPrefetch, 3000)
-	setDefault(&cfg.GracePeriod, defaultGracePeriod)
+	cfg.Concurrency = cmp.Or(cfg.Concurrency, 1)
+	cfg.MaxPrefetch = cmp.Or(cfg.MaxPrefetch, 3000)
+	cfg.GracePeriod = cmp.Or(cfg.GracePeriod, defaultGracePeriod)
 
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

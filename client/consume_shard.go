@@ -59,7 +59,7 @@ func (s *shardConsumer) claim(ctx, requests context.Context) error {
 		MaxRecords: turn.records, Wait: turn.wait, Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata,
 	}
 	if !s.hasPolicy {
-		setDefault(&opts.MaxAttempts, fallbackPolicy.MaxAttempts)
+		opts.MaxAttempts = cmp.Or(opts.MaxAttempts, fallbackPolicy.MaxAttempts)
 	}
 	request := opts.request()
 	request.Prefetch = s.hasPolicy

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,10 +83,10 @@ func (c *PublisherConfig) Validate() error {
 
 func (c *PublisherConfig) withDefaults() PublisherConfig {
 	f := *c
-	setDefault(&f.MaxBatchRecords, DefaultMaxBatchRecords)
-	setDefault(&f.MaxBatchBytes, DefaultMaxBatchBytes)
-	setDefault(&f.MaxInflightBytes, DefaultMaxInflightBytes)
-	setDefault(&f.MaxInflight, DefaultMaxInflight)
+	f.MaxBatchRecords = cmp.Or(f.MaxBatchRecords, DefaultMaxBatchRecords)
+	f.MaxBatchBytes = cmp.Or(f.MaxBatchBytes, DefaultMaxBatchBytes)
+	f.MaxInflightBytes = cmp.Or(f.MaxInflightBytes, DefaultMaxInflightBytes)
+	f.MaxInflight = cmp.Or(f.MaxInflight, DefaultMaxInflight)
 	return f
 }
 

@@ -67,9 +67,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.RealClock{}
 	}
-	if cfg.Workers == 0 {
-		cfg.Workers = 8
-	}
+	cfg.Workers = cmp.Or(cfg.Workers, 8)
 	if cfg.Registry == nil {
 		cfg.Registry = metrics.Registry
 	}

@@ -1,6 +1,7 @@
 package v1alpha1
 
 import (
+	"cmp"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -10,64 +11,64 @@ import (
 // Default applies the CRD schema's defaults. Objects read from an API server already have them.
 func (b *FelixBroker) Default() {
 	s := &b.Spec
-	setDefault(&s.Replicas, new(int32(defaultReplicas)))
+	s.Replicas = cmp.Or(s.Replicas, new(int32(defaultReplicas)))
 	s.Delivery.setDefaults()
 	if len(s.Listeners) == 0 {
 		s.Listeners = []Listener{{Name: "quic", Port: 5000}}
 	}
 	for i := range s.Listeners {
-		setDefault(&s.Listeners[i].Type, ListenerInternal)
-		setDefault(&s.Listeners[i].ExternalTrafficPolicy, "Local")
+		s.Listeners[i].Type = cmp.Or(s.Listeners[i].Type, ListenerInternal)
+		s.Listeners[i].ExternalTrafficPolicy = cmp.Or(s.Listeners[i].ExternalTrafficPolicy, "Local")
 	}
 	if k := s.Kafka; k != nil {
-		setDefault(&k.Port, 9092)
-		setDefault(&k.Type, ListenerInternal)
-		setDefault(&k.ExternalTrafficPolicy, "Local")
+		k.Port = cmp.Or(k.Port, 9092)
+		k.Type = cmp.Or(k.Type, ListenerInternal)
+		k.ExternalTrafficPolicy = cmp.Or(k.ExternalTrafficPolicy, "Local")
 	}
-	setDefault(&s.TLS.Mode, TLSManaged)
-	setDefault(&s.TLS.Duration, duration(2160*time.Hour))
-	setDefault(&s.TLS.RenewBefore, duration(720*time.Hour))
-	setDefault(&s.TLS.ClientAuth, ClientAuthNone)
+	s.TLS.Mode = cmp.Or(s.TLS.Mode, TLSManaged)
+	s.TLS.Duration = cmp.Or(s.TLS.Duration, duration(2160*time.Hour))
+	s.TLS.RenewBefore = cmp.Or(s.TLS.RenewBefore, duration(720*time.Hour))
+	s.TLS.ClientAuth = cmp.Or(s.TLS.ClientAuth, ClientAuthNone)
 	s.TLS.IssuerRef.setDefaults()
 	if s.TLS.Public != nil {
 		s.TLS.Public.IssuerRef.setDefaults()
 	}
 	if s.Storage != nil {
-		setDefault(&s.Storage.WhenDeleted, ClaimRetain)
-		setDefault(&s.Storage.WhenScaled, ClaimDelete)
+		s.Storage.WhenDeleted = cmp.Or(s.Storage.WhenDeleted, ClaimRetain)
+		s.Storage.WhenScaled = cmp.Or(s.Storage.WhenScaled, ClaimDelete)
 	}
 	if s.Backup != nil {
-		setDefault(&s.Backup.StaleAfter, duration(26*time.Hour))
+		s.Backup.StaleAfter = cmp.Or(s.Backup.StaleAfter, duration(26*time.Hour))
 	}
 	if s.Autoscaling != nil {
 		s.Autoscaling.setDefaults()
 	}
-	setDefault(&s.UpdateStrategy.Type, UpdateOrdered)
-	setDefault(&s.UpdateStrategy.PerBrokerTimeout, duration(15*time.Minute))
-	setDefault(&s.State, StateReconcile)
-	setDefault(&s.DeletionPolicy, BrokerProtect)
+	s.UpdateStrategy.Type = cmp.Or(s.UpdateStrategy.Type, UpdateOrdered)
+	s.UpdateStrategy.PerBrokerTimeout = cmp.Or(s.UpdateStrategy.PerBrokerTimeout, duration(15*time.Minute))
+	s.State = cmp.Or(s.State, StateReconcile)
+	s.DeletionPolicy = cmp.Or(s.DeletionPolicy, BrokerProtect)
 }
 
 func (r *IssuerReference) setDefaults() {
 	if r != nil {
-		setDefault(&r.Kind, "Issuer")
-		setDefault(&r.Group, "cert-manager.io")
+		r.Kind = cmp.Or(r.Kind, "Issuer")
+		r.Group = cmp.Or(r.Group, "cert-manager.io")
 	}
 }
 
 func (d *Delivery) setDefaults() {
-	setDefault(&d.SubscriberQueue.Capacity, 4096)
+	d.SubscriberQueue.Capacity = cmp.Or(d.SubscriberQueue.Capacity, 4096)
 	setDefaultQuantity(&d.SubscriberQueue.MaxBytes, "128Mi")
-	setDefault(&d.SubscriberQueue.OnFull, QueueDropNew)
-	setDefault(&d.SlowConsumerTimeout, duration(30*time.Second))
-	setDefault(&d.PollInterval, duration(5*time.Second))
+	d.SubscriberQueue.OnFull = cmp.Or(d.SubscriberQueue.OnFull, QueueDropNew)
+	d.SlowConsumerTimeout = cmp.Or(d.SlowConsumerTimeout, duration(30*time.Second))
+	d.PollInterval = cmp.Or(d.PollInterval, duration(5*time.Second))
 	setDefaultQuantity(&d.Egress.MaxBytesPerConnection, "256Mi")
-	setDefault(&d.Lanes.Count, 4)
-	setDefault(&d.Lanes.ShardPolicy, LaneAuto)
-	setDefault(&d.Lanes.SingleWriterPerConnection, new(true))
-	setDefault(&d.FanoutBatch.MaxEvents, 64)
+	d.Lanes.Count = cmp.Or(d.Lanes.Count, 4)
+	d.Lanes.ShardPolicy = cmp.Or(d.Lanes.ShardPolicy, LaneAuto)
+	d.Lanes.SingleWriterPerConnection = cmp.Or(d.Lanes.SingleWriterPerConnection, new(true))
+	d.FanoutBatch.MaxEvents = cmp.Or(d.FanoutBatch.MaxEvents, 64)
 	setDefaultQuantity(&d.FanoutBatch.MaxBytes, "256Ki")
-	setDefault(&d.FanoutBatch.FlushDelay, new(duration(200*time.Microsecond)))
+	d.FanoutBatch.FlushDelay = cmp.Or(d.FanoutBatch.FlushDelay, new(duration(200*time.Microsecond)))
 	setDefaultQuantity(&d.ReplayRingMaxBytes, "64Mi")
 }
 
@@ -80,25 +81,18 @@ func (a *Autoscaling) setDefaults() {
 			MaxStep: new(int32(1)), StabilizationWindow: new(duration(30 * time.Minute)), Cooldown: new(duration(15 * time.Minute)),
 		}
 	}
-	setDefault(&a.OnMetricsMissing, "Hold")
+	a.OnMetricsMissing = cmp.Or(a.OnMetricsMissing, "Hold")
 }
 
 // Default applies the CRD schema's defaults. Objects read from an API server already have them.
 func (s *FelixStream) Default() {
-	setDefault(&s.Spec.StreamNamespace, "default")
-	setDefault(&s.Spec.Durability, DurabilityDurable)
-	setDefault(&s.Spec.Shards, 1)
-	setDefault(&s.Spec.Retention.OnFull, RetentionDropOldest)
-	setDefault(&s.Spec.DeletionPolicy, StreamRetain)
-	setDefault(&s.Spec.AdoptionPolicy, AdoptionFail)
-	setDefault(&s.Spec.DriftPolicy, DriftCorrect)
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
+	s.Spec.StreamNamespace = cmp.Or(s.Spec.StreamNamespace, "default")
+	s.Spec.Durability = cmp.Or(s.Spec.Durability, DurabilityDurable)
+	s.Spec.Shards = cmp.Or(s.Spec.Shards, 1)
+	s.Spec.Retention.OnFull = cmp.Or(s.Spec.Retention.OnFull, RetentionDropOldest)
+	s.Spec.DeletionPolicy = cmp.Or(s.Spec.DeletionPolicy, StreamRetain)
+	s.Spec.AdoptionPolicy = cmp.Or(s.Spec.AdoptionPolicy, AdoptionFail)
+	s.Spec.DriftPolicy = cmp.Or(s.Spec.DriftPolicy, DriftCorrect)
 }
 
 func setDefaultQuantity(field *resource.Quantity, value string) {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -228,9 +229,7 @@ func responseError(resp *http.Response) error {
 	e := &Error{}
 	if jsonErr := json.Unmarshal(data, e); err == nil && jsonErr == nil && e.Code != "" {
 		e.Status = resp.StatusCode
-		if e.Retry == "" {
-			e.Retry = RetryFatal
-		}
+		e.Retry = cmp.Or(e.Retry, RetryFatal)
 		return e
 	}
 	text := strings.TrimSpace(string(data[:min(len(data), 200)]))

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -71,9 +72,7 @@ func NewFileKeys(cfg FileKeysConfig) (*FileKeys, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.OS
 	}
-	if cfg.Every == 0 {
-		cfg.Every = time.Second
-	}
+	cfg.Every = cmp.Or(cfg.Every, time.Second)
 	f := &FileKeys{files: make(map[string]*reload.Value[*KeySet], len(cfg.Paths))}
 	var errs []error
 	for _, tenant := range slices.Sorted(maps.Keys(cfg.Paths)) {

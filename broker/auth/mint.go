@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -60,9 +61,7 @@ func Mint(key SigningKey, c Claims) (string, error) {
 		return "", errors.New("auth: mint token: no private key")
 	}
 	aud := c.Audience
-	if aud == "" {
-		aud = AudienceBroker
-	}
+	aud = cmp.Or(aud, AudienceBroker)
 	body := struct {
 		tokenClaims
 

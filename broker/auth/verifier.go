@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,24 +55,14 @@ func (c Config) withDefaults() Config {
 	if len(c.Audiences) == 0 {
 		c.Audiences = []string{AudienceBroker}
 	}
-	c.Skew = orDefault(c.Skew, 60*time.Second)
-	c.CacheSize = orDefault(c.CacheSize, 4096)
-	c.RefusedCacheSize = orDefault(c.RefusedCacheSize, 1024)
-	if c.RefusedFor == 0 {
-		c.RefusedFor = 2 * time.Second
-	}
+	c.Skew = max(cmp.Or(c.Skew, 60*time.Second), 0)
+	c.CacheSize = max(cmp.Or(c.CacheSize, 4096), 0)
+	c.RefusedCacheSize = max(cmp.Or(c.RefusedCacheSize, 1024), 0)
+	c.RefusedFor = cmp.Or(c.RefusedFor, 2*time.Second)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
 	return c
-}
-
-// orDefault returns def if v is 0, and 0 if v is negative.
-func orDefault[T int | time.Duration](v, def T) T {
-	if v == 0 {
-		return def
-	}
-	return max(v, 0)
 }
 
 // Verifier verifies signed tokens and caches the results. It is safe for concurrent use.

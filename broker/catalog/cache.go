@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,12 +33,8 @@ type CacheLimits struct {
 }
 
 func (l CacheLimits) normalized() CacheLimits {
-	if l.MaxBytes == 0 {
-		l.MaxBytes = DefaultCacheBytes
-	}
-	if l.HistoryBytes == 0 {
-		l.HistoryBytes = DefaultCacheHistoryBytes
-	}
+	l.MaxBytes = cmp.Or(l.MaxBytes, DefaultCacheBytes)
+	l.HistoryBytes = cmp.Or(l.HistoryBytes, DefaultCacheHistoryBytes)
 	return l
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -126,15 +127,9 @@ type StreamSpec struct {
 
 // Normalized fills in the defaults that do not depend on the broker's configuration.
 func (s StreamSpec) Normalized() StreamSpec {
-	if s.Name.Namespace == "" {
-		s.Name.Namespace = DefaultNamespace
-	}
-	if s.Shards == 0 {
-		s.Shards = 1
-	}
-	if s.Durability == "" {
-		s.Durability = Durable
-	}
+	s.Name.Namespace = cmp.Or(s.Name.Namespace, DefaultNamespace)
+	s.Shards = cmp.Or(s.Shards, 1)
+	s.Durability = cmp.Or(s.Durability, Durable)
 	if s.Durability == Postgres && s.Database.Stream == "" {
 		s.Database.Stream = s.Name.Stream
 	}

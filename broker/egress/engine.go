@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,27 +68,13 @@ const (
 )
 
 func (c *Config) setDefaults() {
-	if c.Lanes == 0 {
-		c.Lanes = 4
-	}
-	if c.SlowConsumerTimeout == 0 {
-		c.SlowConsumerTimeout = 30 * time.Second
-	}
-	if c.MaxBytesPerConnection == 0 {
-		c.MaxBytesPerConnection = 256 << 20
-	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = c.Memory.Scale(1<<30, 8)
-	}
-	if c.PieceBytes == 0 {
-		c.PieceBytes = 32 << 10
-	}
-	if c.LargeBytes == 0 {
-		c.LargeBytes = c.Memory.Scale(512<<20, 6)
-	}
-	if c.LaneBytes == 0 {
-		c.LaneBytes = 64 << 20
-	}
+	c.Lanes = cmp.Or(c.Lanes, 4)
+	c.SlowConsumerTimeout = cmp.Or(c.SlowConsumerTimeout, 30*time.Second)
+	c.MaxBytesPerConnection = cmp.Or(c.MaxBytesPerConnection, 256<<20)
+	c.MaxBytes = cmp.Or(c.MaxBytes, c.Memory.Scale(1<<30, 8))
+	c.PieceBytes = cmp.Or(c.PieceBytes, 32<<10)
+	c.LargeBytes = cmp.Or(c.LargeBytes, c.Memory.Scale(512<<20, 6))
+	c.LaneBytes = cmp.Or(c.LaneBytes, 64<<20)
 }
 
 // WithDefaults returns the configuration with its zero values replaced by the defaults.

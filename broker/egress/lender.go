@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -89,9 +90,7 @@ type lender struct {
 
 // acquire waits until n bytes are reserved. It returns nil if ctx ends first. rate is 0 if it is unknown.
 func (d *lender) acquire(ctx context.Context, c *Conn, n int64, rate float64) *loan {
-	if rate == 0 {
-		rate = unknownRate
-	}
+	rate = cmp.Or(rate, unknownRate)
 	l := &loan{conn: c, reserved: n, rate: rate, granted: make(chan struct{})}
 	d.mu.Lock()
 	d.waiting = append(d.waiting, l)

@@ -1,6 +1,7 @@
 package kubeauth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +84,7 @@ func (s Server) config() (*rest.Config, error) {
 			return nil, fmt.Errorf("kubeauth: API server: %w", err)
 		}
 	}
-	setDefault(&s.DialTimeout, 2*time.Second)
+	s.DialTimeout = cmp.Or(s.DialTimeout, 2*time.Second)
 	// With HTTP/1.1, a canceled request closes its connection, so the next request can reach another API server. An
 	// unresponsive HTTP/2 connection would stay in use for about 30 s, until its pings fail.
 	cfg.NextProtos = []string{"http/1.1"}

@@ -1,6 +1,7 @@
 package kubeauth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,21 +80,14 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
-}
-
 func (c *Config) setDefaults() {
-	setDefault(&c.AllowFor, DefaultAllowFor)
-	setDefault(&c.DenyFor, DefaultDenyFor)
-	setDefault(&c.Timeout, DefaultTimeout)
-	setDefault(&c.MaxTokens, 4096)
-	setDefault(&c.MaxDecisions, 16384)
-	setDefault(&c.MaxAsking, 32)
-	setDefault(&c.MaxWaiting, 2048)
+	c.AllowFor = cmp.Or(c.AllowFor, DefaultAllowFor)
+	c.DenyFor = cmp.Or(c.DenyFor, DefaultDenyFor)
+	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
+	c.MaxTokens = cmp.Or(c.MaxTokens, 4096)
+	c.MaxDecisions = cmp.Or(c.MaxDecisions, 16384)
+	c.MaxAsking = cmp.Or(c.MaxAsking, 32)
+	c.MaxWaiting = cmp.Or(c.MaxWaiting, 2048)
 	sameName := func(_ context.Context, tenant, _, name string) (string, string, error) { return tenant, name, nil }
 	if c.Object == nil {
 		c.Object = sameName

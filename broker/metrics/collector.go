@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 
@@ -29,13 +30,6 @@ func (c CollectorConfig) Validate() error {
 		errs = append(errs, errors.New("metrics: per-stream series are limited to 10000 streams"))
 	}
 	return errors.Join(errs...)
-}
-
-func orDefault(v, def int) int {
-	if v == 0 {
-		return def
-	}
-	return max(v, 0)
 }
 
 var (
@@ -85,8 +79,8 @@ type collector struct {
 func newCollector(src Source, cfg CollectorConfig) *collector {
 	return &collector{
 		src:     src,
-		maxSubs: orDefault(cfg.MaxSubscriptions, 20),
-		labels:  newStreamLabels(orDefault(cfg.MaxStreams, 500)),
+		maxSubs: max(cmp.Or(cfg.MaxSubscriptions, 20), 0),
+		labels:  newStreamLabels(max(cmp.Or(cfg.MaxStreams, 500), 0)),
 	}
 }
 

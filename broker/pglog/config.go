@@ -1,6 +1,7 @@
 package pglog
 
 import (
+	"cmp"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -32,19 +33,11 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	if c.PollInterval == 0 {
-		c.PollInterval = 5 * time.Second
-	}
-	if c.StatementTimeout == 0 {
-		c.StatementTimeout = 10 * time.Second
-	}
-	if c.MaxConns == 0 {
-		c.MaxConns = 8
-	}
+	c.PollInterval = cmp.Or(c.PollInterval, 5*time.Second)
+	c.StatementTimeout = cmp.Or(c.StatementTimeout, 10*time.Second)
+	c.MaxConns = cmp.Or(c.MaxConns, 8)
 	c.MaxConns = max(c.MaxConns, MinConns)
-	if c.CacheBytes == 0 {
-		c.CacheBytes = 16 << 20
-	}
+	c.CacheBytes = cmp.Or(c.CacheBytes, 16<<20)
 	if c.Metrics == nil {
 		c.Metrics = metrics.NewPostgres()
 	}

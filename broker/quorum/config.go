@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -110,20 +111,20 @@ func (c *NodeConfig) Validate() error {
 }
 
 func (t *Timings) setDefaults() {
-	setDefault(&t.Heartbeat, 500*time.Millisecond)
-	setDefault(&t.Election, 500*time.Millisecond)
-	setDefault(&t.Lease, min(t.Heartbeat, 500*time.Millisecond))
-	setDefault(&t.Commit, time.Second)
+	t.Heartbeat = cmp.Or(t.Heartbeat, 500*time.Millisecond)
+	t.Election = cmp.Or(t.Election, 500*time.Millisecond)
+	t.Lease = cmp.Or(t.Lease, min(t.Heartbeat, 500*time.Millisecond))
+	t.Commit = cmp.Or(t.Commit, time.Second)
 }
 
 func (c *NodeConfig) setDefaults() {
 	c.Timings.setDefaults()
-	setDefault(&c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
-	setDefault(&c.AppendTimeout, 2*time.Second)
-	setDefault(&c.ProposeTimeout, 10*time.Second)
-	setDefault(&c.SnapshotBytes, defaultSnapshotBytes)
-	setDefault(&c.SnapshotEntries, 65536)
-	setDefault(&c.TrailingBytes, 8<<20)
+	c.QuarantineDir = cmp.Or(c.QuarantineDir, filepath.Join(filepath.Dir(c.Dir), QuarantineName))
+	c.AppendTimeout = cmp.Or(c.AppendTimeout, 2*time.Second)
+	c.ProposeTimeout = cmp.Or(c.ProposeTimeout, 10*time.Second)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, defaultSnapshotBytes)
+	c.SnapshotEntries = cmp.Or(c.SnapshotEntries, 65536)
+	c.TrailingBytes = cmp.Or(c.TrailingBytes, 8<<20)
 	if c.FS == nil {
 		c.FS = vfs.OS
 	}
@@ -132,12 +133,5 @@ func (c *NodeConfig) setDefaults() {
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
-	}
-}
-
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
 	}
 }

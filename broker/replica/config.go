@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,22 +100,15 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
-	}
-}
-
 func (c *Config) setDefaults() {
-	setDefault(&c.EntryBytes, 1<<20)
-	setDefault(&c.InflightEntries, 4)
-	setDefault(&c.InflightBytes, 16<<20)
-	setDefault(&c.QueueBytes, 64<<20)
-	setDefault(&c.TrimEvery, 5*time.Second)
-	setDefault(&c.HandOver, time.Second)
-	setDefault(&c.RedirectTime, 5*time.Second)
-	setDefault(&c.FetchBytes, 1<<20)
+	c.EntryBytes = cmp.Or(c.EntryBytes, 1<<20)
+	c.InflightEntries = cmp.Or(c.InflightEntries, 4)
+	c.InflightBytes = cmp.Or(c.InflightBytes, 16<<20)
+	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
+	c.TrimEvery = cmp.Or(c.TrimEvery, 5*time.Second)
+	c.HandOver = cmp.Or(c.HandOver, time.Second)
+	c.RedirectTime = cmp.Or(c.RedirectTime, 5*time.Second)
+	c.FetchBytes = cmp.Or(c.FetchBytes, 1<<20)
 	if c.Peers == nil {
 		c.Peers = func() []string { return nil }
 	}

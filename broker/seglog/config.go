@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -148,22 +149,14 @@ func (c *Config) setDefaults() {
 	if c.FS == nil {
 		c.FS = vfs.OS
 	}
-	if c.SegmentBytes == 0 {
-		c.SegmentBytes = defaultSegmentBytes
-	}
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, defaultSegmentBytes)
 	c.SegmentBytes = segmentBytesFor(c.SegmentBytes, c.MaxBytes)
-	if c.IndexEvery == 0 {
-		c.IndexEvery = defaultIndexEvery
-	}
-	if c.FsyncEvery == 0 {
-		c.FsyncEvery = defaultFsyncEvery
-	}
+	c.IndexEvery = cmp.Or(c.IndexEvery, defaultIndexEvery)
+	c.FsyncEvery = cmp.Or(c.FsyncEvery, defaultFsyncEvery)
 	if c.Fsync == FsyncManual { // appends do not wait for syncs, so preallocation gains nothing
 		c.Prefill = false
 	}
-	if c.JournalMax == 0 {
-		c.JournalMax = defaultJournalMax
-	}
+	c.JournalMax = cmp.Or(c.JournalMax, defaultJournalMax)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

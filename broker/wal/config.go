@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -94,21 +95,11 @@ func (c *Config) setDefaults() {
 	if c.FS == nil {
 		c.FS = vfs.OS
 	}
-	if c.FileBytes == 0 {
-		c.FileBytes = defaultFileBytes
-	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = defaultMaxBytes
-	}
-	if c.BatchBytes == 0 {
-		c.BatchBytes = defaultBatchBytes
-	}
-	if c.CacheBytes == 0 {
-		c.CacheBytes = c.Memory.Scale(defaultCacheBytes, 16)
-	}
-	if c.Alone == 0 {
-		c.Alone = defaultAloneTimeout
-	}
+	c.FileBytes = cmp.Or(c.FileBytes, defaultFileBytes)
+	c.MaxBytes = cmp.Or(c.MaxBytes, defaultMaxBytes)
+	c.BatchBytes = cmp.Or(c.BatchBytes, defaultBatchBytes)
+	c.CacheBytes = cmp.Or(c.CacheBytes, c.Memory.Scale(defaultCacheBytes, 16))
+	c.Alone = cmp.Or(c.Alone, defaultAloneTimeout)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -1,6 +1,7 @@
 package felixbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,12 +113,8 @@ func New(cfg Config) (*Reconciler, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.RealClock{}
 	}
-	if cfg.PollInterval == 0 {
-		cfg.PollInterval = 5 * time.Second
-	}
-	if cfg.Workers == 0 {
-		cfg.Workers = 4
-	}
+	cfg.PollInterval = cmp.Or(cfg.PollInterval, 5*time.Second)
+	cfg.Workers = cmp.Or(cfg.Workers, 4)
 	if cfg.Secrets == nil {
 		cfg.Secrets = cfg.Client
 	}

@@ -1,6 +1,7 @@
 package felixstream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -68,19 +69,11 @@ func (c Config) withDefaults() Config {
 	if c.Secrets == nil {
 		c.Secrets = c.Client
 	}
-	orDefault(&c.PollInterval, 30*time.Second)
-	orDefault(&c.RetryInterval, 5*time.Second)
-	orDefault(&c.NumbersInterval, 5*time.Minute)
-	if c.Workers == 0 {
-		c.Workers = 4
-	}
+	c.PollInterval = cmp.Or(c.PollInterval, 30*time.Second)
+	c.RetryInterval = cmp.Or(c.RetryInterval, 5*time.Second)
+	c.NumbersInterval = cmp.Or(c.NumbersInterval, 5*time.Minute)
+	c.Workers = cmp.Or(c.Workers, 4)
 	return c
-}
-
-func orDefault(d *time.Duration, value time.Duration) {
-	if *d == 0 {
-		*d = value
-	}
 }
 
 // Reconciler reconciles FelixStreams. The Reconciler that SetupCaches creates reconciles FelixCaches instead.

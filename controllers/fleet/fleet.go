@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -45,18 +46,10 @@ func (c Config) Validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	if c.AttemptTimeout == 0 {
-		c.AttemptTimeout = 3 * time.Second
-	}
-	if c.ChangeTimeout == 0 {
-		c.ChangeTimeout = 12 * time.Second
-	}
-	if c.CallTimeout == 0 {
-		c.CallTimeout = 6 * time.Second
-	}
-	if c.Slow == 0 {
-		c.Slow = 3
-	}
+	c.AttemptTimeout = cmp.Or(c.AttemptTimeout, 3*time.Second)
+	c.ChangeTimeout = cmp.Or(c.ChangeTimeout, 12*time.Second)
+	c.CallTimeout = cmp.Or(c.CallTimeout, 6*time.Second)
+	c.Slow = cmp.Or(c.Slow, 3)
 	if c.DialContext == nil {
 		c.DialContext = (&net.Dialer{}).DialContext
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -43,9 +44,7 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 	if b.RecoveryPhase() == v1alpha1.OperationRunning {
 		d.Survivor = b.Spec.Recovery.Survivor
 	}
-	if d.Update == "" {
-		d.Update = v1alpha1.UpdateOrdered
-	}
+	d.Update = cmp.Or(d.Update, v1alpha1.UpdateOrdered)
 	if d.PerBrokerTimeout <= 0 {
 		d.PerBrokerTimeout = defaultPerBrokerTimeout
 	}

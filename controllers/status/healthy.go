@@ -175,9 +175,7 @@ func fromProblems(o *Observation, condition, okMessage string) conditionState {
 		if p.Condition != condition {
 			continue
 		}
-		if reason == "" {
-			reason = p.Reason
-		}
+		reason = cmp.Or(reason, p.Reason)
 		messages = append(messages, p.Field+": "+p.Message)
 	}
 	for _, w := range o.Waits {

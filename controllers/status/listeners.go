@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -53,9 +54,7 @@ func loadBalancerAddresses(services []corev1.Service, l v1alpha1.Listener) []str
 		}
 		for _, in := range s.Status.LoadBalancer.Ingress {
 			host := in.Hostname
-			if host == "" {
-				host = in.IP
-			}
+			host = cmp.Or(host, in.IP)
 			switch {
 			case host == "":
 			case s.Labels[desired.LabelPod] == "":

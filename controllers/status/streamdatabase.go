@@ -1,6 +1,8 @@
 package status
 
 import (
+	"cmp"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -12,9 +14,7 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 	for i := range o.Actual.Shards {
 		if k := &o.Actual.Shards[i]; k.Error != "" {
 			cause := k.Detail
-			if cause == "" {
-				cause = k.Error
-			}
+			cause = cmp.Or(cause, k.Error)
 			return falseCondition(&StreamProblem{
 				Reason: v1alpha1.ReasonDatabaseUnreachable, Message: localAddressPattern.ReplaceAllString(cause, ""),
 			})

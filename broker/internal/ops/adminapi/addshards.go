@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -82,9 +83,7 @@ func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog
 	if !a.mayHaveCommits(e) {
 		return commit()
 	}
-	if change.If.Incarnation == "" {
-		change.If.Incarnation = e.Incarnation
-	}
+	change.If.Incarnation = cmp.Or(change.If.Incarnation, e.Incarnation)
 	if addition.Tails, err = a.fenceAll(ctx, e, addition.To); err == nil {
 		if s, err = commit(); err == nil || outcomeUnknown(ctx, err) {
 			return s, err

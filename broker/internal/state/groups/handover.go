@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -98,9 +99,7 @@ func (g *group) advanceHandover() {
 // addition permanently, so after a while the handover starts again. forgetLostAdditions reports whether it did.
 func (g *group) forgetLostAdditions() bool {
 	h := &g.handover
-	if h.staleSince == 0 {
-		h.staleSince = g.at.stopwatch.ms
-	}
+	h.staleSince = cmp.Or(h.staleSince, g.at.stopwatch.ms)
 	if g.at.stopwatch.ms < h.staleSince+handoverMarginMS {
 		return false
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,9 +91,7 @@ func (w *shardCopy) copyRecords(ctx context.Context) error {
 			}
 			w.result, w.buf, end = shardBackup{First: p.oldest, Next: p.oldest}, w.buf[:0], 0
 		}
-		if end == 0 {
-			end = p.next
-		}
+		end = cmp.Or(end, p.next)
 		if w.result.Next < end {
 			if err := w.appendRecords(ctx, recordsBelow(p.records, end)); err != nil {
 				return err

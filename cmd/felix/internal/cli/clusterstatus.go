@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,9 +58,7 @@ The command fails on a standalone broker. To show its format versions, use 'feli
 
 func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	leader := st.Leader
-	if leader == "" {
-		leader = style.Bad("none")
-	}
+	leader = cmp.Or(leader, style.Bad("none"))
 	fmt.Fprintf(w, "cluster %s, metadata leader %s, reported by %s\n", st.Cluster, leader, st.Asked)
 	if st.Format != nil {
 		fmt.Fprintln(w, describeFormat(*st.Format))
@@ -164,9 +163,7 @@ func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 	for i := range st.Groups {
 		g := &st.Groups[i]
 		leader := g.Leader
-		if leader == "" {
-			leader = style.Bad("none")
-		}
+		leader = cmp.Or(leader, style.Bad("none"))
 		var members, states []string
 		behind := uint64(0)
 		for _, m := range g.Members {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -33,9 +34,7 @@ func (a *app) setHelp(root *cobra.Command) {
 	})
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		about := cmd.Long
-		if about == "" {
-			about = cmd.Short + "."
-		}
+		about = cmp.Or(about, cmd.Short+".")
 		fmt.Fprintf(cmd.OutOrStdout(), "%s%s", reflow(about, width), usageText(cmd, width))
 	})
 	root.SetHelpCommand(a.helpCommand(root))

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -111,9 +112,7 @@ func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
 			_, want, _ := strings.Cut(cmd.Use, " ")
-			if want == "" {
-				want = "no arguments"
-			}
+			want = cmp.Or(want, "no arguments")
 			return usagef("got %s, expected %s", term.Plural(len(args), "argument"), want)
 		}
 		return nil

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,18 +44,10 @@ const (
 )
 
 func (c *FailoverConfig) setDefaults() {
-	if c.Brokers == 0 {
-		c.Brokers = 3
-	}
-	if c.Kills == 0 {
-		c.Kills = 1
-	}
-	if c.For == 0 {
-		c.For = max(20*time.Second, time.Duration(c.Kills)*10*time.Second)
-	}
-	if c.Size == 0 {
-		c.Size = 256
-	}
+	c.Brokers = cmp.Or(c.Brokers, 3)
+	c.Kills = cmp.Or(c.Kills, 1)
+	c.For = cmp.Or(c.For, max(20*time.Second, time.Duration(c.Kills)*10*time.Second))
+	c.Size = cmp.Or(c.Size, 256)
 	if c.Say == nil {
 		c.Say = func(string, ...any) {}
 	}

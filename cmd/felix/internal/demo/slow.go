@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,15 +62,9 @@ func (c *SlowConfig) setDefaults() {
 	if len(c.Policies) == 0 {
 		c.Policies = Policies()
 	}
-	if c.Records == 0 {
-		c.Records = 4096
-	}
-	if c.Size == 0 {
-		c.Size = 4096
-	}
-	if c.Within == 0 {
-		c.Within = 3 * time.Minute
-	}
+	c.Records = cmp.Or(c.Records, 4096)
+	c.Size = cmp.Or(c.Size, 4096)
+	c.Within = cmp.Or(c.Within, 3*time.Minute)
 	if c.Say == nil {
 		c.Say = func(string, ...any) {}
 	}

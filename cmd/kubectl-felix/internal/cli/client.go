@@ -54,9 +54,7 @@ publish, read, subscribe or manage verb on the FelixStream or FelixCache.`
 // resolveClient validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
 func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
 	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Lifetime: f.lifetime}
-	if c.Account == "" {
-		c.Account = "default"
-	}
+	c.Account = cmp.Or(c.Account, "default")
 	if f.lifetime < time.Second {
 		return nil, c, usagef("--for must be at least 1s")
 	}

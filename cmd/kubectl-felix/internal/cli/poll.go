@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,9 +57,7 @@ func (w *waitOptions) abortError(ctx context.Context, operation, lastProgress st
 		return ctx.Err()
 	}
 	text := w.timeoutMessage
-	if text == "" {
-		text = operation + " did not finish within --timeout and is still in progress"
-	}
+	text = cmp.Or(text, operation+" did not finish within --timeout and is still in progress")
 	if lastProgress != "" {
 		text += ": " + lastProgress
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +36,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 		return err
 	}
 	file := o.saveFile
-	if file == "" {
-		file = b.Name + "-before-recreate.yaml"
-	}
+	file = cmp.Or(file, b.Name+"-before-recreate.yaml")
 	if err := saveManifest(file, r.Object); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"archive/tar"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -40,9 +41,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 		at := a.env.Now().UTC()
 		name := fmt.Sprintf("felix-report-%s-%s", b.Name, at.Format("20060102-150405"))
 		file := *to
-		if file == "" {
-			file = name + ".tar.gz"
-		}
+		file = cmp.Or(file, name+".tar.gz")
 		f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return fmt.Errorf("report: %w", err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -106,9 +107,7 @@ func argCount(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if n := len(args); n < minArgs || maxArgs >= 0 && n > maxArgs {
 			_, want, _ := strings.Cut(cmd.Use, " ")
-			if want == "" {
-				want = "no arguments"
-			}
+			want = cmp.Or(want, "no arguments")
 			return usagef("wrong number of arguments (%d): expected %s", n, want)
 		}
 		return nil

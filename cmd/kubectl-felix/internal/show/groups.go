@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -54,9 +55,7 @@ func isSettled(g *admin.ClusterGroup) bool {
 
 func groupRow(g *admin.ClusterGroup) []any {
 	leader := g.Leader
-	if leader == "" {
-		leader = "none"
-	}
+	leader = cmp.Or(leader, "none")
 	var members, notes []string
 	behind := uint64(0)
 	for _, m := range g.Members {

@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -84,9 +85,7 @@ func printHeadline(w io.Writer, s *Snapshot) {
 		if s.Cluster != nil {
 			leader = s.Cluster.Leader
 		}
-		if leader == "" {
-			leader = "none"
-		}
+		leader = cmp.Or(leader, "none")
 		fmt.Fprintf(w, "cluster %s, metadata leader: %s\n", st.ClusterID, leader)
 	}
 	printFormatVersions(w, s)
