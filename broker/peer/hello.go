@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"felix.dev/felix/internal/codec"
 )
 
 // A hello and its response start with the magic string and a version. See docs/internals/formats/peer.md.
@@ -48,7 +50,7 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, err
 	}
 	h := hello{kind: Kind(kind), cluster: f.next(maxNameBytes), from: f.next(maxNameBytes), to: f.next(maxNameBytes), target: f.next(maxTargetBytes)}
-	if f.invalid || h.from == "" {
+	if f.Failed || h.from == "" {
 		return hello{}, fmt.Errorf("%w: a hello field is truncated or too long", ErrProtocol)
 	}
 	return h, nil
@@ -65,7 +67,7 @@ func readHelloResponse(r io.Reader) (helloResponse, error) {
 		return helloResponse{}, err
 	}
 	a := helloResponse{reason: Reason(reason), node: f.next(maxNameBytes), cluster: f.next(maxNameBytes), message: f.next(maxHelloBytes)}
-	if f.invalid {
+	if f.Failed {
 		return helloResponse{}, fmt.Errorf("%w: a hello response field is truncated or too long", ErrProtocol)
 	}
 	return a, nil
@@ -118,26 +120,16 @@ func readHandshake(r io.Reader) (code byte, f fieldReader, err error) {
 	if v := binary.BigEndian.Uint16(header[8:]); v != helloVersion {
 		return header[10], fieldReader{}, versionError(v)
 	}
-	return header[10], fieldReader{rest: rest}, nil
+	return header[10], fieldReader{codec.Decoder{Rest: rest}}, nil
 }
 
 // fieldReader decodes the strings of a handshake message. Trailing fields, which later versions may add, are ignored.
-type fieldReader struct {
-	rest    []byte
-	invalid bool
-}
+type fieldReader struct{ codec.Decoder }
 
 func (f *fieldReader) next(limit int) string {
-	if f.invalid || len(f.rest) < 2 {
-		f.invalid = true
-		return ""
+	n := f.Fixed16()
+	if int(n) > limit {
+		f.Fail()
 	}
-	n := int(binary.BigEndian.Uint16(f.rest))
-	if n > limit || n > len(f.rest)-2 {
-		f.invalid = true
-		return ""
-	}
-	s := string(f.rest[2 : 2+n])
-	f.rest = f.rest[2+n:]
-	return s
+	return string(f.Bytes(uint64(n)))
 }

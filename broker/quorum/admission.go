@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/internal/base/lineage"
+	"felix.dev/felix/internal/codec"
 )
 
 // historyProtocol is the version of the protocol with which servers compare log histories. A dialer offers the version
@@ -70,9 +71,9 @@ func (a *admission) set(l leaderTerm, h *lineage.History) {
 
 // onHistory accepts or rejects the log history that a leader has sent. It does not wait for the disk.
 func (g *Group) onHistory(c *inbound, f frame) {
-	d := decoder{b: f.body}
-	from := leaderTerm{c.processID, d.uint()}
-	theirs, err := lineage.Decode(d.b)
+	d := codec.Decoder{Rest: f.body}
+	from := leaderTerm{c.processID, d.Uvarint()}
+	theirs, err := lineage.Decode(d.Rest)
 	if err != nil {
 		c.respondError(f, errMalformedFrame)
 		return
@@ -83,7 +84,7 @@ func (g *Group) onHistory(c *inbound, f frame) {
 		accepted = nil
 	}
 	g.admission.set(from, accepted)
-	c.respond(f, frameOK, appendUints(nil, flagIf(accepted != nil, flagSuccess), g.sessionID, ours.Commit))
+	c.respond(f, frameOK, codec.AppendUvarints(nil, flagIf(accepted != nil, flagSuccess), g.sessionID, ours.Commit))
 }
 
 // isLeaderAdmitted reports whether this replica has accepted the history of a term's leader. Leaders of earlier
@@ -121,9 +122,9 @@ func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool
 	if c.processID == 0 {
 		return body, !g.diverged.Load(), nil
 	}
-	d := decoder{b: body}
-	request = d.bytes()
-	theirs, err := lineage.Decode(d.b)
+	d := codec.Decoder{Rest: body}
+	request = d.Field()
+	theirs, err := lineage.Decode(d.Rest)
 	if err != nil {
 		return nil, false, errMalformedFrame
 	}

@@ -1,59 +1,14 @@
 package quorum
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/codec"
 )
 
 var errMalformedFrame = errors.New("quorum: malformed frame")
-
-// decoder parses a frame body. After the first error it returns zero values, and the end method returns the error.
-type decoder struct {
-	b      []byte
-	failed bool
-}
-
-func (d *decoder) uint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.b, d.failed = nil, true
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-// bytes returns a length-prefixed field, which aliases the body.
-func (d *decoder) bytes() []byte {
-	n := d.uint()
-	if n > uint64(len(d.b)) {
-		d.b, d.failed = nil, true
-		return nil
-	}
-	p := d.b[:n:n]
-	d.b = d.b[n:]
-	return p
-}
-
-func (d *decoder) end() error {
-	if d.failed || len(d.b) != 0 {
-		return errMalformedFrame
-	}
-	return nil
-}
-
-func appendUints(b []byte, values ...uint64) []byte {
-	for _, v := range values {
-		b = binary.AppendUvarint(b, v)
-	}
-	return b
-}
-
-func appendBytes(b, p []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(p))), p...)
-}
 
 // Flag bits of requests and responses.
 const (
@@ -76,11 +31,11 @@ func flagIf(on bool, value uint64) uint64 {
 // appendRequestHeader encodes the header of an AppendEntries request: term, previous index, previous term, commit index
 // and entry count. Each entry follows as its index, term, type and length (see appendEntryHeader), and then its data.
 func appendRequestHeader(b []byte, a *raft.AppendEntriesRequest) []byte {
-	return appendUints(b, a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex, uint64(len(a.Entries)))
+	return codec.AppendUvarints(b, a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex, uint64(len(a.Entries)))
 }
 
 func appendEntryHeader(b []byte, l *raft.Log, size int) []byte {
-	return appendUints(b, l.Index, l.Term, uint64(l.Type), uint64(size))
+	return codec.AppendUvarints(b, l.Index, l.Term, uint64(l.Type), uint64(size))
 }
 
 // maxEntries limits the entry count that a request may declare, because each decoded entry uses more memory than its
@@ -88,81 +43,81 @@ func appendEntryHeader(b []byte, l *raft.Log, size int) []byte {
 const maxEntries = 4096
 
 func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) {
-	d := decoder{b: body}
+	d := codec.Decoder{Rest: body}
 	a := &raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(from),
-		Term:      d.uint(), PrevLogEntry: d.uint(), PrevLogTerm: d.uint(), LeaderCommitIndex: d.uint(),
+		Term:      d.Uvarint(), PrevLogEntry: d.Uvarint(), PrevLogTerm: d.Uvarint(), LeaderCommitIndex: d.Uvarint(),
 	}
-	n := d.uint()
+	n := d.Uvarint()
 	if n > maxEntries {
 		return nil, errMalformedFrame
 	}
 	entries := make([]raft.Log, n)
 	a.Entries = make([]*raft.Log, n)
 	for i := range entries {
-		entries[i] = raft.Log{Index: d.uint(), Term: d.uint(), Type: raft.LogType(d.uint()), Data: d.bytes()}
+		entries[i] = raft.Log{Index: d.Uvarint(), Term: d.Uvarint(), Type: raft.LogType(d.Uvarint()), Data: d.Field()}
 		a.Entries[i] = &entries[i]
 		if i > 0 && entries[i].Index != entries[i-1].Index+1 || !validEntry(&entries[i]) {
 			return nil, errMalformedFrame
 		}
 	}
-	return a, d.end()
+	return a, d.End(errMalformedFrame)
 }
 
 func encodeAppendResponse(r *raft.AppendEntriesResponse) []byte {
-	return appendUints(nil, r.Term, r.LastLog, flagIf(r.Success, flagSuccess)|flagIf(r.NoRetryBackoff, flagNoBackoff))
+	return codec.AppendUvarints(nil, r.Term, r.LastLog, flagIf(r.Success, flagSuccess)|flagIf(r.NoRetryBackoff, flagNoBackoff))
 }
 
 func decodeAppendResponse(body []byte, from []byte, into *raft.AppendEntriesResponse) error {
-	d := decoder{b: body}
+	d := codec.Decoder{Rest: body}
 	into.RPCHeader = rpcHeader(from)
-	into.Term, into.LastLog = d.uint(), d.uint()
-	flags := d.uint()
+	into.Term, into.LastLog = d.Uvarint(), d.Uvarint()
+	flags := d.Uvarint()
 	into.Success, into.NoRetryBackoff = flags&flagSuccess != 0, flags&flagNoBackoff != 0
-	return d.end()
+	return d.End(errMalformedFrame)
 }
 
 func encodeVote(term, lastIndex, lastTerm uint64, transfer bool) []byte {
-	return appendUints(nil, term, lastIndex, lastTerm, flagIf(transfer, flagTransfer))
+	return codec.AppendUvarints(nil, term, lastIndex, lastTerm, flagIf(transfer, flagTransfer))
 }
 
 func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
-	d := decoder{b: body}
+	d := codec.Decoder{Rest: body}
 	v := &raft.RequestVoteRequest{
 		RPCHeader: rpcHeader(from),
-		Term:      d.uint(), LastLogIndex: d.uint(), LastLogTerm: d.uint(),
+		Term:      d.Uvarint(), LastLogIndex: d.Uvarint(), LastLogTerm: d.Uvarint(),
 	}
-	v.LeadershipTransfer = d.uint()&flagTransfer != 0
-	return v, d.end()
+	v.LeadershipTransfer = d.Uvarint()&flagTransfer != 0
+	return v, d.End(errMalformedFrame)
 }
 
 func encodeInstallResponse(term uint64, success bool) []byte {
-	return appendUints(nil, term, flagIf(success, flagSuccess))
+	return codec.AppendUvarints(nil, term, flagIf(success, flagSuccess))
 }
 
 func decodeInstallResponse(body []byte) (term uint64, success bool, err error) {
-	d := decoder{b: body}
-	term = d.uint()
-	success = d.uint()&flagSuccess != 0
-	return term, success, d.end()
+	d := codec.Decoder{Rest: body}
+	term = d.Uvarint()
+	success = d.Uvarint()&flagSuccess != 0
+	return term, success, d.End(errMalformedFrame)
 }
 
 func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
-	b := appendUints(nil, uint64(i.SnapshotVersion), i.Term, i.LastLogIndex, i.LastLogTerm, i.ConfigurationIndex, uint64(i.Size))
-	return appendBytes(b, i.Configuration)
+	b := codec.AppendUvarints(nil, uint64(i.SnapshotVersion), i.Term, i.LastLogIndex, i.LastLogTerm, i.ConfigurationIndex, uint64(i.Size))
+	return codec.AppendField(b, i.Configuration)
 }
 
 // decodeInstall decodes an InstallSnapshot request and the manifest that follows it.
 func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []byte, error) {
-	d := decoder{b: body}
+	d := codec.Decoder{Rest: body}
 	i := &raft.InstallSnapshotRequest{
 		RPCHeader:       rpcHeader(from),
-		SnapshotVersion: raft.SnapshotVersion(d.uint()),
-		Term:            d.uint(), LastLogIndex: d.uint(), LastLogTerm: d.uint(), ConfigurationIndex: d.uint(), Size: int64(d.uint()),
+		SnapshotVersion: raft.SnapshotVersion(d.Uvarint()),
+		Term:            d.Uvarint(), LastLogIndex: d.Uvarint(), LastLogTerm: d.Uvarint(), ConfigurationIndex: d.Uvarint(), Size: int64(d.Uvarint()),
 	}
-	i.Configuration = d.bytes()
-	manifest := d.b
-	if d.failed || int64(len(manifest)) != i.Size || !validConfiguration(i.Configuration) {
+	i.Configuration = d.Field()
+	manifest := d.Rest
+	if d.Failed || int64(len(manifest)) != i.Size || !validConfiguration(i.Configuration) {
 		return nil, nil, errMalformedFrame
 	}
 	return i, manifest, nil

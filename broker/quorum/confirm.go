@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/codec"
 )
 
 // confirmations batches ConfirmLeader calls into rounds. A round sends one heartbeat to every voter and waits for a
@@ -111,9 +113,9 @@ func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- b
 	return g.n.spawn(func() {
 		l.termRequests.Add(1)
 		defer l.termRequests.Add(-1)
-		f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, appendUints(nil, uint64(g.id), term))
-		d := decoder{b: f.body}
-		_, _, current, _, flags := d.uint(), d.uint(), d.uint(), d.uint(), d.uint()
-		votes <- err == nil && !d.failed && current == term && flags&flagSuccess != 0
+		f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, codec.AppendUvarints(nil, uint64(g.id), term))
+		d := codec.Decoder{Rest: f.body}
+		_, _, current, _, flags := d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
+		votes <- err == nil && !d.Failed && current == term && flags&flagSuccess != 0
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/codec"
 )
 
 const (
@@ -78,9 +79,9 @@ func (g *Group) recordDivergence(leader string, ours, theirs lineage.History) er
 // onDiverged handles a leader's confirmation that a majority shares the history that this replica rejected. The replica
 // stops taking part in the group until the group is reopened.
 func (g *Group) onDiverged(from Server, body []byte) error {
-	d := decoder{b: body}
-	session, commit := d.uint(), d.uint()
-	theirs, err := lineage.Decode(d.b)
+	d := codec.Decoder{Rest: body}
+	session, commit := d.Uvarint(), d.Uvarint()
+	theirs, err := lineage.Decode(d.Rest)
 	if err != nil {
 		return errMalformedFrame
 	}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/codec"
 )
 
 // maxHeartbeats limits the groups in one received heartbeat frame. A frame with too many closes the connection.
@@ -23,22 +25,22 @@ func (h *heartbeat) rpc() raft.RPC {
 // delays neither its leader's lease nor the other groups in the frame. Each group's inbox delivers the
 // heartbeat to raft afterwards.
 func (n *Node) handleHeartbeats(c *inbound, f frame) {
-	d := decoder{b: f.body}
+	d := codec.Decoder{Rest: f.body}
 	body := make([]byte, 0, 2*len(f.body))
 	now := time.Now()
-	for count := 0; len(d.b) > 0; count++ {
-		id, term := d.uint(), d.uint()
-		if d.failed || id > maxGroupID || count > maxHeartbeats {
+	for count := 0; len(d.Rest) > 0; count++ {
+		id, term := d.Uvarint(), d.Uvarint()
+		if d.Failed || id > maxGroupID || count > maxHeartbeats {
 			c.close()
 			return
 		}
 		g := n.Group(uint32(id))
 		if g == nil || g.raft.State() == raft.Shutdown {
-			body = appendUints(body, id, term, 0, 0, flagAbsent)
+			body = codec.AppendUvarints(body, id, term, 0, 0, flagAbsent)
 			continue
 		}
 		if !g.isLeaderAdmitted(c, term) {
-			body = appendUints(body, id, term, 0, 0, flagUnverified|flagRetry)
+			body = codec.AppendUvarints(body, id, term, 0, 0, flagUnverified|flagRetry)
 			continue
 		}
 		current := g.raft.CurrentTerm()
@@ -47,7 +49,7 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 		}
 		// A heartbeat with a new term is not acknowledged until raft's main loop has stored that term.
 		flags := flagIf(term == current, flagSuccess) | flagIf(term > current, flagRetry)
-		body = appendUints(body, id, term, current, g.raft.LastIndex(), flags)
+		body = codec.AppendUvarints(body, id, term, current, g.raft.LastIndex(), flags)
 	}
 	c.respond(f, frameOK, body)
 }

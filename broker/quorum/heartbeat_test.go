@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -47,17 +48,17 @@ func sendHeartbeat(t *testing.T, from, to *host, term uint64) bool {
 	defer serving.Wait()
 	serving.Go(func() {
 		to.node.handleHeartbeats(&inbound{frameConn: newFrameConn(far), from: from.self(), name: from.group.trans.self},
-			frame{kind: frameHeartbeats, body: appendUints(nil, 1, term)})
+			frame{kind: frameHeartbeats, body: codec.AppendUvarints(nil, 1, term)})
 	})
 	f, err := newFrameConn(near).read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := decoder{b: f.body}
+	d := codec.Decoder{Rest: f.body}
 	for range 4 { // group, request term, current term, last index
-		d.uint()
+		d.Uvarint()
 	}
-	return d.uint()&flagSuccess != 0
+	return d.Uvarint()&flagSuccess != 0
 }
 
 // blockMainLoop blocks raft's main loop on h in a write to its log.

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -147,7 +148,7 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 			delete(b.groups, group)
 			continue
 		}
-		body = appendUints(body, uint64(group), h.term)
+		body = codec.AppendUvarints(body, uint64(group), h.term)
 		if h.ready != nil && !h.sentAt.IsZero() && now.Sub(h.sentAt) < fresh {
 			close(h.ready)
 			h.ready = nil
@@ -161,11 +162,11 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for d := (decoder{b: body}); err == nil && len(d.b) > 0; {
-		group, term := d.uint(), d.uint()
-		a := heartbeatResponse{term: d.uint(), last: d.uint(), flags: d.uint()}
+	for d := (codec.Decoder{Rest: body}); err == nil && len(d.Rest) > 0; {
+		group, term := d.Uvarint(), d.Uvarint()
+		a := heartbeatResponse{term: d.Uvarint(), last: d.Uvarint(), flags: d.Uvarint()}
 		switch {
-		case d.failed:
+		case d.Failed:
 			err = errMalformedFrame
 			continue
 		case a.flags&flagAbsent != 0:

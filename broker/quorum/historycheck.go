@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"felix.dev/felix/internal/codec"
 )
 
 const (
@@ -34,13 +36,13 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	if !t.leads(term) { // after a loss of leadership, the history may include a later leader's entries
 		return ErrNotLeader
 	}
-	f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, appendUints(nil, term), history)
+	f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, codec.AppendUvarints(nil, term), history)
 	if err != nil {
 		return err
 	}
-	d := decoder{b: f.body}
-	flags, session, commit := d.uint(), d.uint(), d.uint()
-	if err := d.end(); err != nil {
+	d := codec.Decoder{Rest: f.body}
+	flags, session, commit := d.Uvarint(), d.Uvarint(), d.Uvarint()
+	if err := d.End(errMalformedFrame); err != nil {
 		return err
 	}
 	accepted, confirm := flags&flagSuccess != 0, false
@@ -79,7 +81,7 @@ func (t *transport) confirmDivergence(l *link, term, session, commit uint64) err
 		return ErrNotLeader
 	}
 	t.progress.update(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.sessionID == session })
-	_, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, appendUints(nil, session, commit), history)
+	_, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, codec.AppendUvarints(nil, session, commit), history)
 	return err
 }
 
@@ -130,7 +132,7 @@ func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
 	if err != nil || !c.checksHistory {
 		return request, err
 	}
-	return t.g.history().Append(appendBytes(nil, request)), nil
+	return t.g.history().Append(codec.AppendField(nil, request)), nil
 }
 
 // AdvanceTerm makes this server a follower in the given term, unless its own term is higher. It lets a group that was

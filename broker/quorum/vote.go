@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/rafttrace"
 )
 
@@ -16,13 +17,13 @@ type ballot struct {
 }
 
 func (b ballot) encode() []byte {
-	return appendUints(nil, b.term, flagIf(b.granted, flagSuccess)|flagIf(b.enforcesFloor, flagFloor))
+	return codec.AppendUvarints(nil, b.term, flagIf(b.granted, flagSuccess)|flagIf(b.enforcesFloor, flagFloor))
 }
 
 func decodeBallot(body []byte) (ballot, error) {
-	d := decoder{b: body}
-	term, flags := d.uint(), d.uint()
-	return ballot{term: term, granted: flags&flagSuccess != 0, enforcesFloor: flags&flagFloor != 0}, d.end()
+	d := codec.Decoder{Rest: body}
+	term, flags := d.Uvarint(), d.Uvarint()
+	return ballot{term: term, granted: flags&flagSuccess != 0, enforcesFloor: flags&flagFloor != 0}, d.End(errMalformedFrame)
 }
 
 // handleVote responds to a vote or pre-vote request.

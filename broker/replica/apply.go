@@ -70,15 +70,15 @@ func (g *Group) haltAt(index uint64, err error) any {
 }
 
 func (g *Group) applyBatch(index, term uint64, body []byte) any {
-	r := reader{b: body}
-	at, n := int64(r.u64()), r.u32()
-	if r.truncated || uint64(n)*itemHeaderLen > uint64(len(r.b)) {
+	r := newReader(body)
+	at, n := int64(r.Fixed64()), r.Fixed32()
+	if r.Failed || uint64(n)*itemHeaderLen > uint64(len(r.Rest)) {
 		return g.haltAt(index, fmt.Errorf("%w: %d batches in %d bytes", errBadEntry, n, len(body)))
 	}
 	defer g.resetScratch()
 	out := make([]stream.Result, n)
 	for i := range out {
-		slot, b, err := readItem(&r)
+		slot, b, err := readItem(r)
 		if err != nil {
 			return g.haltAt(index, err)
 		}

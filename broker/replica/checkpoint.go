@@ -33,11 +33,11 @@ func (c *checkpoint) snapshot() shardstate.Snapshot {
 }
 
 func checkpointOf(s shardstate.Snapshot) (c checkpoint, _ error) {
-	r := reader{b: s.Position}
-	c.Sealed = r.u8()&flagSealed != 0
-	c.applied, c.First, c.Next, c.Oldest, c.Term = r.u64(), r.u64(), r.u64(), r.u64(), r.u64()
-	c.Producers, c.Tables = r.b, s.State
-	if r.truncated {
+	r := newReader(s.Position)
+	c.Sealed = r.Byte()&flagSealed != 0
+	c.applied, c.First, c.Next, c.Oldest, c.Term = r.Fixed64(), r.Fixed64(), r.Fixed64(), r.Fixed64(), r.Fixed64()
+	c.Producers, c.Tables = r.Rest, s.State
+	if r.Failed {
 		return c, fmt.Errorf("%w: the snapshot does not belong to a replica", shardstate.ErrCorrupt)
 	}
 	return c, nil

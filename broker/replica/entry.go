@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -47,51 +48,28 @@ func CarriesRecords(entry []byte) bool {
 	return len(entry) >= entryHeaderLen && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeaderLen)
 }
 
-// reader decodes fields from a byte slice. A read past the end sets truncated.
-type reader struct {
-	b         []byte
-	truncated bool
-}
+// reader decodes the fields of entries, manifests and fetches.
+type reader struct{ codec.Decoder }
 
-func (r *reader) bytes(n int) []byte {
-	if n < 0 || n > len(r.b) {
-		r.truncated, r.b = true, nil
-		// Return zeros so that fixed-size reads do not panic; the caller checks truncated.
-		return make([]byte, min(max(n, 0), producerFieldsLen))
-	}
-	out := r.b[:n:n]
-	r.b = r.b[n:]
-	return out
-}
+func newReader(b []byte) *reader { return &reader{codec.Decoder{Rest: b}} }
 
-func (r *reader) u8() byte    { return r.bytes(1)[0] }
-func (r *reader) u32() uint32 { return binary.BigEndian.Uint32(r.bytes(4)) }
-func (r *reader) u64() uint64 { return binary.BigEndian.Uint64(r.bytes(8)) }
-
-func (r *reader) readLengthPrefixed() []byte {
-	n := r.u32()
-	if r.truncated || uint64(n) > uint64(len(r.b)) {
-		r.truncated = true
-		return nil
-	}
-	return r.bytes(int(n))
-}
+func (r *reader) readLengthPrefixed() []byte { return r.Bytes(uint64(r.Fixed32())) }
 
 func (r *reader) key() ShardKey {
-	if len(r.b) < keyLen {
-		r.truncated = true
+	if len(r.Rest) < keyLen {
+		r.Fail()
 		return ShardKey{}
 	}
-	return keyOf(r.bytes(incarnationLen), r.u32())
+	return keyOf(r.Bytes(incarnationLen), r.Fixed32())
 }
 
 // end returns an error if the input was truncated or has trailing bytes.
 func (r *reader) end(name string) error {
 	switch {
-	case r.truncated:
+	case r.Failed:
 		return fmt.Errorf("%w: %s is truncated", errBadEntry, name)
-	case len(r.b) > 0:
-		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.b), name)
+	case len(r.Rest) > 0:
+		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.Rest), name)
 	}
 	return nil
 }
@@ -142,24 +120,24 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 
 // readItem decodes one batch and its shard's slot from a batch entry. The batch aliases the entry's bytes.
 func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
-	slot = r.u32()
-	flags := r.u8()
-	count, n := r.u32(), r.u32()
+	slot = r.Fixed32()
+	flags := r.Byte()
+	count, n := r.Fixed32(), r.Fixed32()
 	if flags&flagProducer != 0 {
-		b.HasProducer, b.Producer, b.Sequence = true, r.u64(), r.u64()
+		b.HasProducer, b.Producer, b.Sequence = true, r.Fixed64(), r.Fixed64()
 	}
 	b.NoRoom = flags&flagFull != 0
 	if flags&^flagFull == flagCommand {
-		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Data: r.bytes(int(n))}
-		if r.truncated || count >= 2*flagCommandAppends || !b.Command.Machine.Registered() {
+		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Data: r.Bytes(uint64(n))}
+		if r.Failed || count >= 2*flagCommandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
 		}
 		return slot, b, nil
 	}
-	if r.truncated || flags&^(flagProducer|flagFull|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
+	if r.Failed || flags&^(flagProducer|flagFull|flagMetadata) != 0 || uint64(n) > uint64(len(r.Rest)) {
 		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}
-	if b.Records, err = wire.ParseRegion(count, r.bytes(int(n)), flags&flagMetadata != 0); err != nil || count == 0 {
+	if b.Records, err = wire.ParseRegion(count, r.Bytes(uint64(n)), flags&flagMetadata != 0); err != nil || count == 0 {
 		return 0, b, fmt.Errorf("%w: a batch of %d records: %w", errBadEntry, count, err)
 	}
 	return slot, b, nil
@@ -189,11 +167,11 @@ func (c *change) encode() ([]byte, error) {
 }
 
 func readChange(kind byte, b []byte) (change, error) {
-	r := reader{b: b}
+	r := newReader(b)
 	c := change{kind: kind}
 	c.Key = r.key()
 	if kind == kindOpen {
-		c.First = r.u64()
+		c.First = r.Fixed64()
 	}
 	if kind == kindOpen || kind == kindConfigure {
 		c.Spec = append([]byte(nil), r.readLengthPrefixed()...)
@@ -218,14 +196,14 @@ func appendTrims(b []byte, trims []trim) []byte {
 }
 
 func readTrims(b []byte) ([]trim, error) {
-	r := reader{b: b}
-	n := r.u32()
-	if r.truncated || uint64(n)*trimItemLen != uint64(len(r.b)) {
-		return nil, fmt.Errorf("%w: %d trims in %d bytes", errBadEntry, n, len(r.b))
+	r := newReader(b)
+	n := r.Fixed32()
+	if r.Failed || uint64(n)*trimItemLen != uint64(len(r.Rest)) {
+		return nil, fmt.Errorf("%w: %d trims in %d bytes", errBadEntry, n, len(r.Rest))
 	}
 	out := make([]trim, n)
 	for i := range out {
-		out[i] = trim{r.u32(), r.u64()}
+		out[i] = trim{r.Fixed32(), r.Fixed64()}
 	}
 	return out, nil
 }

@@ -69,9 +69,9 @@ func readRequest(in io.Reader) (fetchRequest, error) {
 	if b[0] != fetchVersion && b[0] != stateVersion {
 		return fetchRequest{}, fmt.Errorf("%w: version %d", errFetchProtocol, b[0])
 	}
-	r := reader{b: b[1:]}
-	q := fetchRequest{group: r.u32(), wantsState: b[0] == stateVersion}
-	q.key, q.from, q.maxBytes = r.key(), r.u64(), min(r.u32(), maxFetchBytes)
+	r := newReader(b[1:])
+	q := fetchRequest{group: r.Fixed32(), wantsState: b[0] == stateVersion}
+	q.key, q.from, q.maxBytes = r.key(), r.Fixed64(), min(r.Fixed32(), maxFetchBytes)
 	return q, nil
 }
 
@@ -101,9 +101,9 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return page{}, buf, err
 	}
-	r := reader{b: head[:]}
-	p := page{status: r.u8(), oldest: r.u64(), next: r.u64()}
-	n, size, sum := r.u32(), r.u32(), r.u32()
+	r := newReader(head[:])
+	p := page{status: r.Byte(), oldest: r.Fixed64(), next: r.Fixed64()}
+	n, size, sum := r.Fixed32(), r.Fixed32(), r.Fixed32()
 	if size > maxFetchResponseBytes || uint64(n)*recordHeaderLen > uint64(size) {
 		return page{}, buf, fmt.Errorf("%w: %d records in %d bytes", errFetchProtocol, n, size)
 	}
@@ -117,20 +117,20 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	if crc32.Checksum(buf, castagnoli) != sum {
 		return page{}, buf, fmt.Errorf("%w: checksum does not match", errFetchProtocol)
 	}
-	r = reader{b: buf}
+	r = newReader(buf)
 	for range n {
-		f := seglog.Record{Kind: seglog.Kind(r.u8())}
-		flags := r.u8()
-		f.Count, f.Base, f.TimeMicros = r.u32(), r.u64(), int64(r.u64())
-		length := r.u32()
+		f := seglog.Record{Kind: seglog.Kind(r.Byte())}
+		flags := r.Byte()
+		f.Count, f.Base, f.TimeMicros = r.Fixed32(), r.Fixed64(), int64(r.Fixed64())
+		length := r.Fixed32()
 		if flags&flagProducer != 0 {
-			f.HasProducer, f.Producer, f.Sequence = true, r.u64(), r.u64()
+			f.HasProducer, f.Producer, f.Sequence = true, r.Fixed64(), r.Fixed64()
 		}
-		if uint64(length) > uint64(len(r.b)) {
-			r.truncated = true
+		if uint64(length) > uint64(len(r.Rest)) {
+			r.Fail()
 			break
 		}
-		f.Frame = r.bytes(int(length))
+		f.Frame = r.Bytes(uint64(length))
 		p.records = append(p.records, f)
 	}
 	if err := r.end("a page"); err != nil {

@@ -27,8 +27,8 @@ func FuzzReading(f *testing.F) {
 		for kind := range byte(kindTrim) {
 			_, _ = readChange(kind, b)
 		}
-		for r := (reader{b: b}); ; {
-			if _, _, err := readItem(&r); err != nil {
+		for r := newReader(b); ; {
+			if _, _, err := readItem(r); err != nil {
 				break
 			}
 		}

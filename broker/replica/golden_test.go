@@ -83,9 +83,9 @@ func TestGoldenEntries(t *testing.T) {
 		golden(t, name, b)
 	}
 	got := goldenEntries(t)
-	r := reader{b: got["batch"][batchHeaderLen:]}
+	r := newReader(got["batch"][batchHeaderLen:])
 	for i, want := range goldenPublishes() {
-		slot, b, err := readItem(&r)
+		slot, b, err := readItem(r)
 		if err != nil || slot != uint32(i+1) {
 			t.Fatalf("batch %d: slot %d, %v", i, slot, err)
 		}
@@ -96,8 +96,8 @@ func TestGoldenEntries(t *testing.T) {
 	if err := r.end("the batches"); err != nil {
 		t.Error(err)
 	}
-	r = reader{b: got["batch-noroom"][batchHeaderLen:]}
-	if slot, b, err := readItem(&r); err != nil || slot != 3 || !b.NoRoom || !b.HasProducer {
+	r = newReader(got["batch-noroom"][batchHeaderLen:])
+	if slot, b, err := readItem(r); err != nil || slot != 3 || !b.NoRoom || !b.HasProducer {
 		t.Errorf("a batch without room: slot %d, %+v, %v", slot, b, err)
 	}
 	c, err := readChange(kindOpen, got["open"][entryHeaderLen:])
@@ -164,9 +164,9 @@ func TestCorruptInputIsRejected(t *testing.T) {
 				if i < batchHeaderLen {
 					continue
 				}
-				r := reader{b: b[batchHeaderLen:i]}
+				r := newReader(b[batchHeaderLen:i])
 				for range binary.BigEndian.Uint32(b[batchHeaderLen-4:]) {
-					if _, _, err = readItem(&r); err != nil {
+					if _, _, err = readItem(r); err != nil {
 						break
 					}
 				}

@@ -96,12 +96,12 @@ func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
 }
 
 func readImport(b []byte) (key ShardKey, in stream.Import, err error) {
-	r := reader{b: b}
-	key, in.SkipTo, in.TimeMicros = r.key(), r.u64(), int64(r.u64())
-	if r.truncated {
+	r := newReader(b)
+	key, in.SkipTo, in.TimeMicros = r.key(), r.Fixed64(), int64(r.Fixed64())
+	if r.Failed {
 		return key, in, r.end("an import")
 	}
-	if in.Records, err = logpage.Parse(r.b); err != nil {
+	if in.Records, err = logpage.Parse(r.Rest); err != nil {
 		return key, in, fmt.Errorf("%w: %w", errBadEntry, err)
 	}
 	return key, in, nil

@@ -104,24 +104,24 @@ func parseManifest(group uint32, b []byte) (*manifest, error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return nil, fmt.Errorf("%w: checksum does not match", errBadManifest)
 	}
-	r := reader{b: body[12:]}
-	m := &manifest{group: r.u32(), nextSlot: r.u32()}
+	r := newReader(body[12:])
+	m := &manifest{group: r.Fixed32(), nextSlot: r.Fixed32()}
 	if m.group != group {
 		return nil, fmt.Errorf("%w: belongs to group %d, expected %d", errBadManifest, m.group, group)
 	}
-	n := r.u32()
-	if uint64(n)*manifestEntryLen > uint64(len(r.b)) {
-		return nil, fmt.Errorf("%w: %d shards in %d bytes", errBadManifest, n, len(r.b))
+	n := r.Fixed32()
+	if uint64(n)*manifestEntryLen > uint64(len(r.Rest)) {
+		return nil, fmt.Errorf("%w: %d shards in %d bytes", errBadManifest, n, len(r.Rest))
 	}
 	for range n {
-		e := manifestEntry{slot: r.u32()}
+		e := manifestEntry{slot: r.Fixed32()}
 		e.Key = r.key()
-		flags := r.u8()
+		flags := r.Byte()
 		e.state.Sealed = flags&flagSealed != 0
 		if version == manifestStateVersion && flags&flagState != 0 {
-			e.revision, e.applied = r.u64(), r.u64()
+			e.revision, e.applied = r.Fixed64(), r.Fixed64()
 		}
-		e.state.First, e.state.Next, e.state.Oldest, e.state.Term = r.u64(), r.u64(), r.u64(), r.u64()
+		e.state.First, e.state.Next, e.state.Oldest, e.state.Term = r.Fixed64(), r.Fixed64(), r.Fixed64(), r.Fixed64()
 		e.First = e.state.First
 		e.Spec = append([]byte(nil), r.readLengthPrefixed()...)
 		e.state.Producers = append([]byte(nil), r.readLengthPrefixed()...)

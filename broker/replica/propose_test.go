@@ -17,8 +17,8 @@ func (b *fixture) sizes() (out []int) {
 	defer b.mu.Unlock()
 	for _, e := range b.entries {
 		if e.data[1] == kindBatch {
-			r := reader{b: e.data[entryHeaderLen+8:]}
-			out = append(out, int(r.u32()))
+			r := newReader(e.data[entryHeaderLen+8:])
+			out = append(out, int(r.Fixed32()))
 		}
 	}
 	return out

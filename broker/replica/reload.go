@@ -119,11 +119,11 @@ func (s *shard) replay(index, term uint64, data []byte) error {
 		}
 		return err
 	case kindBatch:
-		r := reader{b: body}
-		at, n := int64(r.u64()), r.u32()
+		r := newReader(body)
+		at, n := int64(r.Fixed64()), r.Fixed32()
 		var batches []stream.Batch
 		for range n {
-			slot, b, err := readItem(&r)
+			slot, b, err := readItem(r)
 			if err != nil {
 				return err
 			}

@@ -181,7 +181,7 @@ func TestGoldenStateFormats(t *testing.T) {
 	golden(t, "checkpoint", new(m.shards[0].checkpoint(nil)).snapshot().Position)
 
 	c.Machine = 255
-	if _, _, err := readItem(&reader{b: appendItem(nil, 3, &stream.Publish{Command: &c}, false)}); !errors.Is(err, errBadEntry) {
+	if _, _, err := readItem(newReader(appendItem(nil, 3, &stream.Publish{Command: &c}, false))); !errors.Is(err, errBadEntry) {
 		t.Errorf("command for an unknown machine: %v", err)
 	}
 }

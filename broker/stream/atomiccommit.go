@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -84,7 +85,7 @@ func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		machine, w.payload = commitIfMachine, shardstate.AppendField(nil, conditions)
+		machine, w.payload = commitIfMachine, codec.AppendField(nil, conditions)
 	}
 	size := len(c.Event)
 	for _, change := range c.Changes {
@@ -132,7 +133,7 @@ var commitMachine = registerConditional(shardstate.MachineCommit, func(tx *shard
 
 // commitIfMachine runs a commit whose payload starts with a field of conditions.
 var commitIfMachine = registerConditional(shardstate.MachineCommitIf, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
-	encoded, changes, ok := shardstate.CutField(w.payload)
+	encoded, changes, ok := codec.CutField(w.payload)
 	conditions, err := shardstate.ParseChanges(encoded)
 	if !ok || err != nil {
 		return nil, invalidRequest("", "malformed commit conditions")
@@ -140,7 +141,7 @@ var commitIfMachine = registerConditional(shardstate.MachineCommitIf, func(tx *s
 	w.payload = changes
 	return applyCommit(tx, w, conditions)
 }).WithGrowth(func(s *shardstate.State, command []byte) int64 {
-	_, changes, _ := shardstate.CutField(payloadOf(command))
+	_, changes, _ := codec.CutField(payloadOf(command))
 	return commitGrowth(s, changes)
 })
 

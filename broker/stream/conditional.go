@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -80,18 +81,18 @@ func (w *conditionalWrite) encode() []byte {
 		b[0] |= flagRecordMeta
 	}
 	binary.BigEndian.PutUint32(b[9:], w.records.Count)
-	return w.records.AppendRegion(shardstate.AppendField(b, w.payload))
+	return w.records.AppendRegion(codec.AppendField(b, w.payload))
 }
 
 // payloadOf returns the payload of an encoded conditionalWrite, or nil if the command is truncated.
 func payloadOf(command []byte) []byte {
-	payload, _, _ := shardstate.CutField(command[min(conditionalHeaderBytes, len(command)):])
+	payload, _, _ := codec.CutField(command[min(conditionalHeaderBytes, len(command)):])
 	return payload
 }
 
 func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, conditionalWrite) (any, error)) shardstate.MachineID {
 	return shardstate.Register(id, func(tx *shardstate.Tx, b []byte) (any, error) {
-		rest, region, ok := shardstate.CutField(b[min(conditionalHeaderBytes, len(b)):])
+		rest, region, ok := codec.CutField(b[min(conditionalHeaderBytes, len(b)):])
 		if !ok {
 			return nil, invalidRequest("", "truncated command")
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
@@ -85,7 +86,7 @@ func TestExecuteAllReportsEachCommandOnceAtItsDeadline(t *testing.T) {
 func FuzzConditionalCommands(f *testing.F) {
 	f.Add((&conditionalWrite{records: withOrigin(wire.RecordsOf(nil), wire.Attributes{}, "p"), payload: shardstate.AppendChanges(nil, shardstate.Change{Key: "k"})}).encode())
 	conditions, _ := encodeConditions([]StateCondition{{Key: "k", Absent: true}, {Key: "j", Version: 1}})
-	f.Add((&conditionalWrite{records: wire.RecordsOf(nil), payload: shardstate.AppendField(nil, conditions)}).encode())
+	f.Add((&conditionalWrite{records: wire.RecordsOf(nil), payload: codec.AppendField(nil, conditions)}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, machine := range []shardstate.MachineID{commitMachine, commitIfMachine, publishIfMachine, trimMachine} {
 			batch := new(shardstate.State).Begin()

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"felix.dev/felix/internal/codec"
 )
 
 const (
@@ -27,7 +29,7 @@ func AppendChanges(b []byte, changes ...Change) []byte {
 		}
 		b = append(binary.AppendUvarint(append(b, head), uint64(len(c.Key))), c.Key...)
 		if !c.Deleted {
-			b = binary.BigEndian.AppendUint64(AppendField(b, c.Value), c.Version)
+			b = binary.BigEndian.AppendUint64(codec.AppendField(b, c.Value), c.Version)
 		}
 	}
 	return b
@@ -38,9 +40,9 @@ func ParseChanges(b []byte) ([]Change, error) {
 	var changes []Change
 	for len(b) > 0 {
 		c := Change{Table: Table(b[0] &^ flagDeleted), Deleted: b[0]&flagDeleted != 0}
-		key, rest, ok := CutField(b[1:])
+		key, rest, ok := codec.CutField(b[1:])
 		if ok && !c.Deleted {
-			c.Value, rest, ok = CutField(rest)
+			c.Value, rest, ok = codec.CutField(rest)
 			if ok = ok && len(rest) >= 8; ok {
 				c.Version, rest = binary.BigEndian.Uint64(rest), rest[8:]
 			}
@@ -52,21 +54,6 @@ func ParseChanges(b []byte) ([]Change, error) {
 		changes, b = append(changes, c), rest
 	}
 	return changes, nil
-}
-
-// AppendField appends field to b, prefixed with its length as a varint.
-func AppendField(b, field []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
-}
-
-// CutField reverses AppendField, and also returns the remaining bytes. It returns false if b is malformed.
-func CutField(b []byte) (field, rest []byte, ok bool) {
-	n, size := binary.Uvarint(b)
-	if size <= 0 || n > uint64(len(b)-size) {
-		return nil, nil, false
-	}
-	b = b[size:]
-	return b[:n:n], b[n:], true
 }
 
 // Page appends entries to b as encoded changes, in table and key order. An empty cursor selects

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -27,19 +28,19 @@ type patch struct {
 
 // appendChange encodes a change of the group's entry with the given subkey. An empty value deletes the entry.
 func appendChange(b []byte, table shardstate.Table, subkey string, value []byte) []byte {
-	return shardstate.AppendField(append(append(b, byte(table)), subkey...), value)
+	return codec.AppendField(append(append(b, byte(table)), subkey...), value)
 }
 
 func (p *patch) command() *shardstate.Command {
-	b := appendUvarints(make([]byte, 0, len(p.name)+len(p.header)+len(p.changes)+32), p.growth, p.version, bit(p.clear))
-	b = shardstate.AppendField(shardstate.AppendField(b, []byte(p.name)), p.header)
+	b := codec.AppendUvarints(make([]byte, 0, len(p.name)+len(p.header)+len(p.changes)+32), p.growth, p.version, bit(p.clear))
+	b = codec.AppendField(codec.AppendField(b, []byte(p.name)), p.header)
 	return &shardstate.Command{Machine: machine, Data: append(b, p.changes...)}
 }
 
 func applyPatch(tx *shardstate.Tx, data []byte) (any, error) {
-	d := decoder{rest: data}
-	p := patch{growth: d.uint64(), version: d.uint64(), clear: d.bool(), name: string(d.field()), header: d.field()}
-	if d.failed {
+	d := codec.Decoder{Rest: data}
+	p := patch{growth: d.Uvarint(), version: d.Uvarint(), clear: d.Bool(), name: string(d.Field()), header: d.Field()}
+	if d.Failed {
 		return nil, errMalformedCommand
 	}
 	version, err := nextVersion(tx, p.name, p.version)
@@ -53,16 +54,16 @@ func applyPatch(tx *shardstate.Tx, data []byte) (any, error) {
 		tx.Apply(shardstate.Change{Table: table, Key: key, Entry: shardstate.Entry{Value: value, Version: version}, Deleted: len(value) == 0})
 	}
 	set(shardstate.TableGroups, p.name, p.header)
-	for len(d.rest) > subkeyLen {
-		table, key := shardstate.Table(d.rest[0]), d.rest[1:1+subkeyLen]
-		d.rest = d.rest[1+subkeyLen:]
-		value := d.field()
-		if d.failed || key[0] != 0 || table != shardstate.TableGroupAcks && table != shardstate.TableDeadLetters {
+	for len(d.Rest) > subkeyLen {
+		table, key := shardstate.Table(d.Rest[0]), d.Rest[1:1+subkeyLen]
+		d.Rest = d.Rest[1+subkeyLen:]
+		value := d.Field()
+		if d.Failed || key[0] != 0 || table != shardstate.TableGroupAcks && table != shardstate.TableDeadLetters {
 			return nil, errMalformedCommand
 		}
 		set(table, p.name+string(key), value)
 	}
-	if d.end() != nil {
+	if d.End(errCorrupt) != nil {
 		return nil, errMalformedCommand
 	}
 	return version, nil
@@ -97,6 +98,6 @@ func clearGroup(tx *shardstate.Tx, name string) {
 
 // patchGrowth implements shardstate.GrowthFunc.
 func patchGrowth(_ *shardstate.State, data []byte) int64 {
-	d := decoder{rest: data}
-	return int64(d.readAtMost(math.MaxInt64))
+	d := codec.Decoder{Rest: data}
+	return int64(d.AtMost(math.MaxInt64))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -21,18 +22,18 @@ func replaceCommand(old *shardstate.State, name string, next encodedV1) *shardst
 		kind, next.deadLetters = replaceProgress, nil
 	}
 	progress, _ := old.Get(shardstate.TableGroups, name)
-	header := appendUvarints(nil, kind, progress.Version, uint64(len(name)), uint64(len(next.progress)))
+	header := codec.AppendUvarints(nil, kind, progress.Version, uint64(len(name)), uint64(len(next.progress)))
 	return &shardstate.Command{Machine: machineV1, Data: slices.Concat(header, []byte(name), next.progress, next.deadLetters)}
 }
 
 // replace is a compare-and-swap of one group in format version 1.
 func replace(tx *shardstate.Tx, data []byte) (any, error) {
-	d := decoder{rest: data}
-	kind, version, nameLen, progressLen := d.readAtMost(replaceAll), d.uint64(), d.readAtMost(maxNameBytes), d.readAtMost(uint64(len(data)))
-	if d.failed || kind == 0 || nameLen+progressLen > uint64(len(d.rest)) {
+	d := codec.Decoder{Rest: data}
+	kind, version, nameLen, progressLen := d.AtMost(replaceAll), d.Uvarint(), d.AtMost(maxNameBytes), d.AtMost(uint64(len(data)))
+	if d.Failed || kind == 0 || nameLen+progressLen > uint64(len(d.Rest)) {
 		return nil, errMalformedCommand
 	}
-	name, values := string(d.rest[:nameLen]), d.rest[nameLen:]
+	name, values := string(d.Rest[:nameLen]), d.Rest[nameLen:]
 	version, err := nextVersion(tx, name, version)
 	if err != nil {
 		return nil, err
@@ -54,8 +55,8 @@ func replace(tx *shardstate.Tx, data []byte) (any, error) {
 // replaceGrowth implements shardstate.GrowthFunc. Only creating a group counts, so existing groups can poll and acknowledge while
 // memory is exhausted. maxOpen and maxDeadLetters limit their size.
 func replaceGrowth(_ *shardstate.State, data []byte) int64 {
-	d := decoder{rest: data}
-	if _, version := d.uint64(), d.uint64(); version != 0 {
+	d := codec.Decoder{Rest: data}
+	if _, version := d.Uvarint(), d.Uvarint(); version != 0 {
 		return 0
 	}
 	return shardstate.EntryMemory(0, len(data))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -70,9 +71,9 @@ func (g *group) load(state *shardstate.State, name string, at shardView, upgrade
 
 func (g *group) loadPages(state *shardstate.State, name string) error {
 	for key, stored := range state.Prefix(shardstate.TableGroupAcks, name+"\x00") {
-		d := decoder{rest: stored.Value}
-		s := d.summary()
-		if d.failed || len(key) != len(name)+subkeyLen || offsetOfKey(key)%pageSpan != 0 {
+		d := codec.Decoder{Rest: stored.Value}
+		s := readSummary(&d)
+		if d.Failed || len(key) != len(name)+subkeyLen || offsetOfKey(key)%pageSpan != 0 {
 			return errCorrupt
 		}
 		g.appendPage(page{first: offsetOfKey(key), stored: stored.Value, atLoad: s})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"felix.dev/felix/internal/codec"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -151,8 +152,8 @@ func parseCopy(b []byte) (micros int64, keyHash uint64, ok bool) {
 			b, ok = cutUvarints(b, make([]uint64, 1))
 		}
 	}
-	_, b, hasPublisher := shardstate.CutField(b)
-	key, _, hasKey := shardstate.CutField(b)
+	_, b, hasPublisher := codec.CutField(b)
+	key, _, hasKey := codec.CutField(b)
 	if head[1]&keyed != 0 {
 		keyHash = max(xxhash.Sum64(key), 1)
 	}
