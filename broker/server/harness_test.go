@@ -49,11 +49,11 @@ func simulate(t *testing.T, test func(*testing.T)) {
 
 // certificates are generated once, because a key costs more than most tests.
 var certificates = sync.OnceValues(func() (tls.Certificate, error) {
-	cert, key, err := generateSelfSigned([]string{"localhost", "127.0.0.1"}, time.Now())
+	issued, err := generateSelfSigned([]string{"localhost", "127.0.0.1"}, time.Now())
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(cert, key)
+	return tls.X509KeyPair(issued.CertPEM, issued.KeyPEM)
 })
 
 func start(t *testing.T, change func(*Config)) *harness {

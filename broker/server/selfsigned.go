@@ -1,17 +1,12 @@
 package server
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,6 +14,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/certs"
 )
 
 const (
@@ -43,7 +39,7 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 	if err != nil || usable {
 		return s, err
 	}
-	certPEM, keyPEM, err := generateSelfSigned(hosts, now)
+	pair, err := generateSelfSigned(hosts, now)
 	if err != nil {
 		return s, fmt.Errorf("server: generate certificate: %w", err)
 	}
@@ -51,8 +47,8 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 		return s, fmt.Errorf("server: generate certificate: %w", err)
 	}
 	err = errors.Join(
-		vfs.WriteFileAtomic(vfs.OS, s.KeyFile, keyPEM, 0o600),
-		vfs.WriteFileAtomic(vfs.OS, s.CertFile, certPEM, 0o644),
+		vfs.WriteFileAtomic(vfs.OS, s.KeyFile, pair.KeyPEM, 0o600),
+		vfs.WriteFileAtomic(vfs.OS, s.CertFile, pair.CertPEM, 0o644),
 	)
 	if err != nil {
 		return s, fmt.Errorf("server: write certificate: %w", err)
@@ -92,17 +88,8 @@ func exists(name string) (bool, error) {
 	return true, nil
 }
 
-func generateSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, err error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, nil, err
-	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
-	if err != nil {
-		return nil, nil, err
-	}
+func generateSelfSigned(hosts []string, now time.Time) (*certs.Pair, error) {
 	leaf := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "felix broker"},
 		NotBefore:             now.Add(-time.Hour), // allows for clock skew
 		NotAfter:              now.Add(selfSignedValidity),
@@ -122,14 +109,5 @@ func generateSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, 
 			leaf.DNSNames = append(leaf.DNSNames, h)
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, leaf, leaf, key.Public(), key)
-	if err != nil {
-		return nil, nil, err
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, nil, err
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), nil
+	return certs.Issue(leaf, nil, nil)
 }

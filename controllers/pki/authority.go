@@ -2,11 +2,12 @@ package pki
 
 import (
 	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
 	"time"
+
+	"felix.dev/felix/internal/certs"
 )
 
 const (
@@ -27,14 +28,7 @@ type authority struct {
 
 // newAuthority generates a self-signed CA. The leaf parameter is the validity of the certificates that it will sign.
 func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
-	key, err := newKey()
-	if err != nil {
-		return nil, fmt.Errorf("create CA: %w", err)
-	}
-	number, err := newSerial()
-	if err != nil {
-		return nil, fmt.Errorf("create CA: %w", err)
-	}
+	number := certs.NewSerial()
 	template := &x509.Certificate{
 		SerialNumber: number,
 		// The name includes the serial number, so that verifiers can distinguish the CAs during a rotation.
@@ -46,15 +40,11 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 		IsCA:                  true,
 		MaxPathLenZero:        true,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	pair, err := certs.Issue(template, nil, nil)
 	if err != nil {
 		return nil, fmt.Errorf("create CA: %w", err)
 	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("create CA: %w", err)
-	}
-	return &authority{cert: cert, key: key}, nil
+	return &authority{cert: pair.Cert, key: pair.Key}, nil
 }
 
 func (a *authority) hasSigned(cert *x509.Certificate) bool {

@@ -2,7 +2,6 @@ package pki
 
 import (
 	"bytes"
-	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
@@ -11,23 +10,16 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"felix.dev/felix/internal/certs"
 )
 
 func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
-	key, err := newKey()
-	if err != nil {
-		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
-	}
-	number, err := newSerial()
-	if err != nil {
-		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
-	}
 	notAfter := now.Add(validFor)
 	if notAfter.After(ca.cert.NotAfter) {
 		notAfter = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
-		SerialNumber:          number,
 		Subject:               pkix.Name{CommonName: l.Subject},
 		NotBefore:             now.Add(-leafBackdate),
 		NotAfter:              notAfter,
@@ -51,19 +43,11 @@ func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Da
 	if l.Client {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, key.Public(), ca.key)
+	pair, err := certs.Issue(template, ca.cert, ca.key)
 	if err != nil {
 		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
-	}
-	keyText, err := encodeKey(key)
-	if err != nil {
-		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
-	}
-	return Data{KeyCert: encodeCertificates(cert), KeyKey: keyText}, cert, nil
+	return Data{KeyCert: pair.CertPEM, KeyKey: pair.KeyPEM}, pair.Cert, nil
 }
 
 // reissueReason parses a leaf and returns why it must be reissued, or "" if it is still usable.

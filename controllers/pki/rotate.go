@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/certs"
 )
 
 // reportTimeout is how long a rotation phase waits for running brokers that do not report their certificates, such as
@@ -31,11 +32,11 @@ func (s *caState) bootstrap(in *Input) ([]Event, error) {
 		return nil, err
 	}
 	for _, leaf := range in.Wanted {
-		certs, err := parseCertificates(in.Leaves[leaf.Name][KeyBundle])
+		certificates, err := certs.Parse(in.Leaves[leaf.Name][KeyBundle])
 		if err != nil {
 			continue
 		}
-		for _, c := range certs {
+		for _, c := range certificates {
 			if c.IsCA && in.Now.Before(c.NotAfter) && !slices.ContainsFunc(s.previous, c.Equal) {
 				s.previous = append(s.previous, c)
 			}
@@ -105,14 +106,14 @@ func (in *Input) pendingBrokers(since time.Time, t brokerCheck) string {
 		if !b.Up {
 			continue // a stopped broker loads the current files when it starts
 		}
-		var certs []admin.Certificate
+		var certificates []admin.Certificate
 		if b.Facts != nil {
-			certs = slices.DeleteFunc(slices.Clone(b.Facts.Certificates), func(c admin.Certificate) bool { return !t.applies(c) })
+			certificates = slices.DeleteFunc(slices.Clone(b.Facts.Certificates), func(c admin.Certificate) bool { return !t.applies(c) })
 		}
 		switch {
-		case len(certs) == 0:
+		case len(certificates) == 0:
 			unreported = append(unreported, b.Node)
-		case slices.ContainsFunc(certs, func(c admin.Certificate) bool { return !t.passes(c) }):
+		case slices.ContainsFunc(certificates, func(c admin.Certificate) bool { return !t.passes(c) }):
 			pending = append(pending, b.Node)
 		}
 	}

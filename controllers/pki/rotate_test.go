@@ -11,27 +11,28 @@ import (
 	"pgregory.net/rapid"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/certs"
 )
 
 // report returns the status of a broker that has loaded the given certificates.
 func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 	trusts := func(d Data) []string {
-		certs, err := parseCertificates(d[KeyBundle])
+		certificates, err := certs.Parse(d[KeyBundle])
 		if err != nil {
 			t.Fatal(err)
 		}
 		var of []string
-		for _, c := range certs {
+		for _, c := range certificates {
 			of = append(of, formatSerial(c))
 		}
 		return of
 	}
 	of := func(name string) string {
-		certs, err := parseCertificates(leaves[name][KeyCert])
+		certificates, err := certs.Parse(leaves[name][KeyCert])
 		if err != nil {
 			t.Fatal(err)
 		}
-		return formatSerial(certs[0])
+		return formatSerial(certificates[0])
 	}
 	return admin.ClusterBroker{Node: node, Up: true, Facts: &admin.BrokerFacts{Certificates: []admin.Certificate{
 		{Name: NameServer, Serial: of(NameServer), Trusts: []string{"a CA of the clients'"}},
@@ -118,11 +119,11 @@ func verifyAllPairs(t *rapid.T, met map[string]bool, files []map[string]Data, cl
 		met[pair] = true
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(bundle)
-		certs, err := parseCertificates(leaf[KeyCert])
+		certificates, err := certs.Parse(leaf[KeyCert])
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := certs[0].Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+		if _, err := certificates[0].Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 			t.Fatalf("%s: %v", who, err)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"felix.dev/felix/internal/certs"
 )
 
 // Data keys of the CA's Secret.
@@ -32,8 +34,8 @@ func readState(d Data) caState {
 	s := caState{phase: Phase(d[keyPhase]), handledRequest: string(d[keyRequested])}
 	s.current = readAuthority(d[keyCACert], d[keyCAKey])
 	s.next = readAuthority(d[keyNextCert], d[keyNextKey])
-	if certs, err := parseCertificates(d[keyPrevious]); err == nil {
-		s.previous = certs
+	if certificates, err := certs.Parse(d[keyPrevious]); err == nil {
+		s.previous = certificates
 	}
 	// An unparsable time leaves phaseStart zero, so only the brokers' reports can delay the next phase.
 	if t, err := time.Parse(time.RFC3339, string(d[keySince])); err == nil {
@@ -41,8 +43,8 @@ func readState(d Data) caState {
 	}
 	if s.current == nil {
 		// A certificate without its key cannot sign, but must remain trusted.
-		if certs, err := parseCertificates(d[keyCACert]); err == nil {
-			s.previous = append(s.previous, certs...)
+		if certificates, err := certs.Parse(d[keyCACert]); err == nil {
+			s.previous = append(s.previous, certificates...)
 		}
 	}
 	switch {
@@ -74,14 +76,14 @@ func (s *caState) encode(before Data) (Data, error) {
 		if a.of == nil {
 			continue
 		}
-		key, err := encodeKey(a.of.key)
+		key, err := certs.EncodeKey(a.of.key)
 		if err != nil {
 			return nil, err
 		}
-		d[a.cert], d[a.key] = encodeCertificates(a.of.cert), key
+		d[a.cert], d[a.key] = certs.Encode(a.of.cert), key
 	}
 	if len(s.previous) > 0 {
-		d[keyPrevious] = encodeCertificates(s.previous...)
+		d[keyPrevious] = certs.Encode(s.previous...)
 	}
 	if maps.EqualFunc(d, before, slices.Equal[[]byte]) {
 		return before, nil
@@ -91,10 +93,10 @@ func (s *caState) encode(before Data) (Data, error) {
 
 // trustedCAs returns all CAs that must be trusted, starting with the signer.
 func (s *caState) trustedCAs() []*x509.Certificate {
-	var certs []*x509.Certificate
+	var certificates []*x509.Certificate
 	add := func(c *x509.Certificate) {
-		if !slices.ContainsFunc(certs, c.Equal) {
-			certs = append(certs, c)
+		if !slices.ContainsFunc(certificates, c.Equal) {
+			certificates = append(certificates, c)
 		}
 	}
 	for _, a := range []*authority{s.current, s.next} {
@@ -105,7 +107,7 @@ func (s *caState) trustedCAs() []*x509.Certificate {
 	for _, c := range s.previous {
 		add(c)
 	}
-	return certs
+	return certificates
 }
 
 // signer returns the CA that signs new leaves. It returns the next CA if the current CA's key is lost.

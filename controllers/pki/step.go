@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"time"
+
+	"felix.dev/felix/internal/certs"
 )
 
 // rotationPollInterval is the delay between steps during a rotation, because brokers' reports trigger no watch event.
@@ -29,7 +31,7 @@ func Step(in Input) (Output, error) {
 		// finishRotation runs after issueAll, because it compares the brokers' reports with the new leaves.
 		s.finishRotation(&in, &out, leaves)
 	}
-	out.Bundle = encodeCertificates(s.trustedCAs()...)
+	out.Bundle = certs.Encode(s.trustedCAs()...)
 	for name, d := range out.Leaves {
 		out.Leaves[name] = d.withBundle(out.Bundle)
 	}
@@ -96,7 +98,7 @@ func (s *caState) holdMessage(in *Input) string {
 // issueAll fills out.Leaves, reissuing a leaf if reissueReason or acceptsIssuer requires it. It returns all leaves.
 func (s *caState) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, error) {
 	out.Leaves = make(map[string]Data, len(in.Wanted))
-	certs := make(map[string]*x509.Certificate, len(in.Wanted))
+	certificates := make(map[string]*x509.Certificate, len(in.Wanted))
 	for _, l := range in.Wanted {
 		d := in.Leaves[l.Name]
 		cert, cause := reissueReason(d, l, in.Now, in.RenewBefore)
@@ -118,9 +120,9 @@ func (s *caState) issueAll(in *Input, out *Output) (map[string]*x509.Certificate
 			out.Events = append(out.Events, Event{Reason: EventIssued, Message: fmt.Sprintf(
 				"issued %s certificate %s, valid until %s: %s", l.Name, formatSerial(cert), cert.NotAfter.UTC().Format(time.RFC3339), cause)})
 		}
-		out.Leaves[l.Name], certs[l.Name] = d, cert
+		out.Leaves[l.Name], certificates[l.Name] = d, cert
 	}
-	return certs, nil
+	return certificates, nil
 }
 
 // acceptsIssuer reports whether the CA that signed a leaf is acceptable. During PhaseTrustBoth, any trusted CA is

@@ -1,18 +1,16 @@
 package testkit
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"net/url"
 	"os"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/certs"
 )
 
 // CA is a certificate authority for one test.
@@ -34,24 +32,10 @@ func NewCA(t testing.TB, name string) *CA {
 // Issue signs template for a new key. The certificate is valid from an hour ago until an hour from now.
 func (ca *CA) Issue(template *x509.Certificate) tls.Certificate {
 	ca.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := ca.root.Leaf, ca.root.PrivateKey
-	if parent == nil { // NewCA is issuing the self-signed root certificate
-		parent, signer = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
+	pair, err := certs.Issue(template, ca.root.Leaf, ca.root.PrivateKey) // self-signed when NewCA issues the root
+	Must(ca.t, err)
+	return pair.TLS()
 }
 
 // Client issues a client certificate with the given URI names.
@@ -93,12 +77,9 @@ func (ca *CA) Pool() *x509.CertPool {
 // EncodePEM returns a certificate and its private key in PEM.
 func EncodePEM(t testing.TB, pair tls.Certificate) (cert, key []byte) {
 	t.Helper()
-	der, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Leaf.Raw}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	key, err := certs.EncodeKey(pair.PrivateKey)
+	Must(t, err)
+	return certs.Encode(pair.Leaf), key
 }
 
 // WriteCAs atomically replaces file with a bundle of the CAs' certificates.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/certs"
 )
 
 const (
@@ -35,10 +36,6 @@ func CreateCA(dir string, now time.Time) error {
 			return fmt.Errorf("pki: create CA: %w", err)
 		}
 	}
-	key, keyPEM, err := newKey()
-	if err != nil {
-		return fmt.Errorf("pki: create CA: %w", err)
-	}
 	ca := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "felix cluster CA"},
 		NotBefore:             now.Add(-clockSkew),
@@ -48,7 +45,7 @@ func CreateCA(dir string, now time.Time) error {
 		IsCA:                  true,
 		MaxPathLenZero:        true,
 	}
-	certPEM, err := sign(ca, ca, key.Public(), key)
+	pair, err := certs.Issue(ca, nil, nil)
 	if err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
@@ -56,10 +53,10 @@ func CreateCA(dir string, now time.Time) error {
 	if err := vfs.MkdirAllSync(vfs.OS, dir, 0o700); err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, keyFile, keyPEM, 0o600); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.OS, keyFile, pair.KeyPEM, 0o600); err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, certFile, certPEM, 0o644); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.OS, certFile, pair.CertPEM, 0o644); err != nil {
 		return fmt.Errorf("pki: create CA: %w", err)
 	}
 	return nil
@@ -72,7 +69,7 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("CA: %w", err)
 	}
-	certs, err := parseCertificates(pemText)
+	parsed, err := parseCertificates(pemText)
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("CA %s: %w", certFile, err)
 	}
@@ -85,7 +82,7 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 		return nil, nil, nil, fmt.Errorf("CA key %s: %w", keyFile, err)
 	}
 	// Find the certificate that matches the key. During a CA rotation, the file contains both the old and the new CA.
-	for _, c := range certs {
+	for _, c := range parsed {
 		if public, ok := c.PublicKey.(interface{ Equal(x crypto.PublicKey) bool }); ok && public.Equal(key.Public()) {
 			return c, pemText, key, nil
 		}

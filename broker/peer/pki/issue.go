@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/certs"
 )
 
 const (
@@ -43,10 +44,6 @@ func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error
 	if err != nil {
 		return err
 	}
-	key, keyPEM, err := newKey()
-	if err != nil {
-		return err
-	}
 	until := now.Add(validFor)
 	if until.After(ca.NotAfter) {
 		until = ca.NotAfter
@@ -65,17 +62,17 @@ func issue(caDir, dir, node string, now time.Time, validFor time.Duration) error
 	if node != AnyNode {
 		cert.URIs = []*url.URL{nodeURI(node)}
 	}
-	certPEM, err := sign(cert, ca, key.Public(), caKey)
+	pair, err := certs.Issue(cert, ca, caKey)
 	if err != nil {
 		return err
 	}
 	if err := vfs.MkdirAllSync(vfs.OS, dir, 0o700); err != nil {
 		return err
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, nodeKey), keyPEM, 0o600); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, nodeKey), pair.KeyPEM, 0o600); err != nil {
 		return err
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, nodeCert), certPEM, 0o644); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.OS, filepath.Join(dir, nodeCert), pair.CertPEM, 0o644); err != nil {
 		return err
 	}
 	if filepath.Clean(dir) == filepath.Clean(caDir) {

@@ -3,15 +3,10 @@ package fakebroker
 import (
 	"cmp"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"maps"
-	"math/big"
 	"net"
 	"net/netip"
 	"slices"
@@ -20,6 +15,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/certs"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -74,34 +70,25 @@ type Identity struct {
 
 // NewIdentity generates an Identity.
 func NewIdentity() (*Identity, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1),
-		NotBefore:    time.Now().Add(-time.Hour),
-		NotAfter:     time.Now().Add(24 * time.Hour),
-		DNSNames:     []string{"localhost"},
-		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		NotBefore:   time.Now().Add(-time.Hour),
+		NotAfter:    time.Now().Add(24 * time.Hour),
+		DNSNames:    []string{"localhost"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		return nil, err
-	}
-	leaf, err := x509.ParseCertificate(der)
+	pair, err := certs.Issue(template, nil, nil)
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(leaf)
-	return &Identity{cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, Roots: roots}, nil
+	roots.AddCert(pair.Cert)
+	return &Identity{cert: pair.TLS(), Roots: roots}, nil
 }
 
 // PEM returns the certificate as the content of a CA file.
 func (i *Identity) PEM() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.cert.Certificate[0]})
+	return certs.Encode(i.cert.Leaf)
 }
 
 // Broker is a running fake broker.
