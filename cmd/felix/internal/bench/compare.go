@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/backup"
 	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
 )
 
 func (a *app) clusterMove() *cobra.Command {

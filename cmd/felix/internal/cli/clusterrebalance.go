@@ -7,11 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
 )
 
-var rebalanceText = steering.Text{Bytes: term.Bytes}
+var rebalanceText = steering.Text{Bytes: term.Bytes[uint64]}
 
 func (a *app) clusterRebalance() *cobra.Command {
 	cmd := &cobra.Command{

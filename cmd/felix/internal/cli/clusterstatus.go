@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -121,7 +121,7 @@ func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
 		if b.ClockProblem != "" {
 			reason = strings.TrimSuffix(b.ClockProblem+"; "+reason, "; ")
 		}
-		t.Row(b.Node, term.Painted(brokerState(b, style)), b.Zone, b.Leads, b.Replicas, b.Shards, yesNo(b.Voter),
+		t.Row(b.Node, term.Painted(brokerState(b, style)), b.Zone, b.Leads, b.Replicas, b.Shards, term.YesNo(b.Voter),
 			term.Painted(colouredYesNo(style, b.InSync)), term.Painted(colouredYesNo(style, b.CanStop)),
 			b.Client, b.Peer, b.Version, reason)
 	}
@@ -142,13 +142,6 @@ func brokerState(b *admin.ClusterBroker, style term.Style) string {
 		return style.Warn("clock")
 	}
 	return style.Good("up")
-}
-
-func yesNo(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
 }
 
 func colouredYesNo(style term.Style, b bool) string {

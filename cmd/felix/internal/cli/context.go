@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // shownSetting is a setting as `felix context` prints it.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/cmd/felix/internal/demo"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 func (a *app) demoFailover() *cobra.Command {

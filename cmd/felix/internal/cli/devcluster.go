@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 type devClusterOptions struct {

@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/offline"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/term"
 )
 
 type exportOptions struct {

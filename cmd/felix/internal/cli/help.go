@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // Help text wraps at the terminal's width, clamped to these limits, or at helpWidth if there is no terminal.

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/cmd/felix/internal/offline"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/term"
 )
 
 func (a *app) inspectCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/cmd/felix/internal/demo"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 

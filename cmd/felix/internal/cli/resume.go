@@ -13,9 +13,9 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/parse"
 	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/term"
 )
 
 // resumeTimeoutFlag is the value of --resume-timeout. It is 0 if the flag is not given.

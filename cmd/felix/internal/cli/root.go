@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/bench"
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/flagparse"
+	"felix.dev/felix/internal/term"
 )
 
 type app struct {

@@ -19,9 +19,9 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/cmd/felix/internal/gctune"
 	"felix.dev/felix/cmd/felix/internal/nodezone"
-	"felix.dev/felix/cmd/felix/internal/term"
 	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/term"
 )
 
 type serveOptions struct {

@@ -17,7 +17,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // These errors end a subscription normally.

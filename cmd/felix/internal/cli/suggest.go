@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/cmd/felix/internal/settings"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // printSuggestions prints commands to try. They include --context unless contextFile is the default context file.

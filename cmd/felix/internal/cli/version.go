@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 type versionInfo struct {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // FailoverResult is the result of Failover.

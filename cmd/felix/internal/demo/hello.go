@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 

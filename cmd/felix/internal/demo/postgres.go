@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 

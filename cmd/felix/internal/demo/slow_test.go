@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // TestSlowConsumer runs the demo over real QUIC.

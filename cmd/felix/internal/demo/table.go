@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/term"
 )
 
 // Paint colours passed checks, failed checks and secondary text.

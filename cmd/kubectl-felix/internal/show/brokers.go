@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/term"
 )
 
 // printBrokerTable prints a row for each broker in the status, with details from its pod and the cluster status.
@@ -17,7 +18,7 @@ func printBrokerTable(w io.Writer, s *Snapshot, wide bool) {
 	if wide {
 		header = append(header, "NODE ID", "NODE", "VERSION", "UPTIME", "REVISION")
 	}
-	t := newTable(header...)
+	t := term.NewKubectlTable(header...)
 	for i := range s.Broker.Status.Brokers {
 		b := &s.Broker.Status.Brokers[i]
 		m, p := s.findMember(b), s.findPod(b.Name)
@@ -31,13 +32,13 @@ func printBrokerTable(w io.Writer, s *Snapshot, wide bool) {
 		if wide {
 			row = append(row, wideCells(s, b, m, p)...)
 		}
-		t.addRow(row...)
+		t.Row(row...)
 	}
-	if len(t.rows) == 0 {
+	if t.Len() == 0 {
 		return
 	}
 	printSection(w, "Brokers")
-	t.write(w)
+	fmt.Fprint(w, t)
 }
 
 // clusterCells returns the table cells whose values the brokers report, as opposed to those read from Kubernetes.
@@ -49,7 +50,7 @@ func clusterCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker)
 	if f := m.Facts; f != nil {
 		clients = fmt.Sprint(f.Clients)
 		if f.Disk.Total > 0 {
-			disk = fmt.Sprintf("%s of %s", Bytes(float64(f.Disk.Free)), Bytes(float64(f.Disk.Total)))
+			disk = fmt.Sprintf("%s of %s", term.Bytes(f.Disk.Free), term.Bytes(f.Disk.Total))
 		}
 		if f.Disk.Full {
 			disk = "FULL"
@@ -59,7 +60,7 @@ func clusterCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker)
 	if r, ok := s.Subscribers[b.Name]; ok {
 		subscribers, lag = fmt.Sprint(r.Total), fmt.Sprint(r.Lag)
 	}
-	return []any{m.Shards, yesNo(m.InSync), yesNo(m.CanStop), clients, subscribers, lag, disk}
+	return []any{m.Shards, term.YesNo(m.InSync), term.YesNo(m.CanStop), clients, subscribers, lag, disk}
 }
 
 func wideCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *corev1.Pod) []any {

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
 )
 
 // printGroupTable prints the Raft groups that need attention, or all of them if wide is set, and any shard moves.
@@ -16,7 +17,7 @@ func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 		return
 	}
 	printSection(w, "Groups")
-	t := newTable("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
+	t := term.NewKubectlTable("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
 	normal := 0
 	for i := range s.Cluster.Groups {
 		g := &s.Cluster.Groups[i]
@@ -24,11 +25,11 @@ func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 			normal++
 			continue
 		}
-		t.addRow(groupRow(g)...)
+		t.Row(groupRow(g)...)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 	if normal > 0 {
-		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", plural(normal, "group"))
+		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", term.Plural(normal, "group"))
 	}
 	for _, m := range s.Cluster.Moves {
 		line := fmt.Sprintf("%s is moving from %s to %s", steering.Shard(m.Name, m.Shard), m.From, m.To)

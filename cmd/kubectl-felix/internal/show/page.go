@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 
@@ -66,7 +67,7 @@ func printHeadline(w io.Writer, s *Snapshot) {
 		kind = "Relays"
 	}
 	fmt.Fprintf(w, "%s %s/%s: %s\n", kind, b.Namespace, b.Name, summary(b))
-	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, plural(int(decide.Replicas(b)), "broker"))
+	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, term.Plural(int(decide.Replicas(b)), "broker"))
 	if st.TargetReplicas != decide.Replicas(b) && b.Spec.State != v1alpha1.StateHibernated {
 		line += fmt.Sprintf(" (scaling to %d)", st.TargetReplicas)
 	}
@@ -158,22 +159,22 @@ func findCondition(all []metav1.Condition, kind string) *metav1.Condition {
 
 // printConditions prints the conditions that need attention, or all conditions if wide is set.
 func printConditions(w io.Writer, s *Snapshot, wide bool) {
-	t := newTable("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
+	t := term.NewKubectlTable("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
 	normal := 0
 	for _, c := range s.Broker.Status.Conditions {
 		if !wide && isNormal(&c) {
 			normal++
 			continue
 		}
-		t.addRow(c.Type, c.Status, c.Reason, age(s.Now, c.LastTransitionTime.Time), c.Message)
+		t.Row(c.Type, c.Status, c.Reason, age(s.Now, c.LastTransitionTime.Time), c.Message)
 	}
-	if len(t.rows) == 0 && normal == 0 {
+	if t.Len() == 0 && normal == 0 {
 		return
 	}
 	printSection(w, "Conditions")
-	t.write(w)
+	fmt.Fprint(w, t)
 	if normal > 0 {
-		fmt.Fprintf(w, "%s as expected (-o wide shows all)\n", plural(normal, "condition"))
+		fmt.Fprintf(w, "%s as expected (-o wide shows all)\n", term.Plural(normal, "condition"))
 	}
 }
 

@@ -6,19 +6,20 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )
 
 // RebalanceText describes rebalances with this package's format for sizes.
-var RebalanceText = steering.Text{Bytes: func(n uint64) string { return Bytes(float64(n)) }}
+var RebalanceText = steering.Text{Bytes: term.Bytes[uint64]}
 
 // Rebalance prints the moves of a rebalance and its summary.
 func Rebalance(w io.Writer, r *admin.Rebalance) {
-	t := newTable(steering.MoveColumns()...)
+	t := term.NewKubectlTable(steering.MoveColumns()...)
 	for i := range r.Moves {
-		t.addRow(RebalanceText.MoveRow(&r.Moves[i])...)
+		t.Row(RebalanceText.MoveRow(&r.Moves[i])...)
 	}
-	if t.write(w); len(r.Moves) > 0 {
+	if fmt.Fprint(w, t); len(r.Moves) > 0 {
 		fmt.Fprintln(w)
 	}
 	for _, line := range RebalanceText.Summary(r) {

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/term"
 )
 
 const metricsText = `# HELP felix_connections Connections open now.
@@ -126,7 +127,7 @@ func TestRedactPodSpec(t *testing.T) {
 
 func TestBytes(t *testing.T) {
 	for n, want := range map[float64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 1 << 30: "1 GiB", 1 << 60: "1 EiB"} {
-		if got := Bytes(n); got != want {
+		if got := term.Bytes(n); got != want {
 			t.Errorf("%v: %q, want %q", n, got, want)
 		}
 	}

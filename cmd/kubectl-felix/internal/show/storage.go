@@ -1,9 +1,12 @@
 package show
 
 import (
+	"fmt"
 	"io"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"felix.dev/felix/internal/term"
 )
 
 func printClaimTable(w io.Writer, s *Snapshot, wide bool) {
@@ -15,7 +18,7 @@ func printClaimTable(w io.Writer, s *Snapshot, wide bool) {
 	if wide {
 		header = append(header, "CLASS", "VOLUME", "AGE")
 	}
-	t := newTable(header...)
+	t := term.NewKubectlTable(header...)
 	for i := range s.Claims {
 		c := &s.Claims[i]
 		status := string(c.Status.Phase)
@@ -31,9 +34,9 @@ func printClaimTable(w io.Writer, s *Snapshot, wide bool) {
 		if wide {
 			row = append(row, claimClass(c), c.Spec.VolumeName, age(s.Now, c.CreationTimestamp.Time))
 		}
-		t.addRow(row...)
+		t.Row(row...)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 }
 
 func claimSize(c *corev1.PersistentVolumeClaim) string {
@@ -56,17 +59,17 @@ func printCertificateTable(w io.Writer, s *Snapshot) {
 		return
 	}
 	printSection(w, "Certificates")
-	t := newTable("NAME", "EXPIRES", "IN", "SERIAL")
+	t := term.NewKubectlTable("NAME", "EXPIRES", "IN", "SERIAL")
 	for _, c := range s.Broker.Status.Certificates {
 		if c.NotAfter.IsZero() {
-			t.addRow(c.Name, "", "", c.Serial)
+			t.Row(c.Name, "", "", c.Serial)
 			continue
 		}
 		in := "expired"
 		if left := c.NotAfter.Sub(s.Now); left > 0 {
 			in = age(s.Now.Add(left), s.Now)
 		}
-		t.addRow(c.Name, c.NotAfter.UTC().Format("2006-01-02 15:04"), in, c.Serial)
+		t.Row(c.Name, c.NotAfter.UTC().Format("2006-01-02 15:04"), in, c.Serial)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 }

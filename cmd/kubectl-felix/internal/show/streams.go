@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/term"
 )
 
 // Streams prints a table of FelixStreams.
@@ -43,12 +44,12 @@ func ConsumerGroups(w io.Writer, all []admin.ConsumerGroup) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no consumer groups")
 	}
-	t := newTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
+	t := term.NewKubectlTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
 	for i := range all {
 		g := &all[i]
-		t.addRow(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
+		t.Row(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 }
 
 func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.Time, wide bool) {
@@ -56,7 +57,7 @@ func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now 
 	if wide {
 		header = append(header, "BROKER", "FULL NAME", "LEADERS", "AGE")
 	}
-	t := newTable(header...)
+	t := term.NewKubectlTable(header...)
 	for i := range all {
 		s := &all[i]
 		row := []any{s.Name, readyStatus(s), s.Spec.Durability}
@@ -67,15 +68,15 @@ func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now 
 		}
 		bytes := ""
 		if s.Status.Bytes != nil {
-			bytes = Bytes(float64(s.Status.Bytes.Value()))
+			bytes = term.Bytes(s.Status.Bytes.Value())
 		}
 		row = append(row, bytes, streamProblem(s))
 		if wide {
 			row = append(row, s.Spec.BrokerRef.Name, s.WireName(), formatLeaderCounts(s), age(now, s.CreationTimestamp.Time))
 		}
-		t.addRow(row...)
+		t.Row(row...)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 }
 
 func readyStatus(s *v1alpha1.FelixStream) string {

@@ -3,35 +3,37 @@ package show
 import (
 	"fmt"
 	"io"
+
+	"felix.dev/felix/internal/term"
 )
 
 const maxTopStreams = 20
 
 // Top prints the load by broker, the busiest streams and the slow subscribers.
 func Top(w io.Writer, l Load) {
-	t := newTable("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
+	t := term.NewKubectlTable("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {
-		t.addRow(b.Pod, formatRate(b.RecordsIn), Bytes(b.BytesIn), formatRate(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Subscribers, b.NotLive)
+		t.Row(b.Pod, formatRate(b.RecordsIn), term.Bytes(b.BytesIn), formatRate(b.RecordsOut), term.Bytes(b.BytesOut), b.Clients, b.Subscribers, b.NotLive)
 	}
-	t.write(w)
+	fmt.Fprint(w, t)
 	if len(l.Streams) > 0 {
 		printSection(w, "Streams")
-		t = newTable("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
+		t = term.NewKubectlTable("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
 		for _, s := range l.Streams[:min(maxTopStreams, len(l.Streams))] {
-			t.addRow(s.Stream, formatRate(s.Records), s.Subscribers, s.Lag, formatRate(s.Dropped))
+			t.Row(s.Stream, formatRate(s.Records), s.Subscribers, s.Lag, formatRate(s.Dropped))
 		}
-		t.write(w)
+		fmt.Fprint(w, t)
 		if more := len(l.Streams) - maxTopStreams; more > 0 {
 			fmt.Fprintf(w, "and %d more\n", more)
 		}
 	}
 	if len(l.Slow) > 0 {
 		printSection(w, "Slow subscribers")
-		t = newTable("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
+		t = term.NewKubectlTable("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
 		for _, r := range l.Slow {
-			t.addRow(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
+			t.Row(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
 		}
-		t.write(w)
+		fmt.Fprint(w, t)
 	}
 	printGaps(w, l.Gaps)
 }

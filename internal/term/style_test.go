@@ -7,7 +7,7 @@ import (
 
 func TestStyle(t *testing.T) {
 	plain := NewStyle(&bytes.Buffer{}, func(string) string { return "" })
-	if got := plain.Good("ok") + plain.Series(7, "x"); plain.Colours() || got != "okx" {
+	if got := plain.Good("ok") + plain.Series(7, "x"); got != "okx" {
 		t.Errorf("a buffer got escape sequences: %q", got)
 	}
 	coloured := Style{colour: true}

@@ -1,6 +1,7 @@
 package term
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -18,6 +19,7 @@ type Table struct {
 	config   []table.ColumnConfig
 	optional []int // columns that are hidden when empty
 	width    int
+	blank    string // replaces an empty cell; if set, all cells are text
 }
 
 // NewTable returns a table with the given column names. The prefix ">" aligns a column to the right, and "?"
@@ -39,8 +41,18 @@ func NewTable(columns ...string) *Table {
 	return t
 }
 
+// NewKubectlTable returns a table in the layout of kubectl. Columns are aligned to the left and at least three characters
+// wide. An empty cell shows "-". Empty columns are hidden, so a table without rows prints nothing.
+func NewKubectlTable(columns ...string) *Table {
+	t := &Table{blank: "-"}
+	for i, c := range columns {
+		t.header, t.optional = append(t.header, fmt.Sprintf("%-3s", c)), append(t.optional, i)
+	}
+	return t
+}
+
 func (t *Table) isColumnEmpty(column int) bool {
-	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != "" })
+	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != t.blank })
 }
 
 // Painted is a table cell that contains a Style's escape sequences. Any untrusted text in it must already be escaped.
@@ -53,8 +65,8 @@ func (t *Table) Row(cells ...any) {
 		row[i] = cell // keep the cell's type, because the table aligns numbers by type
 		if painted, ok := cell.(Painted); ok {
 			row[i] = string(painted)
-		} else if plain := fmt.Sprint(cell); usertext.Escape(plain) != plain {
-			row[i] = usertext.Escape(plain)
+		} else if plain := fmt.Sprint(cell); usertext.Escape(plain) != plain || t.blank != "" {
+			row[i] = cmp.Or(usertext.Escape(plain), t.blank)
 		}
 	}
 	t.rows = append(t.rows, row)
@@ -74,6 +86,9 @@ func (t *Table) FitTo(w io.Writer) *Table { return t.Fit(Width(w)) }
 
 // String renders the table with a trailing newline.
 func (t *Table) String() string {
+	if t.blank != "" && len(t.rows) == 0 {
+		return ""
+	}
 	w := table.NewWriter()
 	w.SetStyle(table.Style{
 		Name:    "felix",

@@ -2,24 +2,29 @@ package term
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
 // Bytes formats a size in binary units, such as "512 B", "1.5 KiB" or "64 MiB".
-func Bytes(n uint64) string {
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
+func Bytes[N ~int | ~int64 | ~uint64 | ~float64](n N) string {
 	value, unit := float64(n), -1
+	if value < 1024 {
+		return fmt.Sprintf("%.0f B", value)
+	}
 	for value >= 1024 && unit < len("KMGTPE")-1 {
 		value /= 1024
 		unit++
 	}
-	text := fmt.Sprintf("%.1f", value)
-	if text[len(text)-2:] == ".0" {
-		text = text[:len(text)-2]
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", value), ".0") + " " + "KMGTPE"[unit:unit+1] + "iB"
+}
+
+// YesNo formats a boolean for a table.
+func YesNo(b bool) string {
+	if b {
+		return "yes"
 	}
-	return text + " " + "KMGTPE"[unit:unit+1] + "iB"
+	return "no"
 }
 
 // Duration formats a duration with about three significant digits.

@@ -14,9 +14,6 @@ func NewStyle(w io.Writer, getenv func(string) string) Style {
 	return Style{colour: IsTerminal(w) && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb"}
 }
 
-// Colours reports whether the style uses colours.
-func (s Style) Colours() bool { return s.colour }
-
 func (s Style) paint(c text.Color, t string) string {
 	if !s.colour || t == "" {
 		return t
