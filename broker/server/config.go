@@ -180,7 +180,6 @@ type Config struct {
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
 	// longIdleTimeout is the idle timeout that allows for the longest probe interval.
 	longIdleTimeout time.Duration
-	probes          *probeSchedule
 }
 
 // Validate reports all problems of the configuration.
@@ -264,7 +263,6 @@ func (c *Config) setDefaults() {
 	c.MaxSubscriptions = cmp.Or(c.MaxSubscriptions, 1024)
 	c.AuthTimeout = cmp.Or(c.AuthTimeout, 10*time.Second)
 	c.longIdleTimeout = cmp.Or(c.longIdleTimeout, cmp.Or(c.IdleTimeout, 3*keepAliveAfter(wire.MaxProbeInterval)))
-	c.probes = newProbeSchedule(c.longIdleTimeout)
 	c.IdleTimeout = cmp.Or(c.IdleTimeout, 30*time.Second)
 	c.EventStreamWait = cmp.Or(c.EventStreamWait, 5*time.Second)
 	c.PrepareWait = cmp.Or(c.PrepareWait, 8*time.Second)

@@ -70,7 +70,7 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 		c.stopAuthDeadline()
 		c.sessions.Wait()
 		s.windows.remove(link)
-		s.cfg.probes.remove(c)
+		s.probes.remove(c)
 		conn.Close()
 	})
 }

@@ -54,11 +54,11 @@ type connLimiter struct {
 	byAddr      map[netip.Addr]int
 }
 
-func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason]) *connLimiter {
+func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.RejectReason], log *slog.Logger) *connLimiter {
 	return &connLimiter{
 		max: maximum, perAddr: perAddr, maxTCP: tcpmux.OpenFileLimit() / 8 * 5,
 		rejected: rejected, byAddr: make(map[netip.Addr]int),
-		refusals: rate.NewLimiter(refusalsPerSecond, refusalsPerSecond), log: slog.New(slog.DiscardHandler),
+		refusals: rate.NewLimiter(refusalsPerSecond, refusalsPerSecond), log: log,
 		warnings: map[error]*rate.Sometimes{
 			errConnections: {Interval: time.Minute}, errAddress: {Interval: time.Minute}, errDescriptors: {Interval: time.Minute},
 			errMemory: {Interval: time.Minute},

@@ -23,7 +23,7 @@ func TestConnLimiterRefusesBeyondMemoryBudget(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, slot := newConnLimiter(100, 100, m.Sessions.Rejected), &connSlot{}
+	g, slot := newConnLimiter(100, 100, m.Sessions.Rejected, slog.New(slog.DiscardHandler)), &connSlot{}
 	g.memory = memory.New(10*slot.bytes(), nil)
 	admitted := 0
 	for err = g.acquire(slot); err == nil; err = g.acquire(slot) {
@@ -43,7 +43,7 @@ func TestConnLimiter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newConnLimiter(3, 2, m.Sessions.Rejected)
+	g := newConnLimiter(3, 2, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
 	from := func(ip string) (context.CancelFunc, context.Context, error) {
 		ctx, cancel := context.WithCancel(t.Context())
 		out, err := g.admit(ctx, &net.UDPAddr{IP: net.ParseIP(ip), Port: 1})
@@ -133,8 +133,8 @@ func TestEachConnectionLimitIsLoggedOnceAMinute(t *testing.T) {
 		m, err := metrics.New(nil)
 		testkit.Must(t, err)
 		var log strings.Builder
-		g := newConnLimiter(2, 1, m.Sessions.Rejected)
-		g.maxTCP, g.log = 0, slog.New(slog.NewTextHandler(&log, nil))
+		g := newConnLimiter(2, 1, m.Sessions.Rejected, slog.New(slog.NewTextHandler(&log, nil)))
+		g.maxTCP = 0
 		for _, round := range []struct {
 			after time.Duration
 			lines int

@@ -106,7 +106,6 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
 	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
-	limiter.log = cfg.Log
 	if tcp != nil {
 		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(tcpHandshakeWait).alternateAddresses()), tcpConfig(cfg, w), limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)

@@ -19,7 +19,7 @@ func (s *Server) StopAccepting() {
 // MoveSubscribers moves subscribers to other brokers at a limited rate, for no longer than limit. It redirects them to
 // the brokers in the to parameter, or otherwise closes their connections. Call it between StopAccepting and Drain.
 func (s *Server) MoveSubscribers(ctx context.Context, limit time.Duration, to []*stream.Moved) {
-	s.cfg.probes.beginShutdown(true)
+	s.probes.beginShutdown(true)
 	s.svc.MoveSubscribers(ctx, limit, to)
 }
 

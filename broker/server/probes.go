@@ -90,7 +90,7 @@ func (p *probeSchedule) intervalFor(st *probeState) time.Duration {
 
 // AssignProbeInterval implements native.ProbeScheduler. Only a connection's first call changes its interval.
 func (c *connection) AssignProbeInterval(wanted time.Duration) *wire.ProbeInterval {
-	p := c.srv.cfg.probes
+	p := c.srv.probes
 	p.mu.Lock()
 	st := p.conns[c]
 	if st == nil {
@@ -174,7 +174,7 @@ func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 
 // checkProbes closes the connections whose probes have stopped, and announces a changed interval.
 func (s *Server) checkProbes(hasQUIC bool) {
-	silent, outdated := s.cfg.probes.sweep(hasQUIC)
+	silent, outdated := s.probes.sweep(hasQUIC)
 	for _, c := range silent {
 		s.cfg.Log.Debug("connection closed: the client's probes have stopped", slog.String("remote", c.RemoteAddr().String()))
 		c.close(closeUnresponsive, "no probe received")
@@ -186,7 +186,7 @@ func (s *Server) checkProbes(hasQUIC bool) {
 
 // announce sends the current interval and spread to the client. After a failure, a later sweep tries again.
 func (c *connection) announce() {
-	p := c.srv.cfg.probes
+	p := c.srv.probes
 	p.mu.Lock()
 	st := p.conns[c]
 	if st == nil {

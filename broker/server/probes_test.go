@@ -31,7 +31,7 @@ func TestProbeInterval(t *testing.T) {
 func TestProbesPrecedeKeepAlives(t *testing.T) {
 	for _, idle := range []time.Duration{0, time.Second, 30 * time.Second, time.Hour} {
 		cfg := Config{IdleTimeout: idle}.WithDefaults()
-		q, interval := quicConfig(&cfg, newWindows(0)), cfg.probes.intervalFor(&probeState{wanted: time.Hour})
+		q, interval := quicConfig(&cfg, newWindows(0)), newProbeSchedule(cfg.longIdleTimeout).intervalFor(&probeState{wanted: time.Hour})
 		if interval >= q.KeepAlivePeriod || idle == 0 && interval != wire.MaxProbeInterval || idle != 0 && q.MaxIdleTimeout != idle {
 			t.Errorf("IdleTimeout %v: probes every %v, keep-alives every %v, timeout %v", idle, interval, q.KeepAlivePeriod, q.MaxIdleTimeout)
 		}

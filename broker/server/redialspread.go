@@ -59,7 +59,7 @@ func (p *probeSchedule) beginShutdown(gradual bool) {
 
 // finalSpread returns the spread for a client of a stopping broker. ok is false if the client needs none.
 func (c *connection) finalSpread() (spread time.Duration, ok bool) {
-	p := c.srv.cfg.probes
+	p := c.srv.probes
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st := p.conns[c]

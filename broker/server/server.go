@@ -24,6 +24,7 @@ type Server struct {
 
 	connLimiter     *connLimiter
 	windows         *windows
+	probes          *probeSchedule
 	socket          *socket
 	peerConnections atomic.Int64
 
@@ -51,7 +52,8 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	}
 	s := &Server{
 		cfg: cfg, windows: newWindows(uint64(cfg.WindowBudget)), failed: make(chan struct{}), closing: make(chan struct{}),
-		connLimiter: newConnLimiter(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, cfg.Metrics.Sessions.Rejected),
+		connLimiter: newConnLimiter(cfg.MaxConnections, cfg.MaxConnectionsPerAddress, cfg.Metrics.Sessions.Rejected, cfg.Log),
+		probes:      newProbeSchedule(cfg.longIdleTimeout),
 	}
 	s.windows.memory, s.connLimiter.memory = cfg.Memory, cfg.Memory
 	if s.socket, err = listen(ctx, &s.cfg, s.connLimiter, s.windows, cfg.Metrics); err != nil {
@@ -141,7 +143,7 @@ func (s *Server) Stats() Stats {
 // "draining". It waits until every admitted publish is committed or rejected, or until ctx ends, and then briefly for
 // clients to read the acknowledgements. Subscriptions continue until their shards are closed.
 func (s *Server) Drain(ctx context.Context) error {
-	s.cfg.probes.beginShutdown(false)
+	s.probes.beginShutdown(false)
 	s.svc.BeginShutdown()
 	s.StopAccepting()
 	return s.svc.Drain(ctx)

@@ -21,9 +21,7 @@ import (
 // Event reasons other than condition reasons.
 const (
 	eventReplicasRestored  = "ReplicasRestored" // the StatefulSet was scaled directly
-	eventConflict          = "NameConflict"
-	eventDeletionRefused   = "DeletionRefused"
-	eventScaledUp          = "ScaledUp" // the autoscaler added brokers
+	eventScaledUp          = "ScaledUp"         // the autoscaler added brokers
 	eventScaledDown        = "ScaledDown"
 	eventDiscardingRecords = "DiscardingRecords" // a scale-down is about to drain a broker with Memory shards
 )

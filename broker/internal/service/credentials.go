@@ -93,7 +93,7 @@ func (c *Conn) reportEnded(p *auth.Principal, reason auth.Reason) {
 func (s *Service) CheckCredentials() {
 	s.credentialRound.Add(1)
 	var valid *auth.Principal // subscriptions that share a token need one check
-	for _, sub := range s.checked.snapshot() {
+	for _, sub := range s.openSubscriptions.snapshot() {
 		if sub.principal == valid {
 			continue
 		}
@@ -117,7 +117,7 @@ func (sub *Subscription) renewOrEnd(reason auth.Reason) {
 		sub.principal = next
 		return
 	}
-	sub.conn.svc.checked.remove(sub)
+	sub.conn.svc.openSubscriptions.remove(sub)
 	sub.conn.reportEnded(sub.principal, reason)
 	// Stopping resets the stream, so the client resubscribes. It then uses a new token or gets an authentication error.
 	sub.Stop(stream.EndForbidden)

@@ -15,7 +15,7 @@ func (s *Service) SubscriberConns() int { return len(s.subscriptionsByConn()) }
 
 func (s *Service) subscriptionsByConn() map[*Conn][]*Subscription {
 	byConn := map[*Conn][]*Subscription{}
-	for _, sub := range s.checked.snapshot() {
+	for _, sub := range s.openSubscriptions.snapshot() {
 		if !sub.conn.IsPeer() {
 			byConn[sub.conn] = append(byConn[sub.conn], sub)
 		}

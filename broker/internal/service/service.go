@@ -45,7 +45,7 @@ type Service struct {
 	retriedBytes             atomic.Int64 // the cost of the batches that wait in all Retriers
 	fences                   publishFences
 	catalogSyncs             catalogSyncs
-	checked                  subscriptionSet
+	openSubscriptions        subscriptionSet
 	grants                   grantSet
 	caches                   cache.Manager
 	groups                   groups.Coordinator

@@ -235,13 +235,13 @@ func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stre
 	svc.OpenStreams.Add(1)
 	c.feeders.Add(1)
 	g := svc.grants.add(sub.principal, readAction(&sub.target), &sub.target, sub.decision, func() { sub.Stop(stream.EndForbidden) })
-	svc.checked.add(sub)
+	svc.openSubscriptions.add(sub)
 	if confirm != nil {
 		confirm()
 	}
 	svc.Egress.Start(sub.egress, sub.Subscription, out, func(end stream.End) {
 		svc.grants.release(g)
-		svc.checked.remove(sub)
+		svc.openSubscriptions.remove(sub)
 		sub.tenant.removeSubscription()
 		sub.reportEnd(end)
 		c.removeSubscription(&sub.readAccess)

@@ -12,7 +12,6 @@ import (
 )
 
 const (
-	reasonTooLarge = wire.ReasonTooLarge
 	reasonMethod   = "method_not_allowed"
 	reasonEncoding = "unsupported_encoding"
 )
@@ -27,7 +26,7 @@ var (
 		wire.CodeLimitExceeded:   http.StatusTooManyRequests,
 	}
 	statusByReason = map[string]int{
-		reasonTooLarge:              http.StatusRequestEntityTooLarge,
+		wire.ReasonTooLarge:         http.StatusRequestEntityTooLarge,
 		wire.ReasonCacheKeyTooLarge: http.StatusRequestEntityTooLarge,
 		wire.ReasonKeyFilter:        http.StatusBadRequest,
 		reasonConditionFailed:       http.StatusPreconditionFailed,

@@ -211,7 +211,7 @@ func (u *upload) read(limit int) ([]byte, error) {
 }
 
 func tooLarge(limit int) error {
-	return newError(wire.CodeInvalidRequest, reasonTooLarge, "the body exceeds the limit of %d bytes; nothing was written", limit)
+	return newError(wire.CodeInvalidRequest, wire.ReasonTooLarge, "the body exceeds the limit of %d bytes; nothing was written", limit)
 }
 
 // splitLines returns one record for each line that is not empty.

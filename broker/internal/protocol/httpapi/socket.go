@@ -249,7 +249,7 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 	case c != nil:
 		return fmt.Errorf("%w: request %d has not ended, so its id is in use", wsapi.ErrMalformed, r.ID)
 	case m.Size > wsapi.MaxMessage:
-		return s.respond(r.ID, newError(wire.CodeInvalidRequest, reasonTooLarge, "the message exceeds the limit of %d bytes; nothing was written", wsapi.MaxMessage))
+		return s.respond(r.ID, newError(wire.CodeInvalidRequest, wire.ReasonTooLarge, "the message exceeds the limit of %d bytes; nothing was written", wsapi.MaxMessage))
 	case m.Truncated:
 		return s.respond(r.ID, s.svc.Overloaded(reasonQueueFull, "the broker has no memory for the message"))
 	case r.Op == wsapi.OpPing:

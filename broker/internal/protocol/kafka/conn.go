@@ -322,13 +322,6 @@ func (c *conn) stopWatching() {
 	c.readDeadline = sharedDeadline{}
 }
 
-// waitContext returns a context for a handler that waits. It ends with the connection, or when the shutdown begins.
-func (c *conn) waitContext() (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(c.ctx)
-	stop := context.AfterFunc(c.svc.Polls(), cancel)
-	return ctx, func() { stop(); cancel() }
-}
-
 // appendResponseHeader appends the header, with a placeholder for setSize.
 func appendResponseHeader(dst []byte, correlationID int32, flexible bool) []byte {
 	if dst = kbin.AppendInt32(append(dst, 0, 0, 0, 0), correlationID); flexible {
