@@ -158,11 +158,3 @@ func (c *Client) goBackground(f func()) bool {
 	c.running.Go(f)
 	return true
 }
-
-// signal wakes the goroutine that receives from c, unless a wake-up is already pending. c must have capacity 1.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"felix.dev/felix/client/internal/eventstream"
 	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/client/internal/pool"
+	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -204,12 +204,7 @@ func (c *Client) followTopology(cn *conn) {
 
 // sleepWithJitter waits for d and up to 50% more. It returns false if ctx ends first.
 func sleepWithJitter(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d + rand.N(d/2)): //nolint:gosec // jitter
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, d/2+sleep.Jitter(d)) == nil
 }
 
 // The client checks for a new token to present to its brokers when a renewal is due, within these limits.

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/client/internal/pool"
+	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -106,7 +107,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 		if err == nil {
 			if last := cn.acceptedToken.Swap(&token); last == nil || *last != token {
 				c.tokens.Accept()
-				signal(c.tokenReplaced)
+				sleep.Wake(c.tokenReplaced)
 			}
 		}
 		refused, ok := errors.AsType[*Error](err)

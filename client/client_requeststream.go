@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/sleep"
 )
 
 // maxUnsentRequestBytes limits the bytes queued for a request stream. Once the queue has reached this size, new
@@ -133,7 +134,7 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 		rs.waiting[f.ID] = w
 		rs.expireBy(w.deadline)
 	}
-	signal(rs.wake)
+	sleep.Wake(rs.wake)
 	return nil
 }
 

@@ -3,6 +3,8 @@ package client
 import (
 	"slices"
 	"time"
+
+	"felix.dev/felix/internal/sleep"
 )
 
 // maintainLoop calls maintain periodically until done is closed.
@@ -38,7 +40,7 @@ func (q *jobQueue) maintain(now time.Time) time.Duration {
 			q.claimLost(j)
 		case age >= min(j.terms.visibility/3, maxExtensionInterval) && !j.renewing:
 			j.renewing, j.shard.renewals = true, append(j.shard.renewals, j)
-			signal(j.shard.wakeSettle)
+			sleep.Wake(j.shard.wakeSettle)
 		}
 	}
 	for _, w := range q.slots {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -195,7 +196,7 @@ func (q *jobQueue) admit(s *shardQueue, jobs []job, requested int, lost uint64) 
 	}
 	if len(jobs) > 0 && jobs[0].terms.visibility/6 < q.interval {
 		q.interval = max(jobs[0].terms.visibility/6, time.Millisecond)
-		signal(q.wakeMaintenance)
+		sleep.Wake(q.wakeMaintenance)
 	}
 	// A single shard competes with no other, so it can always wait at the broker.
 	backlog := len(q.shards) > 1 && (surplus || len(jobs) > 0 && len(jobs) >= requested)
@@ -281,7 +282,7 @@ func (q *jobQueue) settle(j *job, outcome wire.GroupRange) {
 	default:
 		s.outcomes.ranges = appendRange(s.outcomes.ranges, outcome)
 	}
-	signal(s.wakeSettle)
+	sleep.Wake(s.wakeSettle)
 }
 
 // confirm adds ranges to a shard's outcomes. The channel receives a value when the broker has applied all outcomes.
@@ -290,7 +291,7 @@ func (q *jobQueue) confirm(s *shardQueue, ranges ...wire.GroupRange) <-chan map[
 	defer q.mu.Unlock()
 	confirmed := make(chan map[uint64]int, 1)
 	s.outcomes.ranges, s.outcomes.waiters = append(s.outcomes.ranges, ranges...), append(s.outcomes.waiters, confirmed)
-	signal(s.wakeSettle)
+	sleep.Wake(s.wakeSettle)
 	return confirmed
 }
 

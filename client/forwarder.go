@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Forward is for relays only. It is a batch received from another publisher, which a [Forwarder] sends unchanged.
@@ -118,7 +119,7 @@ func (f *Forwarder) Send(b *Forward) {
 	}
 	f.queue = append(f.queue, b)
 	f.mu.Unlock()
-	signal(f.wake)
+	sleep.Wake(f.wake)
 }
 
 // checkSize rejects a batch whose frame would exceed the frame limit. The broker would close the transport stream on
@@ -150,7 +151,7 @@ func (f *Forwarder) Close() {
 	f.closed = true
 	idle := !f.running
 	f.mu.Unlock()
-	signal(f.wake)
+	sleep.Wake(f.wake)
 	if idle {
 		f.failAll(ErrClosed)
 	}
@@ -279,7 +280,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		b.Done(a.offset, err)
 	}
 	if leaving || awaitsResend || throttled {
-		signal(f.wake)
+		sleep.Wake(f.wake)
 	}
 	return nil
 }

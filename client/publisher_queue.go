@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -166,7 +167,7 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 func (q *publishQueue) wakeWriter() {
 	if q.writerParked {
 		q.writerParked = false
-		signal(q.wake)
+		sleep.Wake(q.wake)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
+	"felix.dev/felix/internal/sleep"
 )
 
 const (
@@ -121,7 +122,7 @@ func (cn *conn) handleStreamChanged(m *wire.StreamChanged) {
 	defer cn.mu.Unlock()
 	for _, w := range cn.shardWatches {
 		if m == nil || w.stream == (Stream{Namespace: m.Namespace, Name: m.Stream}) {
-			signal(w.changed)
+			sleep.Wake(w.changed)
 		}
 	}
 }
