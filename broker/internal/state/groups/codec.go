@@ -8,12 +8,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
-)
-
-// The first byte of a group's header. See docs/internals/formats/consumer-group.md.
-const (
-	formatV1 = 1
-	formatV2 = 2
+	"felix.dev/felix/internal/groupformat"
 )
 
 var errCorrupt = errors.New("groups: the stored state is corrupt")
@@ -50,7 +45,7 @@ func readSpans(d *codec.Decoder) (spans []span) {
 // encode returns the stored header. The cursor is stored for backups, which do not decode pages.
 func (h *header) encode(cursor uint64) []byte {
 	p, o := &h.policy, &h.handover
-	b := codec.AppendUvarints(append(make([]byte, 0, 64), formatV2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
+	b := codec.AppendUvarints(append(make([]byte, 0, 64), groupformat.V2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
 		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.fenced), o.fence, uint64(o.settled), o.checkAt, o.checkDelay, o.rewinds,
 		o.holds, o.staleSince, o.stopwatch, uint64(len(h.controls)))
@@ -167,7 +162,7 @@ func decodePage(entries []entry, first uint64, b []byte) ([]entry, error) {
 }
 
 func (l *deadLetter) encode() []byte {
-	return append(codec.AppendUvarints(nil, uint64(l.attempts), l.time, l.key), l.reason...)
+	return groupformat.EncodeDeadLetter(l.attempts, l.time, l.key, l.reason)
 }
 
 // decodeDeadLetter returns zero fields for a malformed value, so that the dead letter can still be redriven or discarded.
@@ -178,18 +173,9 @@ func decodeDeadLetter(b []byte) deadLetter {
 	return l
 }
 
-// Flags of a stored record.
-const (
-	recordKeyed = 1 << iota
-	recordNull
-	recordProducerTime // the producer time follows the flags
-	recordNullHeaders  // the mask of null headers follows
-
-	recordFlags = recordKeyed | recordNull | recordProducerTime | recordNullHeaders
-)
-
 func encodeRecord(r *stream.Record) []byte {
-	flags := bit(r.Keyed)*recordKeyed | bit(r.Null)*recordNull | bit(r.HasProducerTime)*recordProducerTime | bit(r.NullHeaders != 0)*recordNullHeaders
+	flags := bit(r.Keyed)*groupformat.RecordKeyed | bit(r.Null)*groupformat.RecordNull |
+		bit(r.HasProducerTime)*groupformat.RecordProducerTime | bit(r.NullHeaders != 0)*groupformat.RecordNullHeaders
 	b := codec.AppendUvarints(make([]byte, 0, r.Size()+len(r.Publisher)+32), uint64(r.TimeMicros), flags)
 	if r.HasProducerTime {
 		b = codec.AppendUvarints(b, uint64(r.ProducerTime))
@@ -208,15 +194,15 @@ func decodeRecord(offset uint64, b []byte) (*stream.Record, error) {
 	d, r := codec.Decoder{Rest: b}, &stream.Record{Offset: offset}
 	r.TimeMicros = int64(d.Uvarint())
 	flags := d.Uvarint()
-	r.Keyed, r.Null, r.HasProducerTime = flags&recordKeyed != 0, flags&recordNull != 0, flags&recordProducerTime != 0
+	r.Keyed, r.Null, r.HasProducerTime = flags&groupformat.RecordKeyed != 0, flags&groupformat.RecordNull != 0, flags&groupformat.RecordProducerTime != 0
 	if r.HasProducerTime {
 		r.ProducerTime = int64(d.Uvarint())
 	}
-	if flags&recordNullHeaders != 0 {
+	if flags&groupformat.RecordNullHeaders != 0 {
 		r.NullHeaders = d.Uvarint()
 	}
 	r.Publisher, r.Key, r.Headers = d.Field(), d.Field(), d.Field()
-	if r.Payload = d.Rest; d.Failed || flags&^recordFlags != 0 {
+	if r.Payload = d.Rest; d.Failed || flags&^groupformat.RecordFlags != 0 {
 		return nil, errCorrupt
 	}
 	return r, nil

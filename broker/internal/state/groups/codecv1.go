@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/groupformat"
 )
 
 const redrivenFlagV1 = 4
@@ -17,7 +18,7 @@ func (g *group) encodeV1() encodedV1 {
 	if !g.exists {
 		return encodedV1{}
 	}
-	b := codec.AppendUvarints([]byte{formatV1}, g.next, g.skipped, uint64(g.open))
+	b := codec.AppendUvarints([]byte{groupformat.V1}, g.next, g.skipped, uint64(g.open))
 	var end uint64
 	for rest := slices.Collect(g.entries(nil)); len(rest) > 0; {
 		e, n := rest[0], 1

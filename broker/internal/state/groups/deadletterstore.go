@@ -1,12 +1,12 @@
 package groups
 
 import (
-	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -29,12 +29,12 @@ func (s *deadLetterStore) value(changes map[uint64][]byte, tag byte, offset uint
 	if value, changed := changes[offset]; changed || s.state == nil {
 		return value
 	}
-	e, _ := s.state.Get(shardstate.TableDeadLetters, s.name+subkey(tag, offset))
+	e, _ := s.state.Get(shardstate.TableDeadLetters, s.name+groupformat.Subkey(tag, offset))
 	return e.Value
 }
 
 func (s *deadLetterStore) get(offset uint64) (letter deadLetter, listed bool) {
-	if value := s.value(s.letters, tagDeadLetter, offset); value != nil {
+	if value := s.value(s.letters, groupformat.TagDeadLetter, offset); value != nil {
 		return decodeDeadLetter(value), true
 	}
 	if _, deleted := s.letters[offset]; !deleted {
@@ -57,7 +57,7 @@ func (s *deadLetterStore) put(offset uint64, letter *deadLetter) {
 func (s *deadLetterStore) putCopy(offset uint64, value []byte) { s.change(&s.copies, offset, value) }
 
 func (s *deadLetterStore) lastError(offset uint64) string {
-	return string(s.value(s.lastErrors, tagLastError, offset))
+	return string(s.value(s.lastErrors, groupformat.TagLastError, offset))
 }
 
 // putLastError stores the last error of an open record, or deletes it if text is empty.
@@ -76,16 +76,18 @@ func (s *deadLetterStore) change(changes *map[uint64][]byte, offset uint64, valu
 		*changes = make(map[uint64][]byte)
 	}
 	if (*changes)[offset] = value; value != nil {
-		s.growth += shardstate.EntryMemory(len(s.name)+subkeyLen, len(value))
+		s.growth += shardstate.EntryMemory(len(s.name)+groupformat.SubkeyLen, len(value))
 	}
 }
 
 // copySize returns the size of a record's copy, or 0 if it has none.
-func (s *deadLetterStore) copySize(offset uint64) int { return len(s.value(s.copies, tagCopy, offset)) }
+func (s *deadLetterStore) copySize(offset uint64) int {
+	return len(s.value(s.copies, groupformat.TagCopy, offset))
+}
 
 // record returns the copy of a record.
 func (s *deadLetterStore) record(offset uint64) (*stream.Record, error) {
-	r, err := decodeRecord(offset, s.value(s.copies, tagCopy, offset))
+	r, err := decodeRecord(offset, s.value(s.copies, groupformat.TagCopy, offset))
 	if err != nil {
 		return nil, storageError(err)
 	}
@@ -95,12 +97,12 @@ func (s *deadLetterStore) record(offset uint64) (*stream.Record, error) {
 // offsets returns the first offsets of dead letters at or above from, in ascending order.
 func (s *deadLetterStore) offsets(from uint64, limit int) []uint64 {
 	all := slices.Concat(s.legacy, slices.Collect(maps.Keys(s.letters)))
-	first, stored := s.name+subkey(tagDeadLetter, from), 0
+	first, stored := s.name+groupformat.Subkey(groupformat.TagDeadLetter, from), 0
 	for key := range s.state.From(shardstate.TableDeadLetters, first) {
 		if len(key) != len(first) || !strings.HasPrefix(key, first[:len(first)-8]) || stored == limit+len(s.letters) {
 			break
 		}
-		all, stored = append(all, offsetOfKey(key)), stored+1
+		all, stored = append(all, groupformat.OffsetOfKey(key)), stored+1
 	}
 	all = slices.DeleteFunc(all, func(offset uint64) bool {
 		value, changed := s.letters[offset]
@@ -114,36 +116,19 @@ func (s *deadLetterStore) offsets(from uint64, limit int) []uint64 {
 // appendChanges appends the encoded changes of the commit to b. Dead letters from format version 1 are stored too.
 func (s *deadLetterStore) appendChanges(b []byte) []byte {
 	add := func(tag byte, offset uint64, value []byte) {
-		b = appendChange(b, shardstate.TableDeadLetters, subkey(tag, offset), value)
+		b = appendChange(b, shardstate.TableDeadLetters, groupformat.Subkey(tag, offset), value)
 	}
 	for _, offset := range s.legacy {
-		add(tagDeadLetter, offset, new(deadLetter).encode())
+		add(groupformat.TagDeadLetter, offset, new(deadLetter).encode())
 	}
 	for _, offset := range slices.Sorted(maps.Keys(s.letters)) {
-		add(tagDeadLetter, offset, s.letters[offset])
+		add(groupformat.TagDeadLetter, offset, s.letters[offset])
 	}
 	for _, offset := range slices.Sorted(maps.Keys(s.lastErrors)) {
-		add(tagLastError, offset, s.lastErrors[offset])
+		add(groupformat.TagLastError, offset, s.lastErrors[offset])
 	}
 	for _, offset := range slices.Sorted(maps.Keys(s.copies)) {
-		add(tagCopy, offset, s.copies[offset])
+		add(groupformat.TagCopy, offset, s.copies[offset])
 	}
 	return b
 }
-
-// The key of a page, dead letter, last error or copy is the group's name and a subkey: a zero byte, a tag and an offset.
-const (
-	tagPage       = 'p'
-	tagDeadLetter = 'd'
-	tagLastError  = 'e'
-	tagCopy       = 'r'
-	subkeyLen     = 10
-)
-
-func subkey(tag byte, offset uint64) string {
-	key := [subkeyLen]byte{0, tag}
-	binary.BigEndian.PutUint64(key[2:], offset)
-	return string(key[:])
-}
-
-func offsetOfKey(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }

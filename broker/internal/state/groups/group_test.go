@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
@@ -291,7 +292,7 @@ func TestStoredFormatVersion1(t *testing.T) {
 	if got := hex.EncodeToString(replaceCommand(nil, "g", s).Data); got != want {
 		t.Errorf("command %s, want %s", got, want)
 	}
-	s.progress[0] = formatV2 + 1
+	s.progress[0] = groupformat.V2 + 1
 	b := new(shardstate.State).Begin()
 	testkit.Must(t, b.Run(*replaceCommand(nil, "g", s), shardstate.Input{}).Err)
 	if new(group).load(b.Finish(), "g", shardView{}, true) == nil {
@@ -324,7 +325,7 @@ func FuzzDecodeVersion2(f *testing.F) {
 				t.Errorf("%+v became %+v: %v", first, second, err)
 			}
 		}
-		if first, err := decodeHeader(append([]byte{formatV2}, b...)); err == nil {
+		if first, err := decodeHeader(append([]byte{groupformat.V2}, b...)); err == nil {
 			if second, err := decodeHeader(first.encode(0)); err != nil || !reflect.DeepEqual(first, second) {
 				t.Errorf("%+v became %+v: %v", first, second, err)
 			}

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -54,9 +55,9 @@ func applyPatch(tx *shardstate.Tx, data []byte) (any, error) {
 		tx.Apply(shardstate.Change{Table: table, Key: key, Entry: shardstate.Entry{Value: value, Version: version}, Deleted: len(value) == 0})
 	}
 	set(shardstate.TableGroups, p.name, p.header)
-	for len(d.Rest) > subkeyLen {
-		table, key := shardstate.Table(d.Rest[0]), d.Rest[1:1+subkeyLen]
-		d.Rest = d.Rest[1+subkeyLen:]
+	for len(d.Rest) > groupformat.SubkeyLen {
+		table, key := shardstate.Table(d.Rest[0]), d.Rest[1:1+groupformat.SubkeyLen]
+		d.Rest = d.Rest[1+groupformat.SubkeyLen:]
 		value := d.Field()
 		if d.Failed || key[0] != 0 || table != shardstate.TableGroupAcks && table != shardstate.TableDeadLetters {
 			return nil, errMalformedCommand

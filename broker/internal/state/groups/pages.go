@@ -5,10 +5,12 @@ import (
 	"iter"
 	"math"
 	"slices"
+
+	"felix.dev/felix/internal/groupformat"
 )
 
 // pageSpan is the number of consecutive offsets that a page covers. It is part of the stored format.
-const pageSpan = 256
+const pageSpan = groupformat.PageSpan
 
 // never is the due time of a page that no poll can claim from.
 const never = math.MaxUint64

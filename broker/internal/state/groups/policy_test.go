@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
@@ -326,7 +327,7 @@ func TestSharedGroupIsConvertedOnlyByNewSettings(t *testing.T) {
 	f.finalized = true
 	converted := func() bool {
 		stored, _ := f.state.Get(shardstate.TableGroups, "g")
-		return stored.Value[0] == formatV2
+		return stored.Value[0] == groupformat.V2
 	}
 	f.expect(&wire.GroupDeadLetter{Reason: "r"}, "feature_not_enabled/fatal")
 	f.expect(&wire.GroupDeadLetter{}, success)

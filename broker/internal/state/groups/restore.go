@@ -7,12 +7,13 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 )
 
 // UsesPolicies reports whether an entry is the header of a group in format version 2.
 func UsesPolicies(c shardstate.Change) bool {
-	return c.Table == shardstate.TableGroups && len(c.Value) > 0 && c.Value[0] == formatV2
+	return c.Table == shardstate.TableGroups && len(c.Value) > 0 && c.Value[0] == groupformat.V2
 }
 
 // Truncate removes the state that a shard's groups have for the offsets from end on. A point-in-time restore needs it,

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -48,19 +49,19 @@ func (g *group) load(state *shardstate.State, name string, at shardView, upgrade
 	case !exists:
 	case len(stored.Value) == 0:
 		err = errCorrupt
-	case stored.Value[0] == formatV1:
+	case stored.Value[0] == groupformat.V1:
 		dead, _ := state.Get(shardstate.TableDeadLetters, name)
 		g.legacy = g.legacy || at.shared
 		g.replaced, g.createdShards = true, at.shards
 		err = g.decodeV1(encodedV1{stored.Value, dead.Value})
 		g.storedDue = g.nextDue()
-	case stored.Value[0] == formatV2:
+	case stored.Value[0] == groupformat.V2:
 		g.legacy, g.dead.state = false, state
 		if g.header, err = decodeHeader(stored.Value); err == nil {
 			g.storedLost, err = g.lost, g.loadPages(state, name)
 		}
 	default:
-		err = fmt.Errorf("groups: the stored state has version %d, but this release supports %d", stored.Value[0], formatV2)
+		err = fmt.Errorf("groups: the stored state has version %d, but this release supports %d", stored.Value[0], groupformat.V2)
 	}
 	if err != nil {
 		return storageError(err)
@@ -73,10 +74,10 @@ func (g *group) loadPages(state *shardstate.State, name string) error {
 	for key, stored := range state.Prefix(shardstate.TableGroupAcks, name+"\x00") {
 		d := codec.Decoder{Rest: stored.Value}
 		s := readSummary(&d)
-		if d.Failed || len(key) != len(name)+subkeyLen || offsetOfKey(key)%pageSpan != 0 {
+		if d.Failed || len(key) != len(name)+groupformat.SubkeyLen || groupformat.OffsetOfKey(key)%pageSpan != 0 {
 			return errCorrupt
 		}
-		g.appendPage(page{first: offsetOfKey(key), stored: stored.Value, atLoad: s})
+		g.appendPage(page{first: groupformat.OffsetOfKey(key), stored: stored.Value, atLoad: s})
 		g.open, g.blocked, g.storedDue = g.open+s.open, g.blocked+s.waiting+s.parked, min(g.storedDue, s.due)
 	}
 	return nil
@@ -103,7 +104,7 @@ func (g *group) command(old *shardstate.State, name string) *shardstate.Command 
 				value = appendPage(value, p)
 			}
 			if p.decoded && !bytes.Equal(value, p.stored) {
-				c.changes = appendChange(c.changes, shardstate.TableGroupAcks, subkey(tagPage, p.first), value)
+				c.changes = appendChange(c.changes, shardstate.TableGroupAcks, groupformat.Subkey(groupformat.TagPage, p.first), value)
 			}
 		}
 		c.changes = g.dead.appendChanges(c.changes)

@@ -3,7 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,15 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
-)
-
-// A key in TableDeadLetters is a group's name, a zero byte, a tag and an offset. See
-// docs/internals/formats/consumer-group.md.
-const (
-	tagDeadLetter = 'd'
-	tagCopy       = 'r'
-	subkeyBytes   = 10
 )
 
 const reasonRedriven = "its redrive was unfinished in the restored backup"
@@ -33,16 +25,15 @@ type deadLetterKey struct {
 
 // deadLetterKeyOf returns the zero key for an entry of another table or of format version 1.
 func deadLetterKeyOf(c shardstate.Change) deadLetterKey {
-	n := len(c.Key) - subkeyBytes
+	n := len(c.Key) - groupformat.SubkeyLen
 	if c.Table != shardstate.TableDeadLetters || n < 0 || c.Key[n] != 0 {
 		return deadLetterKey{}
 	}
-	return deadLetterKey{c.Key[:n], c.Key[n+1], binary.BigEndian.Uint64([]byte(c.Key[n+2:]))}
+	return deadLetterKey{c.Key[:n], c.Key[n+1], groupformat.OffsetOfKey(c.Key)}
 }
 
 func (k deadLetterKey) put(value []byte) shardstate.Change {
-	key := binary.BigEndian.AppendUint64(append([]byte(k.group), 0, k.tag), k.offset)
-	return shardstate.Change{Table: shardstate.TableDeadLetters, Key: string(key), Entry: shardstate.Entry{Value: value}}
+	return shardstate.Change{Table: shardstate.TableDeadLetters, Key: k.group + groupformat.Subkey(k.tag, k.offset), Entry: shardstate.Entry{Value: value}}
 }
 
 // deadLetterMerge selects the record copies in a later backup that the rewound groups cannot read from the log.
@@ -52,8 +43,12 @@ type deadLetterMerge struct {
 
 	restored map[deadLetterKey]bool   // the earlier backup's entries below oldest
 	letters  map[deadLetterKey][]byte // the later backup's dead letters, until their copies follow
-	headers  map[string]*groupHeader
+	headers  map[string]*groupformat.Header
 	changed  map[string]bool
+
+	// The earlier backup's groups in format version 1, which cannot store copies, and their form in version 2.
+	progressV1, lettersV1 map[string][]byte
+	upgraded              map[string]*groupformat.Upgraded
 }
 
 // keepOnlyCopies adds a dead letter to the rewound groups for each record from before the restore time that exists only
@@ -62,7 +57,8 @@ func (w *streamRestorer) keepOnlyCopies(ctx context.Context, state *stateWriter,
 	m := &deadLetterMerge{
 		oldest: max(shard.First, state.table.trimOffset()), until: w.until,
 		restored: make(map[deadLetterKey]bool), letters: make(map[deadLetterKey][]byte),
-		headers: make(map[string]*groupHeader), changed: make(map[string]bool),
+		headers: make(map[string]*groupformat.Header), changed: make(map[string]bool),
+		progressV1: make(map[string][]byte), lettersV1: make(map[string][]byte), upgraded: make(map[string]*groupformat.Upgraded),
 	}
 	if m.oldest == 0 {
 		return nil
@@ -82,14 +78,33 @@ func (w *streamRestorer) keepOnlyCopies(ctx context.Context, state *stateWriter,
 	if err != nil {
 		return err
 	}
-	return state.add(ctx, m.headerChanges())
+	return state.add(ctx, m.groupChanges())
 }
 
 func (m *deadLetterMerge) addEarlier(c shardstate.Change) {
-	if c.Table == shardstate.TableGroups {
-		m.headers[c.Key] = parseGroupHeader(c.Value)
-	} else if k := deadLetterKeyOf(c); k.tag != 0 && k.offset < m.oldest {
+	switch k := deadLetterKeyOf(c); {
+	case c.Table == shardstate.TableGroups:
+		if m.headers[c.Key] = groupformat.ParseHeader(c.Value); m.headers[c.Key] == nil {
+			m.progressV1[c.Key] = bytes.Clone(c.Value)
+		}
+	case c.Table == shardstate.TableDeadLetters && k.tag == 0:
+		m.lettersV1[c.Key] = bytes.Clone(c.Value)
+	case k.tag != 0 && k.offset < m.oldest:
 		m.restored[k] = true
+	}
+}
+
+// adopt chooses the header of a group that the earlier backup lacks or has in format version 1.
+func (m *deadLetterMerge) adopt(group string, later *groupformat.Header) {
+	if later == nil {
+		return
+	}
+	m.headers[group] = later.Restarted(m.oldest)
+	if u := groupformat.Upgrade(m.progressV1[group], m.lettersV1[group], later); u != nil {
+		m.headers[group], m.upgraded[group] = u.Header, u
+		for _, offset := range u.DeadLetters {
+			m.restored[deadLetterKey{group, groupformat.TagDeadLetter, offset}] = true
+		}
 	}
 }
 
@@ -98,12 +113,11 @@ func (m *deadLetterMerge) addLater(entries []shardstate.Change) (changes []shard
 	for _, c := range entries {
 		switch k := deadLetterKeyOf(c); {
 		case c.Table == shardstate.TableGroups && m.headers[c.Key] == nil:
-			// The earlier backup lacks the group, or has it in format version 1, which cannot store copies.
-			m.headers[c.Key] = parseGroupHeader(restartedHeader(c.Value, m.oldest))
+			m.adopt(c.Key, groupformat.ParseHeader(c.Value))
 		case k.offset >= m.oldest, m.restored[k], m.headers[k.group] == nil:
-		case k.tag == tagDeadLetter:
+		case k.tag == groupformat.TagDeadLetter:
 			m.letters[k] = bytes.Clone(c.Value)
-		case k.tag == tagCopy:
+		case k.tag == groupformat.TagCopy:
 			micros, keyHash, ok := parseCopy(c.Value)
 			if !ok {
 				return nil, fmt.Errorf("%w: the dead letter of group %s at offset %d", ErrCorrupt, k.group, k.offset)
@@ -118,25 +132,34 @@ func (m *deadLetterMerge) addLater(entries []shardstate.Change) (changes []shard
 
 // keep returns the changes that store a copy with its dead letter, and counts them in the group's header.
 func (m *deadLetterMerge) keep(k deadLetterKey, record []byte, keyHash uint64) []shardstate.Change {
-	h, letterKey := m.headers[k.group], deadLetterKey{k.group, tagDeadLetter, k.offset}
+	h, letterKey := m.headers[k.group], deadLetterKey{k.group, groupformat.TagDeadLetter, k.offset}
 	m.changed[k.group] = true
-	h.values[headerCopyBytes] += uint64(len(record))
+	h.CopyBytes += uint64(len(record))
 	if m.restored[letterKey] {
 		return []shardstate.Change{k.put(record)}
 	}
-	h.values[headerDeadLetters]++
+	h.DeadLetters++
 	letter, listed := m.letters[letterKey]
 	if !listed {
-		letter = append(appendUvarints(nil, 0, uint64(m.until.UnixMilli()), keyHash), reasonRedriven...)
+		letter = groupformat.EncodeDeadLetter(0, uint64(m.until.UnixMilli()), keyHash, reasonRedriven)
 	}
 	delete(m.letters, letterKey)
 	return []shardstate.Change{letterKey.put(letter), k.put(record)}
 }
 
-func (m *deadLetterMerge) headerChanges() (changes []shardstate.Change) {
+func (m *deadLetterMerge) groupChanges() (changes []shardstate.Change) {
 	for _, group := range slices.Sorted(maps.Keys(m.changed)) {
+		if u := m.upgraded[group]; u != nil {
+			for _, first := range slices.Sorted(maps.Keys(u.Pages)) {
+				key := group + groupformat.Subkey(groupformat.TagPage, first)
+				changes = append(changes, shardstate.Change{Table: shardstate.TableGroupAcks, Key: key, Entry: shardstate.Entry{Value: u.Pages[first]}})
+			}
+			for _, offset := range u.DeadLetters {
+				changes = append(changes, deadLetterKey{group, groupformat.TagDeadLetter, offset}.put(groupformat.EncodeDeadLetter(0, 0, 0, "")))
+			}
+		}
 		changes = append(changes,
-			shardstate.Change{Table: shardstate.TableGroups, Key: group, Entry: shardstate.Entry{Value: m.headers[group].encode(), Version: 1}},
+			shardstate.Change{Table: shardstate.TableGroups, Key: group, Entry: shardstate.Entry{Value: m.headers[group].Encode(), Version: 1}},
 			shardstate.Change{Table: shardstate.TableDeadLetters, Key: group, Deleted: true}) // the list of format version 1
 	}
 	return changes
@@ -144,18 +167,16 @@ func (m *deadLetterMerge) headerChanges() (changes []shardstate.Change) {
 
 // parseCopy returns the time of a record's copy, and the hash by which an ordered group identifies the record's key.
 func parseCopy(b []byte) (micros int64, keyHash uint64, ok bool) {
-	const keyed, producerTime, nullHeaders = 1, 4, 8
-	var head [2]uint64 // the time and the flags
-	b, ok = cutUvarints(b, head[:])
-	for _, flag := range []uint64{producerTime, nullHeaders} {
-		if ok && head[1]&flag != 0 {
-			b, ok = cutUvarints(b, make([]uint64, 1))
+	d := codec.Decoder{Rest: b}
+	micros, flags := int64(d.Uvarint()), d.Uvarint()
+	for _, flag := range []uint64{groupformat.RecordProducerTime, groupformat.RecordNullHeaders} {
+		if flags&flag != 0 {
+			d.Uvarint()
 		}
 	}
-	_, b, hasPublisher := codec.CutField(b)
-	key, _, hasKey := codec.CutField(b)
-	if head[1]&keyed != 0 {
+	d.Field() // the publisher
+	if key := d.Field(); flags&groupformat.RecordKeyed != 0 {
 		keyHash = max(xxhash.Sum64(key), 1)
 	}
-	return int64(head[0]), keyHash, ok && hasPublisher && hasKey
+	return micros, keyHash, !d.Failed
 }

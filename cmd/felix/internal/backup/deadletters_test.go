@@ -2,15 +2,19 @@ package backup
 
 import (
 	"fmt"
+	"path"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestUntilKeepsDeadLettersWithTheOnlyCopyOfARecord(t *testing.T) {
@@ -58,6 +62,55 @@ func TestUntilKeepsDeadLettersWithTheOnlyCopyOfARecord(t *testing.T) {
 	}
 }
 
+func TestUntilKeepsTheProgressOfAFormat1GroupThatGainsACopy(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, r := t.Context(), simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
+		r.Now = time.Now
+		n := c.AddStandalone("source")
+		testkit.Must(t, vfs.MkdirAllSync(n.Disk(), simcluster.DataDir, 0o750))
+		testkit.Must(t, vfs.WriteFileAtomic(n.Disk(), path.Join(simcluster.DataDir, "unfinalized"), nil, 0o640))
+		source := &deployment{Client: n.Start().Admin(), records: n.Client(), t: t}
+		source.create(admin.StreamSpec{Name: named("orders")})
+		source.publish("orders", 6, 0)
+		g := source.group("orders", "g")
+		claimed, err := g.Poll(ctx, 0, client.PollOptions{MaxRecords: 5, Visibility: time.Minute})
+		testkit.Must(t, err)
+		testkit.Must(t, g.Ack(ctx, claimed[1]))
+		testkit.Must(t, g.DeadLetter(ctx, claimed[3]))
+		testkit.Must(t, g.Ack(ctx, claimed[4]))
+		r.create(source)
+		_, err = source.Finalize(ctx, "")
+		testkit.Must(t, err)
+		testkit.Must(t, g.DeadLetter(ctx, claimed[0]))
+		source.trim("orders", 1)
+		until := r.moment()
+		r.create(source)
+
+		n = c.AddStandalone("target").Start()
+		target := &deployment{Client: n.Admin(), records: n.Client(), t: t}
+		r.restore(target, RestoreOptions{Until: until})
+		time.Sleep(time.Minute) // for the claims in the earlier backup
+		expectPoll := func(want ...uint64) {
+			t.Helper()
+			var got []uint64
+			for _, d := range target.poll("orders", "g", 10) {
+				got = append(got, d.Offset)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("poll: got offsets %v, want %v", got, want)
+			}
+		}
+		expectPoll(2, 5)
+		g = target.group("orders", "g")
+		if got, err := g.DeadLetters(ctx, 0); err != nil || !slices.Equal(got, []uint64{0, 3}) {
+			t.Errorf("dead letters: got %v, %v; want offsets 0 and 3", got, err)
+		}
+		testkit.Must(t, g.Redrive(ctx, 0, 0))
+		expectPoll(0)
+	})
+}
+
 func TestUntilOmitsDeadLettersOfLaterRecords(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
@@ -78,12 +131,12 @@ func TestUntilOmitsDeadLettersOfLaterRecords(t *testing.T) {
 }
 
 func FuzzGroupEntries(f *testing.F) {
-	f.Add(new(groupHeader).encode())
+	f.Add(new(groupformat.Header).Encode())
 	f.Add([]byte("g\x00r\x00\x00\x00\x00\x00\x00\x00\x07"))
 	f.Add([]byte("\x09\x0d\x01\x01\x01p\x01k\x00payload"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if h := parseGroupHeader(b); h != nil && !reflect.DeepEqual(parseGroupHeader(h.encode()), h) {
-			t.Errorf("header after encoding: got %v, want %v", parseGroupHeader(h.encode()), h)
+		if h := groupformat.ParseHeader(b); h != nil && !reflect.DeepEqual(groupformat.ParseHeader(h.Encode()), h) {
+			t.Errorf("header after encoding: got %v, want %v", groupformat.ParseHeader(h.Encode()), h)
 		}
 		if k := deadLetterKeyOf(shardstate.Change{Table: shardstate.TableDeadLetters, Key: string(b)}); k.tag != 0 && k.put(nil).Key != string(b) {
 			t.Errorf("key after encoding: got %q, want %q", k.put(nil).Key, b)

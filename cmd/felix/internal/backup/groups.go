@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/internal/groupformat"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -45,8 +46,11 @@ func restartedGroups(entries []shardstate.Change, first uint64) (restarted []sha
 		case c.IsKafkaOffset():
 			c.Entry = shardstate.Entry{Value: make([]byte, kafkaStampBytes), Version: first}
 		case c.Table == shardstate.TableGroups:
-			c.Entry = shardstate.Entry{Value: restartedHeader(c.Value, first), Version: 1}
-			c.Deleted = c.Value == nil // a group without settings is created again by its next poll
+			h := groupformat.ParseHeader(c.Value)
+			c.Entry, c.Deleted = shardstate.Entry{Version: 1}, h == nil // a group without settings is created again by its next poll
+			if h != nil {
+				c.Value = h.Restarted(first).Encode()
+			}
 		default:
 			continue
 		}
