@@ -7,7 +7,11 @@ import (
 )
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
-var leafPackages = []string{"internal/flagparse", "internal/grouppolicy", "internal/iolock", "internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace", "internal/reload", "internal/usertext", "internal/yamlfile"}
+var leafPackages = []string{
+	"internal/certs", "internal/codec", "internal/flagparse", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
+	"internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
+	"internal/reload", "internal/sleep", "internal/term", "internal/usertext", "internal/yamlfile",
+}
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var allowedPackages = map[string][]string{
