@@ -11,7 +11,7 @@ func TestAmounts(t *testing.T) {
 		{Bytes(1023), "1023 B"},
 		{Bytes(1536), "1.5 KiB"},
 		{Bytes(64 << 20), "64 MiB"},
-		{Bytes(1<<64 - 1), "16 EiB"},
+		{Bytes[uint64](1<<64 - 1), "16 EiB"},
 		{Duration(1234 * time.Nanosecond), "1µs"},
 		{Duration(12345 * time.Microsecond), "12.3ms"},
 		{Duration(1234567 * time.Microsecond), "1.23s"},

@@ -80,8 +80,10 @@ func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt 
 		}
 		interval := delays.NextBackOff()
 		limit -= interval
-		if sleep.For(ctx, interval) != nil {
-			break
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return nil
 		}
 	}
 	return nil
