@@ -237,8 +237,8 @@ type FelixBrokerSpec struct {
 	// +kubebuilder:default=Reconcile
 	State State `json:"state,omitempty"`
 
-	// Deletion protection. Protect blocks deletion while a FelixStream references this FelixBroker, unless the namespace
-	// is being deleted. Delete ignores FelixStreams. With either value, deletion waits while it would destroy a volume
+	// Deletion protection. Protect blocks deletion while a FelixStream or FelixCache references this FelixBroker, unless
+	// the namespace is being deleted. Delete ignores them. With either value, deletion waits while it would destroy a volume
 	// that storage.whenDeleted retains, because its PersistentVolumeClaim is terminating. Defaults to Protect. Can be
 	// changed.
 	// +optional

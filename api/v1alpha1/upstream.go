@@ -34,8 +34,8 @@ type Upstream struct {
 	// +optional
 	TokenSecretRef *SecretKeyReference `json:"tokenSecretRef,omitempty"`
 
-	// Transport with which the relays dial the upstream: QUIC or TCP. Choose QUIC across a link that loses packets. If
-	// unset, the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
+	// Transport with which the relays dial the upstream: QUIC or TCP. If unset,
+	// the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
 	// +optional
 	// +kubebuilder:validation:Enum=QUIC;TCP
 	Transport string `json:"transport,omitempty"`

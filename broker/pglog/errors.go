@@ -63,7 +63,7 @@ type RecordTooLargeError struct {
 }
 
 func (e *RecordTooLargeError) Error() string {
-	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes and exceeds the frame limit: delete the row so that subscribers can continue", e.Offset, e.Stream, e.Bytes)
+	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes and exceeds the frame limit: update the row with a smaller payload so that subscribers can continue", e.Offset, e.Stream, e.Bytes)
 }
 
 // BehindError reports that a stream's next offset is below the first offset that the catalog requires. The broker

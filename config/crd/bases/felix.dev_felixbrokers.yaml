@@ -595,8 +595,8 @@ spec:
               deletionPolicy:
                 default: Protect
                 description: |-
-                  Deletion protection. Protect blocks deletion while a FelixStream references this FelixBroker, unless the namespace
-                  is being deleted. Delete ignores FelixStreams. With either value, deletion waits while it would destroy a volume
+                  Deletion protection. Protect blocks deletion while a FelixStream or FelixCache references this FelixBroker, unless
+                  the namespace is being deleted. Delete ignores them. With either value, deletion waits while it would destroy a volume
                   that storage.whenDeleted retains, because its PersistentVolumeClaim is terminating. Defaults to Protect. Can be
                   changed.
                 enum:
@@ -1974,8 +1974,8 @@ spec:
                     type: object
                   transport:
                     description: |-
-                      Transport with which the relays dial the upstream: QUIC or TCP. Choose QUIC across a link that loses packets. If
-                      unset, the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
+                      Transport with which the relays dial the upstream: QUIC or TCP. If unset,
+                      the relays dial TCP and fall back to QUIC. Can be changed, which restarts the relays.
                     enum:
                     - QUIC
                     - TCP
