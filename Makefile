@@ -191,7 +191,8 @@ test-s3: ## Test backups against a real S3 server
 	bin=$$(hack/prebuilt.sh seaweedfs) && PATH=$$PATH:$$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./cmd/felix/internal/backup
 
 .PHONY: test-newcomer
-test-newcomer: ## Run the commands of the README and the getting-started pages in a clean clone (ports 5000, 5001 and 5080)
+test-newcomer: ## Run the commands of the README and the getting-started pages in a clean clone (ports 5000, 5001, 5080 and 9092)
+	hack/need.sh kcat
 	hack/need.sh curl
 	hack/need.sh python
 	RACE=0 hack/test.sh -tags newcomer -count=1 -timeout 15m ./test/newcomer

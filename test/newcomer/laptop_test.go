@@ -20,6 +20,10 @@ var expectedOutput = map[string][][]string{
 		{`publisher +offset +0  hello 1 .* on disk after`, `published [0-9]+ records; the subscribers received [0-9]+ and [0-9]+`},
 		devBrokerOutput,
 		{`created orders \(Durable, 1 shard\)`, `published 2 records`, `(?m)^hello\nworld$`},
+		{`127\.0\.0\.1:9092`, `http://127\.0\.0\.1:5080`},
+		nil,
+		nil,
+		{`(?m)^hello\nworld\nshipped\npaid$`},
 	},
 	"docs/start/local.md": {
 		devBrokerOutput,

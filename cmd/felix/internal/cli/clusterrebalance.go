@@ -22,8 +22,8 @@ fails if the rebalance is cancelled or leaves blocked moves.
 
 The cluster also rebalances automatically, unless you turn that off with --auto off.
 
-Ctrl-C stops waiting but does not cancel the rebalance. --cancel abandons its shard copies and pauses automatic
-rebalancing for an hour. Replica changes that have begun still complete.`,
+Ctrl-C stops waiting but does not cancel the rebalance. --cancel abandons its copies and pauses automatic
+rebalancing for an hour.`,
 		Example: `  felix cluster rebalance --dry-run   # show the moves and their sizes
   felix cluster rebalance
   felix cluster rebalance --status

@@ -34,8 +34,8 @@ the rebalance is cancelled or leaves blocked moves.
 The cluster also rebalances automatically, unless you turn that off with --auto off. If the
 FelixBroker sets spec.autoRebalance, the operator reverts any other value that --auto sets.
 
-Ctrl-C stops waiting but does not cancel the rebalance. --cancel abandons its shard copies and
-pauses automatic rebalancing for an hour. Replica changes that have begun still complete.`,
+Ctrl-C stops waiting but does not cancel the rebalance. --cancel abandons its copies and
+pauses automatic rebalancing for an hour.`,
 		Example: "  kubectl felix rebalance --dry-run\n  kubectl felix rebalance\n  kubectl felix rebalance --cancel\n  kubectl felix rebalance --auto off",
 		Args:    argCount(0, 1),
 	}
