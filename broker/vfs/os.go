@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"runtime"
 )
 
 // OS is the operating system's file system.
@@ -27,6 +28,9 @@ func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name)
 func (osFS) Link(oldName, newName string) error           { return os.Link(oldName, newName) }
 
 func (osFS) SyncDir(name string) error {
+	if runtime.GOOS == "windows" { // it cannot sync a directory, so it runs only clients
+		return nil
+	}
 	d, err := os.Open(name)
 	if err != nil {
 		return err
