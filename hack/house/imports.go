@@ -8,7 +8,7 @@ import (
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
-	"internal/certs", "internal/codec", "internal/flagparse", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
+	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
 	"internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
 	"internal/reload", "internal/sleep", "internal/term", "internal/usertext", "internal/yamlfile",
 }

@@ -57,7 +57,7 @@ func (b *Budget) Charge(p Purpose, n int64) {
 		return
 	}
 	b.used[p].Add(n)
-	if total := b.total.Add(n); n > 0 && total > b.limit {
+	if total := b.total.Add(n); n > 0 && total > b.reclaimLimit() {
 		b.reclaim(total)
 	}
 	if p == Egress && b.updatePressure() {
@@ -82,8 +82,8 @@ func (b *Budget) Exhausted() bool {
 	if b == nil || b.reclaimers.stuckAt.Load() == 0 {
 		return false
 	}
-	if b.total.Load() > b.limit {
-		return true
+	if total := b.total.Load(); total > b.reclaimLimit() {
+		return total > b.limit
 	}
 	b.reclaimers.stuckAt.Store(0)
 	return false
@@ -117,7 +117,7 @@ func (b *Budget) reserve(p Purpose, n int64, established bool) error {
 		b.used[p].Add(-n)
 		return err
 	}
-	if total := b.total.Add(n); total > b.limit {
+	if total := b.total.Add(n); total > b.reclaimLimit() {
 		b.reclaim(total)
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"felix.dev/felix/internal/fragmentation"
 )
 
 func TestStoredDataLeavesMemoryForClients(t *testing.T) {
@@ -50,6 +52,23 @@ func TestReclaimsRingsLastAndOnlyAsNeeded(t *testing.T) {
 	removals[0]()
 	if b.Charge(Ingress, 500); b.Used(Rings) != 1100 {
 		t.Fatalf("a removed reclaimer ran: usage %v", b.Usage())
+	}
+}
+
+func TestRingsMakeRoomForHeapFragmentation(t *testing.T) {
+	defer fragmentation.Bytes.Store(0)
+	for _, c := range []struct{ fragmented, wantRings int64 }{{200, 1200}, {1000, 300}, {5000, 0}} {
+		fragmentation.Bytes.Store(c.fragmented)
+		b := New(3200, nil)
+		b.Register(Rings, func(n int64) { b.Release(Rings, min(n, b.Used(Rings))) })
+		b.Charge(Rings, 1200)
+		b.Charge(State, 2000)
+		if got := b.Used(Rings); got != c.wantRings {
+			t.Errorf("rings with %d fragmented bytes: got %d bytes, want %d", c.fragmented, got, c.wantRings)
+		}
+		if b.Exhausted() {
+			t.Errorf("Exhausted with %d fragmented bytes: got true, want false", c.fragmented)
+		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"felix.dev/felix/internal/fragmentation"
 )
 
 // reclaimSlack makes a pass free 1/reclaimSlack of the budget more than necessary, so that passes are infrequent.
@@ -20,7 +22,7 @@ type Reclaimer func(bytes int64)
 
 type reclaimers struct {
 	running atomic.Bool
-	// stuckAt is the total after the last pass if that pass ended above the limit, and otherwise 0.
+	// stuckAt is the total after the last pass if that pass ended above reclaimLimit, and otherwise 0.
 	stuckAt atomic.Int64
 
 	mu   sync.Mutex
@@ -50,10 +52,16 @@ func (b *Budget) Register(p Purpose, reclaim Reclaimer) (remove func()) {
 	}
 }
 
-// reclaim runs the reclaimers until the total is below the limit. It returns at once if another pass is running, or if
-// the last pass failed and the total has hardly changed since.
+// reclaimLimit returns the total above which memory is reclaimed. The memory outside the budget absorbs some heap
+// fragmentation, and caches make room for the rest. Fragmentation alone never causes a refusal.
+func (b *Budget) reclaimLimit() int64 {
+	return b.limit - min(max(fragmentation.Bytes.Load()-b.limit/16, 0), b.limit/2)
+}
+
+// reclaim runs the reclaimers until the total is below reclaimLimit. It returns at once if another pass is running,
+// or if the last pass failed and the total has hardly changed since.
 func (b *Budget) reclaim(total int64) {
-	r, slack := &b.reclaimers, b.limit/reclaimSlack
+	r, limit, slack := &b.reclaimers, b.reclaimLimit(), b.limit/reclaimSlack
 	if stuck := r.stuckAt.Load(); stuck != 0 && max(total-stuck, stuck-total) < slack || !r.running.CompareAndSwap(false, true) {
 		return
 	}
@@ -62,12 +70,12 @@ func (b *Budget) reclaim(total int64) {
 	// that a reader still references, so repeat while anything changes.
 	for range maxPasses {
 		before := total
-		shrank := b.runPass(b.limit - slack)
-		if total = b.total.Load(); total <= b.limit || total == before && !shrank {
+		shrank := b.runPass(limit - slack)
+		if total = b.total.Load(); total <= limit || total == before && !shrank {
 			break
 		}
 	}
-	if total <= b.limit {
+	if total <= limit {
 		total = 0
 	}
 	r.stuckAt.Store(total)

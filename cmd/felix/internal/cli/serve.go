@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/cmd/felix/internal/gctune"
 	"felix.dev/felix/cmd/felix/internal/nodezone"
+	"felix.dev/felix/internal/fragmentation"
 	"felix.dev/felix/internal/kernelmem"
 	"felix.dev/felix/internal/parse"
 	"felix.dev/felix/internal/term"
@@ -86,6 +87,8 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 		}
 		stopDeducting := kernelmem.Deduct()
 		defer stopDeducting()
+		stopMeasuring := fragmentation.Measure()
+		defer stopMeasuring()
 		stopTuning := gctune.Start()
 		defer stopTuning()
 		return a.serve(cmd.Context(), cfg)
