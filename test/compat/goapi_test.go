@@ -65,7 +65,7 @@ func TestGoAPI(t *testing.T) {
 				continue
 			}
 			for _, change := range apidiff.Changes(before[dir], after[dir]).Changes {
-				if !change.Compatible && !onlyAliased(change.Message, after) {
+				if !change.Compatible && !onlyAliased(change.Message, before[dir], after[dir], after) {
 					t.Errorf("%s: %s", dir, change.Message)
 				}
 			}
@@ -79,7 +79,7 @@ var (
 )
 
 // movedTo returns the current directory of a released package. Those in broker/internal moved into their layer's
-// directory. Programs can use their types through public fields, but cannot name them.
+// directory. Programs can use their types through public fields, but cannot import them.
 func movedTo(dir string, set packageSet) string {
 	if name, ok := strings.CutPrefix(dir, "broker/internal/"); ok && set[dir] == nil {
 		for moved := range set {
@@ -93,7 +93,7 @@ func movedTo(dir string, set packageSet) string {
 
 // onlyAliased reports whether a change disappears once aliases and moves are resolved. apidiff compares types from other
 // packages by name, so it reports every use of a type that was renamed and left an alias.
-func onlyAliased(message string, set packageSet) bool {
+func onlyAliased(message string, before, after *types.Package, set packageSet) bool {
 	resolve := func(qualified string) string {
 		dir, name, _ := strings.Cut(strings.TrimPrefix(qualified, module+"/"), ".")
 		if p := set[movedTo(dir, set)]; p != nil && p.Scope().Lookup(name) != nil {
@@ -104,6 +104,11 @@ func onlyAliased(message string, set packageSet) bool {
 	m := typeChange.FindStringSubmatch(message)
 	if m == nil {
 		return false
+	}
+	if name := strings.TrimLeft(m[1], "[]*"); m[1] == m[2] { // an alias in this package, whose target may have moved
+		if was, is := before.Scope().Lookup(name), after.Scope().Lookup(name); was != nil && is != nil {
+			m[1], m[2] = types.Unalias(was.Type()).String(), types.Unalias(is.Type()).String()
+		}
 	}
 	from := qualifiedName.ReplaceAllStringFunc(m[1], resolve)
 	return from != m[1] && from == qualifiedName.ReplaceAllStringFunc(m[2], resolve)
