@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -18,33 +17,6 @@ const catalogSyncTimeout = 3 * time.Second
 type clusterDirectory interface {
 	SyncCatalog(context.Context) error
 	SyncStream(context.Context, catalog.Name) error
-}
-
-// catalogSyncs lets concurrent requests share one synchronization of the catalog.
-type catalogSyncs struct {
-	running   chan struct{} // has an element while a synchronization runs
-	started   atomic.Uint64 // number of synchronizations so far
-	succeeded uint64        // number of the last successful one; guarded by running
-}
-
-// run returns nil once a call of synchronize that began after the call of run has succeeded.
-func (s *catalogSyncs) run(ctx context.Context, synchronize func(context.Context) error) error {
-	before := s.started.Load()
-	select {
-	case s.running <- struct{}{}:
-		defer func() { <-s.running }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if s.succeeded > before {
-		return nil
-	}
-	number := s.started.Add(1)
-	if err := synchronize(ctx); err != nil {
-		return err
-	}
-	s.succeeded = number
-	return nil
 }
 
 // isMissing reports whether err means that a stream or shard does not exist.
@@ -62,7 +34,7 @@ func (s *Service) catalogIsCurrent(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
 	defer cancel()
-	return s.catalogSyncs.run(ctx, directory.SyncCatalog) == nil
+	return s.catalogSyncs.Do(ctx, directory.SyncCatalog) == nil
 }
 
 // SyncStream waits until Lookup reflects the metadata leader's entry for a stream, and reports whether it succeeded.

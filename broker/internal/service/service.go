@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/sharedcall"
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
@@ -44,7 +45,7 @@ type Service struct {
 	producers                producerPool
 	retriedBytes             atomic.Int64 // the cost of the batches that wait in all Retriers
 	fences                   publishFences
-	catalogSyncs             catalogSyncs
+	catalogSyncs             *sharedcall.Group
 	openSubscriptions        subscriptionSet
 	grants                   grantSet
 	caches                   cache.Manager
@@ -67,12 +68,11 @@ type Service struct {
 // New starts a service, which runs until Close.
 func New(cfg *Config) *Service {
 	s := &Service{
-		Config: *cfg, conns: make(map[*Conn]struct{}),
+		Config: *cfg, conns: make(map[*Conn]struct{}), catalogSyncs: sharedcall.New(),
 		fences:  publishFences{byKey: make(map[fenceKey]*publishFence)},
 		ingress: Budget{limit: cfg.IngressBytes, share: cfg.IngressShare},
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes, cfg.PartialFrameShare), frames: make(map[*Session]partialFrame)},
 	}
-	s.catalogSyncs.running = make(chan struct{}, 1)
 	s.shareMemory()
 	s.polls, s.endPolls = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/notify"
+	"felix.dev/felix/broker/internal/base/sharedcall"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
 	"felix.dev/felix/broker/route"
@@ -68,7 +69,7 @@ type Registry struct {
 	byIncarnation sync.Map // incarnation to *Stream; filled only in a cluster
 	generation    atomic.Uint64
 	watchers      streamWatchers
-	catchUps      *sharedCall
+	catchUps      *sharedcall.Group
 
 	feedMu   sync.Mutex      // held while the store's changes are read and queued, so that Sync misses none
 	started  chan struct{}   // closed by Start
@@ -80,7 +81,7 @@ type Registry struct {
 
 // New returns an empty Registry.
 func New(cfg Config) *Registry {
-	r := &Registry{cfg: cfg, started: make(chan struct{}), catchUps: newSharedCall()}
+	r := &Registry{cfg: cfg, started: make(chan struct{}), catchUps: sharedcall.New()}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.queue = newQueue(r.reconcile)
 	return r
