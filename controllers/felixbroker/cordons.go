@@ -83,6 +83,19 @@ func (r *Reconciler) observeCordons(ctx context.Context, b *v1alpha1.FelixBroker
 	}
 }
 
+// markCordonedPods sets Pod.Cordoned while a scale-up lacks pods, so that the plan can make way for a node drain. If the
+// nodes are unknown, the scale-up keeps blocking evictions.
+func (r *Reconciler) markCordonedPods(ctx context.Context, b *v1alpha1.FelixBroker, o *plan.Observed) {
+	if b.IsRelay() || o.Cluster == nil || max(len(o.Pods), len(o.Cluster.Brokers)) >= int(b.Status.TargetReplicas) {
+		return
+	}
+	nodes := r.recentNodes(ctx).nodes
+	for i := range o.Pods {
+		p := &o.Pods[i]
+		p.Cordoned = slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Name == p.Host && isCordoned(&n) })
+	}
+}
+
 // assumeBindings handles an operator that cannot observe cordons. Guarding the nodes then blocks every drain until the
 // volume is replaced, so the spec has to ask for it.
 func (r *Reconciler) assumeBindings(b *v1alpha1.FelixBroker, o *plan.Observed) {

@@ -13,6 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/plan"
 )
 
 // brokenReader fails the reads of nodes and PersistentVolumes for which it has an error.
@@ -33,6 +35,21 @@ func (r brokenReader) List(ctx context.Context, l client.ObjectList, opts ...cli
 		return r.nodes
 	}
 	return r.Reader.List(ctx, l, opts...)
+}
+
+func TestScaleUpFindsCordonsInTheSharedNodeList(t *testing.T) {
+	b := singleBrokerFixture(t)
+	b.must(b.api.Create(b.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Spec: corev1.NodeSpec{Unschedulable: true}}))
+	broker := b.broker()
+	broker.Status.TargetReplicas = 3
+	for _, err := range []error{nil, apierrors.NewServiceUnavailable("try again")} {
+		b.r.cfg.Live = brokenReader{Reader: b.api, nodes: err}
+		o := plan.Observed{Cluster: &admin.ClusterStatus{}, Pods: []plan.Pod{{Host: "n1"}, {Host: "n2"}}}
+		b.r.markCordonedPods(b.Context(), broker, &o)
+		if !o.Pods[0].Cordoned || o.Pods[1].Cordoned {
+			t.Errorf("markCordonedPods with list error %v: got %+v, want only the pod on n1 cordoned", err, o.Pods)
+		}
+	}
 }
 
 func TestSingleBrokerOnCordonedNode(t *testing.T) {

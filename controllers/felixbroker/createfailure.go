@@ -3,7 +3,6 @@ package felixbroker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,7 +10,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/controllers/plan"
 	"felix.dev/felix/controllers/status"
 )
 
@@ -25,19 +23,6 @@ func (r *Reconciler) findCreateFailure(ctx context.Context, kind string, owner c
 		return "", fmt.Errorf("list the events of %s %s: %w", kind, owner.GetName(), err)
 	}
 	return status.Refusal(events.Items, kind, owner, since), nil
-}
-
-// markCordonedPods sets Pod.Cordoned while a scale-up lacks pods, so that the plan can make way for a node drain. If the
-// nodes cannot be listed, the scale-up keeps blocking evictions.
-func (r *Reconciler) markCordonedPods(ctx context.Context, b *v1alpha1.FelixBroker, o *plan.Observed) {
-	if b.IsRelay() || o.Cluster == nil || max(len(o.Pods), len(o.Cluster.Brokers)) >= int(b.Status.TargetReplicas) {
-		return
-	}
-	nodes, _ := r.listNodes(ctx)
-	for i := range o.Pods {
-		p := &o.Pods[i]
-		p.Cordoned = slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Name == p.Host && isCordoned(&n) })
-	}
 }
 
 // podCreateFailure returns why Kubernetes could not create the StatefulSet's missing pods, or "".

@@ -43,7 +43,6 @@ func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *
 			o.Pods = append(o.Pods, pod)
 		}
 	}
-	r.markCordonedPods(ctx, b, &o)
 	for i := range s.claims {
 		claim, err := r.planClaim(ctx, b, s, &s.claims[i])
 		if err != nil {
@@ -52,6 +51,7 @@ func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *
 		o.Claims = append(o.Claims, claim)
 	}
 	r.observeCordons(ctx, b, s, &o)
+	r.markCordonedPods(ctx, b, &o) // after observeCordons, which may refresh the node list
 	var err error
 	if o.MissingClass, err = r.missingClass(ctx, b, o.Claims); err != nil {
 		return o, err
