@@ -42,10 +42,9 @@ func (v *view) evacuate() decision {
 
 // claimsToEvacuate returns the PVCs whose data must move to other brokers, by ordinal.
 func (v *view) claimsToEvacuate() (claims []*Claim) {
-	guarded := v.guardsNodes()
 	for ordinal := range min(v.replicas(), v.retainedReplicas()) {
 		c := v.claim(ordinal)
-		if c != nil && v.brokers[ordinal] != nil && (c.Replace || guarded && c.Cordoned != "" || v.isAbandoned(c)) {
+		if c != nil && v.brokers[ordinal] != nil && (c.Replace || v.guardsNodes && c.Cordoned != "" || v.isAbandoned(c)) {
 			claims = append(claims, c)
 		}
 	}

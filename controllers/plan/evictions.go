@@ -9,7 +9,7 @@ import (
 // allowEvictions decides which pods may be evicted, and sets the fields of p from which the PodDisruptionBudget is
 // built.
 func (v *view) allowEvictions(p *Plan) {
-	p.Pinned = v.guardsNodes()
+	p.Pinned = v.guardsNodes
 	_, p.InSync = v.checkStop(stopEvict, anyPod)
 	if unready := slices.DeleteFunc(slices.Clone(v.Pods), func(p Pod) bool { return p.Ready }); len(unready) == 1 {
 		_, p.UnreadyEvictable = v.checkStop(stopEvictUnready, unready[0].Ordinal)
@@ -37,7 +37,7 @@ func (v *view) isReleased(ordinal int32) bool {
 	case b == nil || !b.Draining || b.Holds():
 		return false
 	case v.want.State == v1alpha1.StatePaused:
-		return !v.guardsNodes() || !v.hasSoleCopies(b)
+		return !v.guardsNodes || !v.hasSoleCopies(b)
 	}
 	return c != nil && v.isEvacuated(c) && v.staysDrained(ordinal)
 }

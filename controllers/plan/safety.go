@@ -79,7 +79,7 @@ func (v *view) checkCordon(kind stopKind, ordinal int32) (Wait, bool) {
 		return Wait{}, true
 	}
 	c, p := v.claim(ordinal), v.pods[ordinal]
-	if c == nil || p == nil || p.Unplaced || !c.NodeBound || c.Cordoned == "" || !v.guardsNodes() || v.isEvacuated(c) {
+	if c == nil || p == nil || p.Unplaced || !c.NodeBound || c.Cordoned == "" || !v.guardsNodes || v.isEvacuated(c) {
 		return Wait{}, true
 	}
 	return stalledWait(v1alpha1.ReasonDrainBlocked, "pod %s cannot restart while its volume is on cordoned node %s; uncordon the node", p.Name, c.Cordoned), false
@@ -113,7 +113,7 @@ func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 	case stopEvict:
 		return v.checkEviction()
 	case stopEvictUnready:
-		if c := v.claim(ordinal); c != nil && c.NodeBound && v.guardsNodes() {
+		if c := v.claim(ordinal); c != nil && c.NodeBound && v.guardsNodes {
 			return v.checkDataSurvives(ordinal)
 		}
 		return v.checkDispensable(ordinal)
@@ -163,7 +163,7 @@ func (v *view) checkRemoval(kind stopKind, ordinal int32) (Wait, bool) {
 // checkEviction checks that every group keeps its quorum, whichever broker is evicted. Being in sync is not enough: draining
 // one of three brokers leaves groups with two voters.
 func (v *view) checkEviction() (Wait, bool) {
-	if v.guardsNodes() {
+	if v.guardsNodes {
 		return waitFor(v1alpha1.ReasonDraining, "a pod on a node-bound volume must be evacuated before its eviction"), false
 	}
 	if w, bad := v.syncProblem(); bad {

@@ -6,10 +6,10 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// guardsNodes reports whether a pod must be evacuated before its eviction, because a node's removal could destroy the
+// mustGuardNodes reports whether a pod must be evacuated before its eviction, because a node's removal could destroy the
 // only copy of some data. It does not depend on a cordon, which precedes the eviction by only milliseconds. It covers
 // all brokers, because rebalancing can move a shard to any of them.
-func (v *view) guardsNodes() bool {
+func (v *view) mustGuardNodes() bool {
 	if v.want.KeepCordoned || !slices.ContainsFunc(v.Claims, func(c Claim) bool { return c.NodeBound && c.Ordinal < v.replicas() }) {
 		return false
 	}

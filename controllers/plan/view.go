@@ -18,6 +18,8 @@ type view struct {
 	// that belong to no pod of the StatefulSet.
 	brokers        map[int32]*admin.ClusterBroker
 	unmatchedNodes []string
+	// guardsNodes is the result of mustGuardNodes, or false without a StatefulSet.
+	guardsNodes bool
 }
 
 func newView(o Observed, d Desired) *view {
@@ -25,6 +27,7 @@ func newView(o Observed, d Desired) *view {
 	for i := range o.Pods {
 		v.pods[o.Pods[i].Ordinal] = &o.Pods[i]
 	}
+	v.guardsNodes = o.StatefulSet != nil && v.mustGuardNodes()
 	if o.Cluster == nil {
 		return v
 	}
