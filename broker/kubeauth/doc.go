@@ -27,8 +27,9 @@
 //
 // # Concurrency
 //
-// Each review runs on its own goroutine so that it can outlive the first caller, and one goroutine starts
-// the renewals. Close cancels the reviews and waits for them. An Authenticator is safe for concurrent use.
+// Each review runs on its own goroutine so that it can outlive the first caller. Two goroutines start the renewals,
+// one for tokens and one for permissions. Close cancels all of them and waits for them.
+// An Authenticator is safe for concurrent use.
 //
 // This package is implementation. It stays compatible, but is not meant for applications.
 package kubeauth

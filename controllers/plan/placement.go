@@ -73,6 +73,9 @@ func (v *view) discardedByDrain(b *admin.ClusterBroker) string {
 		if len(b.MemoryStreams) >= admin.MaxMemoryStreams {
 			streams = "streams such as " + streams
 		}
+		if b.MemoryShards == 1 {
+			return "the records in 1 Memory shard of " + streams
+		}
 		return fmt.Sprintf("the records in %d Memory shards of %s", b.MemoryShards, streams)
 	case v.Cluster.Rebalancing == nil && b.Shards > 0: // older releases do not count Memory shards
 		return fmt.Sprintf("the records of any Memory shards among its %d unreplicated shards", b.Shards)

@@ -52,6 +52,11 @@ func TestDrainNamesDiscardedRecords(t *testing.T) {
 			b := brokerOf(o, "felix-3")
 			b.Shards, b.MemoryShards, b.MemoryStreams = 3, 2, []string{"t/n/ticks"}
 		},
+		"1 Memory shard of t/n/ticks": func(o *Observed) {
+			rebalancing(7)(o)
+			b := brokerOf(o, "felix-3")
+			b.Shards, b.MemoryShards, b.MemoryStreams = 3, 1, []string{"t/n/ticks"}
+		},
 		"any Memory shards among its 3": func(o *Observed) { brokerOf(o, "felix-3").Shards = 3 },
 		"":                              func(o *Observed) { rebalancing(7)(o); brokerOf(o, "felix-3").Shards = 3 },
 	} {

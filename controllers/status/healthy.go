@@ -51,7 +51,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	}
 	switch failing := failingTasks(members); {
 	case len(joining) > 0:
-		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridgeNames(joining)+": not in sync yet", replicaState(o.Cluster)))
+		return stateFalse(v1alpha1.ReasonBrokerJoining, describeJoining(members, o.Cluster))
 	case len(r.underReplicated) > 0:
 		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
 	case len(failing) > 0:
@@ -62,6 +62,27 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
 	}
 	return asExpected("all brokers are active and all groups are fully replicated")
+}
+
+// describeJoining lists the joining brokers that have no pod, and then those that are catching up.
+func describeJoining(members []member, c *admin.ClusterStatus) string {
+	var absent, behind, parts []string
+	for _, p := range members {
+		switch {
+		case p.phase != v1alpha1.PhaseJoining:
+		case p.pod == nil && p.broker == nil:
+			absent = append(absent, p.name)
+		default:
+			behind = append(behind, p.name)
+		}
+	}
+	if len(absent) > 0 {
+		parts = append(parts, abridgeNames(absent)+": no pod yet")
+	}
+	if len(behind) > 0 {
+		parts = append(parts, withCause(abridgeNames(behind)+": not in sync yet", replicaState(c)))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // diskProblems returns the names of brokers with a full disk, and a message for each broker with another write error.

@@ -31,6 +31,23 @@ func TestHealthyNamesTheBrokerAndTheCause(t *testing.T) {
 	}
 }
 
+func TestHealthyDistinguishesAbsentPodsFromLaggingBrokers(t *testing.T) {
+	absent := func(o *Observation) { o.StatefulSet.Replicas = 4 }
+	lagging := func(o *Observation) { o.Cluster.Brokers[0].InSync = false }
+	for _, c := range []struct {
+		observed Observation
+		want     string
+	}{
+		{observation(absent), "events-3: no pod yet"},
+		{observation(lagging), "events-2: not in sync yet"},
+		{observation(absent, lagging), "events-3: no pod yet; events-2: not in sync yet"},
+	} {
+		if got := meta.FindStatusCondition(Conditions(broker(), c.observed), v1alpha1.ConditionHealthy).Message; got != c.want {
+			t.Errorf("Healthy message: got %q, want %q", got, c.want)
+		}
+	}
+}
+
 func TestBrokersAreReadyWhileHibernationIsBlocked(t *testing.T) {
 	o := observation(waits(v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimTerminating, true))
 	if got := meta.FindStatusCondition(Conditions(broker(hibernates), o), v1alpha1.ConditionReady); got.Status != isTrue {
