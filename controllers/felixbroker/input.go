@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
-	"k8s.io/utils/ptr"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
@@ -82,15 +81,8 @@ func claimTemplate(set *appsv1.StatefulSet) (*resource.Quantity, *string) {
 }
 
 func (r *Reconciler) planClaim(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, c *corev1.PersistentVolumeClaim) (plan.Claim, error) {
-	out := plan.Claim{
-		Name: c.Name, UID: string(c.UID), Ordinal: claimOrdinal(b, c.Name),
-		Requested: c.Spec.Resources.Requests[corev1.ResourceStorage], Capacity: c.Status.Capacity[corev1.ResourceStorage],
-		Expandable: true, Problem: resizeProblem(c), Terminating: c.DeletionTimestamp != nil,
-		Replace: c.Annotations[v1alpha1.AnnotationReplace] == "true",
-		Drained: c.Annotations[plan.AnnotationDrained] == "true", Volume: c.Spec.VolumeName,
-		Class: ptr.Deref(c.Spec.StorageClassName, ""), Created: c.CreationTimestamp.Time, Version: c.ResourceVersion,
-		HasSource: c.Spec.DataSource != nil || c.Spec.DataSourceRef != nil || c.Spec.Selector != nil,
-	}
+	out := plan.ClaimOf(c)
+	out.Ordinal, out.Expandable, out.Problem = claimOrdinal(b, c.Name), true, resizeProblem(c)
 	if out.Terminating && out.Volume != "" {
 		// If the volume cannot be read, assume that it is not retained. Returning the error would skip planning, and
 		// the PodDisruptionBudget could keep allowing evictions.

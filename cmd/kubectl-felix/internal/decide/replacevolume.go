@@ -43,13 +43,15 @@ func ClaimsToReplace(b *v1alpha1.FelixBroker, claims []corev1.PersistentVolumeCl
 	return chosen, nil
 }
 
+// differsFromSpec reports whether c has another StorageClass or size than the spec. Unlike the ClaimOutdated reason, it
+// includes a PVC that is too small.
 func differsFromSpec(b *v1alpha1.FelixBroker, c *corev1.PersistentVolumeClaim) bool {
 	want, class := b.Spec.Storage.StorageClassName, c.Spec.StorageClassName
 	return want != nil && (class == nil || *class != *want) || shrinks(b, c) || c.Spec.Resources.Requests.Storage().Cmp(b.Spec.Storage.Size) < 0
 }
 
 func shrinks(b *v1alpha1.FelixBroker, c *corev1.PersistentVolumeClaim) bool {
-	claim := plan.Claim{Requested: *c.Spec.Resources.Requests.Storage()}
+	claim := plan.ClaimOf(c)
 	return claim.Exceeds(b.Spec.Storage.Size)
 }
 

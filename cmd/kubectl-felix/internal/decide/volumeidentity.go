@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"felix.dev/felix/controllers/plan"
 )
 
 // lastUsedVolume returns the PersistentVolume on which a PVC's broker was last in sync, or "" if that is not recorded.
@@ -20,9 +22,8 @@ func (s *Snapshot) lastUsedVolume(claim string) string {
 // startsEmpty reports whether a PVC has, or is waiting for, a newly provisioned volume without a data source.
 // Provisioners name a volume after the UID of its PVC, so a volume with another name may have existed before.
 func startsEmpty(claim *corev1.PersistentVolumeClaim) bool {
-	s := &claim.Spec
-	return s.DataSource == nil && s.DataSourceRef == nil && s.Selector == nil &&
-		(s.VolumeName == "" || claim.UID != "" && strings.HasSuffix(s.VolumeName, string(claim.UID)))
+	c := plan.ClaimOf(claim)
+	return !c.HasSource && (c.Volume == "" || c.UID != "" && strings.HasSuffix(c.Volume, c.UID))
 }
 
 // replacedByEmptyVolume reports whether a broker's PVC has an empty volume instead of the one that stored its data.
