@@ -50,7 +50,7 @@ class Connect(BrokerCase):
         stream = self.stream()
         clients = [self.client() for _ in range(12)]
         offsets = [self.publish(c, stream, b"x") for c in clients]
-        self.assertEqual(offsets, list(range(12)))
+        self.assert_stored(clients[0], stream, offsets, [b"x"] * 12)
 
     def test_not_a_felix_client(self):
         """Garbage sent to the port does not affect clients."""
@@ -68,13 +68,11 @@ class Connect(BrokerCase):
             client = await felix.AsyncClient.connect(self.broker.context["addr"], **self.broker.connect_options())
             async with client:
                 offsets = await asyncio.gather(*(client.publish(self.tenant, NAMESPACE, stream, p) for p in payloads))
-                self.assertEqual(sorted(offsets), list(range(200)))
-                by_offset = dict(zip(offsets, payloads))
                 subscription = await client.subscribe(self.tenant, NAMESPACE, stream, start="earliest")
                 async with subscription:
-                    for offset in range(200):
-                        event = await subscription.next_event(timeout=20)
-                        self.assertEqual((event.offset, bytes(event.payload)), (offset, by_offset[offset]))
+                    events = [await subscription.next_event(timeout=20) for _ in payloads]
+                self.assert_whole(events, 0)
+                self.assertEqual([(e.offset, bytes(e.payload)) for e in events], sorted(zip(offsets, payloads)))
 
         asyncio.run(asyncio.wait_for(run(), 60))
 

@@ -53,8 +53,8 @@ class Tokens(BrokerCase):
             self.publish(client, closed, b"x", key=b"k")
         with self.refused(felix.AuthError, "forbidden"):
             client.subscribe(self.tenant, NAMESPACE, closed, start="earliest")
-        self.assertEqual(self.publish(client, open_, b"y"), 1)
-        self.assertEqual(self.publish(owner, closed, b"still alone"), 1)
+        self.assert_stored(owner, open_, [0, self.publish(client, open_, b"y")], [b"x", b"y"])
+        self.assert_stored(owner, closed, [0, self.publish(owner, closed, b"still alone")], [b"secret", b"still alone"])
 
     def test_reader_and_writer(self):
         stream = self.stream()
@@ -129,13 +129,12 @@ class Unknown(BrokerCase):
 class Cursors(BrokerCase):
     def test_in_the_future(self):
         client, stream = self.client(), self.stream()
-        for p in numbered(3):
-            self.publish(client, stream, p)
-        for start in (4, 1000, (1 << 64) - 1):
+        end = max(self.publish(client, stream, p) for p in numbered(3)) + 1
+        for start in (end + 1, 1000, (1 << 64) - 1):
             with self.refused(felix.CursorError) as caught:
                 client.subscribe(self.tenant, NAMESPACE, stream, start=start)
-            self.assertIn("3", str(caught.exception))
-        self.expect(self.subscribe(client, stream, 2), 2, numbered(3)[2:])
+            self.assertIn(str(end), str(caught.exception))
+        self.expect(self.subscribe(client, stream, end - 1), end - 1, numbered(3)[2:])
 
     def test_too_old_after_retention(self):
         """An offset that retention removed fails with the oldest available offset. Starting at earliest never fails."""
@@ -157,13 +156,12 @@ class Cursors(BrokerCase):
     def test_too_old_after_recreation(self):
         """An offset of a deleted stream is rejected by a new stream with the same name."""
         client, stream = self.client(), self.stream()
-        for p in numbered(5):
-            self.publish(client, stream, p)
+        end = max(self.publish(client, stream, p) for p in numbered(5)) + 1
         self.broker.delete(NAMESPACE, stream)
         self.broker.create(NAMESPACE, stream)
-        for start in (0, 4, 5):
+        for start in (0, end - 1, end):
             with self.refused(felix.CursorError):
                 client.subscribe(self.tenant, NAMESPACE, stream, start=start)
         first = self.publish(client, stream, b"new")
-        self.assertGreater(first, 5)
+        self.assertGreater(first, end)
         self.expect(self.subscribe(client, stream, "earliest"), first, [b"new"])

@@ -13,7 +13,7 @@ class History(BrokerCase):
         """A slow subscriber replays 5,000 records while new ones arrive. Records below the live offset are never
         dropped, and the client rereads from the log any later ones that it drops."""
         client, stream = self.client(), self.stream()
-        by_offset = self.publish_all(client, stream, numbered(5000))
+        offsets, stored = self.publish_all(client, stream, numbered(5000))
         subscription = self.subscribe(client, stream, "earliest")
         events = []
         for part in range(10):
@@ -21,8 +21,9 @@ class History(BrokerCase):
             time.sleep(0.05)  # simulates a busy application
             self.publish(client, stream, b"live %d" % part)
         events += self.take(subscription, 4500, timeout=60)
-        self.assertEqual([(e.offset, bytes(e.payload)) for e in events], sorted(by_offset.items()))
-        self.expect(subscription, 5000, [b"live %d" % part for part in range(10)])
+        self.assert_whole(events, 0, stored)
+        self.assertEqual([e.offset for e in events], offsets)
+        self.expect(subscription, offsets[-1] + 1, [b"live %d" % part for part in range(10)])
 
     def test_history_beyond_the_stream_window(self):
         """The client reads no event before the subscribe response, so a broker that sent history first would deadlock
@@ -30,8 +31,9 @@ class History(BrokerCase):
         client, stream = self.client(), self.stream()
         size, count = 1 << 20, CLIENT_WINDOW // (1 << 20) + 8
         payloads = numbered(count, size=size)
-        by_offset = self.publish_all(client, stream, payloads, workers=4)
+        offsets, stored = self.publish_all(client, stream, payloads, workers=4)
         subscription = self.subscribe(client, stream, "earliest")
-        self.expect(subscription, 0, [by_offset[i] for i in range(count)], timeout=60)
+        events = self.expect(subscription, 0, stored, timeout=60)
+        self.assertEqual([e.offset for e in events], offsets)
         self.publish(client, stream, b"live")
-        self.expect(subscription, count, [b"live"])
+        self.expect(subscription, offsets[-1] + 1, [b"live"])

@@ -10,14 +10,14 @@ class Publish(BrokerCase):
         """An ack carries the record's offset."""
         client, stream = self.client(), self.stream()
         payloads = numbered(50)
-        self.assertEqual([self.publish(client, stream, p) for p in payloads], list(range(50)))
-        self.expect(self.subscribe(client, stream, "earliest"), 0, payloads)
+        offsets = [self.publish(client, stream, p) for p in payloads]
+        self.assert_stored(client, stream, offsets, payloads)
 
     def test_acked_per_batch(self):
         client, stream = self.client(), self.stream()
         payloads = numbered(50)
-        self.assertEqual([self.publish(client, stream, p, ack="per_batch") for p in payloads], list(range(50)))
-        self.expect(self.subscribe(client, stream, "earliest"), 0, payloads)
+        offsets = [self.publish(client, stream, p, ack="per_batch") for p in payloads]
+        self.assert_stored(client, stream, offsets, payloads)
 
     def test_unacked_then_acked(self):
         """Records of one publisher keep their order, with and without acks."""
@@ -25,18 +25,20 @@ class Publish(BrokerCase):
         payloads = numbered(2000)
         for p in payloads:
             self.assertIsNone(self.publish(client, stream, p, ack="none"))
-        self.assertEqual(self.publish(client, stream, b"last"), 2000)
-        self.expect(self.subscribe(client, stream, "earliest"), 0, [*payloads, b"last"])
+        last = self.publish(client, stream, b"last")
+        events = self.expect(self.subscribe(client, stream, "earliest"), 0, [*payloads, b"last"])
+        self.assertEqual(events[-1].offset, last)
 
     def test_at_least_once(self):
         client, stream = self.client(), self.stream()
-        self.assertEqual([self.publish(client, stream, p, at_least_once=True) for p in numbered(20)], list(range(20)))
+        offsets = [self.publish(client, stream, p, at_least_once=True) for p in numbered(20)]
+        self.assert_stored(client, stream, offsets, numbered(20))
 
     def test_any_bytes(self):
         client, stream = self.client(), self.stream()
         payloads = [b"", bytes(range(256)), b"\0", "é☃".encode(), b"FLX1\0\1\0\0\0\0\0\0"]
-        self.assertEqual([self.publish(client, stream, p) for p in payloads], list(range(len(payloads))))
-        self.expect(self.subscribe(client, stream, "earliest"), 0, payloads)
+        offsets = [self.publish(client, stream, p) for p in payloads]
+        self.assert_stored(client, stream, offsets, payloads)
 
     def test_memory_stream(self):
         client, stream = self.client(), self.stream(durability="Memory")
@@ -73,7 +75,7 @@ class Publish(BrokerCase):
         for t in threads:
             t.join()
         self.assertEqual(errors, [])
-        self.assertEqual(sorted(by_offset), list(range(1200)))
+        self.assert_whole(events, 0)
         self.assertEqual([(e.offset, bytes(e.payload)) for e in events], sorted(by_offset.items()))
         for n in range(8):
             mine = [int(p.split(b":")[1]) for _, p in sorted(by_offset.items()) if p.startswith(b"%d:" % n)]
@@ -82,6 +84,5 @@ class Publish(BrokerCase):
     def test_one_client_many_threads(self):
         """One client has hundreds of publishes in flight."""
         client, stream = self.client(), self.stream()
-        by_offset = self.publish_all(client, stream, numbered(3000), workers=64)
-        self.assertEqual(sorted(by_offset), list(range(3000)))
-        self.expect(self.subscribe(client, stream, "earliest"), 0, [by_offset[i] for i in range(3000)])
+        offsets, payloads = self.publish_all(client, stream, numbered(3000), workers=64)
+        self.assert_stored(client, stream, offsets, payloads)

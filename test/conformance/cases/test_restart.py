@@ -23,14 +23,15 @@ class Restart(BrokerCase):
     def acked_records_survive(self, end):
         """After end() stops the broker, a new client finds every acked record and resumes after them."""
         stream = self.stream()
-        by_offset = self.publish_all(self.client(), stream, numbered(1000))
+        offsets, payloads = self.publish_all(self.client(), stream, numbered(1000))
         end()
         self.broker.start()
         client = self.client()
-        self.expect(self.subscribe(client, stream, "earliest"), 0, [by_offset[i] for i in range(1000)])
-        resumed = self.subscribe(client, stream, 600)
-        self.assertIn(self.publish(client, stream, b"after"), range(1000, 1001 + self.broker.holes))
-        self.expect(resumed, 600, [by_offset[i] for i in range(600, 1000)] + [b"after"])
+        self.assert_stored(client, stream, offsets, payloads)
+        resumed = self.subscribe(client, stream, offsets[600])
+        after = self.publish(client, stream, b"after")
+        events = self.expect(resumed, offsets[600], [*payloads[600:], b"after"])
+        self.assertEqual([e.offset for e in events], [*offsets[600:], after])
 
     def test_records_survive_kill(self):
         self.acked_records_survive(self.kill)
@@ -47,14 +48,14 @@ class Restart(BrokerCase):
         nothing_yet = self.subscribe(client, quiet, "latest")
         for p in before:
             self.publish(client, stream, p)
-        self.expect(subscription, 0, before[:250])  # the rest stays buffered in the client
+        events = self.expect(subscription, 0, before[:250])  # the rest stays buffered in the client
         end()
         self.broker.start()
         fresh = self.client()
         for p in after:
             self.publish(fresh, stream, p)
         self.publish(fresh, quiet, b"first")
-        self.expect(subscription, 250, before[250:] + after, timeout=NOTICE)
+        self.expect(subscription, events[-1].offset + 1, before[250:] + after, timeout=NOTICE)
         self.expect(nothing_yet, 0, [b"first"], timeout=NOTICE)
 
     def test_subscription_resumes_after_kill(self):

@@ -17,12 +17,13 @@ class Sizes(BrokerCase):
         payload = random.Random(size).randbytes(size)
         live = self.subscribe(client, stream, "latest")
         self.assertEqual(self.publish(client, stream, payload), 0)
-        self.assertEqual(self.publish(client, stream, b"after"), 1)
+        after = self.publish(client, stream, b"after")
         for subscription in (live, self.subscribe(client, stream, "earliest")):
             first, second = self.take(subscription, 2, timeout=30)
             self.assertEqual((first.offset, len(first.payload)), (0, size))
             self.assertTrue(bytes(first.payload) == payload, "the bytes differ")
-            self.assertEqual((second.offset, bytes(second.payload)), (1, b"after"))
+            self.assert_whole([second], 1, [b"after"])
+            self.assertEqual(second.offset, after)
 
     def test_one_mebibyte(self):
         self.there_and_back(MIB - 7)

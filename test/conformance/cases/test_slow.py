@@ -15,10 +15,12 @@ o = json.loads(sys.argv[1])
 c = felix.Client(o.pop("addr"), **o)
 s = c.subscribe(o["tenant_id"], "default", sys.argv[2], start="latest")
 print("ready", flush=True)
+offset, holes = 0, int(sys.argv[4])
 for want in range(int(sys.argv[3])):
     e = s.next_event(timeout=60)
-    if e is None or e.offset != want or int(bytes(e.payload)[:8]) != want:
-        sys.exit("want %d, got %s" % (want, e and (e.offset, bytes(e.payload)[:8])))
+    if e is None or e.offset - min(e.skipped_before, holes) != offset or int(bytes(e.payload)[:8]) != want:
+        sys.exit("want record %d at offset %d, got %s" % (want, offset, e and (e.offset, bytes(e.payload)[:8])))
+    offset = e.offset + 1
 print("all", flush=True)
 s.next_event(timeout=60)
 """
@@ -38,7 +40,7 @@ class Stalled(BrokerCase):
             for p in part:
                 self.publish(client, stream, p, ack="none")
             got += self.take(healthy, len(part))
-        self.assertEqual([(e.offset, bytes(e.payload)) for e in got], list(enumerate(payloads)))
+        self.assert_whole(got, 0, payloads)
         self.expect(stalled, 0, payloads, timeout=60)
 
     def freeze(self, stream, count):
@@ -48,7 +50,7 @@ class Stalled(BrokerCase):
         # The default idle timeout of 6 s is shorter than a busy host needs to fill the queue.
         env = {**os.environ, "FELIX_MAX_IDLE_TIMEOUT_MS": "30000"}
         process = subprocess.Popen(
-            [sys.executable, "-c", READER, options, stream, str(count)],
+            [sys.executable, "-c", READER, options, stream, str(count), str(self.broker.holes)],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=env,
         )  # fmt: skip
         self.addCleanup(process.communicate)
@@ -73,10 +75,11 @@ class Stalled(BrokerCase):
         count = 3000
         frozen, subscription = self.freeze(stream, count)
         payloads = numbered(count, size=8 << 10)
+        offset = 0
         for begin in range(0, count, 50):
             for p in payloads[begin : begin + 50]:
                 self.publish(client, stream, p, ack="none")
-            self.expect(healthy, begin, payloads[begin : begin + 50])
+            offset = self.expect(healthy, offset, payloads[begin : begin + 50])[-1].offset + 1
         lag = next(s["lag_records"] for s in self.broker.subscriptions(NAMESPACE, stream) if s["id"] == subscription)
         self.assertGreater(lag, 1000, "the frozen process is not behind")
         self.wake(frozen)
@@ -116,5 +119,6 @@ class Stalled(BrokerCase):
             self.assertLess(end, count, "the publisher did not wait")
             self.assertFalse(done.done(), "the publisher did not wait")
             self.wake(frozen)
-            self.assertEqual(done.result(timeout=30), list(range(count)))
+            offsets = done.result(timeout=30)
         self.everything(frozen)
+        self.assert_stored(client, stream, offsets, payloads)

@@ -11,8 +11,8 @@ class Start(BrokerCase):
         self.me = self.client()
         self.name = self.stream()
         self.old, self.new = numbered(20), numbered(20, first=20)
-        for p in self.old:
-            self.publish(self.me, self.name, p)
+        self.offsets = [self.publish(self.me, self.name, p) for p in self.old]
+        self.end = self.offsets[-1] + 1
 
     def publish_new(self):
         for p in self.new:
@@ -22,35 +22,36 @@ class Start(BrokerCase):
         subscription = self.subscribe(self.me, self.name, "latest")
         self.expect_nothing(subscription)
         self.publish_new()
-        self.expect(subscription, 20, self.new)
+        self.expect(subscription, self.end, self.new)
 
     def test_default_is_latest(self):
         subscription = self.subscribe(self.me, self.name)
         self.publish_new()
-        self.expect(subscription, 20, self.new)
+        self.expect(subscription, self.end, self.new)
 
     def test_earliest(self):
         subscription = self.subscribe(self.me, self.name, "earliest")
         self.expect(subscription, 0, self.old)
         self.expect_nothing(subscription)
         self.publish_new()
-        self.expect(subscription, 20, self.new)
+        self.expect(subscription, self.end, self.new)
 
     def test_offset(self):
-        for offset in (0, 1, 7, 19):
+        for i in (0, 1, 7, 19):
+            offset = self.offsets[i]
             with self.subTest(offset=offset):
                 subscription = self.subscribe(self.me, self.name, offset)
-                self.expect(subscription, offset, self.old[offset:])
-        subscription = self.subscribe(self.me, self.name, 7)
+                self.expect(subscription, offset, self.old[i:])
+        subscription = self.subscribe(self.me, self.name, self.offsets[7])
         self.publish_new()
-        self.expect(subscription, 7, self.old[7:] + self.new)
+        self.expect(subscription, self.offsets[7], self.old[7:] + self.new)
 
     def test_offset_at_the_end(self):
         """The committed mark is a valid start offset, from which the subscription is live."""
-        subscription = self.subscribe(self.me, self.name, 20)
+        subscription = self.subscribe(self.me, self.name, self.end)
         self.expect_nothing(subscription)
         self.publish_new()
-        self.expect(subscription, 20, self.new)
+        self.expect(subscription, self.end, self.new)
 
     def test_offset_in_the_middle_of_a_batch(self):
         """A subscription can start at any record of a stored batch."""
@@ -58,9 +59,11 @@ class Start(BrokerCase):
         for p in payloads:
             self.publish(self.me, self.name, p, ack="none")
         self.publish(self.me, self.name, b"last")
-        for offset in range(20, 84, 9):
+        events = self.expect(self.subscribe(self.me, self.name, self.end), self.end, payloads)
+        for i in range(0, 64, 9):
+            offset = events[i].offset
             subscription = self.subscribe(self.me, self.name, offset)
-            self.expect(subscription, offset, [*payloads[offset - 20 :], b"last"])
+            self.expect(subscription, offset, [*payloads[i:], b"last"])
             subscription.close()
 
     def test_names_and_holes(self):

@@ -105,8 +105,7 @@ class Failover(BrokerCase):
         stream = self.stream()
         subscriptions = [self.subscribe(self.connect(n), stream, "latest") for n in range(3)]
         client = self.connect(0)
-        for p in numbered(100):
-            self.publish(client, stream, p)
+        end = max(self.publish(client, stream, p) for p in numbered(100)) + 1
         for s in subscriptions:
             self.expect(s, 0, numbered(100))
         self.kill_leader(stream)
@@ -114,7 +113,7 @@ class Failover(BrokerCase):
         for s in subscriptions:
             (event,) = self.take(s, 1, timeout=NOTICE)
             self.assertEqual((event.offset, bytes(event.payload)), (first, b"after"))
-            self.assert_whole([event], 100)
+            self.assert_whole([event], end)
 
     def test_plain_publish_never_repeats(self):
         """Without at-least-once, a publish may fail during the failover, and its record is stored at most once."""

@@ -6,7 +6,10 @@ import os
 import threading
 import time
 import unittest
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+
+import felix
 
 from .broker import Broker, BrokerError
 from .cluster import Cluster
@@ -68,12 +71,13 @@ class BrokerCase(unittest.TestCase):
         return client.publish(self.tenant, NAMESPACE, stream, payload, **options)
 
     def publish_all(self, client, stream, payloads, workers=16, **options):
-        """Publishes concurrently with acks, in any order, and returns the payloads by offset."""
+        """Publishes concurrently with acks, in any order, and returns the offsets and the payloads in offset order."""
         with ThreadPoolExecutor(workers) as pool:
             offsets = list(pool.map(lambda p: self.publish(client, stream, p, **options), payloads))
         found = dict(zip(offsets, payloads))
         self.assertEqual(len(found), len(payloads), "an offset was given to two records")
-        return found
+        offsets.sort()
+        return offsets, [found[o] for o in offsets]
 
     # Expectations
 
@@ -104,6 +108,12 @@ class BrokerCase(unittest.TestCase):
         events = self.take(subscription, len(payloads), timeout)
         self.assert_whole(events, first, payloads)
         return events
+
+    def assert_stored(self, client: felix.Client, stream: str, offsets: Sequence[int], payloads: Sequence[bytes]) -> None:
+        """Asserts that a stream begins with these payloads, at the acked offsets and with no unreported skip."""
+        self.assertEqual(offsets[0], 0, "no generation-start record precedes the first record")
+        events = self.expect(self.subscribe(client, stream, "earliest"), 0, payloads)
+        self.assertEqual([e.offset for e in events], list(offsets), "the events and the acks have different offsets")
 
     def assert_whole(self, events, first, payloads=None):
         """Asserts that offsets are consecutive from first, except for the skips that a cluster reports."""
