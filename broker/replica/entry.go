@@ -28,6 +28,7 @@ const (
 	batchHeaderLen    = entryHeaderLen + 8 + 4
 	itemHeaderLen     = 4 + 1 + 4 + 4
 	producerFieldsLen = 16
+	epochLen          = 4
 	keyLen            = incarnationLen + 4
 	trimItemLen       = 4 + 8
 
@@ -39,6 +40,7 @@ const (
 	flagCommandAppends = 0x100
 
 	flagMetadata = 4
+	flagEpoch    = 8
 )
 
 var errBadEntry = errors.New("replica: entry cannot be read")
@@ -79,6 +81,9 @@ func itemSize(p *stream.Publish) int {
 	if p.HasProducer {
 		n += producerFieldsLen
 	}
+	if p.Epoch != 0 {
+		n += epochLen
+	}
 	return n
 }
 
@@ -101,6 +106,9 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	if len(p.Records.Meta) > 0 {
 		flags |= flagMetadata
 	}
+	if p.Epoch != 0 {
+		flags |= flagEpoch
+	}
 	count := p.Records.Count
 	if c := p.Command; c != nil {
 		flags, count = flags|flagCommand, uint32(c.Machine)
@@ -115,6 +123,9 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 		b = binary.BigEndian.AppendUint64(b, p.Producer)
 		b = binary.BigEndian.AppendUint64(b, p.Sequence)
 	}
+	if p.Epoch != 0 {
+		b = binary.BigEndian.AppendUint32(b, p.Epoch)
+	}
 	return p.Records.AppendRegion(b)
 }
 
@@ -126,9 +137,14 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	if flags&flagProducer != 0 {
 		b.HasProducer, b.Producer, b.Sequence = true, r.Fixed64(), r.Fixed64()
 	}
+	if flags&flagEpoch != 0 {
+		if b.Epoch, flags = r.Fixed32(), flags&^flagEpoch; b.Epoch == 0 {
+			r.Fail()
+		}
+	}
 	b.NoRoom = flags&flagFull != 0
 	if flags&^flagFull == flagCommand {
-		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Data: r.Bytes(uint64(n))}
+		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Epoch: b.Epoch, Data: r.Bytes(uint64(n))}
 		if r.Failed || count >= 2*flagCommandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
 		}

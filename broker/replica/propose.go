@@ -98,7 +98,7 @@ func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 		return storageError(err)
 	}
 	if size := batchHeaderLen + itemSize(p); size > quorum.MaxEntryBytes {
-		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeaderLen-itemHeaderLen-producerFieldsLen)
+		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeaderLen-itemHeaderLen-producerFieldsLen-epochLen)
 	}
 	return w.g.cfg.Admit(s.key)
 }

@@ -59,7 +59,7 @@ func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 			e.Expected = a.RetryAfterMS
 		case stream.SequenceReused:
 			e.Offset = a.RetryAfterMS
-		case stream.SequenceExpired, stream.UnknownProducer, stream.StaleEpoch:
+		case stream.SequenceExpired, stream.UnknownProducer, stream.StaleEpoch, stream.EpochSealed:
 		}
 		return stream.Result{Err: e}
 	}

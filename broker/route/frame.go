@@ -16,6 +16,7 @@ const (
 	kindPing    = 2
 
 	flagIdempotent = 1
+	flagEpoch      = 2 // the epoch follows the fixed header
 	flagMetadata   = 0x80
 
 	// headerBytes is the size of a frame's fixed header. A ping consists of the header only. In a publish, the stream's
@@ -39,6 +40,7 @@ type frameHeader struct {
 	producer       uint64
 	sequence       uint64
 	shard          uint32
+	epoch          uint32
 }
 
 // appendPublish appends a publish frame without its record bytes.
@@ -51,6 +53,9 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	if len(pub.Records.Meta) > 0 {
 		flags |= flagMetadata
 	}
+	if pub.Epoch != 0 {
+		flags |= flagEpoch
+	}
 	dst = append(dst, kindPublish, flags, byte(len(inc)), 0)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(pub.Records.Size()))
 	dst = binary.BigEndian.AppendUint32(dst, pub.Records.Count)
@@ -59,6 +64,9 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, pub.Producer)
 	dst = binary.BigEndian.AppendUint64(dst, pub.Sequence)
 	dst = binary.BigEndian.AppendUint32(dst, e.place.key.Shard)
+	if pub.Epoch != 0 {
+		dst = binary.BigEndian.AppendUint32(dst, pub.Epoch)
+	}
 	return wire.Records{Meta: pub.Records.Meta}.AppendRegion(append(dst, inc...))
 }
 
@@ -88,6 +96,11 @@ func readHeader(r io.Reader, b *[headerBytes]byte) (frameHeader, error) {
 		return h, fmt.Errorf("%w: %d bytes of records", errMalformedFrame, h.length)
 	case h.kind == kindPing && h.incarnationLen+h.length != 0:
 		return h, fmt.Errorf("%w: ping has a payload", errMalformedFrame)
+	case b[1]&flagEpoch != 0:
+		if _, err := io.ReadFull(r, b[:4]); err != nil {
+			return h, fmt.Errorf("%w: read the epoch: %w", errMalformedFrame, err)
+		}
+		h.epoch = binary.BigEndian.Uint32(b[:])
 	}
 	return h, nil
 }

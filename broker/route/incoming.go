@@ -123,7 +123,7 @@ func (in *incomingConn) publish(h *frameHeader) error {
 		t.pub.Done = t.handleResult
 	}
 	t.in, t.target, t.id, t.round, t.buf, t.bytes = in, to, h.id, h.round, buf, bytes
-	t.pub.Records = h.records
+	t.pub.Records, t.pub.Epoch = h.records, h.epoch
 	t.pub.HasProducer, t.pub.Producer, t.pub.Sequence = h.idempotent, h.producer, h.sequence
 	s, cause := in.r.cfg.Table.Lookup(to.key), to.roundError(h.round)
 	switch {

@@ -86,10 +86,10 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 		g.publishes = append(g.publishes, p)
 		next++
 	}
-	controls := len(g.publishes)
+	controls, sealed := len(g.publishes), r.shard.SealedEpoch()
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
-		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
+		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence, Epoch: b.Epoch}
 		if c, ok := cutoffOf(&b.Command); ok {
 			cutoffs, results[i] = append(cutoffs, c), Result{}
 			continue
@@ -99,7 +99,8 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 				g.stateBatch = r.shard.Tables().Begin()
 			}
 			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: controls > 0 && len(g.publishes) == controls}
-			results[i] = runCommand(g.stateBatch, &b.Command, in, p)
+			results[i] = runCommand(g.stateBatch, &b.Command, in, p, sealed)
+			sealed = sealedAfter(sealed, &b.Command, &results[i])
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
 				g.publishes = append(g.publishes, p)
@@ -108,15 +109,14 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 		}
 		if p.HasProducer {
 			p.identify()
-			first, err := r.producers.check(p)
-			if err != nil {
-				results[i] = Result{Err: err}
-				continue
-			}
-			if first != nil {
-				results[i] = Result{Offset: first.offset}
-				continue
-			}
+		}
+		switch first, err := r.checkPublish(p, sealed); {
+		case err != nil:
+			results[i] = Result{Err: err}
+			continue
+		case first != nil:
+			results[i] = Result{Offset: first.offset}
+			continue
 		}
 		if b.NoRoom {
 			results[i] = Result{Err: ErrNoRoom}

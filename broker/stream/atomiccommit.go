@@ -66,6 +66,7 @@ type Commit struct {
 	Publisher string
 	// Shards is the number of shards that the stream had when the commit was routed. See FenceCommits.
 	Shards uint32
+	Epoch  uint32 // see Publish.Epoch
 }
 
 // Commit atomically appends an event and applies its changes in order. It returns the event's offset. If c.Expected is
@@ -79,7 +80,7 @@ func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
 		return 0, limitExceeded("a commit is limited to %d conditions, got %d", MaxCommitConditions, len(c.Conditions))
 	}
 	records := withOrigin(wire.RecordsOf(c.Event), wire.Attributes{Key: c.Key, Headers: c.Headers}, c.Publisher)
-	machine, w := commitMachine, conditionalWrite{expected: c.Expected, records: records}
+	machine, w := commitMachine, conditionalWrite{expected: c.Expected, records: records, epoch: c.Epoch}
 	if len(c.Conditions) > 0 {
 		conditions, err := encodeConditions(c.Conditions)
 		if err != nil {

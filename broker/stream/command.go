@@ -217,7 +217,9 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 	var in shardstate.Input
 	var blocked, noMemory error
 	maxBytes, free := w.shard.maxBytes.Load(), int64(0)
+	var sealed uint32
 	if appends {
+		sealed = max(w.shard.SealedEpoch(), w.pendingSeal)
 		blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
 		in.Next, free, noMemory = w.next, w.freeBytes(commands, maxBytes), w.shard.tail.admit(commands)
 	}
@@ -231,9 +233,10 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 		in.Full = !fits || noMemory != nil && (p.Command == nil || p.hasMessageIDs())
 		var stores bool
 		if p.Command == nil {
-			results[i], stores = w.admitAmongCommands(p, in)
+			results[i], stores = w.admitAmongCommands(p, in, sealed)
 		} else {
-			results[i] = runCommand(g.stateBatch, p.Command, in, p)
+			results[i] = runCommand(g.stateBatch, p.Command, in, p, sealed)
+			sealed = sealedAfter(sealed, p.Command, &results[i])
 			stores = p.Records.Count > 0
 		}
 		switch {
@@ -249,19 +252,20 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			g.publishes = append(g.publishes, p)
 		}
 	}
+	if appends {
+		w.pendingSeal = sealed
+	}
 	return in.TimeMicros
 }
 
 // admitAmongCommands returns the result that an ordinary publish has if its batch of commands commits, and reports
 // whether its records must be stored. No other write is in flight, so the original of a duplicate is committed by then.
-func (w *sequencer) admitAmongCommands(p *Publish, in shardstate.Input) (_ Result, stores bool) {
-	if p.HasProducer {
-		switch first, err := w.producers.check(p); {
-		case err != nil:
-			return Result{Err: err}, false
-		case first != nil:
-			return Result{Offset: first.offset}, false
-		}
+func (w *sequencer) admitAmongCommands(p *Publish, in shardstate.Input, sealed uint32) (_ Result, stores bool) {
+	switch first, err := w.checkPublish(p, sealed); {
+	case err != nil:
+		return Result{Err: err}, false
+	case first != nil:
+		return Result{Offset: first.offset}, false
 	}
 	if in.Full && !p.isControl {
 		return Result{Err: ErrNoRoom}, false

@@ -27,6 +27,7 @@ type ConditionalPublish struct {
 	// Key, which may be nil, is stored with records that have no metadata of their own. Publisher is stored with all.
 	Key       []byte
 	Publisher string
+	Epoch     uint32 // see Publish.Epoch
 }
 
 // PublishIf appends the batch only if the shard's next offset is p.Expected, and returns the batch's first offset.
@@ -36,7 +37,7 @@ func (s *Shard) PublishIf(ctx context.Context, p ConditionalPublish) (uint64, er
 		return 0, invalidRequest("", "a conditional publish needs at least one record")
 	}
 	records := withOrigin(p.Records, wire.Attributes{Key: p.Key}, p.Publisher)
-	return s.writeIf(ctx, publishIfMachine, conditionalWrite{expected: &p.Expected, records: records})
+	return s.writeIf(ctx, publishIfMachine, conditionalWrite{expected: &p.Expected, records: records, epoch: p.Epoch})
 }
 
 var publishIfMachine = registerConditional(shardstate.MachinePublishIf, func(tx *shardstate.Tx, w conditionalWrite) (any, error) {
@@ -63,6 +64,7 @@ type conditionalWrite struct {
 	expected *uint64
 	records  wire.Records
 	payload  []byte // additional command data, in a format that the state machine defines
+	epoch    uint32 // becomes the Epoch of the command
 }
 
 const (
@@ -120,7 +122,7 @@ func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w con
 	if !s.hasHistory() {
 		return 0, noHistoryError()
 	}
-	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Data: w.encode()})
+	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Epoch: w.epoch, Data: w.encode()})
 	offset, _ := result.(uint64)
 	return offset, err
 }

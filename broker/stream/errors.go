@@ -115,6 +115,9 @@ const (
 	UnknownProducer Refusal = "unknown_producer"
 	// StaleEpoch means that the shard has stored a record sequence of a later epoch of the producer.
 	StaleEpoch Refusal = "stale_epoch"
+	// EpochSealed means that the write, idempotent or not, was routed in an epoch of the stream that the shard has sealed.
+	// Clients never receive it.
+	EpochSealed Refusal = "epoch_sealed"
 )
 
 // RefusedError rejects an idempotent publish. Nothing was appended.

@@ -45,8 +45,9 @@ func (s *Shard) publishWithIDs(p *Publish) {
 	case s.store.isRemote(): // a relay's upstream deduplicates
 		s.writer.publish(p)
 	default:
-		sub := new(submission)
-		s.submit(sub, idsCommand(p.Records, MaxMessageIDs), func(r Result) {
+		sub, command := new(submission), idsCommand(p.Records, MaxMessageIDs)
+		command.Epoch = p.Epoch
+		s.submit(sub, command, func(r Result) {
 			s.StateMemory().Done(sub.reserved)
 			stored, _ := r.Value.(idsResult)
 			p.Done(Result{Offset: stored.offset, Duplicates: stored.duplicates.Encode(), Err: r.Err})

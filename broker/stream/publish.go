@@ -16,6 +16,10 @@ type Publish struct {
 	Key   []byte
 	// PinnedShards is the shard count that the publisher fixed for routing keys, or 0 to use the current count.
 	PinnedShards uint32
+	// ExactPin makes a relay forward the pin with wire.PinShards.Exact, and report wire.ReasonShardsSealed as EpochSealed.
+	ExactPin bool
+	// Epoch is the epoch of the stream in which the batch was routed, or 0 if no seal applies to the batch.
+	Epoch uint32
 	// Shard is the shard number that the publisher chose explicitly, or nil if the broker routes the batch.
 	Shard *uint32
 	// If HasProducer is set, the batch is deduplicated by Producer and Sequence, with the rule that its metadata selects.

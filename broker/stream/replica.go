@@ -45,6 +45,7 @@ type Batch struct {
 	Records            wire.Records
 	HasProducer        bool
 	Producer, Sequence uint64
+	Epoch              uint32 // see Publish.Epoch; a command has its own
 	// NoRoom means that the leader found the shard full. The batch fails with ErrNoRoom unless it is a duplicate.
 	NoRoom  bool
 	Command shardstate.Command

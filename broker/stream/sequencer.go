@@ -18,6 +18,8 @@ type sequencer struct {
 	store    localStore
 	stageTo  destination
 	lastTime int64 // append time of the newest record, or 0 if it must be read from the log
+	// pendingSeal is the newest epoch whose seal has been executed. It applies before the seal has committed.
+	pendingSeal uint32
 
 	// queue.mu guards the remaining fields.
 	commands   commandQueue
@@ -167,18 +169,15 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	free := w.freeBytes(g.publishes, maxBytes)
 	noMemory := w.shard.tail.admit(g.publishes)
-	admitted, next := g.publishes[:0], w.next
+	admitted, next, sealed := g.publishes[:0], w.next, max(w.shard.SealedEpoch(), w.pendingSeal)
 	for _, p := range g.publishes {
-		if p.HasProducer {
-			first, err := w.producers.check(p)
-			if err != nil {
-				p.Done(Result{Err: err})
-				continue
-			}
-			if first != nil {
-				w.ackDuplicate(g, p, *first)
-				continue
-			}
+		switch first, err := w.checkPublish(p, sealed); {
+		case err != nil:
+			p.Done(Result{Err: err})
+			continue
+		case first != nil:
+			w.ackDuplicate(g, p, *first)
+			continue
 		}
 		if p.Room() > free && !p.isControl {
 			p.Done(Result{Err: NoRoom(maxBytes)})

@@ -28,6 +28,8 @@ type Shard struct {
 	state committedState
 	fence commitFence
 
+	assumedSeal atomic.Uint32 // see AssumeSealed
+
 	producerExpiry producerExpiry
 
 	idExpiry      idExpiry

@@ -100,7 +100,7 @@ func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
 
 // submit is like Submit, but builds the request in the given submission, which the caller must not reuse.
 func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)) {
-	*into = submission{command: c, publish: Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
+	*into = submission{command: c, publish: Publish{Command: &into.command, Epoch: c.Epoch, Records: wire.Records{Bytes: c.Data}, Done: done}}
 	p := &into.publish
 	switch {
 	case !s.admitCommand(into):
@@ -172,7 +172,10 @@ func unconfirmedError(cause error) *Error {
 }
 
 // runCommand executes a command and stores the records that it appends, if any, in p.
-func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish) Result {
+func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish, sealed uint32) Result {
+	if err := checkEpoch(c.Epoch, sealed); err != nil {
+		return Result{Err: err}
+	}
 	out := batch.Run(*c, in)
 	p.Records, p.isControl = out.Records, out.Control
 	switch {

@@ -1,6 +1,9 @@
 package stream
 
-import "felix.dev/felix/broker/wire"
+import (
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+)
 
 // Durability specifies where a stream's records are stored when they are acknowledged.
 type Durability uint8
@@ -44,7 +47,15 @@ type Stream struct {
 	FirstOffsets []uint64
 	// History lists the recorded additions of shards.
 	History wire.ShardHistory
-	places  []Place
+	// Epoch and Routed are those of wire.StreamDetails.
+	Epoch  uint32
+	Routed bool
+	places []Place
+}
+
+// Layout returns the stream's shards and their history.
+func (s *Stream) Layout() shardplan.Layout {
+	return shardplan.Layout{Shards: uint32(len(s.places)), Routing: s.Routing, History: s.History, Epoch: s.Epoch, Routed: s.Routed}
 }
 
 // NewStream returns a stream with the given shard handles, which are indexed by shard number.

@@ -121,34 +121,31 @@ func (e EncodedDuplicates) Decode() Duplicates {
 		return nil
 	}
 	c := cursor{b: []byte(e)}
-	return c.readDuplicates()
+	ds, _ := c.readDuplicates()
+	return ds
 }
 
 // Encode returns the wire form of ds.
-func (ds Duplicates) Encode() EncodedDuplicates {
-	var dst []byte
-	end := uint32(0)
-	for _, d := range ds {
-		dst = binary.AppendUvarint(dst, uint64(d.Index-end))
-		dst = binary.AppendUvarint(dst, uint64(d.Count))
-		dst = binary.AppendUvarint(dst, d.Offset)
-		end = d.Index + d.Count
-	}
-	return EncodedDuplicates(dst)
-}
+func (ds Duplicates) Encode() EncodedDuplicates { return ds.EncodeWithShards(nil) }
 
 // readDuplicates decodes the rest of the input, which must contain at least one duplicate.
-func (c *cursor) readDuplicates() (ds Duplicates) {
+func (c *cursor) readDuplicates() (ds Duplicates, shards DuplicateShards) {
 	for end := uint64(0); c.invalidField == "" && (len(c.b) > 0 || ds == nil); {
 		index, count := end+uint64(c.uvarint("duplicate index")), c.uvarint("duplicate count")
+		if count == 0 { // a shard precedes the count
+			if shards == nil {
+				shards = make(DuplicateShards)
+			}
+			shards[uint32(index)], count = c.uvarint("duplicate shard"), c.uvarint("duplicate count")
+		}
 		offset, n := binary.Uvarint(c.b)
 		if end = index + uint64(count); c.invalidField != "" || n <= 0 || count == 0 || end > math.MaxUint32 || len(ds) == MaxBatchIDs {
 			c.invalidField = "duplicates"
-			return nil
+			return nil, nil
 		}
 		c.b, ds = c.b[n:], append(ds, Duplicate{uint32(index), count, offset})
 	}
-	return ds
+	return ds, shards
 }
 
 // Without returns the records that are not duplicates, without their message IDs. Each duplicate must cover exactly the

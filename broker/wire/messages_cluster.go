@@ -76,6 +76,10 @@ type StreamDetails struct {
 	Compress bool `json:"compress,omitempty"`
 	// ShardHistory is nil if no addition of shards was recorded.
 	ShardHistory *ShardHistory `json:"shard_history,omitempty"`
+	// Epoch starts at 1, and increases with each attempt to add shards. It is 0 if the broker has no epochs.
+	Epoch uint32 `json:"epoch,omitempty"`
+	// Routed reports that every keyed record is in the shard that the routing selected in the record's epoch.
+	Routed bool `json:"routed,omitempty"`
 	// Incarnation changes when the stream is deleted and recreated.
 	Incarnation string `json:"incarnation,omitempty"`
 	// GroupIncarnation is like Incarnation, but is the same on all standalone brokers that serve one Postgres stream.

@@ -70,6 +70,9 @@ type PinShards struct {
 	Stream    string  `json:"stream"`
 	Shards    uint32  `json:"shards"`
 	Routing   Routing `json:"routing,omitempty"`
+	// Exact declares that the keys of a batch all belong to its shard, and that the client rebuilds the batches that are
+	// rejected with ReasonShardsSealed. Brokers without epochs ignore it.
+	Exact bool `json:"exact,omitempty"`
 }
 
 // MessageType returns "pin_shards".
@@ -107,6 +110,10 @@ func (*ShardsChanged) MessageType() string { return "shards_changed" }
 // ReasonShardsMismatch is the error reason for a request that assumes more shards, or another routing, than the broker
 // knows for the stream.
 const ReasonShardsMismatch = "shards_mismatch"
+
+// ReasonShardsSealed is the error reason for a batch with an exact pin that an addition of shards has outdated. The batch
+// can no longer be stored with that pin. If it has a sequence number, no earlier attempt was stored either.
+const ReasonShardsSealed = "shards_sealed"
 
 // ProducerInit requests a producer ID.
 type ProducerInit struct {

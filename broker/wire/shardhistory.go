@@ -18,8 +18,10 @@ type ShardAddition struct {
 	// TimeMicros is the time of the increase in Unix microseconds, by the clock that timestamps records.
 	TimeMicros int64 `json:"time_micros"`
 	// Tails has the next offset of each of the From shards, read before the increase took effect. No record below it was
-	// routed with To shards. Only Durable and Quorum streams have tails.
+	// routed with To shards. Unless Sealed is set, only Durable and Quorum streams have tails.
 	Tails []uint64 `json:"tails,omitempty"`
+	// Sealed reports that each shard rejected the previous routing from its tail on, so that the tails are exact.
+	Sealed bool `json:"sealed,omitempty"`
 }
 
 // Tail returns a shard's next offset before the increase, or 0 if it is unknown.
@@ -37,7 +39,7 @@ type ShardHistory []ShardAddition
 func (h ShardHistory) Valid(shards uint32) bool {
 	previous := uint32(1)
 	for _, a := range h {
-		if a.From < previous || a.To <= a.From || len(a.Tails) != 0 && len(a.Tails) != int(a.From) {
+		if a.From < previous || a.To <= a.From || (a.Sealed || len(a.Tails) != 0) && len(a.Tails) != int(a.From) {
 			return false
 		}
 		previous = a.To

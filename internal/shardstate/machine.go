@@ -26,6 +26,7 @@ const (
 	MachineKafkaOffsets MachineID = 32
 
 	MachineCutProducers MachineID = 48
+	MachineSealEpoch    MachineID = 49
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so
@@ -54,6 +55,8 @@ type Command struct {
 	Appends bool
 	// Privileged lets a restore use as much memory as a start can load. It affects only admission and is not stored.
 	Privileged bool
+	// Epoch is the epoch of the stream in which a write was routed to the shard, or 0 if no seal applies to the command.
+	Epoch uint32
 	// Data must not change until the command completes.
 	Data []byte
 }

@@ -43,6 +43,8 @@ const (
 	// KeyControlRun describes the consecutive control records that end with the newest trim. Its value is their
 	// 8-byte first offset, and its version is the offset that follows them.
 	KeyControlRun = "control_run"
+	// KeySeal describes the newest sealed epoch. Its value is the 4-byte epoch, and its version is the epoch's tail.
+	KeySeal = "seal"
 )
 
 func (t Table) String() string {

@@ -127,3 +127,11 @@ func (tx *Tx) validate(c Command, changes []Change) error {
 	}
 	return nil
 }
+
+// End returns the offset after the shard's last record. Unlike Next, it excludes a pending generation-start record.
+func (tx *Tx) End() uint64 {
+	if tx.in.StartsGeneration {
+		return tx.Next() - 1
+	}
+	return tx.Next()
+}

@@ -1,0 +1,93 @@
+package stream
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+// ErrCommitState is returned by SealEpoch for a shard with commit state, which would not move with its entities.
+var ErrCommitState = errors.New("stream: the shard holds commit state")
+
+// SealEpoch makes the shard reject the writes that were routed in the given epoch or earlier. It returns the offset after
+// the last of them. A repeated call returns the same offset, until a later epoch is sealed.
+func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err error) {
+	result, err := s.Execute(ctx, shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)})
+	tail, _ = result.(uint64)
+	return tail, err
+}
+
+var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx *shardstate.Tx, data []byte) (any, error) {
+	if len(data) != 4 {
+		return nil, invalidRequest("", "malformed seal")
+	}
+	if sealed, tail := sealOf(tx.State); sealed >= binary.BigEndian.Uint32(data) {
+		return tail, nil
+	}
+	if tx.Len(shardstate.TableCommits) > 0 {
+		return nil, ErrCommitState
+	}
+	tx.Put(shardstate.TableShard, shardstate.KeySeal, data, tx.End())
+	return tx.End(), nil
+})
+
+// sealOf returns the newest sealed epoch and its tail, or 0 if there is none.
+func sealOf(state *shardstate.State) (epoch uint32, tail uint64) {
+	if e, _ := state.Get(shardstate.TableShard, shardstate.KeySeal); len(e.Value) == 4 {
+		return binary.BigEndian.Uint32(e.Value), e.Version
+	}
+	return 0, 0
+}
+
+// SealedEpoch returns the newest epoch that the shard has sealed, or 0. It changes before a later record is readable.
+func (s *Shard) SealedEpoch() uint32 {
+	epoch, _ := sealOf(s.Tables())
+	return max(epoch, s.assumedSeal.Load())
+}
+
+// AssumeSealed raises the SealedEpoch of a mirror or a memory shard, which have no durable state.
+func (s *Shard) AssumeSealed(epoch uint32) {
+	for old := s.assumedSeal.Load(); old < epoch && !s.assumedSeal.CompareAndSwap(old, epoch); {
+		old = s.assumedSeal.Load()
+	}
+}
+
+// sealedAfter returns the sealed epoch after a command with the given result has run.
+func sealedAfter(sealed uint32, c *shardstate.Command, r *Result) uint32 {
+	if c.Machine != shardstate.MachineSealEpoch || r.Err != nil {
+		return sealed
+	}
+	return max(sealed, binary.BigEndian.Uint32(c.Data))
+}
+
+// checkEpoch rejects a write that was routed in a sealed epoch.
+func checkEpoch(epoch, sealed uint32) error {
+	if epoch != 0 && epoch <= sealed {
+		return &RefusedError{Reason: EpochSealed}
+	}
+	return nil
+}
+
+// IsEpochSealed reports whether err rejects a write that must be routed again.
+func IsEpochSealed(err error) bool {
+	refused, ok := errors.AsType[*RefusedError](err)
+	return ok && refused.Reason == EpochSealed
+}
+
+// checkPublish returns the original of a retried batch, or why p is rejected. A sealed shard still recognizes retries,
+// so EpochSealed proves that no attempt was stored. It replaces the gap that an earlier rejection has caused.
+func (a *appender) checkPublish(p *Publish, sealed uint32) (original *batchInfo, err error) {
+	stale := checkEpoch(p.Epoch, sealed)
+	if !p.HasProducer {
+		return nil, stale
+	}
+	if original, err = a.producers.check(p); stale == nil || original != nil {
+		return original, err
+	}
+	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Reason != SequenceGap && refused.Reason != UnknownProducer {
+		return nil, err
+	}
+	return nil, stale
+}

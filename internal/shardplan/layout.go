@@ -1,0 +1,109 @@
+package shardplan
+
+import (
+	"math"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Open is the end of a range that no seal limits.
+const Open = math.MaxUint64
+
+// Layout is a stream's shards and their history, as of one catalog entry.
+type Layout struct {
+	Shards  uint32
+	Routing wire.Routing
+	History wire.ShardHistory
+	// Epoch is the current epoch, or 0 if the broker that described the stream has no epochs.
+	Epoch uint32
+	// Routed reports that every keyed record is in its key's Chain. It can become false, but never true again.
+	Routed bool
+}
+
+// Of returns the layout that a broker described. d may be nil. An invalid history is ignored.
+func Of(shards uint32, routing wire.Routing, d *wire.StreamDetails) Layout {
+	if d == nil || !d.History().Valid(shards) {
+		return Layout{Shards: shards, Routing: routing}
+	}
+	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed}
+}
+
+// Outdated reports whether a shard that has sealed the given epoch can have records that l does not explain.
+func (l Layout) Outdated(sealed uint32) bool { return l.Epoch != 0 && sealed >= l.Epoch }
+
+// SealedSince reports whether the addition that replaced the given shard count was sealed.
+func (l Layout) SealedSince(shards uint32) bool {
+	a, ok := l.History.After(shards)
+	return ok && a.Sealed
+}
+
+// Range is the offsets of a shard from Start up to, but excluding, End.
+type Range struct {
+	Shard      uint32
+	Start, End uint64
+}
+
+// Chain returns the ranges to which the stream's routing has sent a key, oldest first. The last range is Open, and a
+// shard can occur more than once. The chain begins after the last addition that was not sealed.
+func (l Layout) Chain(key []byte) []Range {
+	first := len(l.History)
+	count := l.Shards
+	for ; first > 0 && l.History[first-1].Sealed && l.History[first-1].To == count; first-- {
+		count = l.History[first-1].From
+	}
+	chain := []Range{{Shard: wire.ShardOf(key, true, count, l.Routing), End: Open}}
+	for _, a := range l.History[first:] {
+		last := &chain[len(chain)-1]
+		if shard := wire.ShardOf(key, true, a.To, l.Routing); shard != last.Shard {
+			last.End = a.Tail(last.Shard)
+			chain = append(chain, Range{shard, a.Tail(shard), Open})
+		}
+	}
+	return chain
+}
+
+// Barrier returns the ranges of other shards that can have older records of the key of the record at offset. A reader of
+// several keys must finish them before it delivers that record. The result holds for the offsets below until.
+// Barriers refer only to earlier epochs, so they cannot form a cycle.
+func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uint64) {
+	passed, until := l.History, uint64(Open)
+	for i, a := range l.History {
+		if a.Sealed && offset < a.Tail(shard) {
+			passed, until = l.History[:i], a.Tail(shard)
+			break
+		}
+	}
+	holders, listed := []uint32{shard}, map[uint32]bool{shard: true} // the shards that can have held the key since
+	for i := len(passed) - 1; i >= 0 && passed[i].Sealed; i-- {
+		a, later := passed[i], holders
+		for from := range a.From {
+			if !listed[from] && l.movesToAny(a, from, later) {
+				holders, listed[from] = append(holders, from), true
+				earlier = append(earlier, Range{Shard: from, End: a.Tail(from)})
+			}
+		}
+	}
+	return earlier, until
+}
+
+// movesToAny reports whether an addition can move a key from one shard to any of the others.
+func (l Layout) movesToAny(a wire.ShardAddition, from uint32, others []uint32) bool {
+	period := gcd(a.From, a.To)
+	for _, to := range others {
+		switch {
+		case !l.Routed: // a publisher may have its own hash
+			return true
+		case to >= a.To:
+		case l.Routing == wire.RoutingJump && to >= a.From, l.Routing != wire.RoutingJump && from%period == to%period:
+			return true
+		}
+	}
+	return false
+}
+
+func gcd(a, b uint32) uint32 {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
+}
