@@ -121,6 +121,8 @@ type GroupInfo struct {
 	// "too_many_dead_letters", "dead_letter_bytes", "memory_full" or "storage". It is empty once the last such record
 	// is finished, and after a leader change until the next failure.
 	DeferredReason string
+	// Suspects counts the unfinished records that may have crashed a consumer. See PendingRetry.Suspect.
+	Suspects uint64
 }
 
 func (g *Group) ref(shard uint32) wire.GroupRef {
@@ -252,7 +254,7 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	info := GroupInfo{
 		Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters,
 		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, AddingShards: r.AddingShards, DeadLetterBytes: r.DeadLetterBytes,
-		DeferredReason: r.DeferredReason,
+		DeferredReason: r.DeferredReason, Suspects: r.Suspects,
 	}
 	if r.Policy != nil {
 		info.Settings = GroupSettings{Policy: groupPolicyOf(r.Policy), Ordered: r.Ordered}

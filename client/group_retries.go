@@ -23,6 +23,9 @@ type PendingRetry struct {
 	NextAttempt time.Time
 	// Waiting counts the records that an ordered group has read and that wait behind this record.
 	Waiting uint32
+	// Suspect reports that the record may have crashed a consumer. Consume isolates such a record: for a limited time, it
+	// starts no other handler.
+	Suspect bool
 }
 
 // ReadRetries yields a shard's pending retries in offset order, and ends after an error. It fails with an
@@ -41,7 +44,7 @@ func (g *Group) ReadRetries(ctx context.Context, shard uint32) iter.Seq2[Pending
 			for _, r := range page.Retries {
 				retry := PendingRetry{
 					Shard: shard, Offset: r.Offset, Key: r.Key, Failures: r.Failures, MaxAttempts: r.MaxAttempts,
-					LastError: r.Reason, Claimed: r.Claimed, Waiting: r.Waiting,
+					LastError: r.Reason, Claimed: r.Claimed, Waiting: r.Waiting, Suspect: r.Suspect,
 				}
 				if r.RetryMicros != 0 {
 					retry.NextAttempt = time.UnixMicro(r.RetryMicros)

@@ -22,6 +22,7 @@ var extensions = [...]struct {
 	{FeatureHiFollow, "follow"},
 	{FeatureHiGroupBatch, "group_batch"},
 	{FeatureHiGroupPolicy, "group_policy"},
+	{FeatureHiGroupRuns, "group_runs"},
 	{FeatureHiKeyFilter, "key_filter"},
 	{FeatureHiMessageIDs, "message_ids"},
 	{FeatureHiMultiplex, "multiplex"},

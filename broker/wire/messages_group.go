@@ -5,6 +5,9 @@ import "time"
 // FeatureHiGroupBatch enables GroupSettle and the other consumer group extensions to the base protocol.
 const FeatureHiGroupBatch FeaturesHi = 0x0200_0000
 
+// FeatureHiGroupRuns lets a poll of an ordered group claim several records of a key. See GroupPoll.MaxRun.
+const FeatureHiGroupRuns FeaturesHi = 0x0008_0000
+
 // MaxGroupBatch limits the total number of records in one GroupSettle. The broker rejects a larger request.
 const MaxGroupBatch = 10_000
 
@@ -110,6 +113,9 @@ type GroupPoll struct {
 	// Prefetch declares that claimed records may wait for a handler, and that the client sends GroupActionStart for
 	// each of GroupRecords.Suspects. It requires FeatureHiGroupPolicy.
 	Prefetch bool `json:"prefetch,omitempty"`
+	// MaxRun is the number of consecutive records of one key that an ordered group may return; see GroupRecords.Runs.
+	// Defaults to 1. It requires FeatureHiGroupRuns, and cannot be combined with Consumer.
+	MaxRun uint32 `json:"max_run,omitempty"`
 }
 
 // MessageType returns "group_poll".
@@ -293,6 +299,9 @@ type GroupRecords struct {
 	Lost uint64 `json:"lost,omitempty"`
 	// Deadline is the end of the records' claims in an ordered group, in Unix milliseconds. See GroupRange.Deadline.
 	Deadline uint64 `json:"deadline,omitempty"`
+	// Runs lists the ascending offsets of each key that has several records in the response. The consumer must process
+	// and settle a run in order, and stop at the first record that it does not acknowledge.
+	Runs [][]uint64 `json:"runs,omitempty"`
 }
 
 // MessageType returns "group_records".
@@ -388,6 +397,8 @@ type GroupInfo struct {
 	DeadLetterBytes uint64 `json:"dead_letter_bytes,omitempty"`
 	// DeferredReason is why an unfinished record could not become a dead letter on the last attempt to create one.
 	DeferredReason string `json:"deferred_reason,omitempty"`
+	// Suspects counts the unfinished records that may have crashed a consumer.
+	Suspects uint64 `json:"suspects,omitempty"`
 }
 
 // MessageType returns "group_info".

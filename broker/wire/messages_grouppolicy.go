@@ -147,6 +147,8 @@ type GroupRetry struct {
 	RetryMicros int64 `json:"retry_micros,omitempty"`
 	// Waiting counts the records that an ordered group has read and that wait behind this record.
 	Waiting uint32 `json:"waiting,omitempty"`
+	// Suspect reports that the record may have crashed a consumer.
+	Suspect bool `json:"suspect,omitempty"`
 }
 
 // GroupRetryPage lists retries in offset order. Next is the From of the next page, or nil on the last page.

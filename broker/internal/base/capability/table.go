@@ -47,6 +47,7 @@ const (
 	ShardLimits
 	ProducerExpiry
 	LargeSnapshots
+	GroupRuns
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -79,6 +80,7 @@ var table = [...]struct {
 	ShardLimits:      {"shards above their share of a size limit", 8},
 	ProducerExpiry:   {"expiry of idempotent producers", 8},
 	LargeSnapshots:   {"Raft snapshots above 64 MiB", 8},
+	GroupRuns:        {"runs of one key in ordered groups", 8},
 	Test:             {"the test capability", testVersion},
 }
 
