@@ -24,6 +24,10 @@ paths:
           in: query
           description: Shard count with which to route the key. Defaults to the current count. Repeat it in a retry, so that the same shard deduplicates it.
           schema: {type: integer, minimum: 1, maximum: 256}
+        - name: format
+          in: query
+          description: With batch, each record in the body follows a JSON line with its size and, optionally, its id and headers.
+          schema: {type: string, enum: [batch]}
         - name: Felix-Headers
           in: header
           description: Headers of all records in the body, as comma-separated NAME=VALUE pairs that are percent-encoded.
@@ -367,6 +371,14 @@ components:
         offset: {type: integer, format: int64, description: Offset of the first record.}
         count: {type: integer, description: Number of records.}
         duplicate: {type: boolean, description: Present if nothing was stored because of Idempotency-Key. The offset is then that of the original.}
+        records: {type: array, items: {$ref: "#/components/schemas/RecordReceipt"}, description: Present with format=batch.}
+    RecordReceipt:
+      type: object
+      required: [shard, offset]
+      properties:
+        shard: {type: integer}
+        offset: {type: integer, format: int64}
+        duplicate: {type: boolean, description: Present if the record was not stored because of its id. The offset is then that of the original.}
     Page:
       type: object
       required: [records, next, end]

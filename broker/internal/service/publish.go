@@ -29,6 +29,8 @@ type Publish struct {
 	Pin Pin
 	// Duplicate is set by Session.Commit if nothing was stored because the shard knew the message ID.
 	Duplicate bool
+	// Locate is set by Session.Commit. It returns the offset of the record at index, or of its original.
+	Locate func(index uint32) (offset uint64, duplicate bool)
 
 	cost int64 // bytes charged to each budget below that is not nil
 
@@ -157,7 +159,9 @@ func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (ui
 	place.Publish(&p.Publish)
 	select {
 	case r := <-result:
-		r.Offset, p.Duplicate = r.Duplicates.Decode().Locate(r.Offset, 0)
+		base, duplicates := r.Offset, r.Duplicates.Decode()
+		p.Locate = func(index uint32) (uint64, bool) { return duplicates.Locate(base, index) }
+		r.Offset, p.Duplicate = p.Locate(0)
 		return r.Offset, r.Err
 	case <-s.conn.ctx.Done():
 		return 0, Errorf(wire.CodeUnacknowledged, "the request ended before the commit")

@@ -25,6 +25,7 @@ type Request struct {
 	Path    string            `json:"path,omitempty"`
 	Headers map[string]string `json:"headers,omitempty"`
 	Credit  int               `json:"credit,omitempty"`
+	After   uint32            `json:"after,omitempty"`
 	Body    []byte            `json:"-"`
 }
 
@@ -162,6 +163,9 @@ type Call struct {
 	unread []byte
 	end    End
 }
+
+// ID returns the request's id.
+func (r *Call) ID() uint32 { return r.id }
 
 func (r *Call) Read(p []byte) (int, error) {
 	c := r.client

@@ -183,7 +183,7 @@ func TestTruncatedUploadIsRejected(t *testing.T) {
 		u := &upload{length: -1, body: io.MultiReader(strings.NewReader("abc"), iotest.ErrReader(io.ErrUnexpectedEOF))}
 		_, err := u.size(peek, 100)
 		if err == nil {
-			_, err = u.records(100)
+			_, err = u.records(nil, 100)
 		}
 		if err == nil {
 			t.Errorf("peek %d: accepted", peek)

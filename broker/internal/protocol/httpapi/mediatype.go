@@ -12,13 +12,14 @@ import (
 // lineSubtypes are the media subtypes, without any "x-" prefix, that tools use for line-delimited JSON.
 var lineSubtypes = []string{"ndjson", "nd-json", "jsonl", "jsonlines", "json-lines", "json+lines", "ldjson", "json-stream", "stream+json"}
 
-// bodyFormat is what a Content-Type specifies about the records in a body.
+// bodyFormat is what a request specifies about the records in a body.
 type bodyFormat int
 
 const (
-	oneRecord     bodyFormat = iota
-	oneDocument              // one record that is labelled as JSON
-	recordPerLine            // line-delimited
+	oneRecord        bodyFormat = iota
+	oneDocument                 // one record that is labelled as JSON
+	recordPerLine               // line-delimited
+	describedRecords            // each record follows a batchEntry
 )
 
 // parseContentType ignores parameters, even malformed ones.

@@ -51,7 +51,7 @@ func TestOpenAPIMatchesTheCode(t *testing.T) {
 	for name, v := range map[string]any{
 		"Receipt": receipt{}, "Page": pageBody{}, "Record": record{}, "Header": header{}, "Gap": gap{}, "Error": errorBody{}, "Detail": errorDetail{},
 		"Change": change{}, "PutResult": putResult{}, "DeleteResult": deleteResult{},
-		"ReadToken": readTokenBody{},
+		"ReadToken": readTokenBody{}, "RecordReceipt": recordReceipt{},
 	} {
 		for field := range reflect.TypeOf(v).Fields() {
 			code[name] = append(code[name], strings.Split(field.Tag.Get("json"), ",")[0])

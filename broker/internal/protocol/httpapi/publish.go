@@ -40,6 +40,8 @@ type receipt struct {
 	Count  uint32 `json:"count"`
 	// Duplicate is set if the batch was not stored again, because the shard knew its Idempotency-Key.
 	Duplicate bool `json:"duplicate,omitempty"`
+	// Records is set with format=batch.
+	Records []recordReceipt `json:"records,omitempty"`
 }
 
 // beginUpload checks the body's encoding and sets the request's deadlines. interrupt aborts a read of the body. The
@@ -84,6 +86,10 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	if err != nil {
 		return err
 	}
+	u := &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id, shards: uint32(shards)}
+	if err := u.selectBatchFormat(query); err != nil {
+		return err
+	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
 	req, err := h.openRequest(ctx, abort, r, auth.StreamPublish)
@@ -92,7 +98,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	}
 	defer req.close()
 	req.Interrupt = interrupt
-	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id, shards: uint32(shards)}, key)
+	result, err := h.commitUpload(req, u, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
@@ -101,18 +107,21 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 
 func (h *handler) commitUpload(req *request, u *upload, key []byte) (result receipt, err error) {
 	limit := h.svc.MaxRecordBytes
-	if u.format == recordPerLine {
+	if u.format == recordPerLine || u.format == describedRecords {
 		limit = h.svc.MaxBatchBytes
 	}
 	size, err := u.size(service.UncountedFrame, limit)
 	if err != nil {
 		return result, err
 	}
+	if u.format == describedRecords { // each record gets a copy of the key
+		size = min(size+min(size, maxBatchRecords)*len(key), limit)
+	}
 	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}, Pin: service.Pin{Shards: u.shards}}
 	var place stream.Place
 	var received time.Time
 	err = req.Receive(uint32(size), func() (err error) {
-		if p.Records, err = u.records(limit); err == nil {
+		if p.Records, err = u.records(key, limit); err == nil {
 			received = time.Now()
 			if len(u.headers)+len(u.messageID) > 0 && p.Records.Count > 0 {
 				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers, ID: u.messageID})
@@ -135,6 +144,9 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	}
 	result.Offset, err = req.Commit(p, place, received)
 	result.Duplicate = p.Duplicate
+	if err == nil && u.format == describedRecords {
+		result.addRecords(p)
+	}
 	return result, err
 }
 
@@ -178,13 +190,15 @@ func (u *upload) size(peek, limit int) (int, error) {
 }
 
 // records reads a body of at most limit bytes.
-func (u *upload) records(limit int) (wire.Records, error) {
+func (u *upload) records(key []byte, limit int) (wire.Records, error) {
 	body, err := u.all(limit)
 	switch {
 	case err != nil:
 		return wire.Records{}, err
 	case u.format == recordPerLine:
 		return splitLines(body)
+	case u.format == describedRecords:
+		return parseBatch(body, key, limit)
 	case u.format == oneDocument:
 		if err := checkOneDocument(body); err != nil {
 			return wire.Records{}, err

@@ -56,11 +56,11 @@ type socket struct {
 	tasks     sync.WaitGroup // requests that have not sent their End message
 
 	// Only the reading goroutine uses these fields.
-	top       net.Conn // admitted, or TLS over it
-	in        *bufio.Reader
-	session   service.Session
-	reserved  int64           // memory reserved for the message that is being read
-	lastWrite <-chan struct{} // closed when the next POST, PUT or DELETE may start; nil before the first
+	top      net.Conn // admitted, or TLS over it
+	in       *bufio.Reader
+	session  service.Session
+	reserved int64 // memory reserved for the message that is being read
+	writes   writeOrder
 
 	mu            sync.Mutex // guards the fields below
 	calls         map[uint32]*socketCall
@@ -237,6 +237,9 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 	s.mu.Lock()
 	c := s.calls[r.ID]
 	s.mu.Unlock()
+	if r.Op != wsapi.OpCredit && r.Op != wsapi.OpCancel {
+		s.writes.forget(r.ID)
+	}
 	switch {
 	case r.Op == wsapi.OpCredit:
 		if c != nil {
@@ -256,6 +259,10 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 		return s.respond(r.ID, nil)
 	case r.Op == wsapi.OpAuth:
 		e := s.authenticate(r.Tenant, r.Token)
+		if e == nil {
+			end := socketEnd{Status: http.StatusOK, Subject: s.principal.Load().Subject, Features: []string{wsapi.FeatureBatch, wsapi.FeatureAfter}}
+			return s.sendEnd(r.ID, end.encode())
+		}
 		err := s.respond(r.ID, e)
 		if s.principal.Load() == nil {
 			s.close(ws.StatusPolicyViolation, e)
@@ -275,6 +282,10 @@ func (s *socket) respond(id uint32, e *stream.Error) error {
 	if e != nil {
 		end = failedEnd(e)
 	}
+	return s.sendEnd(id, end)
+}
+
+func (s *socket) sendEnd(id uint32, end []byte) error {
 	return s.reply(func() error { return s.out.Send(s.ctx, wsapi.End, id, end) })
 }
 

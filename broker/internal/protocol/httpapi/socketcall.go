@@ -26,6 +26,9 @@ type socketEnd struct {
 	Error     json.RawMessage `json:"error,omitempty"`
 	Version   string          `json:"version,omitempty"`
 	ExpiresAt string          `json:"expires_at,omitempty"`
+	// Subject and Features are set in the response to a successful auth.
+	Subject  string   `json:"subject,omitempty"`
+	Features []string `json:"features,omitempty"`
 }
 
 func (e socketEnd) encode() []byte {
@@ -82,23 +85,21 @@ func (s *socket) startCall(m *wsapi.Request, size int64) *stream.Error {
 		c.cancel()
 		return e
 	}
-	var previous <-chan struct{}
+	var turn *writeTurn
 	if m.Op != http.MethodGet {
-		next := make(chan struct{})
-		previous, s.lastWrite, c.release = s.lastWrite, next, sync.OnceFunc(func() { close(next) })
+		turn = s.writes.add(m)
+		c.release = turn.release
 	}
 	reserved := s.reserved
 	s.reserved = 0
 	s.tasks.Go(func() {
-		if previous != nil {
-			<-previous // the earlier request's own deadlines limit this wait
+		if turn != nil {
+			turn.serve(s.api, c, r)
+		} else {
+			s.api.ServeHTTP(c, r)
 		}
-		s.api.ServeHTTP(c, r)
 		s.svc.Memory.Release(memory.Connections, reserved)
-		if c.release != nil {
-			c.release()
-		}
-		end := socketEnd{c.status, c.failure, strings.Trim(c.header.Get("ETag"), `"`), c.header.Get(expiresHeader)}
+		end := socketEnd{Status: c.status, Error: c.failure, Version: strings.Trim(c.header.Get("ETag"), `"`), ExpiresAt: c.header.Get(expiresHeader)}
 		if c.header = nil; !c.subscribed {
 			c.end(end)
 		}

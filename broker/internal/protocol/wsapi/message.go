@@ -38,6 +38,12 @@ const (
 	OpPing   = "ping"
 )
 
+// The features that a broker lists in its response to OpAuth.
+const (
+	FeatureBatch = "batch" // a publish can have format=batch
+	FeatureAfter = "after" // a write can have Request.After
+)
+
 // ErrMalformed reports a frame or message that violates the protocol.
 var ErrMalformed = errors.New("malformed message")
 
@@ -54,6 +60,7 @@ type Request struct {
 	Path    string            `json:"path,omitempty"`
 	Headers map[string]string `json:"headers,omitempty"`
 	Credit  uint64            `json:"credit,omitempty"`
+	After   uint32            `json:"after,omitempty"` // the ID of a write that must succeed before this one starts
 	Body    []byte            `json:"-"`
 }
 
@@ -82,6 +89,9 @@ func ParseRequest(message []byte) (*Request, error) {
 		}
 	default:
 		return nil, malformed("unknown op %.32q", r.Op)
+	}
+	if r.After != 0 && r.Op != http.MethodPost && r.Op != http.MethodPut && r.Op != http.MethodDelete {
+		return nil, malformed("after requires the op POST, PUT or DELETE")
 	}
 	r.Credit = min(r.Credit, MaxCredit)
 	return r, nil
