@@ -19,6 +19,8 @@ type Forward struct {
 	// Shards is the shard count and routing that the broker uses to map Key, even if shards were added since. If Count
 	// is 0, or the broker does not support pin_shards, the broker uses the stream's current count.
 	Shards Shards
+	// Exact sends Shards with wire.PinShards.Exact. The batch then fails with wire.ReasonShardsSealed if shards were added.
+	Exact bool
 	// Shard, if set, selects the shard instead of Key.
 	Shard *uint32
 	// Records contains the encoded records. Do not modify or reuse Key or Records until Done is called.
@@ -32,6 +34,8 @@ type Forward struct {
 	// Duplicates is set before Done is called. It lists the records that were not stored because of their message IDs.
 	// The offset then applies to the other records.
 	Duplicates wire.Duplicates
+	// DuplicateShards is set with Duplicates if Exact is set. It locates the originals that are in another shard.
+	DuplicateShards wire.DuplicateShards
 
 	id           uint64
 	queuedAt     time.Time
@@ -178,8 +182,8 @@ func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 			records.Meta = nil
 		}
 		out = f.epoch.appendOnce(out)
-		if b.Keyed || b.Shards.Count != 0 {
-			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards)
+		if b.Keyed || b.Shards.Count != 0 || b.Exact || f.pin.exact { // an exact pin also applies to batches without a key
+			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards, b.Exact)
 		}
 		if b.Shard != nil && !b.needsBinaryShard() {
 			out = wire.AppendMessage(out, f.explicitPublish(b))
@@ -249,7 +253,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		f.mu.Unlock()
 		return err
 	}
-	f.gotResponse, b.Duplicates = true, a.duplicates
+	f.gotResponse, b.Duplicates, b.DuplicateShards = true, a.duplicates, a.duplicateShards
 	// At the in-flight limit, writeLoop is blocked until this response frees a slot.
 	throttled := f.inflight >= maxInflightForwards && f.next < len(f.queue)
 	var err error
@@ -260,6 +264,8 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		f.deferResend(b, f.leaveReason, f.addr) // the sequence gap is an earlier batch that awaits a resend
 	case a.refused != nil:
 		err = refusedErrorOf(a.refused)
+	case a.shardsSealed(): // no attempt was stored, and every broker would reject the batch
+		err = a.failure
 	case a.failure != nil && a.failure.Code == wire.CodeDraining:
 		f.client.pool.MarkDraining(from)
 		f.deferResend(b, a.failure, "") // an empty address prefers a broker that is already connected

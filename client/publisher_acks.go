@@ -18,7 +18,8 @@ type publishResponse struct {
 	hasOffset bool
 	forwarded bool
 	// duplicates lists the records that were not stored because of their message IDs.
-	duplicates wire.Duplicates
+	duplicates      wire.Duplicates
+	duplicateShards wire.DuplicateShards
 	// At most one of failure and refused is set. Both are nil on success.
 	failure *Error
 	refused *wire.PublishRefused
@@ -34,6 +35,11 @@ func (a *publishResponse) storedNothing() bool {
 	return a.failure.Code != 0 && a.failure.Retry != wire.RetryOutcomeUnknown
 }
 
+// shardsSealed reports whether the batch was rejected because shards were added after it was built.
+func (a *publishResponse) shardsSealed() bool {
+	return a.failure != nil && a.failure.Reason == wire.ReasonShardsSealed
+}
+
 // decodePublishResponse decodes one frame of a transport stream. After an error, the transport stream is unusable.
 func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, error) {
 	if h.Flags != 0 {
@@ -44,7 +50,10 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 		case !a.OK:
 			return publishResponse{id: a.RequestID, failure: errorOfAck(&a)}, nil
 		}
-		return publishResponse{id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner, duplicates: a.Duplicates.Decode()}, nil
+		return publishResponse{
+			id: a.RequestID, offset: a.Offset, hasOffset: a.HasOffset, forwarded: a.HasOwner,
+			duplicates: a.Duplicates.Decode(), duplicateShards: a.Duplicates.Shards(),
+		}, nil
 	}
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {

@@ -222,7 +222,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			q.nextSequence++
 		}
 		out = q.epoch.appendOnce(out)
-		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards)
+		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards, false)
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,
 			Idempotent: b.sequenced, ProducerID: q.producer, Sequence: b.sequence,

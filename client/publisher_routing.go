@@ -171,16 +171,17 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 type pinner struct {
 	supported bool
 	pinned    Shards
+	exact     bool
 }
 
 // appendPin appends a pin_shards message if the broker supports it and the given shards are not already pinned.
-func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards) []byte {
-	if to == p.pinned || !p.supported {
+func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards, exact bool) []byte {
+	if to == p.pinned && exact == p.exact || !p.supported {
 		return out
 	}
-	p.pinned = to
+	p.pinned, p.exact = to, exact
 	return wire.AppendMessage(out, &wire.PinShards{
-		TenantID: tenant, Namespace: s.Namespace, Stream: s.Name, Shards: to.Count, Routing: to.Routing,
+		TenantID: tenant, Namespace: s.Namespace, Stream: s.Name, Shards: to.Count, Routing: to.Routing, Exact: exact,
 	})
 }
 

@@ -22,6 +22,7 @@ func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 	f = &client.Forward{
 		Key: p.Key, Keyed: p.Keyed, Shard: p.Shard, Records: p.Records,
 		Shards:     client.Shards{Count: p.PinnedShards, Routing: sh.stream.Routing},
+		Exact:      p.ExactPin,
 		Idempotent: p.HasProducer, Producer: p.Producer, Sequence: p.Sequence,
 		Done: func(offset uint64, err error) {
 			sh.touch()
@@ -36,7 +37,7 @@ func (sh *shard) Propose(_ *stream.Shard, p *stream.Publish) {
 				p.Done(stream.Result{Err: sh.stream.relay.publishError(err)})
 				return
 			}
-			p.Done(stream.Result{Offset: offset, Duplicates: f.Duplicates.Encode()})
+			p.Done(stream.Result{Offset: offset, Duplicates: f.Duplicates.EncodeWithShards(f.DuplicateShards)})
 		},
 	}
 	sh.forwarder.Send(f)
@@ -62,6 +63,9 @@ func isRefused(err error) bool {
 func (r *Relay) publishError(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == wire.ReasonShardsSealed {
+		return &stream.RefusedError{Reason: stream.EpochSealed}
 	}
 	if unsupported, ok := errors.AsType[*client.UnsupportedError](err); ok && !errors.Is(err, client.ErrOutcomeUnknown) {
 		return stream.MetadataError(wire.CodeFeatureNotEnabled, unsupported.What+" require the relay's upstream to be upgraded")
