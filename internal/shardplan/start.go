@@ -1,0 +1,142 @@
+package shardplan
+
+import (
+	"slices"
+
+	"felix.dev/felix/broker/wire"
+)
+
+var earliest = wire.Start{Kind: wire.StartEarliest}
+
+// startAt returns the position of an offset. Offset 0 stands for the beginning of a shard, which can be higher.
+func startAt(offset uint64) wire.Start {
+	if offset == 0 {
+		return earliest
+	}
+	return wire.StartAt(offset)
+}
+
+// Request is what a Reader reads.
+type Request struct {
+	Keys wire.KeyFilter
+	// Positions has the starts of the first shards.
+	Positions []wire.Start
+	// Start applies to the other shards, unless Resumed is set.
+	Start wire.Start
+	// Resumed reports that Positions came from Reader.Position, so that the other shards were added since.
+	Resumed bool
+}
+
+// NewReader returns the plan of a request.
+func NewReader(l Layout, request Request) *Reader {
+	r := &Reader{request: request, keys: exactKeysOf(request.Keys), shards: make([]cursor, len(request.Positions))}
+	r.adopt(l)
+	for i := range r.shards {
+		c := &r.shards[i]
+		if i < len(request.Positions) {
+			c.at, c.initial = request.Positions[i], true
+		} else if !request.Resumed {
+			c.at, c.initial = request.Start, true
+		}
+		switch end := c.chainEnd(); {
+		case r.narrow() && c.at.Kind != wire.StartOffset && (end == 0 || end != Open && c.at.Kind == wire.StartLatest):
+			c.at, c.initial = startAt(end), false
+		case request.Resumed && r.keys != nil && l.Epoch != 0 && c.parked():
+			c.initial = false
+			if !l.Routed {
+				c.gapFrom = c.nextInChain()
+			}
+		case !request.Resumed && c.at.Kind != wire.StartOffset:
+			c.gapFrom = Open
+		}
+	}
+	return r
+}
+
+// parked reports whether the position is one that a Reader reports for a shard that it does not need.
+func (c *cursor) parked() bool {
+	at := offsetOf(c.at)
+	return c.nextInChain() > at && (at == 0 || slices.ContainsFunc(c.ranges, func(part Range) bool { return part.End == at }))
+}
+
+func exactKeysOf(f wire.KeyFilter) (keys [][]byte) {
+	for term := range f.Terms() {
+		if term.Prefix {
+			return nil
+		}
+		keys = append(keys, []byte(term.Text))
+	}
+	return keys
+}
+
+// locate replaces the request's start. Records that were removed before the shard is opened are not a gap.
+func (r *Reader) locate(shard uint32, at wire.Start) {
+	c := &r.shards[shard]
+	c.at, c.initial, c.gapFrom = at, false, Open
+	if r.Done(shard) {
+		c.gapFrom = 0
+	}
+}
+
+// LocateLast makes a request for the last records of one key count along the key's chain, instead of in each shard.
+// It does nothing for other requests. Call it before Open. The last function returns the ascending offsets of a shard's
+// last n matching records, and may add newer ones.
+func (r *Reader) LocateLast(last func(shard, n uint32) ([]uint64, error)) (err error) {
+	missing := uint32(r.request.Start.Last())
+	if missing == 0 || len(r.request.Positions) > 0 || !r.narrow() || len(r.chains) != 1 || len(r.chains[0]) == 1 {
+		return nil
+	}
+	found := map[uint32][]uint64{}
+	for _, part := range slices.Backward(r.chains[0]) {
+		offsets, visited := found[part.Shard]
+		if missing == 0 {
+			if !visited {
+				found[part.Shard] = nil
+				r.locate(part.Shard, startAt(part.End))
+			}
+			continue
+		}
+		if !visited {
+			if offsets, err = last(part.Shard, missing); err != nil {
+				return err
+			}
+			found[part.Shard] = offsets
+		}
+		start := part.Start
+		for _, offset := range slices.Backward(offsets) {
+			if missing > 0 && part.Start <= offset && offset < part.End {
+				start, missing = offset, missing-1
+			}
+		}
+		r.locate(part.Shard, startAt(start))
+	}
+	return nil
+}
+
+// LocateTime moves a request for the earliest records to a time. Call it before Open. The find function returns the
+// position of that time in a shard. All epochs after the first one that contains such a position are read in full, so
+// that clocks that disagree cannot leave out a key's later records.
+func (r *Reader) LocateTime(find func(shard uint32) (wire.Start, error)) error {
+	rounds, starts := r.Rounds(), map[uint32]wire.Start{}
+	first := len(rounds) - 1
+	for shard := range r.layout.Shards {
+		if r.Done(shard) {
+			continue
+		}
+		at, err := find(shard)
+		if err != nil {
+			return err
+		}
+		starts[shard] = at
+		for first > 0 && at.Kind == wire.StartOffset && at.Offset < rounds[first-1][shard] {
+			first--
+		}
+	}
+	for shard, at := range starts {
+		if end := rounds[first][shard]; end != Open && (at.Kind == wire.StartLatest || offsetOf(at) > end) {
+			at = startAt(end)
+		}
+		r.locate(shard, at)
+	}
+	return nil
+}
