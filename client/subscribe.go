@@ -80,6 +80,9 @@ type SubscribeConfig struct {
 	// OnShardRemoved is called if SkipLost is set and the stream was recreated without the subscription's shard. Next
 	// then waits, regardless of ResumeTimeout, until the shard is added, and reads it from its oldest record.
 	OnShardRemoved func()
+	// OnSealed is called when the shard seals an epoch because shards are being added, and again once the records before
+	// the seal have been returned. It exists for relays. SubscribeAll uses it to keep each key's records in order.
+	OnSealed func(wire.ShardSealed)
 
 	cacheFilter wire.CacheFilter
 	// onRebased and onRemoved report that the earlier offsets are void, because the subscription continues at position in
@@ -118,6 +121,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	}
 	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
 	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
+	t.seals = cfg.OnSealed != nil
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err
@@ -135,6 +139,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
+	sub.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	sub.incarnation.Store(new(a.incarnation))
 	if !track(c, &c.subs, sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
 )
 
@@ -35,6 +36,7 @@ type Subscription struct {
 	busy     atomic.Bool // a read call is in progress
 
 	incarnation atomic.Pointer[string]
+	sealed      atomic.Pointer[wire.ShardSealed]
 
 	mu sync.Mutex
 	// attached is the current event stream, or nil if there is none. Guarded by mu.

@@ -28,6 +28,7 @@ type subscribeTarget struct {
 	// noProxy disables subscribing through another broker when the leader is unreachable.
 	noProxy         bool
 	includeMetadata bool
+	seals           bool
 	// turn, if set, can postpone a dial.
 	turn *redialTurn
 	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
@@ -44,6 +45,7 @@ type attachment struct {
 	liveOffset  uint64
 	firstOffset uint64
 	incarnation string
+	sealedEpoch uint32
 	opened      time.Time
 
 	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
@@ -144,6 +146,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	switch m := m.(type) {
 	case *wire.Subscribed:
 		a := &attachment{conn: cn, id: m.SubscriptionID, firstOffset: m.FirstOffset, incarnation: m.Incarnation, opened: time.Now()}
+		a.sealedEpoch = m.SealedEpoch
 		if m.StartOffset != nil {
 			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {
@@ -182,7 +185,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream
 func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subscribe {
 	m := &wire.Subscribe{
 		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
-		Metadata: t.includeMetadata, KeyFilter: t.keys, Last: uint32(start.wire().Last()),
+		Metadata: t.includeMetadata, KeyFilter: t.keys, Last: uint32(start.wire().Last()), Seals: t.seals,
 	}
 	if t.shard != 0 {
 		m.Shard = &t.shard

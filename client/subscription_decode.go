@@ -36,8 +36,10 @@ type decoder struct {
 	attributes      wire.AttributeReader // reads meta; positioned at the first record of rest
 }
 
-// streamEnd describes the last frame of an event stream.
+// streamEnd describes the last frame of an event stream, or the end of an epoch.
 type streamEnd struct {
+	// seal is set if only an epoch has ended. The event stream then continues.
+	seal       *wire.ShardSealed
 	lagged     bool
 	resumeFrom uint64
 	// addr is the shard's new leader, or empty if the broker did not report one.
@@ -185,6 +187,8 @@ func (d *decoder) decodeJSON(payload []byte, gap func(from, to uint64)) (*stream
 			return nil, fmt.Errorf("end of subscription %d on the stream of subscription %d", m.SubscriptionID, d.id)
 		}
 		return &streamEnd{lagged: true, resumeFrom: m.ResumeFrom}, nil
+	case *wire.ShardSealed:
+		return &streamEnd{seal: m}, nil
 	case *wire.ShardMoved:
 		if m.SubscriptionID != d.id {
 			return nil, fmt.Errorf("end of subscription %d on the stream of subscription %d", m.SubscriptionID, d.id)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // interruption is the state of a subscription between two event streams.
@@ -38,6 +40,10 @@ const stableAfter = 10 * time.Second
 const electionGrace = 1500 * time.Millisecond
 
 func (s *Subscription) handleEnd(end *streamEnd) {
+	if end.seal != nil {
+		s.handleSeal(end.seal)
+		return
+	}
 	l := &interruption{graceful: true, addr: end.addr}
 	if end.lagged {
 		l.lagged = &LaggedError{ResumeFrom: end.resumeFrom}
@@ -189,6 +195,9 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.current, s.dec.id = a, a.id
+	if recreated(s.Incarnation(), a.incarnation) {
+		s.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
+	}
 	s.rebasePosition(a, restarted)
 	s.startLeaderProbe(a)
 	return nil

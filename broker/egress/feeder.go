@@ -69,6 +69,12 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {
 			return f.interruptedEnd(cmp.Or(f.sub.Removed(), stream.EndSlow), errFrameLost), true // nothing may follow a partial frame
 		}
+		if m, due := f.sub.SealNotice(); due && f.partial == nil && status != stream.Ended {
+			if err := f.sendSeal(m); err != nil {
+				return f.endFromError(err), true
+			}
+			continue
+		}
 		switch status {
 		case stream.Ended:
 			return f.sub.End(), true
@@ -86,6 +92,12 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 			f.acquireLarge(f.sub.Need())
 		}
 	}
+}
+
+func (f *feeder) sendSeal(m wire.ShardSealed) error {
+	f.releaseLarge()
+	f.sub.SealSent(m)
+	return f.write(wire.AppendMessage(nil, &m))
 }
 
 // readSizes returns the limits of the next piece and of a read from the log.

@@ -228,11 +228,12 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 	}
 }
 
+// subscribe opens a subscription that feeds the mirror.
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
-	return sh.subscribeMatching(ctx, start, wire.KeyFilter{})
+	return sh.subscribeMatching(ctx, start, wire.KeyFilter{}, sh.mirror.FeedSeal)
 }
 
-func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys wire.KeyFilter) (*client.Subscription, error) {
+func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys wire.KeyFilter, onSealed func(wire.ShardSealed)) (*client.Subscription, error) {
 	r := sh.stream.relay
 	c, err := r.client(ctx, sh.stream.Name.Tenant)
 	if err != nil {
@@ -240,7 +241,7 @@ func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys
 	}
 	lost := func() { r.cfg.Metrics.Relay.Lost.Inc() }
 	sub, err := c.Subscribe(ctx, upstreamName(sh.stream.Name), client.SubscribeConfig{
-		Start: start, Shard: sh.index, Keys: keys, Metadata: true, EndOnRecreated: true,
+		Start: start, Shard: sh.index, Keys: keys, Metadata: true, EndOnRecreated: true, OnSealed: onSealed,
 		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
 	})
 	if err != nil {
@@ -253,6 +254,7 @@ func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys
 	if err := sh.recordIdentity(sub); err != nil {
 		return nil, errors.Join(err, sub.Close())
 	}
+	sh.mirror.AssumeSealed(sub.Sealed().Epoch) // before the mirror advances past the seal
 	sh.confirmRetained(sub.StartOffset())
 	return sub, nil
 }

@@ -124,9 +124,9 @@ func (sh *shard) openHistory(ctx context.Context, start wire.Start, keys wire.Ke
 	if err := r.slots.acquire(ctx, tenant); err != nil {
 		return nil, err
 	}
-	sub, err := sh.subscribeMatching(ctx, clientStart(start), keys)
+	sub, err := sh.subscribeMatching(ctx, clientStart(start), keys, nil)
 	if !keys.IsZero() && start.Kind != wire.StartLast && isUnsupported(err) {
-		sub, err = sh.subscribe(ctx, clientStart(start))
+		sub, err = sh.subscribeMatching(ctx, clientStart(start), wire.KeyFilter{}, nil)
 	}
 	if err != nil {
 		r.slots.releaseUnused(tenant)

@@ -16,6 +16,7 @@ var ErrCommitState = errors.New("stream: the shard holds commit state")
 func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err error) {
 	result, err := s.Execute(ctx, shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)})
 	tail, _ = result.(uint64)
+	s.announceSeal()
 	return tail, err
 }
 

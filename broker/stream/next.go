@@ -217,6 +217,9 @@ func (s *Subscription) enterIdle(mark uint64) Status {
 // Changed reports whether Next may return a new result after Idle. The feeder calls it after it has registered for
 // wake-ups, so that it cannot miss a concurrent commit.
 func (s *Subscription) Changed() bool {
+	if _, due := s.SealNotice(); due {
+		return true
+	}
 	if s.keys != nil {
 		return s.keys.changed() || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
 	}

@@ -28,7 +28,8 @@ type Shard struct {
 	state committedState
 	fence commitFence
 
-	assumedSeal atomic.Uint32 // see AssumeSealed
+	assumedSeal atomic.Uint32                 // see AssumeSealed
+	fedSeal     atomic.Pointer[finishedEpoch] // see FeedSeal
 
 	producerExpiry producerExpiry
 

@@ -25,6 +25,8 @@ type SubscribeOptions struct {
 	Compressed bool
 	// Deleted is set if the client supports the stream_deleted notice.
 	Deleted bool
+	// Seals is set if the client requested shard_sealed notices.
+	Seals bool
 	// Live is the source's committed mark, which can be ahead of a mirror's. Start offsets up to Live are accepted.
 	Live uint64
 	// Skipped is the number of removed control records between the client's start offset and Start.

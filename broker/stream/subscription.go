@@ -82,6 +82,7 @@ type Subscription struct {
 	overLimit       bool   // whether the lag limit was exceeded; delivery then stops at deliverUntil
 	deliverUntil    position
 	end             End
+	sentSeal        wire.ShardSealed
 
 	times      seglog.Times // append times of the frames in unsent
 	encodings  *shapeCache  // cache of batches in this subscription's shape; nil until needed

@@ -22,6 +22,7 @@ var messages = map[string]Message{
 		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1, ProbeIntervalMS: 1300,
 	},
 	"probe_interval":  &ProbeInterval{IntervalMS: 25000},
+	"shard_sealed":    &ShardSealed{Epoch: 2, Finished: 1, Tail: 7},
 	"stream_changed":  &StreamChanged{Namespace: "n", Stream: "s"},
 	"ok":              &OK{},
 	"stream_deleted":  &StreamDeleted{SubscriptionID: bigID},

@@ -22,6 +22,8 @@ type Subscribe struct {
 	// Last, if not 0, replaces Start with the position of the last Last records that match. It requires
 	// FeatureHiKeyFilter.
 	Last uint32 `json:"last,omitempty"`
+	// Seals requests ShardSealed notices. A broker that has no epochs ignores it.
+	Seals bool `json:"seals,omitempty"`
 }
 
 // Position returns the start position that Start and Last specify.
@@ -48,6 +50,8 @@ type Subscribed struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// FirstOffset is the offset at which the shard began, even if that record was removed. It is valid if Incarnation is set.
 	FirstOffset uint64 `json:"first_offset,omitempty"`
+	// SealedEpoch is the newest epoch that the shard has sealed. It requires Subscribe.Seals.
+	SealedEpoch uint32 `json:"sealed_epoch,omitempty"`
 }
 
 // MessageType returns "subscribed".

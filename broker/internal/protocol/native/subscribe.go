@@ -90,6 +90,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Lagged:     flags.Has(wire.FlagEventOffsets) && s.Offer.Features.Has(wire.FeatureSubscriptionLagged),
 		Moved:      s.Offer.Features.Has(wire.FeatureShardMoved),
 		Deleted:    s.Offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
+		Seals:      m.Seals,
 		Compressed: s.Offer.FeaturesHi.Has(wire.FeatureHiCompression),
 	}
 	if m.Metadata && s.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && o.Offsets {
@@ -115,6 +116,9 @@ func (s *session) subscribedResponse(request *wire.Subscribe, st *stream.Stream,
 	}
 	id := s.identity(st, index)
 	m.Incarnation, m.FirstOffset = id.Incarnation, id.First
+	if request.Seals {
+		m.SealedEpoch = sub.Shard().SealedEpoch()
+	}
 	if request.QueueCapacity != nil {
 		m.QueueCapacity = new(uint32(sub.Info().QueueEntries))
 	}
