@@ -101,6 +101,9 @@ func (c *PublisherConfig) usesSequences() bool { return c.Idempotent || c.StopOn
 //
 // Each batch is sent to one shard as one frame. The client maps keys to shards, so records with different keys can
 // share a batch. If the broker does not support shard lookups, each batch contains records with the same key.
+//
+// When shards are added, the publisher waits for its batches in flight and routes the other records again, so each key
+// stays in order. The batches in flight of an Unacked publisher are stored in their keys' previous shards.
 type Publisher struct {
 	client *Client
 	cfg    PublisherConfig // the caller's configuration, with defaults applied
@@ -116,12 +119,18 @@ type Publisher struct {
 	mu sync.Mutex
 	// mu guards the remaining fields and the state of the publish queues.
 	closed  bool  // set by Close and abort; Publish then returns ErrClosed
+	flushed bool  // set by Close when no batch remains; until then, rerouting can refill an empty queue
 	stopErr error // with StopOnError, the error that Publish returns after the first failure
 	queues  []*publishQueue
 	spans   map[uint32]*shardSpan // for each shard, the span that receives new batches
 	leaders leaderCache
 	budget  budget.Budget
 	routing *routing // maps keys to shards; nil until the first keyed record
+	// rerouting is nil unless routing is outdated.
+	rerouting *rerouting
+	// brokersMayLagUntil ends the period after a rerouting in which a broker may not know the new shard count.
+	brokersMayLagUntil time.Time
+	lastSerial         uint64 // the serial of the newest batch
 	// refreshingRouting is set while a routing lookup is in progress.
 	refreshingRouting bool
 	activeFlushes     int         // number of Flush calls in progress; Linger is ignored while it is not 0
@@ -289,6 +298,8 @@ func (p *Publisher) Close(ctx context.Context) error {
 		// All batches have finished, so the queues' goroutines exit when woken. If ctx ends first, cancel them.
 		stop := context.AfterFunc(ctx, p.cancel)
 		p.mu.Lock()
+		p.flushed = true
+		p.wakeRerouting()
 		for _, q := range p.queues {
 			q.wakeWriter()
 		}
@@ -339,14 +350,17 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 			return Receipt{}, ctx.Err()
 		}
 	}
-	b := p.batch
+	b, index := p.batch, p.index
+	for b.moved != nil {
+		b, index = b.moved[index].batch, b.moved[index].index
+	}
 	if b.err != nil {
 		return Receipt{}, b.err
 	}
 	if !b.hasOffset {
 		return Receipt{}, nil
 	}
-	offset, duplicate := b.duplicates.Locate(b.offset, p.index)
+	offset, duplicate := b.duplicates.Locate(b.offset, index)
 	return Receipt{Offset: offset, HasOffset: true, Duplicate: duplicate}, nil
 }
 

@@ -84,7 +84,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		return nil
 	}
 	b := q.find(a.id)
-	if b == nil || b.drainErr != nil {
+	if b == nil || b.sendCount == 0 {
 		if q.lateResponses > 0 { // Assume that the response belongs to a batch that has already timed out.
 			q.lateResponses--
 			return nil
@@ -95,7 +95,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		if err := checkDuplicates(a.duplicates, b.count); err != nil {
 			return err
 		}
-		q.failures, q.redirects = 0, 0
+		q.failures, q.redirects, q.confirmed = 0, 0, b.shards
 		b.offset, b.hasOffset, b.duplicates = a.offset, a.hasOffset, a.duplicates
 		q.finish(b, nil)
 		q.lastStored = max(q.lastStored, b.id)
@@ -110,6 +110,9 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 			q.wakeWriter() // the in-flight window has a free slot
 		}
 		return nil
+	}
+	if a.shardsSealed() && q.pinsExactly(b) {
+		return q.handleSealed(b)
 	}
 	// A relay of a release without message IDs resends sequenced batches, and then reports only the last attempt.
 	if a.storedNothing() && (!b.sequenced || q.stream != nil && q.stream.hasMessageIDs) {
@@ -126,6 +129,9 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("sequence error for request %d, which is not idempotent", a.id)}
 	case q.p.cfg.AtLeastOnce && !a.failure.permanent():
 		q.failOverAfter(a.failure)
+		if a.failure.Reason == wire.ReasonShardsMismatch && q.inflight == 1 {
+			return &restartCause{a.failure} // unlike retryLater, this keeps b before the unsent batches
+		}
 		return q.retryLater(b, a.failure)
 	}
 	q.failOverAfter(a.failure)
@@ -137,9 +143,10 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 	return nil
 }
 
-// failOverAfter schedules a switch of brokers if another broker could avoid the given error. The caller holds q.p.mu.
+// failOverAfter schedules a switch of brokers if another broker could avoid the given error. After a shard mismatch, it
+// reconnects even to the only broker, which may catch up. The caller holds q.p.mu.
 func (q *publishQueue) failOverAfter(failed *Error) {
-	if shouldFailOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
+	if shouldFailOver(failed) && (failed.Reason == wire.ReasonShardsMismatch || !q.p.client.pool.OnlyBroker(q.stream.addr)) {
 		q.leaveReason = failed
 		q.wakeWriter()
 	}
@@ -148,7 +155,7 @@ func (q *publishQueue) failOverAfter(failed *Error) {
 // decrementInflight records that a batch is no longer in flight. If a switch of brokers or a batch can be waiting for
 // the last batch in flight, decrementInflight wakes the write loop. The caller holds q.p.mu.
 func (q *publishQueue) decrementInflight() {
-	if q.inflight--; q.inflight == 0 && (q.leaveReason != nil || q.p.cfg.usesSequences() && q.next < len(q.batches)) {
+	if q.inflight--; q.inflight == 0 && (q.leaveReason != nil || q.next < len(q.batches)) {
 		q.wakeWriter()
 	}
 }
@@ -216,15 +223,18 @@ func (q *publishQueue) retainsRecords() bool {
 	return !q.p.cfg.Unacked && q.stream != nil && q.stream.allowsDirect
 }
 
-// isDrainRejection reports whether the error comes from a stopping broker that the publisher is about to leave.
-func (q *publishQueue) isDrainRejection(failed *Error) bool {
+// needsOtherBroker reports whether b was rejected by a stopping or lagging broker that the publisher is about to leave.
+func (q *publishQueue) needsOtherBroker(b *batch, failed *Error) bool {
+	if failed.Reason == wire.ReasonShardsMismatch {
+		return q.pinsExactly(b) && failed.Retry == wire.RetryNow && q.leaveReason != nil
+	}
 	return q.retainsRecords() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaveReason)
 }
 
-// markUnsent reports whether a stopping broker rejected b, and if so marks b as unsent. b keeps its position in the
-// queue. The broker rejects all later batches too, so the next transport stream resends them in order.
+// markUnsent reports whether b needs another broker, and if so marks b as unsent. b keeps its position in the
+// queue. The broker normally rejects all later batches too, so the next transport stream resends them in order.
 func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
-	if !q.isDrainRejection(failed) {
+	if !q.needsOtherBroker(b, failed) {
 		return false
 	}
 	b.sendCount, b.drainErr = 0, failed
@@ -232,7 +242,7 @@ func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	return true
 }
 
-// failOvertaken runs when the transport stream has ended. It fails each batch that a stopping broker rejected if a
+// failOvertaken runs when the transport stream has ended. It fails each batch that markUnsent marked if a
 // later batch was stored, because a resend would reorder the two batches.
 func (q *publishQueue) failOvertaken() {
 	for _, b := range q.unfinished(q.next) {
@@ -250,7 +260,7 @@ func (q *publishQueue) handleDiscarded(ended Error) {
 	if q.p.client.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow // a retry can succeed, because the next transport stream uses a new token
 	}
-	for _, b := range q.unfinished(q.next) {
+	for _, b := range q.sent() {
 		switch {
 		case !q.p.cfg.resends():
 			q.finish(b, &ended)

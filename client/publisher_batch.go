@@ -15,9 +15,17 @@ type batch struct {
 	// id is the request ID. It also determines the batch's index in publishQueue.batches.
 	id   uint64
 	span *shardSpan
+	// serial orders the batches of all queues by their creation.
+	serial uint64
 	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
+	// keyOmitted is set if the batch's only record is too large to have its key in meta. key is then always set.
+	keyOmitted bool
+	// maybeStored is set if an attempt with an earlier shard count may have stored some of the records.
+	maybeStored bool
+	// successors counts the unfinished batches that moved refers to.
+	successors uint32
 	// shards is the shard count and routing that were used to map the keys. It is zero if the publisher does not know
 	// the stream's routing.
 	shards Shards
@@ -42,7 +50,7 @@ type batch struct {
 	sequenced bool
 	// awaitsResend is set if the broker did not store the batch, so the batch can be resent under a new producer ID.
 	awaitsResend bool
-	// drainErr is a stopping broker's rejection of the batch. It is cleared when the transport stream ends.
+	// drainErr is a stopping or lagging broker's rejection of the batch. It is cleared when the transport stream ends.
 	drainErr *Error
 	// rejection is the broker's most recent error response to the batch, or nil if there was none.
 	rejection *Error
@@ -53,6 +61,11 @@ type batch struct {
 	err       error
 
 	duplicates wire.Duplicates
+
+	// moved locates each record after the batch was rebuilt for another shard count. Otherwise it is nil.
+	moved []*Pending
+	// sources contains the rebuilt batches from which this batch received records.
+	sources []*batch
 
 	// pendings is the current chunk of Pending values, which avoids an allocation per record. The array named first is
 	// the storage for the initial chunk.

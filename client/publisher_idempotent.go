@@ -167,7 +167,7 @@ func (q *publishQueue) noResendsInFlight() bool {
 // returns nil while responses are outstanding. The caller holds q.p.mu.
 func (q *publishQueue) finishDrain() error {
 	q.failStoppedBatches()
-	for _, b := range q.unfinished(q.next) {
+	for _, b := range q.sent() {
 		if !b.awaitsResend {
 			return nil
 		}
@@ -185,7 +185,7 @@ var errNewProducer = errors.New("a batch failed permanently, so a new producer I
 // abortDrain discards the producer ID after the transport stream was lost while q.draining was set. Batches before
 // missingSequence may have been stored, so they fail. Later batches cannot have been stored. The caller holds q.p.mu.
 func (q *publishQueue) abortDrain(cause error) {
-	for _, b := range q.unfinished(q.next) {
+	for _, b := range q.sent() {
 		if !b.awaitsResend && b.sequence < q.missingSequence {
 			q.finish(b, unknownOutcome(cause))
 		}
@@ -208,7 +208,7 @@ func (q *publishQueue) abandonProducer(err error) error {
 // resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the transport stream,
 // because only a new transport stream requests an ID. The caller holds q.p.mu.
 func (q *publishQueue) resetProducer() {
-	q.hasProducer, q.draining, q.streamFullErr = false, false, nil
+	q.hasProducer, q.draining, q.skippedSequence, q.streamFullErr = false, false, false, nil
 	for _, b := range q.batches {
 		if b != nil {
 			b.sequenced, b.awaitsResend, b.sendCount = false, false, 0
@@ -253,7 +253,7 @@ func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) err
 	var failure error
 	if a.refused != nil {
 		failure = q.resolveRejection(a.refused)
-	} else if q.failOverAfter(a.failure); !q.isDrainRejection(a.failure) {
+	} else if q.failOverAfter(a.failure); !q.needsOtherBroker(b, a.failure) {
 		failure = a.failure
 	}
 	if failure != nil {

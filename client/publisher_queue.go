@@ -31,11 +31,11 @@ type publishQueue struct {
 	leader string
 
 	// batches contains the unfinished batches in order. batches[i] has the ID base+i, and is nil if it finished before
-	// an earlier batch. batches[:next] were sent on the current transport stream.
+	// an earlier batch. batches[:next] were sent on the current transport stream, or are held for rerouting.
 	batches []*batch
 	base    uint64
 	next    int
-	// openBatches contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
+	// openBatches contains, for each shard, the batch that accepts new records. That batch has not been sent.
 	openBatches []*batch
 
 	// writerParked is set while the queue's goroutine waits on the wake channel, which has capacity 1.
@@ -45,6 +45,8 @@ type publishQueue struct {
 	stream *publishStream
 	pin    pinner
 	epoch  epochCounter
+	// confirmed is the shard count of the last batch that was acknowledged on this transport stream.
+	confirmed Shards
 	// writeStart is when the Write in progress began, or zero if there is none.
 	writeStart time.Time
 	// singleWriteAt is when the last write ended, if that write contained a single record. Otherwise it is zero.
@@ -64,6 +66,8 @@ type publishQueue struct {
 	producer     uint64
 	hasProducer  bool
 	nextSequence uint64
+	// skippedSequence is set if a held batch had a sequence number, so the rebuilt batches need a new producer ID.
+	skippedSequence bool
 
 	// draining is set when the batch numbered missingSequence will never be stored. The queue then sends nothing until
 	// every batch sent under the current producer ID has a response.
@@ -107,9 +111,10 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	}
 	fresh := b == nil
 	if fresh {
+		q.p.lastSerial++
 		b = &batch{
 			id: q.base + uint64(len(q.batches)), records: q.p.takeBuffer(), created: time.Now(), done: make(chan struct{}),
-			hasIDs: m.ID != "",
+			serial: q.p.lastSerial, hasIDs: m.ID != "", keyOmitted: m.keyed() && !a.Keyed,
 		}
 		if m.keyed() {
 			q.p.refreshRouting(b.created)
@@ -117,8 +122,8 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 		if r := q.p.routing; r != nil && r.known {
 			b.shards = r.Shards
 		}
-		if keyed {
-			b.key, b.keyed = bytes.Clone(m.Key), true
+		if keyed || b.keyOmitted {
+			b.key, b.keyed = bytes.Clone(m.Key), keyed
 		}
 		q.batches = append(q.batches, b)
 		q.openBatches[slot] = b
@@ -173,14 +178,14 @@ func (q *publishQueue) wakeWriter() {
 
 // sendDelay returns the time until batches[next] is due: 0 if it is due now, or -1 if nothing can be sent.
 func (q *publishQueue) sendDelay(now time.Time) time.Duration {
-	for q.next < len(q.batches) && q.batches[q.next] == nil {
+	for q.next < len(q.batches) && (q.batches[q.next] == nil || q.p.holds(q.batches[q.next])) {
 		q.next++
 	}
 	p := q.p
 	switch {
 	case q.next == len(q.batches) || q.leaveReason != nil || q.batches[q.next].blocked() || q.mustSendAlone(q.batches[q.next]):
 		return -1
-	case q.stopErr != nil && q.batches[q.next].sendCount == 0:
+	case q.stopErr != nil && q.batches[q.next].sendCount == 0, q.awaitsConfirmation(q.batches[q.next], now):
 		return -1
 	case p.cfg.usesSequences() && (q.draining || !q.hasProducer), p.cfg.Idempotent && q.inflight >= maxIdempotentInflight:
 		return -1
@@ -222,7 +227,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			q.nextSequence++
 		}
 		out = q.epoch.appendOnce(out)
-		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards, false)
+		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards, q.pinsExactly(b))
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,
 			Idempotent: b.sequenced, ProducerID: q.producer, Sequence: b.sequence,
@@ -234,7 +239,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 		b.unresolved++
 		q.next++
 		q.inflight++
-		if !p.cfg.resends() && !b.sequenced && !q.retainsRecords() {
+		if !p.cfg.resends() && !b.sequenced && !q.retainsRecords() && !q.pin.exact {
 			p.recycle(b)
 		}
 	}
@@ -258,9 +263,8 @@ func (q *publishQueue) find(id uint64) *batch {
 	return q.batches[id-q.base]
 }
 
-// finish completes a batch with err, or successfully if err is nil, and releases its budget.
-func (q *publishQueue) finish(b *batch, err error) {
-	p := q.p
+// remove takes a batch out of the queue.
+func (q *publishQueue) remove(b *batch) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
 	q.seal(b)
@@ -268,8 +272,18 @@ func (q *publishQueue) finish(b *batch, err error) {
 		q.decrementInflight()
 	}
 	b.leaveSpan()
-	b.err = err
+	q.dropFinished()
+}
+
+// finish completes a batch with err, or successfully if err is nil, and releases its budget.
+func (q *publishQueue) finish(b *batch, err error) {
+	p := q.p
+	q.remove(b)
 	if err != nil {
+		if b.maybeStored && !errors.Is(err, ErrOutcomeUnknown) {
+			err = unknownOutcome(err)
+		}
+		b.err = err
 		if p.firstErr == nil {
 			p.firstErr = err
 		}
@@ -277,8 +291,8 @@ func (q *publishQueue) finish(b *batch, err error) {
 	}
 	p.recycle(b)
 	p.budget.Release(b.size, int(b.count))
-	close(b.done)
-	q.dropFinished()
+	b.complete()
+	p.wakeRerouting()
 }
 
 func (q *publishQueue) dropFinished() {

@@ -106,17 +106,19 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 	return nil
 }
 
-// useRouting sets the routing. If the shards have changed, it seals the open batches. The caller holds mu.
+// useRouting sets the routing, or reroutes to it if the shards have changed. The caller holds mu.
 func (p *Publisher) useRouting(r *routing) {
-	if p.routing != nil && p.routing.Shards != r.Shards {
+	if p.rerouting != nil || p.routing != nil && p.routing.Shards != r.Shards {
+		p.rerouteTo(r)
+		return
+	}
+	if p.routing == nil && r.known {
 		for _, q := range p.queues {
-			for i, b := range q.openBatches {
+			for _, b := range q.openBatches {
 				if b != nil {
-					b.sealed = true
-					q.openBatches[i] = nil
+					b.shards = r.Shards // keyed records can now join the batch, so it needs a pin
 				}
 			}
-			q.wakeWriter()
 		}
 	}
 	p.routing = r
@@ -124,7 +126,7 @@ func (p *Publisher) useRouting(r *routing) {
 
 // refreshRouting starts a background lookup if the routing is older than routingRefreshInterval. The caller holds mu.
 func (p *Publisher) refreshRouting(now time.Time) {
-	if now.Sub(p.routing.fetchedAt) >= routingRefreshInterval {
+	if now.Sub(p.newestRouting().fetchedAt) >= routingRefreshInterval {
 		p.lookUpRouting(routingRefreshInterval)
 	}
 }
@@ -132,11 +134,11 @@ func (p *Publisher) refreshRouting(now time.Time) {
 // lookUpRouting starts a background refresh of p.routing that accepts a cached value up to maxAge old. The caller holds
 // mu.
 func (p *Publisher) lookUpRouting(maxAge time.Duration) {
-	if p.refreshingRouting || p.closed {
+	if p.refreshingRouting || p.flushed {
 		return
 	}
 	p.refreshingRouting = true
-	before := p.routing
+	before := p.newestRouting()
 	p.running.Go(func() {
 		r, err := p.client.routing(p.lifetime, p.stream, maxAge)
 		if err != nil {
@@ -149,11 +151,11 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.refreshingRouting = false
-		if p.routing.Shards != before.Shards {
+		if p.newestRouting().Shards != before.Shards {
 			return // keep the routing that a shards_changed notice set during the lookup
 		}
 		if r == nil {
-			stale := *p.routing
+			stale := *p.newestRouting()
 			stale.fetchedAt = time.Now() // after a failed lookup, wait a full interval before trying again
 			r = &stale
 		}
@@ -192,10 +194,10 @@ func (s Shards) extends(earlier Shards) bool {
 
 // handleShardsChanged updates the routing after a shards_changed notice. The caller holds mu.
 func (p *Publisher) handleShardsChanged(to Shards) {
-	switch {
-	case p.routing == nil || p.routing.Shards == to:
-	case to.extends(p.routing.Shards):
-		r := &routing{Shards: to, known: true, fetchedAt: time.Now(), incarnation: p.routing.incarnation}
+	switch newest := p.newestRouting(); {
+	case newest == nil || newest.Shards == to:
+	case to.extends(newest.Shards):
+		r := &routing{Shards: to, known: true, fetchedAt: time.Now(), incarnation: newest.incarnation}
 		p.useRouting(p.client.routes.store(p.stream, r))
 	default:
 		// The notice cannot result from adding shards. Either the stream was recreated or the notice is stale, so ask a broker.
@@ -208,7 +210,7 @@ func (p *Publisher) handleShardsChanged(to Shards) {
 func (p *Publisher) checkMismatch(b *batch, failed *Error) {
 	switch {
 	case failed == nil || failed.Reason != wire.ReasonShardsMismatch || p.routing == nil:
-	case p.routing.extends(b.shards):
+	case p.newestRouting().extends(b.shards):
 		p.lookUpRouting(0)
 	case p.cfg.resends():
 		failed.Retry = wire.RetryFatal

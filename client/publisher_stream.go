@@ -190,13 +190,13 @@ func (q *publishQueue) failRemaining() {
 	q.failAll(ErrClosed)
 }
 
-// awaitWork waits until the queue has a batch. It returns false if the publisher is aborted, or is closed and the queue
-// is empty.
+// awaitWork waits until the queue has a batch. It returns false if the publisher is aborted, or is closed and has no
+// batches.
 func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	for {
 		q.p.mu.Lock()
 		q.failStoppedBatches()
-		work, closed := len(q.batches) > 0, q.p.closed
+		work, closed := len(q.batches) > 0, q.p.flushed
 		q.writerParked = !work && !closed
 		q.p.mu.Unlock()
 		switch {
@@ -244,6 +244,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
+	q.confirmed = Shards{}
 	q.epoch.advance(st)
 	q.p.mu.Unlock()
 	// A publish timeout may have discarded the producer ID since connect. A new ID needs a new transport stream.
@@ -301,7 +302,7 @@ func (q *publishQueue) writeLoop(st *publishStream) error {
 			}
 			continue
 		}
-		if p.closed && len(q.batches) == 0 {
+		if p.flushed {
 			p.mu.Unlock()
 			return nil
 		}
@@ -350,6 +351,10 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 		q.stream, q.addr, q.next = nil, q.leader, 0
 		return 0
 	}
+	if errors.Is(reason, errRerouted) {
+		q.stream, q.addr, q.next = nil, addr, 0
+		return 0
+	}
 	q.stream, q.lastErr = nil, reason
 	p.leaders.interval = minProbeInterval
 	switch {
@@ -380,6 +385,7 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 		}
 	}
 	q.next, q.inflight = 0, 0
+	p.wakeRerouting()
 	return waiting
 }
 

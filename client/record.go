@@ -37,7 +37,8 @@ type Receipt struct {
 	Offset    uint64
 	HasOffset bool
 	// Duplicate reports that the shard already had a record with the same Message.ID, possibly from an earlier attempt
-	// of the same publisher. Offset is then the offset of that record.
+	// of the same publisher. Offset is then the offset of that record, which is in the key's previous shard if it was
+	// stored before shards were added.
 	Duplicate bool
 }
 
