@@ -72,7 +72,7 @@ type Broker struct {
 	admin, health         net.Listener // HTTP listeners; each is nil if its port is disabled
 	stopAdmin, stopHealth context.CancelFunc
 	stopMemoryWatch       func()            // stops watchMemory; nil if the memory limit is fixed
-	stopSizeWatch         func()            // stops watchSizes; nil on a relay
+	stopUpkeep            func()            // stops the goroutines of startUpkeep; nil on a relay
 	stopDiskWatch         func()            // stops watchDisk; nil if there is no disk reserve
 	stopClock             func()            // stops the clock's goroutine; nil if none was started
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
@@ -198,8 +198,8 @@ func (b *Broker) stop(ctx context.Context) error {
 	if b.stopMemoryWatch != nil {
 		b.stopMemoryWatch()
 	}
-	if b.stopSizeWatch != nil {
-		b.stopSizeWatch()
+	if b.stopUpkeep != nil {
+		b.stopUpkeep()
 	}
 	if b.stopDiskWatch != nil {
 		b.stopDiskWatch()

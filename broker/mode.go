@@ -87,6 +87,7 @@ func (b *Broker) streamSpecs(yield func(*catalog.StreamSpec) bool) {
 func (b *Broker) openRegistry(cfg registry.Config) {
 	cfg.Routes, cfg.DiskFull, cfg.Log = b.env.Routes, b.reserve.Full, b.log
 	cfg.Memory = b.memory
+	cfg.SealsEpochs = func() bool { return b.capabilities.Enabled(capability.SealedEpochs) }
 	b.streams = registry.New(cfg)
 	b.api.Registry, b.api.Capabilities, b.api.Now = b.streams, b.capabilities, b.clock.Now
 	b.api.DefaultTailBytes = b.cfg.Effective().Streams.TailBytes

@@ -59,7 +59,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.watchSizes, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.startUpkeep, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
@@ -193,6 +193,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 	}
 	cfg.Describe, cfg.Watch, cfg.Ready = b.describe, b.streams.Watch, b.readyForHTTP
 	cfg.Inspector, cfg.Capabilities, cfg.KafkaBackend = b.api, b.capabilities, b.kafkaBackend()
+	if b.relay == nil {
+		cfg.KeyRouting = b.api
+	}
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {
 		return err
@@ -247,6 +250,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 		if limit := sizelimit.OfShard(spec); limit < spec.Retention.MaxBytes && (spec.Durability != catalog.Memory || spec.TailBytes == 0) {
 			out.Details.ShardMaxBytes = limit
 		}
+		out.Details.Epoch, out.Details.Routed = st.Epoch, st.Routed
 		if len(st.History) > 0 {
 			out.Details.ShardHistory = new(st.History)
 		}

@@ -42,7 +42,7 @@ func (c CreateStream) apply(t *transition) error {
 	g := t.takeTombstone(spec.Name)
 	e := (&Entry{
 		Spec: spec, Incarnation: c.Incarnation, CreatedAt: t.at, RequestID: c.RequestID, Owner: c.Owner, Places: places,
-		floors: g.floors, floor: g.floor,
+		floors: g.floors, floor: g.floor, Epochs: Epochs{Routed: c.Routed},
 	}).withShards(spec.Shards)
 	if c.Origin != nil {
 		if e, err = c.Origin.restoreEntry(*e, g); err != nil {
@@ -144,8 +144,12 @@ func (c UpdateStream) apply(t *transition) error {
 	if existing.Restore.Pending && want.Shards != existing.Spec.Shards {
 		return &InvalidError{Name: c.Name, Err: errRestorePending}
 	}
+	epochs, err := existing.epochsAfter(&c.Change)
+	if err != nil {
+		return err
+	}
 	pending := existing.Restore.Pending && !c.Change.FinishRestore
-	if want == existing.Spec && owner == existing.Owner && pending == existing.Restore.Pending {
+	if want == existing.Spec && owner == existing.Owner && pending == existing.Restore.Pending && epochs == existing.Epochs {
 		t.setResultEntry(existing)
 		return nil
 	}
@@ -166,7 +170,7 @@ func (c UpdateStream) apply(t *transition) error {
 		t.reserveBlocks(&e, int(existing.Spec.Shards))
 		e.ShardHistory = history
 	}
-	e.Spec, e.Owner, e.Restore.Pending = want, owner, pending
+	e.Spec, e.Owner, e.Restore.Pending, e.Epochs = want, owner, pending, epochs
 	t.setEntry(&e)
 	t.setResultEntry(&e)
 	return nil

@@ -48,6 +48,8 @@ type CreateStream struct {
 	Places []ShardPlace `json:"places,omitempty"`
 	// Origin is set to restore the stream from a backup. It requires command version 5.
 	Origin *Origin `json:"origin,omitempty"`
+	// Routed sets Epochs.Routed. It requires command version 8.
+	Routed bool `json:"routed,omitempty"`
 }
 
 // UpdateStream changes a stream's settings.

@@ -33,6 +33,7 @@ type Entry struct {
 	Restore Restore
 	// ShardHistory lists the additions of shards since format version 7 was finalized.
 	ShardHistory wire.ShardHistory
+	Epochs       Epochs
 
 	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)
 	// starts at floor. Unless the stream was restored, a shard starts above the offsets that it had in earlier

@@ -65,6 +65,7 @@ type fileStream struct {
 	Restore Restore `json:"restore,omitzero"` // added in file version 6
 
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"` // added in file version 8
+	Epochs       Epochs            `json:"epochs,omitzero"`         // added in format version 8
 }
 
 type fileTombstone struct {
@@ -102,7 +103,7 @@ func entryToFile(e *Entry) fileStream {
 		fileName: spec.fileName, fileSettings: spec.fileSettings,
 		Incarnation: e.Incarnation, Created: e.CreatedAt, RequestID: e.RequestID, Owner: e.Owner,
 		Floors: e.floors, Floor: e.floor, Reserved: e.Reserved,
-		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore, ShardHistory: e.ShardHistory,
+		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore, ShardHistory: e.ShardHistory, Epochs: e.Epochs,
 	}
 }
 
@@ -117,6 +118,8 @@ func entryFromFile(f fileStream) (*Entry, error) {
 		return nil, fmt.Errorf("stream %s: unexpected number of offset reservations: %d", spec.Name, len(f.Reserved))
 	case !f.ShardHistory.Valid(f.Shards):
 		return nil, fmt.Errorf("stream %s: %w", spec.Name, errShardHistory)
+	case !f.Epochs.valid(f.Shards):
+		return nil, fmt.Errorf("stream %s: %w", spec.Name, errEpochStep)
 	}
 	if err := errors.Join(spec.Validate(), f.Owner.Validate()); err != nil {
 		return nil, err
@@ -127,7 +130,7 @@ func entryFromFile(f fileStream) (*Entry, error) {
 		}
 	}
 	e := &Entry{
-		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner, Restore: f.Restore,
+		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner, Restore: f.Restore, Epochs: f.Epochs,
 		Reserved: f.Reserved, Places: f.Places, Deleting: f.Deleting, Ends: f.Ends, floors: f.Floors, floor: f.Floor, ShardHistory: f.ShardHistory,
 	}
 	return e.withShards(f.Shards), nil

@@ -69,9 +69,12 @@ func (c *Catalog) Finalize(version int) error {
 func Requires(cmd Command) capability.Capability {
 	create, _ := cmd.(CreateStream)
 	update, _ := cmd.(UpdateStream)
+	create.Routed = false
 	switch {
-	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(cmd) <= int(capability.Baseline):
+	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesEpochs(cmd):
+		return capability.SealedEpochs
 	case usesShardLimit(cmd):
 		return capability.ShardLimits
 	case usesShardHistory(cmd):

@@ -21,8 +21,9 @@ type Change struct {
 	// Addition, if set, records an increase of Shards in Entry.ShardHistory. The increase fails with ErrConflict unless it
 	// has the addition's counts. It requires command version 7.
 	Addition *wire.ShardAddition `json:"addition,omitempty"`
-	// ShardLimit requires command version 8.
+	// ShardLimit and Step require command version 8.
 	ShardLimit *ShardLimit `json:"shard_limit,omitempty"`
+	Step       *EpochStep  `json:"step,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,

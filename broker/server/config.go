@@ -82,6 +82,8 @@ type Config struct {
 	Ready func() bool
 	// Inspector serves shard_inspect and subscriptions_list. If it is nil, these requests are not advertised.
 	Inspector Inspector
+	// KeyRouting is required for streams with epochs, except on a relay.
+	KeyRouting service.KeyRouting
 	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.
 	RelayID string
 
@@ -295,7 +297,7 @@ func (c Config) WithDefaults() Config {
 
 func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
-		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
+		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, KeyRouting: c.KeyRouting, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
 		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,

@@ -12,7 +12,8 @@ import (
 var ErrCommitState = errors.New("stream: the shard holds commit state")
 
 // SealEpoch makes the shard reject the writes that were routed in the given epoch or earlier. It returns the offset after
-// the last of them. A repeated call returns the same offset, until a later epoch is sealed.
+// the last of them. A repeated call returns the same offset, until a later epoch is sealed. Epoch 0 only checks that
+// the shard could seal.
 func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err error) {
 	result, err := s.Execute(ctx, shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)})
 	tail, _ = result.(uint64)
@@ -24,13 +25,16 @@ var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx 
 	if len(data) != 4 {
 		return nil, invalidRequest("", "malformed seal")
 	}
-	if sealed, tail := sealOf(tx.State); sealed >= binary.BigEndian.Uint32(data) {
+	epoch := binary.BigEndian.Uint32(data)
+	if sealed, tail := sealOf(tx.State); epoch != 0 && sealed >= epoch {
 		return tail, nil
 	}
 	if tx.Len(shardstate.TableCommits) > 0 {
 		return nil, ErrCommitState
 	}
-	tx.Put(shardstate.TableShard, shardstate.KeySeal, data, tx.End())
+	if epoch != 0 {
+		tx.Put(shardstate.TableShard, shardstate.KeySeal, data, tx.End())
+	}
 	return tx.End(), nil
 })
 

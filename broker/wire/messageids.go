@@ -47,6 +47,18 @@ func (m Metadata) IDs() iter.Seq2[[]byte, uint32] {
 	}
 }
 
+// Keys yields the key of each run of records that has one.
+func (m Metadata) Keys() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		var a Attributes
+		for c := m.runs(); c.more(); {
+			if c.readRun(&a); a.Keyed && !yield(a.Key) {
+				return
+			}
+		}
+	}
+}
+
 // MapIDs returns a copy of m in which each message ID is replaced by the result of f. It returns m if m is malformed.
 func (m Metadata) MapIDs(f func(key, id []byte) []byte) Metadata {
 	var a Attributes
@@ -150,7 +162,13 @@ func (c *cursor) readDuplicates() (ds Duplicates, shards DuplicateShards) {
 
 // Without returns the records that are not duplicates, without their message IDs. Each duplicate must cover exactly the
 // records of one ID. The result may alias r.
-func (r Records) Without(ds Duplicates) Records {
+func (r Records) Without(ds Duplicates) Records { return r.without(ds, 0) }
+
+// Except is like Without, but retains the message IDs.
+func (r Records) Except(ds Duplicates) Records { return r.without(ds, runID) }
+
+// without retains the message IDs if ids is runID.
+func (r Records) without(ds Duplicates, ids byte) Records {
 	out := Records{Count: r.Count - ds.Records(), Bytes: r.Bytes}
 	if len(ds) > 0 {
 		out.Bytes = nil
@@ -183,11 +201,11 @@ func (r Records) Without(ds Duplicates) Records {
 		if copies {
 			out.Bytes = append(out.Bytes, records[:len(records)-len(rest)]...)
 		}
-		if runCount > 0 && (inherits != 0 || a.Keyed != run.Keyed || !bytes.Equal(a.Key, run.Key) || !bytes.Equal(a.Headers, run.Headers) || !a.sameFields(&run)) {
+		if runCount > 0 && (inherits|ids != 0 || a.Keyed != run.Keyed || !bytes.Equal(a.Key, run.Key) || !bytes.Equal(a.Headers, run.Headers) || !a.sameFields(&run)) {
 			out.Meta, runCount = out.Meta.appendRun(runCount, fields, &run, &base), 0
 		}
 		if runCount == 0 {
-			run, fields, inherits = a, has&(runKey|runHeaders|runExtended)|inherits, 0
+			run, fields, inherits = a, has&(runKey|runHeaders|runExtended|ids)|inherits, 0
 			used |= fields
 		}
 		runCount += n

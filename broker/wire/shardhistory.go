@@ -64,3 +64,12 @@ func (h ShardHistory) After(shards uint32) (ShardAddition, bool) {
 	}
 	return ShardAddition{}, false
 }
+
+// Unsealed returns a copy of h that brokers before format version 8 can store.
+func (h ShardHistory) Unsealed() (unsealed ShardHistory) {
+	for _, a := range h {
+		a.Sealed = false
+		unsealed = append(unsealed, a)
+	}
+	return unsealed
+}

@@ -109,6 +109,10 @@ func serveCommitIf(ctx context.Context, c *Call, m *wire.CommitIf) (wire.Message
 	for _, change := range m.Changes {
 		commit.Changes = append(commit.Changes, stream.StateChange{Key: change.Key, Value: change.Value, Delete: change.Op == wire.StateDelete})
 	}
+	if e := c.admitKeys(ctx, commit.Key, nil); e != nil {
+		return nil, e
+	}
+	commit.Epoch = c.svc.epochOf(c.Stream)
 	offset, err := c.Shard.Commit(ctx, commit)
 	if err != nil {
 		return conditionalFailure(m.RequestID, err)
@@ -144,7 +148,12 @@ func servePublishIf(ctx context.Context, c *Call, m *wire.PublishIf) (wire.Messa
 	if e := c.svc.CheckRecords(m.Records); e != nil {
 		return nil, e
 	}
-	offset, err := c.Shard.PublishIf(ctx, stream.ConditionalPublish{Records: m.Records, Expected: m.ExpectedOffset, Key: m.Key, Publisher: c.publisher()})
+	if e := c.admitKeys(ctx, m.Key, m.Records.Meta); e != nil {
+		return nil, e
+	}
+	offset, err := c.Shard.PublishIf(ctx, stream.ConditionalPublish{
+		Records: m.Records, Expected: m.ExpectedOffset, Key: m.Key, Publisher: c.publisher(), Epoch: c.svc.epochOf(c.Stream),
+	})
 	if err != nil {
 		return conditionalFailure(m.RequestID, err)
 	}
@@ -174,6 +183,9 @@ func (c *Call) publisher() string {
 
 // conditionalFailure turns a failed condition into its response, and returns any other error unchanged.
 func conditionalFailure(id uint64, err error) (wire.Message, error) {
+	if stream.IsEpochSealed(err) { // the call is routed again
+		return nil, addingShardsError()
+	}
 	if conflict, ok := errors.AsType[*stream.StateConflictError](err); ok {
 		return &wire.CommitConflict{RequestID: id, Key: conflict.Key, Version: conflict.Version}, nil
 	}

@@ -30,7 +30,8 @@ type Config struct {
 		Available() bool
 		Mirror(ctx context.Context, st *stream.Stream, shard uint32) (stream.Place, error)
 	}
-	Inspector interface {
+	KeyRouting KeyRouting
+	Inspector  interface {
 		InspectShard(*wire.ShardInspect) (wire.ShardView, error)
 		InspectSubscriptions() []stream.SubscriptionInfo
 	}

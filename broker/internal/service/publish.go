@@ -15,6 +15,7 @@ import (
 type Pin struct {
 	Shards  uint32
 	Routing wire.Routing
+	Mode    PinMode
 }
 
 // Fits reports whether the pin is valid for st: the routing is the same, and st has at least the pinned shard count.
@@ -27,10 +28,10 @@ func (p Pin) Fits(st *stream.Stream) bool {
 type Publish struct {
 	stream.Publish
 	Pin Pin
-	// Duplicate is set by Session.Commit if nothing was stored because the shard knew the message ID.
-	Duplicate bool
-	// Locate is set by Session.Commit. It returns the offset of the record at index, or of its original.
-	Locate func(index uint32) (offset uint64, duplicate bool)
+	// StoredShard is the shard to which the batch was last routed.
+	StoredShard uint32
+	// Locate is set by Session.Commit. It returns the position of the record at index, or of its original.
+	Locate func(index uint32) (shard uint32, offset uint64, duplicate bool)
 
 	cost int64 // bytes charged to each budget below that is not nil
 
@@ -97,20 +98,41 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 			return nil, e
 		}
 	}
-	places := r.stream.Places()
-	i := wire.ShardOf(p.Key, p.Keyed, cmp.Or(p.PinnedShards, uint32(len(places))), r.stream.Routing)
-	if p.Shard != nil {
-		if i = *p.Shard; i >= uint32(len(places)) {
-			return nil, noSuchShard(i, r.stream)
-		}
+	place, e := s.selectShard(r, p)
+	if e != nil {
+		return nil, e
 	}
+	i := p.StoredShard
 	if r.limiters[i] == nil {
-		r.limiters[i] = s.conn.shardLimiter(places[i])
+		r.limiters[i] = s.conn.shardLimiter(r.stream.Places()[i])
 	}
 	if e := s.acquireBudgets(p, r.limiters[i]); e != nil {
 		return nil, e
 	}
-	return places[i], nil
+	return place, nil
+}
+
+// selectShard sets p.StoredShard, and returns the handle to publish to.
+func (s *Session) selectShard(r *route, p *Publish) (stream.Place, *stream.Error) {
+	places := r.stream.Places()
+	switch {
+	case p.Shard != nil:
+		if p.StoredShard = *p.Shard; p.StoredShard >= uint32(len(places)) {
+			return nil, noSuchShard(p.StoredShard, r.stream)
+		}
+		if r.stream.Routed && hasKeys(p.Records.Meta) {
+			return places[p.StoredShard], s.svc.admitForeignKeys(s.conn.ctx, r.stream)
+		}
+	case s.svc.epochOf(r.stream) == 0:
+		p.StoredShard = wire.ShardOf(p.Key, p.Keyed, cmp.Or(p.PinnedShards, uint32(len(places))), r.stream.Routing)
+	default:
+		if r.gate == nil {
+			r.gate = s.svc.gateOf(r.stream)
+		}
+		routed := r.gate.newPublish(p)
+		return routed, routed.route(s.conn.ctx, r.stream)
+	}
+	return places[p.StoredShard], nil
 }
 
 // acquireBudgets takes the broker's budget last, so that a publish that waits for its shard blocks no other connection.
@@ -146,9 +168,9 @@ func (p *Publish) Release() {
 	}
 }
 
-// Commit publishes an admitted batch, waits for the result and returns the first offset. It records p in the metrics
+// Commit publishes an admitted batch, waits for the result and sets p.Locate. It records p in the metrics
 // and releases p. The acknowledgement latency is measured from the time in the received parameter.
-func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (uint64, error) {
+func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) error {
 	result := make(chan stream.Result, 1)
 	p.Done = func(r stream.Result) {
 		s.svc.Metrics.Publish.Ack.Observe(time.Since(received).Seconds())
@@ -159,12 +181,17 @@ func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (ui
 	place.Publish(&p.Publish)
 	select {
 	case r := <-result:
-		base, duplicates := r.Offset, r.Duplicates.Decode()
-		p.Locate = func(index uint32) (uint64, bool) { return duplicates.Locate(base, index) }
-		r.Offset, p.Duplicate = p.Locate(0)
-		return r.Offset, r.Err
+		base, duplicates, shards := r.Offset, r.Duplicates.Decode(), r.Duplicates.Shards()
+		p.Locate = func(index uint32) (uint32, uint64, bool) {
+			offset, duplicate := duplicates.Locate(base, index)
+			if shard, moved := shards[index]; moved {
+				return shard, offset, duplicate
+			}
+			return p.StoredShard, offset, duplicate
+		}
+		return r.Err
 	case <-s.conn.ctx.Done():
-		return 0, Errorf(wire.CodeUnacknowledged, "the request ended before the commit")
+		return Errorf(wire.CodeUnacknowledged, "the request ended before the commit")
 	}
 }
 

@@ -47,6 +47,7 @@ const (
 	ShardLimits
 	ProducerExpiry
 	LargeSnapshots
+	SealedEpochs
 	GroupRuns
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
@@ -81,6 +82,7 @@ var table = [...]struct {
 	ProducerExpiry:   {"expiry of idempotent producers", 8},
 	LargeSnapshots:   {"Raft snapshots above 64 MiB", 8},
 	GroupRuns:        {"runs of one key in ordered groups", 8},
+	SealedEpochs:     {"sealed additions of shards", 8},
 	Test:             {"the test capability", testVersion},
 }
 

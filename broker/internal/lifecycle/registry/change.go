@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -37,7 +38,7 @@ func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog
 // CreateFrom is like Create, but takes a whole catalog command and so supports all of its options.
 func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s *Stream, created bool, err error) {
 	spec := cmd.Spec.Normalized()
-	cmd.Spec = spec
+	cmd.Spec, cmd.Routed = spec, cmd.Origin == nil && spec.CanSeal() && r.cfg.SealsEpochs != nil && r.cfg.SealsEpochs()
 	if err := spec.Validate(); err != nil {
 		return nil, false, err
 	}
@@ -79,6 +80,18 @@ func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog
 		return err
 	})
 	return s, err
+}
+
+// Step changes the epochs of e's stream if it meets the condition. It does not wait for the change to take effect.
+func (r *Registry) Step(ctx context.Context, e *catalog.Entry, only catalog.Condition, step catalog.EpochStep) error {
+	only.Incarnation = cmp.Or(only.Incarnation, e.Incarnation)
+	return r.runChange(ctx, func(ctx context.Context) error {
+		_, err := r.cfg.Store.Update(ctx, e.Spec.Name, catalog.Change{Step: &step, If: only})
+		if err == nil && r.cfg.Cluster == nil { // readers of a standalone broker never wait for its catalog
+			_ = r.Reconcile(ctx, e.Spec.Name) // the queue retries a failed reconcile
+		}
+		return err
+	})
 }
 
 // Delete deletes a stream if it meets the condition. Its data is removed once its subscribers have finished, or after

@@ -38,6 +38,8 @@ type Config struct {
 	Brokers func() []wire.Broker
 	// DiskFull reports whether only reserved disk space is left. While it does, creating a stream fails.
 	DiskFull func() bool
+	// SealsEpochs reports whether the format version permits sealed epochs. It may be nil.
+	SealsEpochs func() bool
 	// Memory is the broker's memory budget, or nil. New shards must fit it.
 	Memory *memory.Budget
 	// Routes is notified by the backends and the registry when the route of a shard may have changed.

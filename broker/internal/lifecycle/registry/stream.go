@@ -51,12 +51,17 @@ func (s *Stream) routable() bool {
 	return true
 }
 
-// setHandles serves the stream through the given shard handles. If they are unchanged, s.serving is kept as it is.
+// setHandles serves the stream through the given shard handles. If nothing has changed, s.serving is kept as it is.
 func (s *Stream) setHandles(handles []stream.Place) {
-	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
+	var epoch uint32
+	if s.Entry.Spec.CanSeal() {
+		epoch = s.Entry.Epochs.Current()
+	}
+	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History = s.Entry.FirstOffsets, s.Entry.ShardHistory
+		s.serving.Epoch, s.serving.Routed = epoch, s.Entry.Epochs.Routed
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
 		} else if s.Entry.Restore.Source != "" {

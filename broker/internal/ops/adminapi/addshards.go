@@ -50,8 +50,8 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 		if !errors.Is(err, catalog.ErrConflict) {
 			return s, err
 		}
-		before := e.Spec // try again if a concurrent update caused the conflict
-		if e, _ = a.newestEntry(ctx, name); e == nil || e.Spec == before {
+		before := e // try again if a concurrent update caused the conflict
+		if e, _ = a.newestEntry(ctx, name); e == nil || e.Spec == before.Spec && e.Epochs == before.Epochs {
 			return nil, err
 		}
 	}
@@ -59,10 +59,13 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 }
 
 // resize applies a change to a stream's shard count or size limits.
-func (a Streams) resize(ctx context.Context, e *catalog.Entry, change catalog.Change) (*registry.Stream, error) {
-	change, err := a.protectRecords(ctx, e, change)
+func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog.Change) (*registry.Stream, error) {
+	change, err := a.protectRecords(ctx, e, requested)
 	if err != nil {
 		return nil, err
+	}
+	if a.sealsAddition(e, change) {
+		return a.addSealed(ctx, e, requested, change)
 	}
 	if change.Shards != nil && *change.Shards > e.Spec.Shards {
 		return a.addShards(ctx, e, change)
@@ -70,7 +73,7 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, change catalog.Ch
 	return a.Registry.Update(ctx, e.Spec.Name, change)
 }
 
-// addShards applies a change that increases the shard count, and records the addition if the format version allows it.
+// addShards increases the shard count without seals, and records the addition if the format version allows it.
 func (a Streams) addShards(ctx context.Context, e *catalog.Entry, change catalog.Change) (s *registry.Stream, err error) {
 	addition := &wire.ShardAddition{From: e.Spec.Shards, To: *change.Shards}
 	record := a.Now != nil && a.Capabilities.Enabled(capability.ShardHistory)
@@ -132,8 +135,7 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) (
 			resp, err := a.fence(ctx, fenceRequest{logRequest: shard, Count: count})
 			switch {
 			case err == nil && resp.HasState:
-				return fatalError(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
-					"delete its state keys first, or create another stream", e.Spec.Name, shard.Shard)
+				return commitStateError(e, shard.Shard)
 			case err == nil:
 				tails[shard.Shard] = resp.Next
 				return nil
@@ -142,6 +144,11 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) (
 			}
 		}
 	})
+}
+
+func commitStateError(e *catalog.Entry, shard uint32) error {
+	return fatalError(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
+		"delete its state keys first, or create another stream", e.Spec.Name, shard)
 }
 
 func (a Streams) unfenceAll(ctx context.Context, e *catalog.Entry, count uint32) {
@@ -183,7 +190,7 @@ type fenceResponse struct {
 func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (resp fenceResponse, err error) {
 	switch _, st := req.findShard(streams); {
 	case st.Route.Local == nil:
-		return resp, errors.New("the shard has no available leader or owner")
+		return resp, errShardNotServed
 	case req.Release:
 		st.Route.Local.UnfenceCommits(req.Count)
 		return resp, nil

@@ -64,6 +64,9 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	if a.Capabilities.Enabled(capability.ShardHistory) { // otherwise the response shows that the history was dropped
 		cmd.Origin.ShardHistory = req.ShardHistory
 	}
+	if !a.Capabilities.Enabled(capability.SealedEpochs) {
+		cmd.Origin.ShardHistory = cmd.Origin.ShardHistory.Unsealed()
+	}
 	if a.Capabilities.Enabled(capability.ShardLimits) {
 		cmd.Spec.ShardBytes = sizelimit.AfterRestore(&spec)
 	} else if req.UnequalShards {

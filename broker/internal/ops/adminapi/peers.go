@@ -39,6 +39,8 @@ func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)
+	handleShardCall[sealRequest](s, streams, methodSeal)
+	handleShardCall[idsRequest](s, streams, methodIDs)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {

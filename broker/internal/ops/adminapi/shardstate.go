@@ -88,7 +88,7 @@ func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, req *l
 	if !e.Restore.Pending {
 		return logResponse{}, notRestoringError(e)
 	}
-	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: req.Records, Privileged: req.Privileged})
+	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: withoutSeal(req.Records), Privileged: req.Privileged})
 	if rejected, ok := errors.AsType[*stream.Error](err); errors.Is(err, shardstate.ErrCorrupt) || ok && rejected.Code == wire.CodeLimitExceeded {
 		err = fatalError(admin.CodeInvalidRequest, "%v", err)
 	}
@@ -97,4 +97,14 @@ func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, req *l
 		err = fatalError(admin.CodeConflict, "%v", full)
 	}
 	return logResponse{Next: s.Mark()}, err
+}
+
+// withoutSeal removes the seal from a page of state, because a restored stream starts in its first epoch.
+func withoutSeal(page []byte) []byte {
+	entries, _ := shardstate.ParseChanges(page) // the state machine rejects a malformed page
+	i := slices.IndexFunc(entries, func(c shardstate.Change) bool { return c.Table == shardstate.TableShard && c.Key == shardstate.KeySeal })
+	if i < 0 {
+		return page
+	}
+	return shardstate.AppendChanges(nil, slices.Delete(entries, i, i+1)...)
 }

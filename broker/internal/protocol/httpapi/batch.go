@@ -92,8 +92,8 @@ func parseBatchEntry(line []byte, index uint32) (size uint32, a wire.Attributes,
 func (r *receipt) addRecords(p *service.Publish) {
 	r.Records = make([]recordReceipt, r.Count)
 	for i := range r.Count {
-		offset, duplicate := p.Locate(i)
-		r.Records[i] = recordReceipt{Shard: r.Shard, Offset: offset, Duplicate: duplicate}
+		shard, offset, duplicate := p.Locate(i)
+		r.Records[i] = recordReceipt{Shard: shard, Offset: offset, Duplicate: duplicate}
 		r.Duplicate = r.Duplicate && duplicate
 	}
 }

@@ -138,16 +138,18 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 		p.Release()
 		return result, err
 	}
-	result = receipt{Shard: wire.ShardOf(key, p.Keyed, p.Pin.Shards, p.Pin.Routing), Count: p.Records.Count}
+	result = receipt{Count: p.Records.Count}
 	if req.call != nil {
 		place = orderedPlace{place, req.call.release}
 	}
-	result.Offset, err = req.Commit(p, place, received)
-	result.Duplicate = p.Duplicate
-	if err == nil && u.format == describedRecords {
+	if err = req.Commit(p, place, received); err != nil {
+		return result, err
+	}
+	result.Shard, result.Offset, result.Duplicate = p.Locate(0)
+	if u.format == describedRecords {
 		result.addRecords(p)
 	}
-	return result, err
+	return result, nil
 }
 
 func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, error) {
@@ -162,7 +164,7 @@ func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, 
 		return nil, service.AsError(err)
 	}
 	// Pin the shard count. Otherwise a relay's upstream could write to a different shard than the response reports.
-	p.Pin = service.Pin{Shards: cmp.Or(p.Pin.Shards, uint32(len(st.Places()))), Routing: st.Routing}
+	p.Pin = service.Pin{Shards: cmp.Or(p.Pin.Shards, uint32(len(st.Places()))), Routing: st.Routing, Mode: service.PinFollows}
 	if !p.Pin.Fits(st) { // the client may have learned of added shards from another broker
 		h.svc.RefreshShards(req.name)
 	}

@@ -53,7 +53,9 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	if len(m.Namespace)+len(m.Stream) > service.MaxCachedName {
 		return fatal(wire.CodeInvalidRequest, "pin_shards: the stream name is too long")
 	}
-	s.pin.Shards, s.pin.Routing = m.Shards, m.Routing
+	if s.pin.Pin = (service.Pin{Shards: m.Shards, Routing: m.Routing}); m.Exact {
+		s.pin.Mode = service.PinExact
+	}
 	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
 	if m.Shards == 0 || s.AuthorizeDescribe(name) != nil {
 		return nil //nolint:nilerr // the next publish reports the missing permission

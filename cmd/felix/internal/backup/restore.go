@@ -270,6 +270,10 @@ func (p *streamRestore) begin(ctx context.Context, b Broker) (admin.Stream, erro
 		request.StateBytes, request.QuorumStateBytes = 0, 0 // earlier releases reject unknown fields
 		st, err = retry(ctx, send)
 	}
+	if isInvalidRequest(err) && strings.Contains(err.Error(), `"sealed"`) {
+		request.ShardHistory = request.ShardHistory.Unsealed()
+		st, err = retry(ctx, send)
+	}
 	if isInvalidRequest(err) && strings.Contains(err.Error(), `"shard_history"`) {
 		request.ShardHistory = nil
 		st, err = retry(ctx, send)

@@ -81,8 +81,13 @@ func (b *Backend) openMemory(k *Shard, e *catalog.Entry, i int, reopen bool) err
 		}
 		return limit, err
 	}
-	k.Shard.Shard, err = stream.Open(cfg, nil)
-	return err
+	if k.Shard.Shard, err = stream.Open(cfg, nil); err != nil {
+		return err
+	}
+	if k.AssumeSealed(e.Epochs.Ended); e.Epochs.Sealing { // a seal may have been lost with the shard's memory
+		k.AssumeSealed(e.Epochs.Current())
+	}
+	return nil
 }
 
 // servedBefore reports whether another process may have served a memory shard.
@@ -196,6 +201,9 @@ func (b *Backend) inventory(e *catalog.Entry, shard int) inventory.Log {
 }
 
 func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
+	if e.Spec.Durability == catalog.Memory {
+		k.AssumeSealed(e.Epochs.Ended)
+	}
 	if k.spec == e.Spec {
 		return nil
 	}

@@ -1,0 +1,126 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Epochs is a stream's progress through sealed additions of shards. Any other value than zero requires format version 8.
+type Epochs struct {
+	// Ended is the number of epochs before the current one.
+	Ended uint32 `json:"ended,omitempty"`
+	// Routed is wire.StreamDetails.Routed.
+	Routed bool `json:"routed,omitempty"`
+	// Adding is the accepted change that adds shards, until it is applied or cancelled.
+	Adding *Change `json:"adding,omitempty"`
+	// Sealing reports that shards may have sealed the current epoch.
+	Sealing bool `json:"sealing,omitempty"`
+}
+
+// Current returns the current epoch.
+func (e Epochs) Current() uint32 { return e.Ended + 1 }
+
+// EpochAction is the effect of an EpochStep.
+type EpochAction string
+
+const (
+	// BeginSealing stores the step's Adding, if set, and permits the shards to seal the epoch.
+	BeginSealing EpochAction = "begin"
+	// EndEpoch starts the next epoch, and discards Epochs.Adding. The same Change can add the shards.
+	EndEpoch EpochAction = "end"
+	// PostponeAddition starts the next epoch, and retains Epochs.Adding for another attempt.
+	PostponeAddition EpochAction = "postpone"
+	// ClearRouted clears Epochs.Routed in any epoch.
+	ClearRouted EpochAction = "clear_routed"
+)
+
+// EpochStep changes a stream's Epochs. It fails with ErrConflict unless Epoch is current, so an epoch ends only once.
+type EpochStep struct {
+	Action EpochAction `json:"action"`
+	Epoch  uint32      `json:"epoch,omitempty"`
+	Adding *Change     `json:"adding,omitempty"`
+}
+
+var errEpochStep = errors.New("invalid step of an addition of shards")
+
+// valid reports whether e is possible for a stream with the given shard count.
+func (e Epochs) valid(shards uint32) bool {
+	if e.Adding == nil {
+		return !e.Sealing
+	}
+	return e.Adding.Shards != nil && *e.Adding.Shards > shards && e.Adding.Step == nil
+}
+
+// epochsAfter returns the stream's epochs after a change.
+func (e *Entry) epochsAfter(ch *Change) (Epochs, error) {
+	next, step := e.Epochs, ch.Step
+	shards := ch.Apply(e.Spec).Shards
+	grows, sealed := shards > e.Spec.Shards, ch.Addition != nil && ch.Addition.Sealed
+	switch {
+	case step == nil && grows && next != Epochs{}:
+		next = Epochs{Ended: next.Current()}
+	case step == nil:
+		next.Adding = withoutSettings(next.Adding, ch)
+	case step.Action == ClearRouted:
+		next.Routed = false
+	case step.Epoch != next.Current(), step.Action == BeginSealing && next.Sealing:
+		return next, fmt.Errorf("catalog: update %s: %w: shards are being added concurrently", e.Spec.Name.Describe(), ErrConflict)
+	case step.Action == BeginSealing:
+		next.Adding, next.Sealing = cmp.Or(step.Adding, next.Adding), true
+	case step.Action == EndEpoch:
+		next = Epochs{Ended: next.Current(), Routed: next.Routed}
+	case step.Action == PostponeAddition:
+		next.Ended, next.Sealing = next.Current(), false
+	default:
+		return next, &InvalidError{Name: e.Spec.Name, Err: errEpochStep}
+	}
+	if !next.valid(shards) || grows && (sealed != (step != nil) || sealed && (step.Action != EndEpoch || !e.Epochs.Sealing)) {
+		return next, &InvalidError{Name: e.Spec.Name, Err: errEpochStep}
+	}
+	return next, nil
+}
+
+// withoutSettings returns ch, which may be nil, without the settings that a later change sets.
+func withoutSettings(ch, later *Change) *Change {
+	if ch == nil {
+		return nil
+	}
+	rest := *ch
+	rest.Retention, rest.Queue = unlessSet(ch.Retention, later.Retention), unlessSet(ch.Queue, later.Queue)
+	rest.TailBytes, rest.Fsync = unlessSet(ch.TailBytes, later.TailBytes), unlessSet(ch.Fsync, later.Fsync)
+	rest.Owner, rest.Compression = unlessSet(ch.Owner, later.Owner), unlessSet(ch.Compression, later.Compression)
+	if rest == *ch {
+		return ch
+	}
+	return &rest
+}
+
+func unlessSet[T any](value, later *T) *T {
+	if later != nil {
+		return nil
+	}
+	return value
+}
+
+func anySealed(h wire.ShardHistory) bool {
+	return slices.ContainsFunc(h, func(a wire.ShardAddition) bool { return a.Sealed })
+}
+
+func usesEpochs(cmd Command) bool {
+	switch c := cmd.(type) {
+	case ImportStreams:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Epochs != Epochs{} || anySealed(e.ShardHistory) })
+	case CreateStream:
+		return c.Routed || c.Origin != nil && anySealed(c.Origin.ShardHistory)
+	case UpdateStream:
+		return c.Change.Step != nil
+	}
+	return false
+}
+
+// CanSeal reports whether a stream's shards can seal epochs. Applications can write to PostgreSQL without a broker.
+func (s StreamSpec) CanSeal() bool { return s.Durability != Postgres && !s.Name.IsCache() }

@@ -1,0 +1,71 @@
+package service
+
+import (
+	"cmp"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+)
+
+// PinMode specifies what happens to a batch whose pin a sealed addition of shards has outdated.
+type PinMode uint8
+
+const (
+	// PinFixed stores the batch in the pinned shard, as released clients expect.
+	PinFixed PinMode = iota
+	// PinExact rejects the batch, and the client rebuilds it.
+	PinExact
+	// PinFollows routes the batch by the current count. All its records have the routing key.
+	PinFollows
+)
+
+// publishPlan is the destination of a batch in one epoch.
+type publishPlan struct {
+	shard uint32
+	pin   uint32 // the count that selected the shard; 0 if the batch is not pinned
+	// outdated is set if the batch must not be stored. The shard can still recognize it as a retry.
+	outdated bool
+	// foreign is set if the stream must cease to be Routed before the batch is stored.
+	foreign bool
+}
+
+// planPublish routes a batch that names no shard.
+func planPublish(l shardplan.Layout, p *Publish) publishPlan {
+	plan := publishPlan{pin: p.Pin.Shards}
+	incomplete := l.Shards < l.History.Latest() // added shards have failed to open, so the previous count still applies
+	if plan.pin != 0 && !incomplete && l.SealedSince(plan.pin) {
+		if plan.outdated = p.Pin.Mode == PinExact; p.Pin.Mode == PinFollows {
+			plan.pin = l.Shards
+		}
+	}
+	count := cmp.Or(plan.pin, l.Shards)
+	plan.shard = wire.ShardOf(p.Key, p.Keyed, count, l.Routing)
+	switch fixed := plan.pin != 0 && p.Pin.Mode == PinFixed; {
+	case !l.Routed || plan.outdated:
+	case incomplete, count < l.Shards, fixed && len(l.History) > 0: // a fixed batch can overtake its publisher's batches of the previous count
+		plan.foreign = p.Keyed || hasKeys(p.Records.Meta)
+	case fixed || plan.pin == 0:
+		plan.foreign = hasForeignKey(l, plan.shard, p.Records.Meta)
+	}
+	return plan
+}
+
+func hasKeys(m wire.Metadata) bool {
+	for range m.Keys() {
+		return true
+	}
+	return false
+}
+
+// hasForeignKey reports whether the routing assigns any key in m to another shard.
+func hasForeignKey(l shardplan.Layout, shard uint32, m wire.Metadata) bool {
+	if l.Shards == 1 {
+		return false
+	}
+	for key := range m.Keys() {
+		if wire.ShardOf(key, true, l.Shards, l.Routing) != shard {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,115 @@
+package service
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
+
+// routedPublish is the shard handle that Admit returns for one batch whose shard depends on the stream's epoch. Values
+// are reused through routedPool.
+type routedPublish struct {
+	stream.Place // the destination of the next attempt
+
+	gate    *publishGate
+	p       *Publish
+	stream  *stream.Stream // as of the last routing
+	plan    publishPlan
+	earlier earlierDuplicates
+	attempt stream.Publish
+	done    func(stream.Result) // handleResult as a function value, stored to avoid an allocation
+
+	position uint64    // in the order of the gate
+	deadline time.Time // zero unless the gate has held the publish
+	rejected bool      // whether a shard has sealed the epoch of stream
+}
+
+var routedPool sync.Pool
+
+func (g *publishGate) newPublish(p *Publish) *routedPublish {
+	r, ok := routedPool.Get().(*routedPublish)
+	if !ok {
+		r = new(routedPublish)
+		r.done = r.handleResult
+	}
+	r.gate, r.p = g, p
+	return r
+}
+
+// route prepares an attempt in the epoch of st. It can block.
+func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream.Error) {
+	r.stream, r.rejected, r.plan = st, false, planPublish(st.Layout(), r.p)
+	r.Place, r.p.StoredShard = st.Places()[r.plan.shard], r.plan.shard
+	switch {
+	case r.plan.outdated && !r.p.HasProducer:
+		return shardsSealedError()
+	case r.plan.foreign:
+		e = r.gate.svc.admitForeignKeys(ctx, st)
+	}
+	if e == nil && len(st.History) > 0 && !r.p.HasProducer && r.p.Records.Meta.HasIDs() {
+		r.earlier, e = r.gate.findEarlierDuplicates(ctx, st, r.plan.shard, r.p.Records)
+	}
+	return e
+}
+
+// Publish sends the batch that was admitted.
+func (r *routedPublish) Publish(*stream.Publish) {
+	if r.gate.enter(r) {
+		r.send()
+	}
+}
+
+func (r *routedPublish) send() {
+	a := &r.attempt
+	*a = r.p.Publish
+	a.Done, a.Epoch, a.PinnedShards, a.ExactPin = r.done, r.stream.Epoch, r.plan.pin, r.p.Pin.Mode != PinFixed
+	if r.plan.outdated {
+		a.Epoch = 1 // the shard has sealed at least this epoch
+	}
+	if len(r.earlier.duplicates) > 0 {
+		if a.Records = a.Records.Except(r.earlier.duplicates); a.Records.Count == 0 {
+			r.handleResult(stream.Result{})
+			return
+		}
+	}
+	r.Place.Publish(a)
+}
+
+// handleResult ends an attempt. It does not block.
+func (r *routedPublish) handleResult(result stream.Result) {
+	svc := r.gate.svc
+	switch {
+	case result.Err == nil:
+		r.reportDuplicates(&result)
+	case !stream.IsEpochSealed(result.Err):
+	case r.plan.outdated:
+		result.Err = shardsSealedError()
+	case svc.Draining():
+		result.Err = DrainingError()
+	default:
+		r.rejected = true
+		r.gate.leave(r, true)
+		return
+	}
+	r.gate.leave(r, false)
+	r.finish(result)
+}
+
+// reportDuplicates adds the duplicates of earlier shards to a result, in a form that the client can decode.
+func (r *routedPublish) reportDuplicates(result *stream.Result) {
+	if len(r.earlier.duplicates) > 0 {
+		result.Duplicates = r.earlier.merge(result.Duplicates.Decode()).EncodeWithShards(r.earlier.shards)
+	}
+	if result.Duplicates != "" && r.p.Pin.Mode == PinFixed {
+		result.Duplicates = result.Duplicates.Decode().Encode()
+	}
+}
+
+func (r *routedPublish) finish(result stream.Result) {
+	p := r.p
+	*r = routedPublish{done: r.done}
+	routedPool.Put(r)
+	p.Done(result)
+}

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
+)
+
+const (
+	additionCheckInterval = time.Second
+	sizeCheckInterval     = 2 * time.Second
+	sizeCheckSubject      = "the size limits of streams"
+)
+
+// startUpkeep starts the goroutines that complete additions of shards, and keep streams with a raised shard limit within
+// their size limits.
+func (b *Broker) startUpkeep(ctx context.Context) error {
+	if b.relay != nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var tasks sync.WaitGroup
+	every := func(interval time.Duration, check func()) {
+		tasks.Go(func() {
+			for sleep.For(ctx, interval) == nil {
+				check()
+			}
+		})
+	}
+	additions := &adminapi.Completer{Streams: b.api, Failed: func(name catalog.Name, err error) {
+		b.log.Warn("failed to complete an addition of shards", slog.String("stream", name.String()), slog.Any("error", err))
+	}}
+	every(additionCheckInterval, func() { additions.Check(ctx, b.leadsMetadata()) })
+	every(sizeCheckInterval, func() { b.checkSizes(ctx) })
+	b.stopUpkeep = func() {
+		cancel()
+		tasks.Wait()
+		additions.Wait()
+	}
+	return nil
+}
+
+func (b *Broker) leadsMetadata() bool { return b.env.LeadsMetadata == nil || b.env.LeadsMetadata() }
+
+func (b *Broker) checkSizes(ctx context.Context) {
+	if !b.leadsMetadata() {
+		background.Forget(b.log, sizeCheckSubject)
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancel()
+	err := b.api.LowerShardLimits(limited)
+	background.Report(b.log, background.Retention, sizeCheckSubject, err)
+	if err != nil && ctx.Err() == nil {
+		b.log.Warn("failed to lower the size limit of a stream's shards; retrying", slog.Any("error", err))
+	}
+}
