@@ -18,7 +18,7 @@ type ConsumeConfig struct {
 	Concurrency int
 	// MaxPrefetch is the number of records per shard that Consume may claim in addition to Concurrency. Within this
 	// limit, Consume claims about half a second of work across all shards. Defaults to 3000. A negative value disables
-	// prefetching.
+	// prefetching, so an ordered group then confirms each acknowledgement before the next record of the key starts.
 	MaxPrefetch int
 	// Visibility is the length of a claim, which reserves a record for this consumer. The records of a crashed consumer
 	// are redelivered after this delay. Consume extends its claims, so a handler can run for longer. Defaults to the
@@ -69,7 +69,8 @@ type consumer struct {
 
 // Consume passes the records of all shards of a stream, including shards added later, to handle. Consumers with the
 // same group name share the records. A new group starts at the oldest record. Delivery is at least once. It is
-// unordered unless the group is ordered (see GroupConfig).
+// unordered unless the group is ordered (see GroupConfig). Consume then claims consecutive records of a key together,
+// and handles them one at a time. After a crash, the key resumes at its first unacknowledged record.
 //
 // If handle returns nil, the record is acknowledged in the background. If it returns an error, the record is
 // redelivered after a backoff. After the last attempt it becomes a dead letter, with the error's text as the reason.

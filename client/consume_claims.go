@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -33,26 +34,33 @@ func (q *jobQueue) maintain(now time.Time) time.Duration {
 			q.endReservation(s)
 		}
 	}
-	check := func(j *job) {
+	q.expireIsolation(now)
+	q.eachUnfinished(func(j *job) {
+		if j.run != nil && now.Sub(j.run.began) > maxQueueTime {
+			q.cutRun(j)
+		}
 		switch age := now.Sub(j.claimedAt); {
-		case j.done:
 		case age >= j.terms.visibility: // the broker was unreachable, or the process was suspended
 			q.claimLost(j)
 		case age >= min(j.terms.visibility/3, maxExtensionInterval) && !j.renewing:
 			j.renewing, j.shard.renewals = true, append(j.shard.renewals, j)
 			sleep.Wake(j.shard.wakeSettle)
 		}
-	}
+	})
+	q.removeLostJobs()
+	return q.interval
+}
+
+// eachUnfinished calls visit for the running and the queued jobs.
+func (q *jobQueue) eachUnfinished(visit func(*job)) {
 	for _, w := range q.slots {
-		if w.job != nil {
-			check(w.job)
+		if w.job != nil && !w.job.done {
+			visit(w.job)
 		}
 	}
 	for _, j := range q.jobs {
-		check(j)
+		visit(j)
 	}
-	q.removeLostJobs()
-	return q.interval
 }
 
 // claimLost cancels a job's handler or, if the job is queued, releases it. The caller must then call removeLostJobs.
@@ -72,12 +80,16 @@ func (q *jobQueue) removeLostJobs() {
 	q.grantTurns()
 }
 
-// takeRenewals returns the unfinished jobs of a shard whose claims are due for an extension.
+// takeRenewals returns the unfinished jobs of a shard whose claims are due for an extension, and sets job.renewal.
 func (q *jobQueue) takeRenewals(s *shardQueue) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	jobs := slices.DeleteFunc(s.renewals, func(j *job) bool { return j.done })
 	s.renewals = nil
+	for _, j := range jobs {
+		j.renewal = j.outcome(wire.GroupActionExtend)
+		j.renewal.Millis = ceilMillis(j.terms.visibility)
+	}
 	return jobs
 }
 
@@ -87,11 +99,11 @@ func (q *jobQueue) renewed(jobs []*job, stale map[uint64]int, deadline uint64) {
 	defer q.mu.Unlock()
 	now := time.Now()
 	for _, j := range jobs {
-		if stale[j.Offset] == 0 {
+		if stale[j.renewal.Offset] == 0 {
 			j.claimedAt, j.deadline, j.renewing = now, deadline, false
 			continue
 		}
-		stale[j.Offset]-- // a redelivered record can have two jobs, and then the earlier job has the stale claim
+		stale[j.renewal.Offset]-- // a redelivered record can have two jobs, and then the earlier job has the stale claim
 		if !j.done {
 			q.claimLost(j)
 		}

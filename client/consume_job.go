@@ -20,15 +20,19 @@ type claimTerms struct {
 	visibility time.Duration
 }
 
-// job is a claimed record that is passed to a handler.
+// job is a claimed record that is passed to a handler. With a run, Delivery advances under jobQueue.mu.
 type job struct {
 	Delivery
 	shard *shardQueue
 	terms *claimTerms
-	size  int // bytes of the payload and metadata
+	size  int     // bytes of the payloads and metadata
+	run   *keyRun // nil for a single record
 	// suspect is set if the broker reported that the record may have crashed a consumer. Its handler runs alone, after
-	// the broker has recorded the start, so that a crash counts against this record only.
+	// the broker has recorded the start, so that a crash counts against this record only. See isolationTime.
 	suspect bool
+
+	// renewal is the extension in flight. Only the shard's settleLoop uses it.
+	renewal wire.GroupRange
 
 	// The remaining fields are guarded by jobQueue.mu.
 	claimedAt time.Time // when the broker last confirmed the claim
@@ -119,12 +123,12 @@ func appendRange(ranges []wire.GroupRange, r wire.GroupRange) []wire.GroupRange 
 func (k *consumer) handleLoop(ctx, handlers context.Context, handle func(context.Context, Delivery) error) {
 	w := k.queue.addSlot()
 	for j := k.queue.take(handlers, w); j != nil; j = k.queue.take(handlers, w) {
-		r, began := result{outcome: j.outcome(wire.GroupActionRelease)}, time.Now()
+		r := result{outcome: j.outcome(wire.GroupActionRelease)}
 		if k.prepare(ctx, w.ctx, j) {
 			err := handle(w.ctx, j.Delivery)
 			r = j.judge(err, k.cfg.RetryDelay, ctx.Err() != nil, w.ctx.Err())
 		}
-		pause, recovered := k.queue.finish(w, r, time.Since(began))
+		pause, recovered := k.queue.finish(w, r, time.Since(w.startedAt))
 		if j.suspect {
 			select { // the next handler may crash, which must not count against this record
 			case <-k.queue.confirm(j.shard):

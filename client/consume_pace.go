@@ -20,6 +20,8 @@ type pace struct {
 	// window limits the prefetch to the number of records handled since the last reset. It therefore doubles with each
 	// round trip, like TCP's slow start.
 	window int
+	// runWindow limits the length of a run. It grows like window, and halves when the rest of a run is not handled.
+	runWindow int
 	// calls and busy are the number and total duration of recent handler calls.
 	calls float64
 	busy  time.Duration
@@ -36,6 +38,16 @@ func (p *pace) prefetch(limit int) int {
 	return n
 }
 
+// runLength returns the number of records of one key to claim, of which at most limit wait. They run one at a time, so
+// they are prefetchTime of work for one handler.
+func (p *pace) runLength(limit int) int {
+	serial := *p
+	serial.concurrency = 1
+	return min(1+serial.prefetch(min(limit, p.runWindow)), maxRunLength)
+}
+
+func (p *pace) runAbandoned() { p.runWindow /= 2 }
+
 // isBrief reports whether the handlers are expected to finish n records within briefTime.
 func (p *pace) isBrief(n int) bool {
 	return float64(n)*float64(p.busy) < p.calls*float64(p.concurrency)*float64(briefTime)
@@ -43,7 +55,7 @@ func (p *pace) isBrief(n int) bool {
 
 // handled records a handler call of the given duration.
 func (p *pace) handled(took time.Duration) {
-	p.window = min(p.window+1, 1<<30)
+	p.window, p.runWindow = min(p.window+1, 1<<30), min(p.runWindow+1, maxRunLength)
 	if p.busy > time.Duration(p.concurrency)*prefetchTime {
 		p.calls, p.busy = p.calls/2, p.busy/2
 	}

@@ -32,28 +32,30 @@ type jobQueue struct {
 	concurrency, maxPrefetch int
 	wakeMaintenance          chan struct{} // capacity 1
 
-	mu       sync.Mutex
-	runnable sync.Cond // signalled when a handler may be able to take a job
-	pace     pace
-	jobs     []*job // waiting for a handler, oldest first
-	slots    []*slot
-	shards   []*shardQueue
-	turns    []*shardQueue // shards that wait to poll, oldest first
-	occupied int           // slots that run a handler or pause after it
-	reserved int           // sum of the shards' reservations
-	backlogs int           // shards with a backlog
-	isolated bool          // a suspect occupies a slot, so no other job starts
-	stopped  bool
-	interval time.Duration // between two runs of maintain
+	mu        sync.Mutex
+	runnable  sync.Cond // signalled when a handler may be able to take a job
+	pace      pace
+	jobs      []*job // waiting for a handler, oldest first
+	slots     []*slot
+	shards    []*shardQueue
+	turns     []*shardQueue // shards that wait to poll, oldest first
+	occupied  int           // slots that run a handler or pause after it
+	reserved  int           // sum of the shards' reservations
+	backlogs  int           // shards with a backlog
+	followers int           // records that wait inside a run
+	isolated  *slot         // if set, the slot runs a suspect and no other job starts
+	stopped   bool
+	interval  time.Duration // between two runs of maintain
 	// recovered is closed and replaced when a success ends a slowdown.
 	recovered chan struct{}
 }
 
 // slot runs one handler call at a time. Its context is reused until it is cancelled.
 type slot struct {
-	job    *job // the current or last job, or nil if the slot is free
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	job       *job // the current or last job, or nil if the slot is free
+	startedAt time.Time
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
 }
 
 // shardQueue is a shard's part of a jobQueue, whose mutex guards it.
@@ -73,8 +75,9 @@ type shardQueue struct {
 
 // pollTurn permits one poll.
 type pollTurn struct {
-	records int
-	wait    time.Duration
+	records   int
+	runLength int
+	wait      time.Duration
 }
 
 // outcomeBatch contains a shard's unsent outcomes.
@@ -117,11 +120,11 @@ func (q *jobQueue) addSlot() *slot {
 // capacity returns the number of further records that can be claimed, which may be negative, and the prefetch.
 func (q *jobQueue) capacity() (free, prefetch int) {
 	handlers := q.concurrency
-	if q.isolated {
+	if q.isolated != nil {
 		handlers = 1
 	}
 	prefetch = q.pace.prefetch(q.maxPrefetch * len(q.shards))
-	return handlers + prefetch - len(q.jobs) - q.occupied - q.reserved, prefetch
+	return handlers + prefetch - len(q.jobs) - q.followers - q.occupied - q.reserved, prefetch
 }
 
 // awaitTurn waits until a shard may poll. The caller must call admit after the poll, even if the poll fails.
@@ -144,12 +147,12 @@ func (q *jobQueue) grantTurns() {
 	}
 	free, prefetch := q.capacity()
 	// Wait for more capacity if it is small or about to grow, because each poll costs the broker a commit.
-	if free <= prefetch/4 || len(q.jobs) > 0 && q.pace.isBrief(len(q.jobs)) {
+	if free <= prefetch/4 || len(q.jobs) > 0 && q.pace.isBrief(len(q.jobs)+q.followers) {
 		return
 	}
 	share := max(1, (q.concurrency+prefetch)/max(1, q.backlogs))
 	q.turns = slices.DeleteFunc(q.turns, func(s *shardQueue) bool {
-		turn := pollTurn{records: min(free, share, q.concurrency+q.maxPrefetch-s.unfinished), wait: consumeWait}
+		turn := pollTurn{records: min(free, share, q.concurrency+q.maxPrefetch-s.unfinished), runLength: q.pace.runLength(q.maxPrefetch), wait: consumeWait}
 		if turn.records <= 0 || s.unfinishedBytes >= maxPrefetchBytes || s.outcomes.len() >= wire.MaxGroupBatch {
 			return false
 		}
@@ -181,6 +184,7 @@ func (q *jobQueue) admit(s *shardQueue, jobs []job, requested int, lost uint64) 
 		j.claimedAt, j.queuedAt = now, now
 		s.unfinished++
 		s.unfinishedBytes += j.size
+		q.countFollowers(s, j.run.remaining())
 		if j.risky() && len(q.jobs)+q.occupied >= q.concurrency {
 			q.pace.reset()
 			free = 0
@@ -194,6 +198,7 @@ func (q *jobQueue) admit(s *shardQueue, jobs []job, requested int, lost uint64) 
 		free--
 		q.runnable.Signal()
 	}
+	q.admitRuns(jobs, free)
 	if len(jobs) > 0 && jobs[0].terms.visibility/6 < q.interval {
 		q.interval = max(jobs[0].terms.visibility/6, time.Millisecond)
 		sleep.Wake(q.wakeMaintenance)
@@ -214,15 +219,18 @@ func (q *jobQueue) take(handlers context.Context, w *slot) *job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if w.job != nil {
-		if w.job.suspect {
-			q.isolated = false
+		if q.isolated == w {
+			q.isolated = nil
 			q.runnable.Broadcast()
+		}
+		if !w.job.done {
+			q.continueRun(w)
 		}
 		w.job = nil
 		q.occupied--
 		q.grantTurns()
 	}
-	for !q.stopped && (len(q.jobs) == 0 || q.isolated || q.jobs[0].suspect && q.occupied > 0) {
+	for !q.stopped && !q.mayStart() {
 		q.runnable.Wait()
 	}
 	if q.stopped {
@@ -230,7 +238,9 @@ func (q *jobQueue) take(handlers context.Context, w *slot) *job {
 	}
 	j := q.jobs[0]
 	q.jobs[0], q.jobs = nil, q.jobs[1:]
-	w.job, q.isolated = j, j.suspect
+	if w.job, w.startedAt = j, time.Now(); j.suspect {
+		q.isolated = w
+	}
 	q.occupied++
 	if len(q.jobs) == 0 {
 		q.grantTurns()
@@ -247,7 +257,11 @@ func (q *jobQueue) finish(w *slot, r result, took time.Duration) (pause time.Dur
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	j := w.job
-	q.settle(j, r.outcome)
+	if r.succeeded && j.run.remaining() > 0 {
+		q.advanceRun(j, r.outcome, took)
+	} else {
+		q.settle(j, r.outcome)
+	}
 	if !j.risky() {
 		q.pace.handled(took)
 	}
@@ -271,6 +285,9 @@ func (q *jobQueue) releaseQueued() {
 
 func (q *jobQueue) settle(j *job, outcome wire.GroupRange) {
 	s := j.shard
+	if j.run.remaining() > 0 {
+		q.abandonRun(j)
+	}
 	j.done = true
 	s.unfinished--
 	s.unfinishedBytes -= j.size

@@ -63,6 +63,9 @@ func (s *shardConsumer) claim(ctx, requests context.Context) error {
 	}
 	request := opts.request()
 	request.Prefetch = s.hasPolicy
+	if s.hasPolicy && turn.runLength > 1 {
+		request.MaxRun = uint32(turn.runLength)
+	}
 	return s.poll(requests, request)
 }
 
@@ -91,8 +94,9 @@ func (s *shardConsumer) poll(ctx context.Context, request *wire.GroupPoll) error
 		_, suspect := slices.BinarySearch(response.Suspects, d.Offset)
 		jobs[i] = job{Delivery: d, shard: s.queued, terms: terms, size: deliverySize(&d), suspect: suspect, deadline: response.Deadline}
 	}
+	jobs, err = joinRuns(jobs, deliveries, response.Runs)
 	s.queue.admit(s.queued, jobs, int(request.MaxRecords), response.Lost)
-	return nil
+	return err
 }
 
 func (s *shardConsumer) checkIncarnation(incarnation string) error {
@@ -146,6 +150,9 @@ func (s *shardConsumer) sendOutcomes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(stale) > 0 {
+		s.queue.endStaleRuns(s.queued, batch.ranges, stale)
+	}
 	for _, confirmed := range batch.waiters {
 		confirmed <- stale
 	}
@@ -177,9 +184,7 @@ func (s *shardConsumer) extendClaims(ctx context.Context) error {
 	}
 	var ranges []wire.GroupRange
 	for _, j := range jobs {
-		r := j.outcome(wire.GroupActionExtend)
-		r.Millis = ceilMillis(j.terms.visibility)
-		ranges = appendRange(ranges, r)
+		ranges = appendRange(ranges, j.renewal)
 	}
 	stale, deadline, err := s.settle(ctx, ranges)
 	if err == nil {

@@ -23,5 +23,14 @@ var _ = addCases(func(s settings, p *plan) {
 		p.addGroup(name, a, b)
 		p.addRatioCell(name, c.durability+", ordered group over 1,000 keys: records/s", "1/s", rate(ordered), rate(unordered), atLeast, 0.5)
 		p.cells[len(p.cells)-1].unplotted = true
+
+		const hot, spread = "one key", "1,000 keys"
+		name = comparePrefix + c.durability + " hot key consume"
+		keyed = []string{"consume", "--size", "256", "--volume", strconv.Itoa(20_000 * 256), "--durability", c.durability, "--ordered", "--handlers", "8", "--keys"}
+		a, b = s.felixCommand(append(slices.Clone(keyed), "1")...), s.felixCommand(append(slices.Clone(keyed), "1000")...)
+		a.name, b.name = hot, spread
+		p.addGroup(name, a, b)
+		p.addRatioCell(name, c.durability+", ordered group with one hot key: broker CPU per record", "us", cpuCost(hot), cpuCost(spread), atMost, 10)
+		p.cells[len(p.cells)-1].unplotted = true
 	}
 })

@@ -12,8 +12,8 @@ import (
 
 var (
 	_ = handle(TypedHandler[*wire.GroupPoll]{
-		Features: wire.FeatureConsumerGroup | wire.FeatureGroupConsumer | wire.FeatureGroupSkipped | wire.FeatureGroupPublisher,
-		Action:   auth.GroupConsume, needsLog: true, Serve: groupPoll,
+		Features:   wire.FeatureConsumerGroup | wire.FeatureGroupConsumer | wire.FeatureGroupSkipped | wire.FeatureGroupPublisher,
+		FeaturesHi: wire.FeatureHiGroupRuns, Action: auth.GroupConsume, needsLog: true, Serve: groupPoll,
 	})
 	_ = handleGroup[*wire.GroupAck](wire.FeatureConsumerGroup, 0, auth.GroupConsume)
 	_ = handleGroup[*wire.GroupNack](wire.FeatureConsumerGroup, 0, auth.GroupConsume)

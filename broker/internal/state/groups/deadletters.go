@@ -74,6 +74,7 @@ func (g *group) moveToDeadLetters(e *entry, reason string) (err error) {
 	if g.dead.put(e.offset, &letter); !listed {
 		g.deadLetters++
 	}
+	g.endRun(e)
 	g.finish(e)
 	return nil
 }

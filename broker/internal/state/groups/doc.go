@@ -9,6 +9,7 @@
 //
 //   - Every offset below group.next is either open or finished: acknowledged, dead-lettered, or without a record.
 //   - In an ordered group, each key with open records has exactly one that is not waiting, the key's head.
+//   - A waiting record is delivered only in a run, to the consumer that claims its key's head.
 //   - A record's copy exists while the record is a dead letter, or was redriven and is still open.
 //   - A revoked claim is the head of its key. Only such a claim is open at or above group.next.
 //   - A response is sent only after the state that it depends on is committed.

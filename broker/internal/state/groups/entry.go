@@ -31,7 +31,7 @@ const (
 )
 
 // owner identifies a named consumer (member is a hash of its subject and name) on one connection. It is zero for an
-// anonymous consumer.
+// anonymous consumer. See also runOwner.
 type owner struct{ member, connection uint64 }
 
 // delivery is the state of an open record. Records that were claimed together have equal values.
@@ -60,6 +60,9 @@ func (d *delivery) isClaimed() bool { return d.status == claimed || d.status == 
 
 // isBlocked reports whether the record cannot be delivered until other records are finished.
 func (d *delivery) isBlocked() bool { return d.status == waiting || d.status == parked }
+
+// awaitsShards reports whether the record must not be delivered until a check of the other shards releases it.
+func (d *delivery) awaitsShards() bool { return d.awaits != 0 }
 
 type entry struct {
 	offset uint64

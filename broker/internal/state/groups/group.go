@@ -112,14 +112,19 @@ func (g *group) advance() {
 		return
 	}
 	var skipped uint64
+	var runs map[uint64]*entry
 	for i := 0; i < len(g.pages) && (g.pages[i].first < g.at.oldest || skipped > 0); i++ {
 		if g.pages[i].summary().uncopied == 0 {
 			continue
 		}
 		entries := g.entriesOf(&g.pages[i])
 		for j := range entries {
-			switch e := &entries[j]; {
-			case e.has(revoked):
+			e := &entries[j]
+			if runs == nil && e.isLent() && e.offset < g.at.oldest {
+				runs = g.runHeads()
+			}
+			switch {
+			case e.has(revoked), e.isLent() && runs[e.key] != nil:
 			case e.offset < g.at.oldest && e.status != claimed && !e.has(copied):
 				g.finish(e)
 				if g.countRemoved(e.offset); !e.has(redriven) {
@@ -213,6 +218,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 			g.lost, g.unreported = 0, 0
 		}
 	}
+	g.skipRuns()
 	// Keep redriven records below the new offset. They are no longer dead letters and would otherwise be lost.
 	var kept []entry
 	for e := range g.entries(nil) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -35,6 +36,9 @@ func (c *Coordinator) Poll(ctx context.Context, site *Site, m *wire.GroupPoll, f
 	}
 	if m.Consumer != nil && (*m.Consumer == "" || len(*m.Consumer) > maxConsumerBytes) {
 		return nil, invalidError("a consumer name must have 1 to %d bytes", maxConsumerBytes)
+	}
+	if m.Consumer != nil && m.MaxRun > 1 {
+		return nil, invalidError("a poll cannot set both consumer and max_run")
 	}
 	r := pollRequest{request: c.newRequest(site, m.GroupRef, from), GroupPoll: m}
 	defer c.releaseQueue(r.queue)
@@ -93,7 +97,7 @@ func (r *pollRequest) attempt(ctx context.Context) (response *wire.GroupRecords,
 		response = &wire.GroupRecords{RequestID: r.RequestID, Records: p.records}
 		if r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy) && !g.legacy {
 			response.Policy, response.Ordered, response.Suspects = new(g.effectivePolicy()), g.ordered, p.suspects
-			response.LastAttempts = p.lastAttempts
+			response.LastAttempts, response.Runs = p.lastAttempts, p.runs
 			if ctx.Err() == nil { // otherwise the client may never receive the response
 				response.Lost, g.unreported = g.unreported, 0
 			}
@@ -153,6 +157,10 @@ func (r *pollRequest) newPoll() *poll {
 	}
 	if r.Packed {
 		p.maxRecords = int(min(r.MaxRecords, maxPackedRecords))
+	}
+	// A leader of an earlier release would free the key at a run's first acknowledgement.
+	if offer := r.Offer.FeaturesHi; offer.Has(wire.FeatureHiGroupRuns) && offer.Has(wire.FeatureHiGroupPolicy) && r.site.Gate.Enabled(capability.GroupRuns) {
+		p.maxRun = int(min(r.MaxRun, maxPollRecords))
 	}
 	if r.Consumer != nil {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(r.Subject), r.Subject, *r.Consumer))

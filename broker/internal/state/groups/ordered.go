@@ -145,7 +145,7 @@ func (g *group) promote() {
 			}
 			if v := sought[e.key]; v != nil {
 				delete(sought, e.key)
-				if e.followers, e.status = v.followers-1, parked; e.awaits == 0 {
+				if e.followers, e.status = v.followers-1, parked; !e.awaitsShards() {
 					g.unblock(e)
 				}
 			}
@@ -162,6 +162,7 @@ func (g *group) setOrdered(ordered bool) {
 	if ordered == g.ordered {
 		return
 	}
+	g.splitRuns()
 	g.ordered, g.draining = ordered, ordered && g.open > 0
 	g.handover, g.keys = handover{rewinds: g.handover.rewinds + 1}, keyIndex{}
 	for e := range g.entries(nil) {

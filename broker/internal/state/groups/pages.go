@@ -161,6 +161,20 @@ func (g *group) entries(want func(*summary) bool) iter.Seq[*entry] {
 	}
 }
 
+// entriesAfter yields the open records above the offset after, up to and including last.
+func (g *group) entriesAfter(after, last uint64) iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for i, _ := g.searchPage(after + 1); i < len(g.pages) && g.pages[i].first <= last; i++ {
+			entries := g.entriesOf(&g.pages[i])
+			for j, _ := g.pages[i].search(after + 1); j < len(entries) && entries[j].offset <= last; j++ {
+				if entries[j].status != finished && !yield(&entries[j]) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // finish closes an open record. The caller must call tidy before it inserts a record.
 func (g *group) finish(e *entry) {
 	if g.open--; e.isBlocked() {

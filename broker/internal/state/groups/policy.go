@@ -83,6 +83,7 @@ func (g *group) expire(e *entry) {
 func (g *group) chargeExpiry(e *entry) {
 	switch limit := g.attemptLimit(e); {
 	case g.legacy:
+	case e.owner == runOwner: // the consumer may have been at any record of the run
 	case e.has(expiryCounts):
 		if e.failures++; e.has(suspect) {
 			e.failures, e.expiries = e.failures+uint32(e.expiries), 0

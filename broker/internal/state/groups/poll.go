@@ -33,12 +33,14 @@ type poll struct {
 	visibilityMS uint64 // 0 selects the group's policy
 	maxAttempts  uint32 // 0 selects the group's policy
 	maxRecords   int
+	maxRun       int // the most records of one key; 0 means 1
 	maxBytes     int
 	convert      func(*stream.Record) wire.GroupRecord // selects the fields that the client asked for
 	size         func(*wire.GroupRecord) int           // returns a record's size in the response
 	reserve      func(bytes int64) error
 
 	records         []wire.GroupRecord
+	runs            [][]uint64
 	suspects        []uint64
 	lastAttempts    []uint64
 	bytes, reserved int
@@ -64,6 +66,9 @@ func (g *group) poll(p *poll) error {
 	}
 	if err == nil && !p.unfinished { // new records must not overtake the open ones that the next attempt finds
 		err = g.deliverNew(p)
+	}
+	if err == nil && g.ordered && p.maxRun > 1 && !p.full {
+		err = g.extendRuns(p)
 	}
 	if len(p.records) == 1 && !p.prefetch && !g.legacy {
 		g.find(p.records[0].Offset).flags |= expiryCounts
@@ -124,7 +129,7 @@ func (g *group) redeliver(p *poll, mayBeDue func(*summary) bool, isDue func(*ent
 		}
 	}
 	for len(due) > 0 && !p.full {
-		n, err := g.redeliverRun(p, due)
+		n, err := g.redeliverNearby(p, due)
 		if err != nil || n == 0 {
 			return err
 		}
@@ -133,8 +138,8 @@ func (g *group) redeliver(p *poll, mayBeDue func(*summary) bool, isDue func(*ent
 	return nil
 }
 
-// redeliverRun claims the first of the due records and those near it with one read. It returns the number that it handled.
-func (g *group) redeliverRun(p *poll, due []*entry) (int, error) {
+// redeliverNearby claims the first of the due records and those near it with one read. It returns how many it handled.
+func (g *group) redeliverNearby(p *poll, due []*entry) (int, error) {
 	if due[0].has(copied) {
 		r, err := g.dead.record(due[0].offset)
 		if err != nil {
@@ -279,8 +284,7 @@ func (p *poll) admit(r *wire.GroupRecord) (bool, error) {
 // deliver claims a record and adds it to p. A record too large for any response is dead-lettered instead, or delayed if
 // that fails. If sparse is set, most of the memory that the record shares is not delivered, so deliver copies it.
 func (g *group) deliver(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
-	size := p.size(r)
-	if size > maxRecordSize {
+	if p.size(r) > maxRecordSize {
 		if g.moveToDeadLetters(e, "the record is too large for a poll's response") != nil {
 			e.set(delayed, g.at.now+oversizeRetryMS)
 		}
@@ -289,11 +293,17 @@ func (g *group) deliver(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
 	}
 	e.set(claimed, g.at.now+p.visibilityMS)
 	e.owner, e.flags = p.owner, e.flags&^exhausted
+	if p.maxAttempts != 0 && !g.legacy && !p.prefetch {
+		e.flags |= expiryCounts
+	}
+	g.addToResponse(p, e, r, sparse)
+}
+
+// addToResponse counts the delivery of a claimed or lent record, and adds the record to p.
+func (g *group) addToResponse(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
 	e.attempts++
 	if p.maxAttempts != 0 && !g.legacy {
-		if e.limit = p.maxAttempts; !p.prefetch {
-			e.flags |= expiryCounts
-		}
+		e.limit = p.maxAttempts
 	}
 	if e.has(suspect) && p.prefetch {
 		p.suspects = append(p.suspects, e.offset)
@@ -305,6 +315,6 @@ func (g *group) deliver(p *poll, e *entry, r *wire.GroupRecord, sparse bool) {
 		r.Payload, r.Key, r.Headers = bytes.Clone(r.Payload), bytes.Clone(r.Key), bytes.Clone(r.Headers)
 	}
 	r.Attempts, r.SkippedBefore = e.attempts, e.skipped
-	p.records, p.bytes = append(p.records, *r), p.bytes+size
+	p.records, p.bytes = append(p.records, *r), p.bytes+p.size(r)
 	p.full = len(p.records) >= p.maxRecords || p.bytes >= p.maxBytes
 }

@@ -21,6 +21,14 @@ func (g *group) storeLastError(offset uint64, reason string) {
 	g.dead.putLastError(offset, strings.ToValidUTF8(reason[:min(len(reason), maxLastError)], ""))
 }
 
+// countSuspects decodes every page that has a claim, so lists of groups and metrics do not use it.
+func (g *group) countSuspects() (n uint64) {
+	for e := range g.entries(func(s *summary) bool { return s.due != never }) {
+		n += bit(e.has(suspect) && !e.has(revoked))
+	}
+	return n
+}
+
 func (g *group) readRetries(m *wire.GroupRetryRead, reserve func(int64) error) (*wire.GroupRetryPage, error) {
 	page, size, scanned := &wire.GroupRetryPage{RequestID: m.RequestID}, 0, 0
 	for e := range g.entries(func(s *summary) bool { return s.due != never }) {
@@ -33,7 +41,7 @@ func (g *group) readRetries(m *wire.GroupRetryRead, reserve func(int64) error) (
 		}
 		retry := wire.GroupRetry{
 			Offset: e.offset, Failures: e.failures, MaxAttempts: g.attemptLimit(e), Reason: g.dead.lastError(e.offset),
-			Claimed: e.isClaimed(), Waiting: e.followers,
+			Claimed: e.isClaimed(), Waiting: e.followers, Suspect: e.has(suspect),
 		}
 		if e.status == delayed {
 			retry.RetryMicros = int64(e.deadline) * 1000

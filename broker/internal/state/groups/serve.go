@@ -119,7 +119,9 @@ func (r *request) describe(ctx context.Context, m *wire.GroupDescribe) (info *wi
 	extended := r.Offer.FeaturesHi.Has(wire.FeatureHiGroupPolicy)
 	err = r.run(ctx, readOperation, func(g *group) error {
 		switch info = g.describe(); {
-		case g.exists || !extended:
+		case !extended:
+		case g.exists:
+			info.Suspects = g.countSuspects()
 		case r.needsParent(g):
 			return errNeedParent
 		case r.parent != nil && r.parent.Exists: // describe the group that the first poll will create

@@ -49,6 +49,11 @@ func (g *group) ack(offset uint64, attempts uint32) error {
 	if g.endRevoked(offset, attempts) {
 		return nil
 	}
+	if len(g.keys.vacated) > 0 {
+		if e := g.find(offset); e != nil && e.isLent() { // a late acknowledgement of a run
+			g.promote()
+		}
+	}
 	e, err := g.findDelivered(offset)
 	if e == nil {
 		return err
@@ -56,6 +61,7 @@ func (g *group) ack(offset uint64, attempts uint32) error {
 	if e.key != 0 && attempts != 0 && attempts != e.attempts && e.isClaimed() {
 		return staleClaimError(offset, wire.RetryFatal)
 	}
+	g.advanceRun(e)
 	g.finish(e)
 	return nil
 }
@@ -98,6 +104,7 @@ func (g *group) fail(e *entry, delayMS uint64, atOnce bool, reason string) error
 }
 
 func (g *group) delay(e *entry, ms uint64) {
+	g.endRun(e)
 	if ms == 0 {
 		e.set(available, 0)
 	} else {
@@ -108,6 +115,11 @@ func (g *group) delay(e *entry, ms uint64) {
 func (g *group) extend(offset uint64, attempts uint32, ms uint64) error {
 	if ms == 0 {
 		return invalidError("extend_ms must be positive")
+	}
+	if e := g.find(offset); e != nil && e.isLent() { // the run's earlier acknowledgements have not arrived yet
+		if head := g.headOf(e.key); head != nil && head.leadsRun() {
+			offset = head.offset
+		}
 	}
 	e, err := g.findClaim(offset, attempts)
 	if err == nil {
@@ -160,7 +172,7 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 	case wire.GroupActionRelease: // the record's processing never began, so the delivery does not count
 		switch r.Deadline {
 		case 0:
-			e.set(available, 0)
+			g.delay(e, 0)
 		case e.deadline:
 			g.delay(e, 1) // so that the next claim has another deadline
 		default:

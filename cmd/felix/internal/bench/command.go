@@ -141,6 +141,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	if o.Scenario == scenarioConsume {
 		f.BoolVar(&o.Ordered, "ordered", false, "use an ordered group, and verify the order of each key")
 		f.IntVar(&o.Keys, "keys", 0, "number of keys that the records use in rotation (default no keys)")
+		f.IntVar(&o.Handlers, "handlers", 1, "number of concurrent handlers")
 	}
 	f.IntVar(&o.Procs, "procs", 0, "GOMAXPROCS of the broker (default chosen by the Go runtime)")
 	f.Uint64Var(&o.Seed, "seed", 0, "seed for record payloads (default random)")

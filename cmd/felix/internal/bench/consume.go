@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"felix.dev/felix/client"
@@ -72,12 +73,15 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	consuming, stop := context.WithTimeout(ctx, consumeTimeout)
 	defer stop()
 	all, ended := make(chan struct{}), make(chan error, 1)
+	var mu sync.Mutex // guards sum, seen and reordered
 	reordered := 0
 	before, _ := ownCPU()
 	start := time.Now()
 	go func() {
 		defer stop()
-		ended <- c.Consume(consuming, s.streams[0], consumeGroup, client.ConsumeConfig{}, func(_ context.Context, d client.Delivery) error {
+		ended <- c.Consume(consuming, s.streams[0], consumeGroup, client.ConsumeConfig{Concurrency: s.p.Handlers}, func(_ context.Context, d client.Delivery) error {
+			mu.Lock()
+			defer mu.Unlock()
 			switch r, v := s.pattern.read(d.Payload); {
 			case v != verdictValid || int(r.publisher) >= len(seen) || r.seq >= uint64(len(seen[r.publisher])):
 				sum.Damaged++

@@ -81,8 +81,9 @@ type params struct {
 	Baseline   bool    `json:"baseline"`
 	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0 uses the default
 	Kills      int     `json:"kills,omitempty"`
-	Ordered    bool    `json:"ordered,omitempty"` // whether the consumer group is ordered
-	Keys       int     `json:"keys,omitempty"`    // number of distinct record keys; 0 publishes without keys
+	Ordered    bool    `json:"ordered,omitempty"`  // whether the consumer group is ordered
+	Keys       int     `json:"keys,omitempty"`     // number of distinct record keys; 0 publishes without keys
+	Handlers   int     `json:"handlers,omitempty"` // concurrent handlers of the consumer; 0 uses the client's default
 	Seed       uint64  `json:"seed"`
 
 	Transport client.Transport `json:"transport,omitempty"` // client transport; empty means QUIC
@@ -158,6 +159,7 @@ func (p *params) Validate() error {
 		{"--stalled", p.Stalled, 0},
 		{"--procs", p.Procs, 0},
 		{"--keys", p.Keys, 0},
+		{"--handlers", p.Handlers, 0},
 		{"--volume", int(p.Volume), 0},
 		{"--duration", int(p.Duration), 1},
 		{"--warmup", int(p.Warmup), 0},

@@ -28,13 +28,14 @@ type groupShard struct {
 	Held           bool              `json:"held,omitempty"`
 	AddingShards   bool              `json:"adding_shards,omitempty"`
 	DeferredReason string            `json:"deferred_reason,omitempty"`
+	Suspects       uint64            `json:"suspects,omitempty"`
 }
 
 func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
 	row := groupShard{
 		Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
 		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held, AddingShards: i.AddingShards,
-		DeferredReason: i.DeferredReason,
+		DeferredReason: i.DeferredReason, Suspects: i.Suspects,
 	}
 	if !i.Exists { // the group will start at the shard's oldest record
 		row.Committed = i.Tail - min(i.Lag, i.Tail)
@@ -59,6 +60,8 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 		return "has other settings (" + formatGroupSettings(i.Settings) + ") until it is polled, or you repeat 'felix group update'"
 	case i.AddingShards:
 		return "paused while shards are added; an interrupted addition expires within a minute"
+	case i.Suspects > 0:
+		return term.Plural(i.Suspects, "suspect") + " of a crash, for which a worker temporarily starts no other record; see 'felix group retries'"
 	case i.Held:
 		return "some records wait for earlier records, possibly in another shard"
 	case i.Waiting > 0:

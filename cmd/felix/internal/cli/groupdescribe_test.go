@@ -18,6 +18,15 @@ func TestDescribeFlagsAShardThatMissedAnUpdate(t *testing.T) {
 	}
 }
 
+func TestDescribeAndRetriesNameSuspects(t *testing.T) {
+	info, retry := client.GroupInfo{Exists: true, Waiting: 3, Suspects: 2}, client.PendingRetry{Suspect: true}
+	wantContains(t, groupShardNote(info, client.GroupSettings{}), "2 suspects", "felix group retries")
+	wantContains(t, retryNote(retry), "suspect", "isolation")
+	if shard, row := newGroupShard(0, info), newPendingRetry(retry); shard.Suspects != 2 || !row.Suspect {
+		t.Errorf("JSON rows: got %+v and %+v, want 2 suspects and a suspect", shard, row)
+	}
+}
+
 func TestDescribeExplainsDeferredDeadLetters(t *testing.T) {
 	for reason, remedy := range map[string]string{
 		"memory_full": "memory limit", "too_many_dead_letters": "redrive", "dead_letter_bytes": "redrive", "storage": "log",

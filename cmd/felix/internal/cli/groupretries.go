@@ -24,12 +24,13 @@ type pendingRetry struct {
 	Claimed     bool      `json:"claimed,omitempty"`
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	Waiting     uint32    `json:"waiting,omitempty"`
+	Suspect     bool      `json:"suspect,omitempty"`
 }
 
 func newPendingRetry(r client.PendingRetry) pendingRetry {
 	out := pendingRetry{
 		Shard: r.Shard, Offset: r.Offset, Failures: r.Failures, MaxAttempts: r.MaxAttempts, LastError: r.LastError,
-		Claimed: r.Claimed, NextAttempt: r.NextAttempt.UTC(), Waiting: r.Waiting,
+		Claimed: r.Claimed, NextAttempt: r.NextAttempt.UTC(), Waiting: r.Waiting, Suspect: r.Suspect,
 	}
 	if utf8.Valid(r.Key) {
 		out.Key = string(r.Key)
@@ -49,6 +50,13 @@ func formatNextAttempt(r client.PendingRetry) string {
 	return r.NextAttempt.UTC().Format(time.RFC3339)
 }
 
+func retryNote(r client.PendingRetry) string {
+	if r.Suspect {
+		return "suspect: may have crashed a worker, so it starts in isolation"
+	}
+	return ""
+}
+
 func (a *app) groupRetries() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retries STREAM GROUP", Short: "List the failing records and the keys that they block",
@@ -63,7 +71,7 @@ WAITING counts the records that an ordered group has read and that wait behind t
 			return err
 		}
 		retries := []pendingRetry{}
-		t := term.NewTable(">SHARD", ">OFFSET", "?KEY", ">FAILURES", ">WAITING", "NEXT-ATTEMPT", "?LAST-ERROR")
+		t := term.NewTable(">SHARD", ">OFFSET", "?KEY", ">FAILURES", ">WAITING", "NEXT-ATTEMPT", "?LAST-ERROR", "?NOTE")
 		failure := g.forEachShard(func(shard uint32) error {
 			for r, err := range g.ReadRetries(ctx, shard) {
 				if err != nil || *limit > 0 && uint(len(retries)) == *limit {
@@ -71,7 +79,7 @@ WAITING counts the records that an ordered group has read and that wait behind t
 				}
 				retries = append(retries, newPendingRetry(r))
 				t.Row(shard, r.Offset, preview(r.Key, 24), fmt.Sprintf("%d/%d", r.Failures, r.MaxAttempts), r.Waiting,
-					formatNextAttempt(r), preview([]byte(r.LastError), 80))
+					formatNextAttempt(r), preview([]byte(r.LastError), 80), retryNote(r))
 			}
 			return nil
 		})
