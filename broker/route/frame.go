@@ -90,7 +90,7 @@ func readHeader(r io.Reader, b *[headerBytes]byte) (frameHeader, error) {
 	switch {
 	case h.kind != kindPublish && h.kind != kindPing:
 		return h, fmt.Errorf("%w: kind %d", errMalformedFrame, h.kind)
-	case b[1]&^(flagIdempotent|flagMetadata) != 0 || b[3] != 0:
+	case b[1]&^(flagIdempotent|flagEpoch|flagMetadata) != 0 || b[3] != 0:
 		return h, fmt.Errorf("%w: unknown flags", errMalformedFrame)
 	case h.length > wire.MaxRecordsBytes:
 		return h, fmt.Errorf("%w: %d bytes of records", errMalformedFrame, h.length)
