@@ -63,6 +63,8 @@ func (e *Entry) epochsAfter(ch *Change) (Epochs, error) {
 	switch {
 	case step == nil && grows && next != Epochs{}:
 		next = Epochs{Ended: next.Current()}
+	case step == nil && ch.Shards != nil && !next.Sealing: // the current count cancels a postponed addition
+		next.Adding = nil
 	case step == nil:
 		next.Adding = withoutSettings(next.Adding, ch)
 	case step.Action == ClearRouted:

@@ -60,6 +60,7 @@ func goldenEntries(t *testing.T) map[string][]byte {
 		b = appendItem(b, uint32(i+1), &p, false)
 	}
 	out["batch"] = b
+	out["batch-epoch"] = appendItem(appendBatchHeader(nil, 1_700_000_000_000_001, 1), 3, &stream.Publish{Records: region("x"), Epoch: 5}, false)
 	out["batch-noroom"] = appendItem(appendBatchHeader(nil, 1_700_000_000_000_001, 1), 3, &goldenPublishes()[1], true)
 	for name, c := range map[string]change{
 		"open":      {kindOpen, Opening{testKey(2), 77, []byte(`{"maxBytes":1}`)}},
@@ -99,6 +100,9 @@ func TestGoldenEntries(t *testing.T) {
 	r = newReader(got["batch-noroom"][batchHeaderLen:])
 	if slot, b, err := readItem(r); err != nil || slot != 3 || !b.NoRoom || !b.HasProducer {
 		t.Errorf("a batch without room: slot %d, %+v, %v", slot, b, err)
+	}
+	if _, b, err := readItem(newReader(got["batch-epoch"][batchHeaderLen:])); err != nil || b.Epoch != 5 {
+		t.Errorf("read a batch with an epoch: got %+v, %v; want epoch 5", b, err)
 	}
 	c, err := readChange(kindOpen, got["open"][entryHeaderLen:])
 	if d := cmp.Diff(Opening{testKey(2), 77, []byte(`{"maxBytes":1}`)}, c.Opening); err != nil || d != "" {

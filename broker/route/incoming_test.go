@@ -43,6 +43,7 @@ func TestGoldenFrames(t *testing.T) {
 	for name, got := range map[string][]byte{
 		"publish":    frameOf(key, 7, 2, plain),
 		"idempotent": frameOf(key, 8, 2, once),
+		"epoch":      frameOf(key, 9, 2, &stream.Publish{Records: plain.Records, Epoch: 5}),
 		"ping":       appendPing(nil),
 		"pong":       wire.AppendHeader(nil, 0, 0),
 		"written":    ack(stream.Result{Offset: 42}),

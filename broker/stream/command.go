@@ -220,12 +220,14 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 	var sealed uint32
 	if appends {
 		sealed = max(w.shard.SealedEpoch(), w.pendingSeal)
-		blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
+		if slices.ContainsFunc(commands, (*Publish).addsRecords) {
+			blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
+		}
 		in.Next, free, noMemory = w.next, w.freeBytes(commands, maxBytes), w.shard.tail.admit(commands)
 	}
 	in.TimeMicros = w.shard.Now().UnixMicro()
 	for i, p := range commands {
-		if blocked != nil && p.appends() {
+		if blocked != nil && p.addsRecords() {
 			results[i].Err = blocked
 			continue
 		}

@@ -26,16 +26,18 @@ var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx 
 		return nil, invalidRequest("", "malformed seal")
 	}
 	epoch := binary.BigEndian.Uint32(data)
-	if sealed, tail := sealOf(tx.State); epoch != 0 && sealed >= epoch {
+	sealed, tail := sealOf(tx.State)
+	if epoch != 0 && sealed >= epoch {
 		return tail, nil
 	}
 	if tx.Len(shardstate.TableCommits) > 0 {
 		return nil, ErrCommitState
 	}
-	if epoch != 0 {
-		tx.Put(shardstate.TableShard, shardstate.KeySeal, data, tx.End())
+	if epoch != 0 { // otherwise the entry is written unchanged, which tests the storage
+		sealed, tail = epoch, tx.End()
 	}
-	return tx.End(), nil
+	tx.Put(shardstate.TableShard, shardstate.KeySeal, binary.BigEndian.AppendUint32(nil, sealed), tail)
+	return tail, nil
 })
 
 // sealOf returns the newest sealed epoch and its tail, or 0 if there is none.
@@ -67,6 +69,11 @@ func sealedAfter(sealed uint32, c *shardstate.Command, r *Result) uint32 {
 	return max(sealed, binary.BigEndian.Uint32(c.Data))
 }
 
+// addsRecords reports whether p may append records, and so must wait for blocking subscribers.
+func (p *Publish) addsRecords() bool {
+	return p.Command == nil || p.Command.Appends && p.Command.Machine != shardstate.MachineSealEpoch
+}
+
 // checkEpoch rejects a write that was routed in a sealed epoch.
 func checkEpoch(epoch, sealed uint32) error {
 	if epoch != 0 && epoch <= sealed {
@@ -91,7 +98,7 @@ func (a *appender) checkPublish(p *Publish, sealed uint32) (original *batchInfo,
 	if original, err = a.producers.check(p); stale == nil || original != nil {
 		return original, err
 	}
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Reason != SequenceGap && refused.Reason != UnknownProducer {
+	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Reason != SequenceGap && (refused.Reason != UnknownProducer || a.producers.wasEvicted(p.Producer)) {
 		return nil, err
 	}
 	return nil, stale

@@ -34,7 +34,7 @@ func (s *Shard) asExternalWriter() *externalWriter {
 func (e *externalWriter) writtenEnd() uint64 { return e.shard.Mark() }
 
 func (e *externalWriter) submit(p *Publish) {
-	if p.Command.Appends {
+	if p.addsRecords() {
 		e.publish(p)
 	} else {
 		e.proposer.Propose(e.shard, p)

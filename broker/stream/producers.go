@@ -75,6 +75,13 @@ func (ps *producers) check(p *Publish) (*batchInfo, error) {
 	return nil, nil
 }
 
+// wasEvicted reports whether the shard is known to have forgotten the batches of a producer.
+func (ps *producers) wasEvicted(id uint64) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.Contains(ps.tombstones, id)
+}
+
 func (b *batchInfo) checkDuplicate(p *Publish) (*batchInfo, error) {
 	if b.digest != p.digest || b.count != p.Records.Count {
 		return nil, &RefusedError{Reason: SequenceReused, Offset: b.offset}

@@ -1425,8 +1425,11 @@ components:
           description: Time of the increase in Unix microseconds.
           type: integer
           format: int64
+        sealed:
+          description: Whether the shards rejected the previous routing from their tails on.
+          type: boolean
         tails:
-          description: Next offset of each existing shard just before the increase. Only for Durable and Quorum streams.
+          description: Next offset of each existing shard just before the increase. Unless sealed, only for Durable and Quorum streams.
           type: array
           items: {type: integer, format: uint64}
     FinishRestoreRequest:

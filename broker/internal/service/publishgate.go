@@ -13,8 +13,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// epochWait is how long a publish waits for the next epoch. It exceeds the time after which an addition is postponed.
-const epochWait = 8 * time.Second
+// epochWait is how long a publish waits for the next epoch. It exceeds the times after which an addition is postponed
+// and a forwarded publish fails.
+const epochWait = 10 * time.Second
 
 // publishGate keeps the order of a broker's publishes to one stream when the epoch changes. All publishes in flight have
 // the same epoch. Once a shard rejects one, the gate holds it and all new ones, and routes them again in the next epoch.
@@ -112,7 +113,7 @@ func (g *publishGate) release() {
 		ctx, cancel := context.WithDeadline(g.svc.polls, r.deadline)
 		var done bool
 		err := g.svc.awaitLeader(ctx, epochWait, func() bool {
-			done = g.tryRelease(ctx, r)
+			done = g.tryRelease(r)
 			return !done
 		})
 		if cancel(); !done {
@@ -133,7 +134,7 @@ func (g *publishGate) oldest() *routedPublish {
 }
 
 // tryRelease sends r if it can, and reports whether r has ceased to be the oldest held publish.
-func (g *publishGate) tryRelease(ctx context.Context, r *routedPublish) bool {
+func (g *publishGate) tryRelease(r *routedPublish) bool {
 	st, err := g.svc.Directory.Stream(r.stream.Name)
 	switch {
 	case err != nil:
@@ -145,22 +146,43 @@ func (g *publishGate) tryRelease(ctx context.Context, r *routedPublish) bool {
 	case r.rejected && st.Epoch <= r.stream.Epoch:
 		g.svc.RefreshShards(st.Name)
 		return false
+	case st.Epoch > r.stream.Epoch:
+		g.reroute(st)
 	}
 	g.mu.Lock()
-	if overtaken := g.held[0] != r; overtaken || !g.tryStart(max(st.Epoch, r.stream.Epoch)) {
+	if overtaken := g.held[0] != r; overtaken || !g.tryStart(r.stream.Epoch) {
 		g.mu.Unlock()
 		return overtaken
 	}
 	g.held[0], g.held = nil, g.held[1:]
 	g.mu.Unlock()
-	if st.Epoch > r.stream.Epoch {
-		if e := r.route(ctx, st); e != nil {
-			r.handleResult(stream.Result{Err: e})
-			return true
-		}
+	if r.routeErr != nil {
+		r.handleResult(stream.Result{Err: r.routeErr})
+	} else {
+		r.send()
 	}
-	r.send()
 	return true
+}
+
+// reroute routes the held publishes of earlier epochs. It runs their lookups concurrently, under one deadline.
+func (g *publishGate) reroute(st *stream.Stream) {
+	const concurrency = 64
+	g.mu.Lock()
+	held := slices.Clone(g.held)
+	g.mu.Unlock()
+	ctx, cancel := context.WithTimeout(g.svc.polls, leaderWait)
+	defer cancel()
+	var routing sync.WaitGroup
+	for share := range slices.Chunk(held, len(held)/concurrency+1) {
+		routing.Go(func() {
+			for _, r := range share {
+				if st.Epoch > r.stream.Epoch {
+					r.routeErr = r.route(ctx, st)
+				}
+			}
+		})
+	}
+	routing.Wait()
 }
 
 func (g *publishGate) fail(r *routedPublish, err error) {

@@ -21,9 +21,10 @@ type routedPublish struct {
 	attempt stream.Publish
 	done    func(stream.Result) // handleResult as a function value, stored to avoid an allocation
 
-	position uint64    // in the order of the gate
-	deadline time.Time // zero unless the gate has held the publish
-	rejected bool      // whether a shard has sealed the epoch of stream
+	position uint64        // in the order of the gate
+	deadline time.Time     // zero unless the gate has held the publish
+	routeErr *stream.Error // why routing the held publish failed
+	rejected bool          // whether a shard has sealed the epoch of stream
 }
 
 var routedPool sync.Pool
@@ -43,7 +44,7 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 	r.stream, r.rejected, r.plan = st, false, planPublish(st.Layout(), r.p)
 	r.Place, r.p.StoredShard = st.Places()[r.plan.shard], r.plan.shard
 	switch {
-	case r.plan.outdated && !r.p.HasProducer:
+	case r.plan.outdated && (!r.p.HasProducer || st.Epoch == 1): // a restored stream has a history, but no seals or producers
 		return shardsSealedError()
 	case r.plan.foreign:
 		e = r.gate.svc.admitForeignKeys(ctx, st)

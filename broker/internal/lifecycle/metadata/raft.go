@@ -74,8 +74,8 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 	if err := checkChange(&have.Spec, change); err != nil {
 		return nil, err
 	}
-	if grown := have.Spec; change.Shards != nil {
-		grown.Shards = *change.Shards
+	if grown, shards := have.Spec, intended(change).Shards; shards != nil {
+		grown.Shards = *shards
 		if err := s.admitShards(grown, have.Spec.Shards); err != nil {
 			return nil, err
 		}

@@ -7,8 +7,17 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 )
 
+// intended returns the addition of shards that c begins, or else c. Checking it early spares publishers a pause.
+func intended(c catalog.Change) catalog.Change {
+	if c.Step != nil && c.Step.Adding != nil {
+		return *c.Step.Adding
+	}
+	return c
+}
+
 // checkChange rejects adding shards to a stream that rejects records when full, if the per-shard limit would shrink.
 func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
+	c = intended(c)
 	retention := spec.Retention
 	if c.Retention != nil {
 		retention = *c.Retention

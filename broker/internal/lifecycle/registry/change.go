@@ -38,7 +38,7 @@ func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog
 // CreateFrom is like Create, but takes a whole catalog command and so supports all of its options.
 func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s *Stream, created bool, err error) {
 	spec := cmd.Spec.Normalized()
-	cmd.Spec, cmd.Routed = spec, cmd.Origin == nil && spec.CanSeal() && r.cfg.SealsEpochs != nil && r.cfg.SealsEpochs()
+	cmd.Spec, cmd.Routed = spec, cmd.Origin == nil && spec.CanSeal() && r.SealsEpochs()
 	if err := spec.Validate(); err != nil {
 		return nil, false, err
 	}
@@ -67,10 +67,8 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 
 // Update changes a stream's settings or owner, and waits a limited time until the change is in effect.
 func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
-	if e := r.cfg.Store.Lookup(name); e != nil && change.Shards != nil && *change.Shards > e.Spec.Shards && *change.Shards <= catalog.MaxShards {
-		if err := r.admitShards(*change.Shards - e.Spec.Shards); err != nil {
-			return nil, err
-		}
+	if err := r.admitChange(r.cfg.Store.Lookup(name), &change); err != nil {
+		return nil, err
 	}
 	err = r.runChange(ctx, func(ctx context.Context) error {
 		e, err := r.cfg.Store.Update(ctx, name, change)
@@ -82,8 +80,22 @@ func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog
 	return s, err
 }
 
+// admitChange returns an error if a change adds shards that do not fit in memory. Both parameters may be nil.
+func (r *Registry) admitChange(e *catalog.Entry, change *catalog.Change) error {
+	if e == nil || change == nil || change.Shards == nil || *change.Shards <= e.Spec.Shards || *change.Shards > catalog.MaxShards {
+		return nil
+	}
+	return r.admitShards(*change.Shards - e.Spec.Shards)
+}
+
+// SealsEpochs reports whether this broker has finalized a format version with sealed epochs.
+func (r *Registry) SealsEpochs() bool { return r.cfg.SealsEpochs != nil && r.cfg.SealsEpochs() }
+
 // Step changes the epochs of e's stream if it meets the condition. It does not wait for the change to take effect.
 func (r *Registry) Step(ctx context.Context, e *catalog.Entry, only catalog.Condition, step catalog.EpochStep) error {
+	if err := r.admitChange(e, step.Adding); err != nil {
+		return err
+	}
 	only.Incarnation = cmp.Or(only.Incarnation, e.Incarnation)
 	return r.runChange(ctx, func(ctx context.Context) error {
 		_, err := r.cfg.Store.Update(ctx, e.Spec.Name, catalog.Change{Step: &step, If: only})

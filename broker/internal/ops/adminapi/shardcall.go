@@ -46,7 +46,7 @@ func callShardOnce[R any](ctx context.Context, a Streams, method string, req sha
 
 func serveShardCall[R any](ctx context.Context, streams *registry.Registry, req shardCall[R]) (resp R, err error) {
 	_, st := req.target().findShard(streams)
-	if st.Route.Local == nil {
+	if st.Route.Local == nil || !streams.SealsEpochs() { // until a broker learns of the finalization, its writes have no epoch
 		return resp, errShardNotServed
 	}
 	return req.serve(ctx, st.Route.Local)

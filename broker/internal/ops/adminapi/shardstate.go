@@ -39,7 +39,7 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 	if err := a.requireStateFormats(entries); err != nil {
 		return admin.ImportResult{}, adminError(err)
 	}
-	req.Records, req.Privileged = entries, shard.Privileged
+	req.Records, req.Privileged = withoutSeal(entries), shard.Privileged
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
@@ -88,7 +88,7 @@ func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, req *l
 	if !e.Restore.Pending {
 		return logResponse{}, notRestoringError(e)
 	}
-	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: withoutSeal(req.Records), Privileged: req.Privileged})
+	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: req.Records, Privileged: req.Privileged})
 	if rejected, ok := errors.AsType[*stream.Error](err); errors.Is(err, shardstate.ErrCorrupt) || ok && rejected.Code == wire.CodeLimitExceeded {
 		err = fatalError(admin.CodeInvalidRequest, "%v", err)
 	}

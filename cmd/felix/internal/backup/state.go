@@ -145,6 +145,7 @@ func (s *stateWriter) add(ctx context.Context, changes []shardstate.Change) erro
 }
 
 func (s *stateWriter) finish(ctx context.Context) error {
+	delete(s.table, shardstate.KeySeal) // earlier releases would store it, but the stream starts in its first epoch
 	for _, key := range slices.Sorted(maps.Keys(s.table)) {
 		s.page = shardstate.AppendChanges(s.page, s.table[key])
 	}

@@ -36,7 +36,6 @@ lines are stored. If that line is not stored, neither is any later line for the 
 With --id, repeating the command does not store its records twice. The first record has the given message ID, and the
 following ones ID#2, ID#3 and so on, so the same input resumes after an interruption. A shard remembers an ID for 15
 minutes, up to 500,000 IDs, and its newest 10,000 for 24 hours. Payloads are not compared: use a new ID for different input.
-A record is stored again if added shards have moved its key since.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
