@@ -2,6 +2,7 @@ package shardplan
 
 import (
 	"math"
+	"slices"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -73,12 +74,17 @@ func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uin
 			break
 		}
 	}
-	holders, listed := []uint32{shard}, map[uint32]bool{shard: true} // the shards that can have held the key since
+	if len(passed) == 0 {
+		return nil, until
+	}
+	holders := make([]bool, max(passed.Latest(), shard+1)) // the shards that can have held the key since
+	holders[shard] = true
 	for i := len(passed) - 1; i >= 0 && passed[i].Sealed; i-- {
-		a, later := passed[i], holders
+		a := passed[i]
+		sources := l.sources(a, holders)
 		for from := range a.From {
-			if !listed[from] && l.movesToAny(a, from, later) {
-				holders, listed[from] = append(holders, from), true
+			if !holders[from] && sources[int(from)%len(sources)] {
+				holders[from] = true
 				earlier = append(earlier, Range{Shard: from, End: a.Tail(from)})
 			}
 		}
@@ -86,19 +92,22 @@ func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uin
 	return earlier, until
 }
 
-// movesToAny reports whether an addition can move a key from one shard to any of the others.
-func (l Layout) movesToAny(a wire.ShardAddition, from uint32, others []uint32) bool {
-	period := gcd(a.From, a.To)
-	for _, to := range others {
-		switch {
-		case !l.Routed: // a publisher may have its own hash
-			return true
-		case to >= a.To:
-		case l.Routing == wire.RoutingJump && to >= a.From, l.Routing != wire.RoutingJump && from%period == to%period:
-			return true
+// sources reports from which shards an addition can move a key to one of the holders. The index of a shard is its
+// remainder modulo the result's length.
+func (l Layout) sources(a wire.ShardAddition, holders []bool) []bool {
+	switch {
+	case !l.Routed: // a publisher may have its own hash
+		return []bool{true}
+	case l.Routing == wire.RoutingJump:
+		return []bool{slices.Contains(holders[a.From:a.To], true)}
+	}
+	sources := make([]bool, gcd(a.From, a.To))
+	for to, holds := range holders[:a.To] {
+		if holds {
+			sources[to%len(sources)] = true
 		}
 	}
-	return false
+	return sources
 }
 
 func gcd(a, b uint32) uint32 {
