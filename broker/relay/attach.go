@@ -230,7 +230,7 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 
 // subscribe opens a subscription that feeds the mirror.
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
-	return sh.subscribeMatching(ctx, start, wire.KeyFilter{}, sh.mirror.FeedSeal)
+	return sh.subscribeMatching(ctx, start, wire.KeyFilter{}, sh.handleSeal)
 }
 
 func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys wire.KeyFilter, onSealed func(wire.ShardSealed)) (*client.Subscription, error) {

@@ -24,7 +24,7 @@ type Config struct {
 	Shard stream.Config
 	// Gone is called when the relay stops serving a stream, before its subscriptions end. It must not block. Required.
 	Gone func(*Stream)
-	// Grown is called after shards were added to a stream. It must not block. If it is nil, the stream is closed
+	// Grown is called after a stream's shards or epochs changed. It must not block. If it is nil, the stream is closed
 	// instead, and reopened on its next use.
 	Grown func(*Stream)
 

@@ -88,7 +88,10 @@ func (s *Stream) handleShardsChanged(to client.Shards) {
 	case to.Routing != s.Routing || to.Count < existing:
 		s.refreshInBackground(0)
 	case to.Count > existing:
-		s.relay.spawn(func() { s.grow(to.Count) })
+		s.relay.spawn(func() {
+			s.grow(to.Count)
+			s.followLayout()
+		})
 	}
 }
 

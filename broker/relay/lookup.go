@@ -145,7 +145,7 @@ func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (c
 		s.awaitRefresh(ctx) // clients route keys and discover shards with the result, so it must be recent
 	}
 	if s := r.findOpen(name); s != nil {
-		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards())), Routing: s.Routing}, Details: s.details.Load()}, nil
+		return s.Description(), nil
 	}
 	return r.describeCached(ctx, name, descriptionTTL, via)
 }

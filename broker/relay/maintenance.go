@@ -25,6 +25,9 @@ func (r *Relay) maintain() {
 			return
 		case <-rings.C:
 			r.trimRings()
+			for _, s := range r.openStreams() {
+				s.checkLayout()
+			}
 			continue
 		case <-tick.C:
 		}
@@ -123,6 +126,9 @@ func (s *Stream) Refresh() {
 		s.retire(stream.EndShutdown, "the stream's settings cannot be applied: "+err.Error())
 	case int(d.Count) > existing:
 		s.grow(d.Count)
+	}
+	if !s.Retired() && int(d.Count) <= len(s.shards()) && s.adopt(d) && r.cfg.Grown != nil {
+		r.cfg.Grown(s)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/iolock"
 )
 
@@ -31,8 +32,11 @@ type Stream struct {
 
 	shardList   atomic.Pointer[[]*shard]  // the open shards; replaced under growMu
 	growMu      iolock.Mutex              // held to add or reconfigure shards and to retire the stream, so a retired stream gains no shards
-	grownAt     atomic.Pointer[time.Time] // when shards were last added; nil if never
+	grownAt     atomic.Pointer[time.Time] // when the shard count or the epoch last rose; nil if never
 	lastRefresh atomic.Pointer[refresh]
+
+	described     atomic.Pointer[client.Description] // the source of the layout; replaced under growMu
+	followsLayout atomic.Bool                        // whether followLayout is refreshing the stream
 
 	incarnation atomic.Pointer[string] // the stream's incarnation, set by the first call of Relay.Mirror
 	// upstreamIncarnation is the incarnation that the stream's first upstream subscription reported.
@@ -73,6 +77,7 @@ func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error
 	}
 	s := &Stream{Name: name, Routing: d.Routing, relay: r, refreshedAt: time.Now(), retired: make(chan struct{})}
 	s.details.Store(d.Details)
+	s.described.Store(&d)
 	if err := s.openShards(c, d.Count); err != nil {
 		return nil, err
 	}

@@ -58,6 +58,9 @@ type visibleRange struct {
 	from, to int
 }
 
+// HasKeyFilters reports whether any subscription of the shard has a key filter.
+func (s *Shard) HasKeyFilters() bool { return s.keys.size.Load() > 0 }
+
 // makeVisible makes staged frames readable. The caller then advances the committed mark and calls announce.
 func (s *Shard) makeVisible(frames []stagedRange) {
 	for _, f := range frames {

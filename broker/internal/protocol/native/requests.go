@@ -44,7 +44,7 @@ func (s *session) streamShards(m *wire.StreamShards) error {
 		view.Incarnation = d.Details.Incarnation
 	}
 	if m.Watch && e == nil && d.Shards > 0 && s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) && s.svc.Watch != nil && s.svc.Describe != nil {
-		view.Watching = s.conn.Protocol.watches.add(s.conn, name, d.Shards)
+		view.Watching = s.conn.Protocol.watches.add(s.conn, name, versionOf(&d))
 	}
 	return s.respond(view, e)
 }

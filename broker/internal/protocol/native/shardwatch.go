@@ -15,13 +15,13 @@ const (
 	// maxShardWatches limits a connection's watches, including those whose notice is unsent. A client polls the streams
 	// that exceed the limit.
 	maxShardWatches = 256
-	// relayRecheck is how often a relay requests a watched stream's shard count from upstream.
+	// relayRecheck is how often a relay requests a watched stream's layout from upstream.
 	relayRecheck = time.Second
 	// brokerRecheck is how often a broker checks that a watched stream still exists. Other changes are signalled.
 	brokerRecheck = time.Minute
 )
 
-// shardWatches notifies connections when a stream's shard count changes. Each watched stream has one goroutine,
+// shardWatches notifies connections when a stream's layout changes. Each watched stream has one goroutine,
 // however many connections watch it. The zero value is ready to use.
 type shardWatches struct {
 	mu     sync.Mutex // guards byName and the fields of its values
@@ -31,26 +31,36 @@ type shardWatches struct {
 type watchedStream struct {
 	wake   chan struct{} // capacity 1
 	conns  map[*Conn]shardWatch
-	shards uint32 // the count at the last check
-	mixed  bool   // whether a connection may have been given a different count
+	layout layoutVersion // the layout at the last check
+	mixed  bool          // whether a connection may have been given a different layout
+}
+
+// layoutVersion changes with a stream's shardplan.Layout.
+type layoutVersion struct {
+	shards, epoch uint32
+	routed        bool
+}
+
+func versionOf(d *service.Description) layoutVersion {
+	return layoutVersion{d.Shards, d.Details.Epoch, d.Details.Routed}
 }
 
 type shardWatch struct {
-	shards      uint32      // the count that the client knows
-	stopCleanup func() bool // cancels the removal of the watch at the end of the connection
+	layout      layoutVersion // the layout that the client knows
+	stopCleanup func() bool   // cancels the removal of the watch at the end of the connection
 }
 
 func (w *watchedStream) signal() { sleep.Wake(w.wake) }
 
-// add arranges for c to be notified once when the stream's shard count differs from shards. It returns false if the
+// add arranges for c to be notified once when the stream's layout differs from the given one. It returns false if the
 // client must poll instead.
-func (ws *shardWatches) add(c *Conn, name stream.Name, shards uint32) bool {
+func (ws *shardWatches) add(c *Conn, name stream.Name, layout layoutVersion) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byName[name]
 	if w != nil {
 		if existing, ok := w.conns[c]; ok {
-			return existing.shards == shards // otherwise the existing watch is about to end
+			return existing.layout == layout // otherwise the existing watch is about to end
 		}
 	}
 	if c.shardWatches.Load() >= maxShardWatches {
@@ -58,7 +68,7 @@ func (ws *shardWatches) add(c *Conn, name stream.Name, shards uint32) bool {
 	}
 	c.shardWatches.Add(1)
 	if w == nil {
-		w = &watchedStream{wake: make(chan struct{}, 1), conns: map[*Conn]shardWatch{}, shards: shards}
+		w = &watchedStream{wake: make(chan struct{}, 1), conns: map[*Conn]shardWatch{}, layout: layout}
 		if ws.byName == nil {
 			ws.byName = map[stream.Name]*watchedStream{}
 		}
@@ -66,8 +76,8 @@ func (ws *shardWatches) add(c *Conn, name stream.Name, shards uint32) bool {
 		svc := c.Protocol.Service
 		svc.Go(func() { ws.run(svc, name, w) })
 	}
-	w.conns[c] = shardWatch{shards, context.AfterFunc(c.Context(), func() { ws.remove(w, c) })}
-	if shards != w.shards {
+	w.conns[c] = shardWatch{layout, context.AfterFunc(c.Context(), func() { ws.remove(w, c) })}
+	if layout != w.layout {
 		w.mixed = true
 		w.signal()
 	}
@@ -82,7 +92,7 @@ func (ws *shardWatches) remove(w *watchedStream, c *Conn) {
 	}
 }
 
-// run checks the stream's shard count until no connection watches it.
+// run checks the stream's layout until no connection watches it.
 func (ws *shardWatches) run(svc *service.Service, name stream.Name, w *watchedStream) {
 	defer svc.Watch(name, func(*stream.Stream) { w.signal() })()
 	interval := brokerRecheck
@@ -94,7 +104,7 @@ func (ws *shardWatches) run(svc *service.Service, name stream.Name, w *watchedSt
 	for !ws.deleteIfUnused(name, w) {
 		// After an error the count is 0, so the clients repeat their request and receive the error themselves.
 		d, _ := svc.Describe(name, nil)
-		ws.notify(svc, name, w, d.Shards)
+		ws.notify(svc, name, w, versionOf(&d))
 		timer.Reset(interval)
 		select {
 		case <-w.wake:
@@ -112,17 +122,17 @@ func (ws *shardWatches) deleteIfUnused(name stream.Name, w *watchedStream) bool 
 	return len(w.conns) == 0
 }
 
-// notify ends the watches of the connections that know a different count.
-func (ws *shardWatches) notify(svc *service.Service, name stream.Name, w *watchedStream, shards uint32) {
+// notify ends the watches of the connections that know a different layout.
+func (ws *shardWatches) notify(svc *service.Service, name stream.Name, w *watchedStream, layout layoutVersion) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if shards == w.shards && !w.mixed {
+	if layout == w.layout && !w.mixed {
 		return
 	}
-	w.shards, w.mixed = shards, false
+	w.layout, w.mixed = layout, false
 	notice := wire.AppendMessage(nil, &wire.StreamChanged{Namespace: name.Namespace, Stream: name.Stream})
 	for c, watch := range w.conns {
-		if watch.shards != shards {
+		if watch.layout != layout {
 			watch.stopCleanup()
 			delete(w.conns, c)
 			svc.Go(func() { c.sendNotice(notice) })

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // OpenTimeout limits how long Request and Describe wait for the upstream brokers. The client's request then fails.
@@ -31,7 +32,7 @@ type Upstream struct {
 	streams map[catalog.Name]*snapshot
 }
 
-// snapshot is an immutable view of an open upstream stream. It is replaced when the stream gains shards.
+// snapshot is an immutable view of an open upstream stream. It is replaced when the stream's layout changes.
 type snapshot struct {
 	source *relay.Stream
 	entry  catalog.Entry
@@ -59,27 +60,38 @@ func (u *Upstream) Request(name stream.Name) error {
 	return err
 }
 
-// update refreshes the snapshot of a stream that was opened, gained shards or was closed, and reconciles the stream.
+// update refreshes the snapshot of a stream that was opened, changed or was closed, and reconciles the stream.
 func (u *Upstream) update(s *relay.Stream) {
 	name := catalog.Name(s.Name)
 	u.mu.Lock()
-	current := u.streams[name]
+	current, d := u.streams[name], s.Description()
+	layout := shardplan.Of(d.Count, d.Routing, d.Details)
 	switch known := current != nil && current.source == s; {
 	case s.Retired():
 		if known {
 			delete(u.streams, name)
 		}
-	case !known || len(current.shards) < len(s.Mirrors()):
-		u.streams[name] = newSnapshot(s)
+	case !known || !current.has(layout):
+		u.streams[name] = newSnapshot(s, layout)
 	}
 	u.mu.Unlock()
 	u.reconcile(name)
 }
 
-func newSnapshot(s *relay.Stream) *snapshot {
-	mirrors, handles := s.Mirrors(), s.Places() // read mirrors first, so that handles is long enough if s gains shards meanwhile
+// epochsOf returns the epochs whose current one is that of l. Without epochs, Ended wraps around so that it is 0.
+func epochsOf(l shardplan.Layout) catalog.Epochs {
+	return catalog.Epochs{Ended: l.Epoch - 1, Routed: l.Routed}
+}
+
+func (s *snapshot) has(l shardplan.Layout) bool {
+	return s.entry.Spec.Shards == l.Shards && s.entry.Epochs == epochsOf(l) && len(s.entry.ShardHistory) == len(l.History)
+}
+
+func newSnapshot(s *relay.Stream, l shardplan.Layout) *snapshot {
+	mirrors, handles := s.Mirrors()[:l.Shards], s.Places()
 	out := &snapshot{source: s}
 	out.entry.Spec = catalog.StreamSpec{Name: catalog.Name(s.Name), Shards: uint32(len(mirrors)), Durability: catalog.Memory, Routing: s.Routing}
+	out.entry.ShardHistory, out.entry.Epochs = l.History, epochsOf(l)
 	for i, m := range mirrors {
 		shard := &backend.Shard{Shard: m, Skipped: func() uint64 { return s.Hidden(i) }}
 		out.shards = append(out.shards, backend.Status{Shard: shard, Handle: handles[i], Route: route.State{Local: m}})

@@ -1,0 +1,91 @@
+package relay
+
+import (
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/sleep"
+)
+
+// Limits of the delay between refreshes of a layout that is known to be outdated.
+const minLayoutDelay, maxLayoutDelay = 10 * time.Millisecond, 250 * time.Millisecond
+
+// Description returns upstream's description of the stream. All of its shards are open. If upstream has epochs, it omits
+// open shards whose addition upstream has not described yet.
+func (s *Stream) Description() client.Description {
+	d := *s.described.Load()
+	if layoutOf(d).Epoch == 0 {
+		d.Count = uint32(len(s.shards()))
+	}
+	return d
+}
+
+func layoutOf(d client.Description) shardplan.Layout {
+	return shardplan.Of(d.Count, d.Routing, d.Details)
+}
+
+// adopt stores a description whose shards are open, unless it comes from a lagging broker. It reports whether the layout
+// has changed.
+func (s *Stream) adopt(d client.Description) bool {
+	s.growMu.Lock()
+	defer s.growMu.Unlock()
+	old := *s.described.Load()
+	before, after := layoutOf(old), layoutOf(d)
+	if after.Shards < before.Shards {
+		return false
+	}
+	if before.Epoch != 0 && after.Epoch != 0 && old.Details.Incarnation == d.Details.Incarnation {
+		// Only a forced recovery lowers the epoch permanently. It also clears Routed.
+		if grown := s.grownAt.Load(); after.Epoch < before.Epoch && (after.Routed || grown != nil && time.Since(*grown) < growthGrace) {
+			return false
+		}
+		details := *d.Details
+		after.Routed = after.Routed && before.Routed
+		d.Details, details.Routed = &details, after.Routed
+	}
+	if after.Epoch > max(before.Epoch, 1) {
+		s.grownAt.Store(new(time.Now()))
+	}
+	s.described.Store(&d)
+	return after.Shards != before.Shards || after.Epoch != before.Epoch || after.Routed != before.Routed
+}
+
+// layoutOutdated reports whether a seal or an added shard shows that upstream has, or will soon have, a newer layout.
+func (s *Stream) layoutOutdated() bool {
+	l := layoutOf(s.Description())
+	return int(l.Shards) < len(s.shards()) || slices.ContainsFunc(s.shards(), func(sh *shard) bool { return l.Outdated(sh.mirror.SealedEpoch()) })
+}
+
+// followLayout refreshes the stream in the background for as long as its layout is outdated. A proxy has its broker's
+// catalog instead.
+func (s *Stream) followLayout() {
+	if s.relay.cfg.Proxy || !s.layoutOutdated() || !s.followsLayout.CompareAndSwap(false, true) {
+		return
+	}
+	s.relay.spawn(func() {
+		defer s.followsLayout.Store(false)
+		for delays := sleep.Doubling(minLayoutDelay, maxLayoutDelay); !s.Retired() && s.layoutOutdated(); {
+			if s.Refresh(); s.layoutOutdated() && sleep.For(s.relay.ctx, delays.NextBackOff()) != nil {
+				return
+			}
+		}
+	})
+}
+
+// checkLayout refreshes a layout that is outdated, or on which a subscriber may rely to leave out shards. No seal
+// announces that a stream has ceased to be Routed.
+func (s *Stream) checkLayout() {
+	s.followLayout()
+	if l := layoutOf(s.Description()); !s.relay.cfg.Proxy && l.Routed && l.Shards > 1 && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) {
+		s.refreshInBackground(descriptionTTL / 2)
+	}
+}
+
+func (sh *shard) handleSeal(m wire.ShardSealed) {
+	sh.mirror.FeedSeal(m)
+	sh.stream.followLayout()
+}
