@@ -24,11 +24,12 @@ type feeder struct {
 	conn         *Conn
 	sub          *stream.Subscription
 	w            Writer
+	gate         *gateState // nil unless w is a Gate
 	end          func(stream.End)
 	stopWatching func() bool // unregisters the callback for the end of w's context
 
 	state      feederState        // whether the feeder is running, parked or borrowed; guarded by group.mu
-	cancelWait context.CancelFunc // interrupts acquireLarge; guarded by group.mu
+	cancelWait context.CancelFunc // interrupts acquireLarge and awaitGate; guarded by group.mu
 	loan       *loan              // memory of the current large frame, or nil
 	partial    *partialWrite      // a large piece that must be fetched again and completed, or nil
 	largeRate  float64            // bytes per second at which the last large frame was written; 0 before the first
@@ -84,7 +85,11 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 				return stream.End{}, false
 			}
 		case stream.Ready:
-			if err := f.deliver(&p, piece); err != nil && !errors.Is(err, errRevoked) {
+			if f.gated(&p) {
+				if r := f.awaitGate(); r != 0 {
+					return f.interruptedEnd(r, nil), true
+				}
+			} else if err := f.deliver(&p, piece); err != nil && !errors.Is(err, errRevoked) {
 				return f.endFromError(err), true
 			}
 		case stream.Large:
@@ -92,12 +97,6 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 			f.acquireLarge(f.sub.Need())
 		}
 	}
-}
-
-func (f *feeder) sendSeal(m wire.ShardSealed) error {
-	f.releaseLarge()
-	f.sub.SealSent(m)
-	return f.write(wire.AppendMessage(nil, &m))
 }
 
 // readSizes returns the limits of the next piece and of a read from the log.

@@ -43,6 +43,10 @@ func (f *feeder) start() {
 		}
 		more = len(frames) > 0
 	}
+	if gate, ok := f.w.(Gate); ok {
+		f.gate = &gateState{Gate: gate}
+		f.askGate(0)
+	}
 	f.run()
 }
 

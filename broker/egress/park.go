@@ -107,7 +107,7 @@ func (g *group) serveParked() {
 // the feeder is then idle.
 func (f *feeder) writeDirect() bool {
 	p, ok := f.sub.Direct(directBytes)
-	if _, sealed := f.sub.SealNotice(); !ok || sealed || len(p.Bytes) > 0 && f.w.TryWriteAll(p.Bytes) != nil {
+	if _, sealed := f.sub.SealNotice(); !ok || sealed || f.gated(&p) || len(p.Bytes) > 0 && f.w.TryWriteAll(p.Bytes) != nil {
 		return false
 	}
 	f.planFlush(p)

@@ -290,7 +290,11 @@ func (s *Subscription) admitRun(p *Piece, size int, after position, maxBytes int
 func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position) bool {
 	sent, shape := &s.keys.pending, s.keys.feed.shape
 	base := max(run.base, p.Next)
-	f := Frame{Base: base, Skipped: s.skippedBefore(base, sent), TimeMicros: run.micros, Records: run.records.Slice(uint32(base-run.base), run.records.Count)}
+	if p.Records > 0 && base >= s.splitAfter(sent.recordsEnd-1) {
+		return false
+	}
+	end := min(run.end(), s.splitAfter(base))
+	f := Frame{Base: base, Skipped: s.skippedBefore(base, sent), TimeMicros: run.micros, Records: run.records.Slice(uint32(base-run.base), uint32(end-run.base))}
 	if expanding, ok := shape.(expandingShape); ok && f.Records.Count > 1 {
 		f.Records = f.Records.Slice(0, recordsThatFit(expanding, &f, max(run.records.Size(), largeFrameBytes)))
 	}

@@ -59,5 +59,11 @@ func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
 	return m, m != s.sentSeal
 }
 
+// LagsBehind reports whether the subscription began on a mirror that may have lacked records below a sealed tail.
+func (s *Subscription) LagsBehind(tail uint64) bool {
+	f := s.shard.fedSeal.Load()
+	return s.shard.store.isRemote() && s.liveOffset < tail && (f == nil || f.tail < tail || s.liveOffset < f.end)
+}
+
 // SealSent records that the feeder has sent a result of SealNotice.
 func (s *Subscription) SealSent(m wire.ShardSealed) { s.sentSeal = m }

@@ -93,25 +93,26 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 	}
 	var p Piece
 	var first, last encoding
-	for {
-		key.to = f.Base + uint64(f.Count)
+	for split := s.splitAfter(key.from); ; {
+		end := f.Base + uint64(f.Count)
+		key.to = min(end, split)
 		e, err := s.encode(b[p.size:p.size+f.Size], f.Base, key, last)
 		if p.entries == 0 {
 			if err != nil {
 				s.finish(EndFailed, err)
 				return Piece{}, false
 			}
-			if first = e; e.nextOffset() < key.to { // only part of the frame was encoded, so the cursor stays in it
+			if first = e; e.nextOffset() < end { // only part of the frame was encoded, so the cursor stays in it
 				return Piece{Bytes: e.bytesThrough(e), Next: e.nextOffset(), Records: int(e.nextOffset() - key.from), block: e.block}, true
 			}
-		} else if err != nil || e != last.nextEntry() || e.nextOffset() < key.to || len(first.bytesThrough(e)) > maxBytes {
+		} else if err != nil || e != last.nextEntry() || e.nextOffset() < end || len(first.bytesThrough(e)) > maxBytes {
 			break
 		}
 		if len(e.bytesThrough(e)) > 0 {
 			p.Records += int(key.to - key.from)
 		}
 		last, p.Next, p.size, p.entries = e, key.to, p.size+f.Size, p.entries+1
-		if p.size == len(b) || p.Next >= mark {
+		if p.size == len(b) || p.Next >= min(mark, split) {
 			break
 		}
 		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || !s.canExtend(&p, f, maxBytes) {
@@ -133,7 +134,7 @@ func (s *Subscription) encode(stored []byte, base uint64, key span, previous enc
 	if err != nil {
 		return encoding{}, err
 	}
-	f := Frame{Base: key.from, Skipped: key.skipped, Records: records.Slice(uint32(key.from-base), records.Count)}
+	f := Frame{Base: key.from, Skipped: key.skipped, Records: records.Slice(uint32(key.from-base), uint32(key.to-base))}
 	if len(s.unsent) > 0 {
 		f.TimeMicros = s.times.At(base)
 	} else {

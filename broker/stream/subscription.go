@@ -83,6 +83,7 @@ type Subscription struct {
 	deliverUntil    position
 	end             End
 	sentSeal        wire.ShardSealed
+	split           uint64 // see SplitAt
 
 	times      seglog.Times // append times of the frames in unsent
 	encodings  *shapeCache  // cache of batches in this subscription's shape; nil until needed

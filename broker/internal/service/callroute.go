@@ -103,7 +103,7 @@ func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
 		return c.forward(ctx)
 	}
 	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {
-		if response, err = c.routeOnce(ctx); c.handler.confirmsMissing && isMissing(err) {
+		if response, err = c.routeOnce(ctx); IsUnknownShard(err) && !c.Target.Cache || c.handler.confirmsMissing && isMissing(err) {
 			response, err = c.routeWithCurrentCatalog(ctx)
 		}
 		return c.AwaitsLeader(err)

@@ -49,11 +49,51 @@ func (s *Service) SyncStream(ctx context.Context, t wire.Target) bool {
 	return s.catalogIsCurrent(ctx) && directory.SyncStream(ctx, catalog.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}) == nil
 }
 
+// IsUnknownShard reports whether err denies that a shard of an existing stream exists.
+func IsUnknownShard(err error) bool {
+	e, ok := errors.AsType[*stream.Error](err)
+	return ok && e.Reason == wire.ReasonUnknownShard
+}
+
+// ConfirmShard returns st if it has the shard. Otherwise it returns the stream after catching up with the metadata leader
+// or the upstream, so that the caller does not deny a shard that has just been added.
+func (s *Service) ConfirmShard(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Stream, error) {
+	target := logTarget(st.Name)
+	if _, ok := st.Place(shard); ok || target.Cache { // a cache has a fixed number of shards
+		return st, nil
+	}
+	if s.RelayID != "" && s.Describe != nil {
+		s.RefreshShards(st.Name)
+		if _, err := s.Describe(st.Name, nil); err != nil { // waits briefly for the refresh
+			return nil, err
+		}
+	} else if !s.SyncStream(ctx, target) {
+		return nil, unconfirmedCatalogError()
+	}
+	return s.Lookup(target)
+}
+
+// missingShardError rejects a publish to a shard that st lacks. The error is fatal only if the current stream lacks it too.
+func (s *Session) missingShardError(st *stream.Stream, shard uint32) *stream.Error {
+	current, err := s.svc.ConfirmShard(s.conn.ctx, st, shard)
+	if err != nil {
+		return AsError(err)
+	}
+	if _, ok := current.Place(shard); ok {
+		return addingShardsError()
+	}
+	return noSuchShard(shard, current)
+}
+
+func unconfirmedCatalogError() *stream.Error {
+	return retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
+		"this broker does not know the shard, and cannot confirm that its catalog is current")
+}
+
 // routeWithCurrentCatalog repeats a call that did not find its shard, after this broker has caught up with the catalog.
 func (c *Call) routeWithCurrentCatalog(ctx context.Context) (wire.Message, error) {
 	if !c.svc.SyncStream(ctx, c.Target) {
-		return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, time.Second,
-			"this broker does not know the shard, and cannot confirm that its catalog is current")
+		return nil, unconfirmedCatalogError()
 	}
 	return c.routeOnce(ctx)
 }

@@ -118,7 +118,7 @@ func (s *Session) selectShard(r *route, p *Publish) (stream.Place, *stream.Error
 	switch {
 	case p.Shard != nil:
 		if p.StoredShard = *p.Shard; p.StoredShard >= uint32(len(places)) {
-			return nil, noSuchShard(p.StoredShard, r.stream)
+			return nil, s.missingShardError(r.stream, p.StoredShard)
 		}
 		if r.stream.Routed && hasKeys(p.Records.Meta) {
 			return places[p.StoredShard], s.svc.admitForeignKeys(s.conn.ctx, r.stream)

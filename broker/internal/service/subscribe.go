@@ -124,10 +124,15 @@ type Subscription struct {
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
 // are still valid, and uses a mirror if another broker leads the shard.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
-	return src.subscribe(index, from, shape, nil)
+	return src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape}, nil)
 }
 
-func (src *Source) subscribe(index uint32, from wire.Start, shape stream.Shape, w *Watch) (*Subscription, error) {
+// SubscribeGated is like Subscribe, for a subscription whose writer is an egress.Gate.
+func (src *Source) SubscribeGated(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
+	return src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape, Seals: true}, nil)
+}
+
+func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
 	svc := src.opened.conn.svc
 	if svc.Draining() { // checked first, so that a shutdown is reported instead of a lookup error
 		return nil, DrainingError()
@@ -150,7 +155,8 @@ func (src *Source) subscribe(index uint32, from wire.Start, shape stream.Shape, 
 	if at.Shard == nil {
 		return nil, notServedError(at.Leader)
 	}
-	sub, err := src.Register(&at, stream.SubscribeOptions{Start: from, Shape: shape, Offsets: true, Lagged: true}, w)
+	o.Offsets, o.Lagged = true, true
+	sub, err := src.Register(&at, o, w)
 	if errors.Is(err, stream.ErrNotLeader) {
 		return nil, notServedError(at.NewLeader())
 	}

@@ -144,14 +144,6 @@ func (r *request) requireSubscribeOnly() *stream.Error {
 		"send other tokens in the Authorization header, or exchange them with POST /read-token")
 }
 
-func (r *request) shardCount() (int, error) {
-	st, err := r.source.Stream()
-	if err != nil {
-		return 0, err
-	}
-	return len(st.Places()), nil
-}
-
 // close closes the session. Unless the request came over a WebSocket, it also waits for its subscriptions to end.
 func (r *request) close() {
 	if r.Close(); r.call == nil {

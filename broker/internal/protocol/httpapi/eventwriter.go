@@ -21,7 +21,6 @@ type eventWriter struct {
 
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
 	eventID
-	shards    int  // number of shards in the response; a resumed cursor can list more
 	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 }
@@ -114,15 +113,20 @@ func (w *eventWriter) sendKeepAlive(interval time.Duration) {
 	}
 }
 
-// addShards makes the response cover n shards, and returns the index of the first added shard.
-func (w *eventWriter) addShards(n int) int {
-	if !w.lock() {
-		return n
+// addShards makes the response's ids cover n shards.
+func (w *eventWriter) addShards(n int) {
+	if w.lock() {
+		defer w.unlock()
+		w.cursor = w.cursor.extend(n, earliest)
 	}
-	defer w.unlock()
-	first := w.shards
-	w.shards, w.cursor = max(first, n), w.cursor.extend(n, earliest)
-	return first
+}
+
+// move sets the position that later ids report for shard i.
+func (w *eventWriter) move(i int, to wire.Start) {
+	if w.lock() {
+		defer w.unlock()
+		w.cursor[i] = to
+	}
 }
 
 // sendNotice sends an event that moves shard i to the given position.

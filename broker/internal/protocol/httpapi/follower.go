@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -29,22 +31,23 @@ const (
 type follower struct {
 	selection
 
-	svc           *service.Service
-	request       *request
-	out           eventWriter
-	from          cursor         // where each shard starts
-	tag           string         // the tag of the response's event ids
-	incarnation   string         // Stream.Incarnation when the response began
-	identity      string         // Identity.Incarnation when the response began
-	recreated     bool           // whether the requested position is in an earlier stream with the same name
-	restored      bool           // whether the stream was restored from a backup
-	holdsLog      bool           // whether this broker's log is the only one, so that no event id can be ahead of it
-	initialShards int            // shard count when the response began
-	merge         *wire.Merge    // replaces turns if the stream has gained shards
-	turns         []*historyTurn // by shard; nil unless the response is filtered and began with several shards
-	unwatch       func()         // stops watching for added shards; nil if there is no watch
-	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
-	tasks         sync.WaitGroup // feeders and attempts to subscribe
+	svc         *service.Service
+	request     *request
+	out         eventWriter
+	from        cursor              // where each shard starts
+	tag         string              // the tag of the response's event ids
+	incarnation string              // Stream.Incarnation when the response began
+	identity    string              // Identity.Incarnation when the response began
+	recreated   bool                // whether the requested position is in an earlier stream with the same name
+	restored    bool                // whether the stream was restored from a backup
+	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
+	plan        *feedPlan           // nil if the response reads one shard or a cache
+	postponed   []shardplan.Opening // the shards that were unavailable when the response began
+	merge       *wire.Merge         // replaces turns if the stream has gained shards and is not Routed
+	turns       []*historyTurn      // by shard; nil unless orderHistory has set it
+	unwatch     func()              // stops watching for added shards; nil if there is no watch
+	liveShards  atomic.Int32        // number of open shards that have not yet reported the stream's deletion
+	tasks       sync.WaitGroup      // feeders and attempts to subscribe
 }
 
 // subscription is a subscription to a shard of a stream or cache.
@@ -64,80 +67,9 @@ func (s *subscription) hasBacklog() bool { return s != nil && s.StartOffset() < 
 
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
-// subscribeAll fills in f.from and subscribes at those positions. It returns a nil subscription for an unavailable
-// shard, so that the other shards can start. The request fails instead if the unavailable shard must start at the latest
-// offset, which an event id cannot express, if the shard's first offset is needed to report a recreation, or if the
-// shard can have a selected key's older records. Any shard can if the shard count is unconfirmed.
-func (f *follower) subscribeAll() ([]*subscription, error) {
-	countKnown := !f.mergesKeys() || f.syncShardCount()
-	st, err := f.request.source.Stream()
-	if err != nil {
-		return nil, err
-	}
-	f.incarnation = st.Incarnation
-	f.holdsLog = !f.svc.Cluster && f.svc.RelayID == "" && st.Durability != stream.Postgres
-	total, shards := len(st.Places()), 1
-	if f.keys != nil && f.keys.Exact {
-		f.shard = int(wire.ShardOf([]byte(f.keys.Prefix), true, uint32(total), st.Routing))
-	} else if f.shard == allShards {
-		shards = total
-	}
-	if err := f.identify(st); err != nil {
-		return nil, err
-	}
-	if f.from = slices.Clone(f.id.cursor); f.recreated {
-		f.from = nil
-	}
-	// A resumed cursor may have more shards, because the previous broker may have known of added shards.
-	if (!f.resumed || f.recreated) && (f.shard >= total || len(f.from) > total) {
-		return nil, noSuchShard(max(f.shard, len(f.from)-1), total)
-	}
-	f.from = f.from.extend(shards, f.others)
-	if len(f.from) > shards && f.keys == nil { // the cursor has shards unknown here; addShards subscribes to them once they appear
-		f.svc.RefreshShards(f.request.name)
-		// Without a matching tag, the id may be from an earlier stream that had more shards.
-		if f.mergesKeys() && f.id.tag != "" && f.id.tag == tagOf(f.identity) {
-			if countKnown && f.svc.RelayID == "" { // a relay's count can be old even after a refresh
-				return nil, noSuchShard(len(f.from)-1, total)
-			}
-			return nil, newError(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, "this broker has not learned of the added shards yet")
-		}
-	}
-	for i := 0; f.since != nil && i < shards; i++ {
-		if f.from[i], err = f.request.startAtTime(f.out.ctx, f.shardAt(i), *f.since); err != nil {
-			return nil, nameShard(err, f.shardAt(i))
-		}
-	}
-	history, historyKnown := wire.ShardHistory(nil), true
-	if shards > 1 && !f.request.keys.IsZero() {
-		f.turns = make([]*historyTurn, shards)
-		if history, historyKnown = f.request.shardHistory(st); len(history) > 0 {
-			f.merge = wire.NewMerge(history, st.Routing, uint32(shards))
-		}
-	}
-	subs, errs := make([]*subscription, shards), make([]error, shards)
-	for i, from := range f.from[:shards] {
-		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
-	}
-	f.tasks.Wait()
-	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && slices.Contains(errs, nil)
-	for i, err := range errs {
-		if err == nil || partial && unavailable(err) && !mayHaveOlderRecords(history, i) {
-			continue
-		}
-		for _, sub := range subs {
-			if sub != nil {
-				sub.Cancel()
-			}
-		}
-		return nil, err
-	}
-	return subs, nil
-}
-
 // nameShard adds the shard to the message of an error that reports an unavailable shard.
 func nameShard(err error, shard uint32) error {
-	if !unavailable(err) {
+	if err == nil || !unavailable(err) {
 		return err
 	}
 	e := *classify(err)
@@ -173,6 +105,9 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 			// Retry, because this broker may be a deposed leader that is behind the broker that issued the event id.
 			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "%s", classify(err).Message)
 		}
+		if service.IsUnknownShard(err) { // an owner of an earlier release denies the shard until its catalog has it
+			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "its broker has not learned of the shard yet")
+		}
 		if err == nil || !unavailable(err) || time.Now().After(deadline) || sleep.For(f.out.ctx, delays.NextBackOff()) != nil {
 			return sub, nameShard(err, f.shardAt(i))
 		}
@@ -182,14 +117,19 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, error) {
 	var sub subscription
 	var err error
-	switch src := &f.request.source; {
+	src := &f.request.source
+	subscribe := src.Subscribe
+	if f.plan != nil {
+		subscribe = src.SubscribeGated
+	}
+	switch {
 	case f.keys != nil:
 		shape := changeShape{shard, f.tag, *f.keys}
 		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
 	case f.asJSON:
-		sub.Subscription, err = src.Subscribe(shard, from, jsonShape{shard, f.tag})
+		sub.Subscription, err = subscribe(shard, from, jsonShape{shard, f.tag})
 	default:
-		sub.Subscription, err = src.Subscribe(shard, from, textShape{f.tag})
+		sub.Subscription, err = subscribe(shard, from, textShape{f.tag})
 	}
 	if err != nil {
 		return nil, err
@@ -202,12 +142,14 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive time.Duration) {
 	at := eventID{slices.Clone(f.from), f.tag}
 	for i, sub := range subs {
-		if sub != nil && at.cursor[i].Kind != wire.StartOffset && !sub.watch.HasSnapshot() {
+		if sub == nil {
+			continue
+		}
+		if f.liveShards.Add(1); at.cursor[i].Kind != wire.StartOffset && !sub.watch.HasSnapshot() {
 			at.cursor[i] = wire.StartAt(sub.StartOffset())
 		}
 	}
-	f.liveShards.Store(int32(len(subs)))
-	f.initialShards, f.out.shards = len(subs), len(subs)
+	f.liveShards.Add(int32(len(f.postponed)))
 	head, started := append(head, retryField(0)...), map[string]int{"shards": len(subs)}
 	if f.recreated { // repeat the old id, so that a client that is cut off here still learns of the recreation
 		head = f.appendRecreation(appendNotice(head, "start", started, f.id), at)
@@ -220,14 +162,14 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 	} else {
 		f.startFeeders(subs)
 	}
-	if f.shard != allShards || f.keys != nil { // a cache has a fixed number of shards
+	if f.plan == nil {
 		return
 	}
 	if watch := f.svc.Watch; watch != nil {
-		f.unwatch = watch(f.request.name, f.addShards)
+		f.unwatch = watch(f.request.name, f.adoptLayout)
 	}
 	if st, err := f.request.source.Stream(); err == nil {
-		f.addShards(st) // shards may have been added before the watch began
+		f.adoptLayout(st) // shards may have been added before the watch began
 	}
 }
 
@@ -240,12 +182,11 @@ func (f *follower) startFeeders(subs []*subscription) {
 		}
 	}
 	for i, sub := range subs {
-		if sub == nil {
-			f.resumeShard(i, f.from[i])
-		} else {
+		if sub != nil {
 			f.startFeeder(i, f.from[i], sub)
 		}
 	}
+	f.openPostponed()
 }
 
 // wait blocks until the response has ended, and then releases the follower's resources.
@@ -260,32 +201,39 @@ func (f *follower) wait() {
 	f.request.close()
 }
 
-func (f *follower) addShards(st *stream.Stream) {
-	shards := len(st.Places())
-	if shards <= f.initialShards || st.Incarnation != f.incarnation {
-		return
-	}
+func (f *follower) resumeShard(i int, from wire.Start) {
 	f.tasks.Go(func() {
-		from := slices.Clone(f.from).extend(shards, earliest)
-		for i := f.out.addShards(shards); i < shards; i++ {
-			f.liveShards.Add(1)
-			f.resumeShard(i, from[i])
+		if sleep.For(f.out.ctx, firstRetry) == nil {
+			f.openShard(shardplan.Opening{Shard: uint32(i), Start: from, Initial: true})
 		}
 	})
 }
 
-func (f *follower) resumeShard(i int, from wire.Start) {
-	f.tasks.Go(func() {
-		if sleep.For(f.out.ctx, firstRetry) != nil {
-			return
-		}
-		sub, err := f.subscribe(i, from, true, resumeWait)
-		if err != nil {
-			f.out.sendEnd(err)
-			return
-		}
-		f.startFeeder(i, from, sub)
-	})
+// openShard adds a shard to a response that has started, or ends the response.
+func (f *follower) openShard(o shardplan.Opening) {
+	sub, err := f.subscribe(int(o.Shard), o.Start, true, resumeWait)
+	if err != nil {
+		f.out.sendEnd(err)
+		return
+	}
+	f.startFeeder(int(o.Shard), f.expectedStart(o, sub.StartOffset()), sub)
+}
+
+func (f *follower) openPostponed() {
+	for _, o := range f.postponed {
+		f.tasks.Go(func() { f.openShard(o) })
+	}
+}
+
+// leaveShard ends the response of a deleted stream once every shard has delivered its remaining records.
+func (f *follower) leaveShard() {
+	if f.liveShards.Add(-1) == 0 {
+		f.out.sendEnd(f.deletedError())
+	}
+}
+
+func (f *follower) deletedError() error {
+	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: stream.EndDeleted.String(), Message: "the " + f.noun() + " was deleted"}
 }
 
 func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
@@ -295,12 +243,24 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	}
 	f.reportGap(i, from, sub.StartOffset())
 	f.tasks.Add(1)
-	w := &shardWriter{out: &f.out, index: i, start: sub.StartOffset()}
+	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset()}, follower: f, sub: sub}
 	if i < len(f.turns) {
 		w.turn = f.turns[i]
 	}
-	sub.Start(w, nil, func(end stream.End) {
+	var out egress.Writer = &w.shardWriter
+	if f.plan != nil {
+		f.plan.add(w)
+		out = w
+	}
+	sub.Start(out, nil, func(end stream.End) {
 		defer f.tasks.Done()
+		if f.plan != nil {
+			if at, finished := f.plan.remove(i, end); finished {
+				w.turn.reached(math.MaxUint64)
+				f.closeShard(i, at)
+				return
+			}
+		}
 		if end.Reason == stream.EndDeleted { // any other end resumes the shard with the same turn, or ends the response
 			w.turn.reached(math.MaxUint64)
 		}
@@ -316,9 +276,7 @@ func (f *follower) handleEnd(i int, end stream.End, next wire.Start) {
 	case stream.EndCancelled, stream.EndSlow:
 		f.out.abort()
 	case stream.EndDeleted:
-		if f.liveShards.Add(-1) == 0 { // end the response only after every shard has delivered its remaining records
-			f.out.sendEnd(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the " + f.noun() + " was deleted"})
-		}
+		f.leaveShard()
 	case stream.EndForbidden:
 		f.out.sendEnd(f.request.source.RevokedError())
 	case stream.EndLagged:

@@ -40,10 +40,10 @@ func (f *follower) syncShardCount() bool {
 
 // shardHistory returns the additions of shards to a stream, and whether they could be determined.
 func (r *request) shardHistory(st *stream.Stream) (wire.ShardHistory, bool) {
-	if st.FirstOffsets != nil {
+	if st.FirstOffsets != nil || st.Epoch != 0 {
 		return st.History, true
 	}
-	d, e := r.Describe(r.name, nil) // a relay has the history only in the stream's description
+	d, e := r.Describe(r.name, nil) // without epochs, a relay can learn of shards before their history
 	if e != nil {
 		return st.History, false
 	}
@@ -118,10 +118,9 @@ func (f *follower) startMerge(subs []*subscription) {
 			return
 		}
 		merged.reached(0)
+		f.openPostponed()
 		for i, sub := range subs {
-			if sub == nil {
-				f.resumeShard(i, f.from[i])
-			} else if !blocks[i] {
+			if sub != nil && !blocks[i] {
 				f.resumeShard(i, wire.StartAt(backlogs[i].next))
 			}
 		}
@@ -135,7 +134,7 @@ func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
 	if err != nil { // the merge retries the shard, or reports the error
 		return false
 	}
-	if sub.StartOffset() < b.live { // the subscription would repeat records
+	if sub.StartOffset() < b.live || f.plan.outdated(sub.Shard().SealedEpoch()) { // the merge would repeat records or pass a seal
 		sub.Cancel()
 		return false
 	}

@@ -45,7 +45,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 		return err
 	}
 	defer req.close()
-	shards, err := req.shardCount()
+	shards, err := req.confirmedShards(ctx, h.svc, uint32(shard))
 	if err != nil {
 		return err
 	}
@@ -74,6 +74,18 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
 		writeJSON(w, http.StatusOK, body)
 	})
+}
+
+// confirmedShards returns the stream's shard count, which is current if it excludes the given shard.
+func (r *request) confirmedShards(ctx context.Context, svc *service.Service, shard uint32) (int, error) {
+	st, err := r.source.Stream()
+	if err == nil {
+		st, err = svc.ConfirmShard(ctx, st, shard)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(st.Places()), nil
 }
 
 // pageStart returns the position of a tagged event id. It fails if the id is from an earlier stream with the same name.

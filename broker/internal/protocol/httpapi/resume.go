@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // identify sets the response's tag, and determines whether the requested position is in an earlier incarnation.
@@ -38,13 +39,14 @@ func identityOf(st *stream.Stream) (id stream.Identity) {
 // probe briefly subscribes to the selected shards, because a relay learns a stream's identity from its first upstream
 // subscription. It succeeds if any shard is available.
 func (f *follower) probe(st *stream.Stream) error {
-	first, errs := 0, make([]error, len(st.Places()))
-	if f.shard != allShards {
-		first, errs = min(f.shard, len(errs)-1), errs[:1]
+	needed := []shardplan.Opening{{Shard: uint32(min(max(f.shard, 0), len(st.Places())-1))}}
+	if f.shard == allShards {
+		needed = shardplan.NewReader(st.Layout(), shardplan.Request{Keys: f.request.keys}).Open()
 	}
-	for i := range errs {
+	errs := make([]error, len(needed))
+	for i, o := range needed {
 		f.tasks.Go(func() {
-			sub, err := f.request.source.Subscribe(uint32(first+i), wire.Start{}, nil)
+			sub, err := f.request.source.Subscribe(o.Shard, wire.Start{}, nil)
 			if errs[i] = err; err == nil {
 				sub.Cancel()
 			}
@@ -59,9 +61,10 @@ func (f *follower) probe(st *stream.Stream) error {
 // replaced reports whether the name now belongs to another stream than the one that the response began with.
 func (f *follower) replaced() bool {
 	st, err := f.request.source.Stream()
-	if err != nil {
-		return false
-	}
+	return err == nil && f.replacedBy(st)
+}
+
+func (f *follower) replacedBy(st *stream.Stream) bool {
 	current := identityOf(st).Incarnation // on a relay, st.Incarnation does not follow the upstream's
 	return st.Incarnation != f.incarnation || current != "" && current != f.identity
 }
@@ -100,7 +103,7 @@ func (f *follower) appendRecreation(dst []byte, at eventID) []byte {
 // reportGap sends a "gap" event if shard i starts at another offset than the client expects.
 func (f *follower) reportGap(i int, from wire.Start, start uint64) {
 	// If the shard was added after the client began to read, the client expects all of its records.
-	if resumed := len(f.id.cursor) > 0 && !f.recreated; from == earliest && (resumed || i >= f.initialShards) {
+	if resumed := len(f.id.cursor) > 0 && !f.recreated; from == earliest && resumed {
 		from = f.firstRecord(i)
 	}
 	if from.Kind != wire.StartOffset || from.Offset == start {

@@ -60,6 +60,9 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	var at service.Location
 	st, err := src.Stream()
 	if err == nil {
+		st, err = s.svc.ConfirmShard(s.conn.Context(), st, index)
+	}
+	if err == nil {
 		at, err = s.conn.Resolve(st, index, func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() })
 	}
 	if err != nil {

@@ -1,0 +1,69 @@
+package egress
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Gate is a Writer that orders the records of several shards. It receives the seal notices instead of the client.
+type Gate interface {
+	// Limit reports that every record below next has been written. It returns the offset below which records may follow,
+	// and must be called again before any other. If that offset is not above next, the channel closes when it may have risen.
+	Limit(next uint64, seal wire.ShardSealed) (limit uint64, changed <-chan struct{})
+}
+
+// gateState is the state of a feeder whose writer is a Gate.
+type gateState struct {
+	Gate
+	seal  wire.ShardSealed
+	limit uint64
+}
+
+// askGate updates the limit. No unwritten record is below passed. It returns nil if the next record may be due.
+func (f *feeder) askGate(passed uint64) (changed <-chan struct{}) {
+	g := f.gate
+	g.limit, changed = g.Limit(max(passed, f.sub.Cursor()), g.seal)
+	f.sub.SplitAt(g.limit)
+	return changed
+}
+
+func (f *feeder) gated(p *stream.Piece) bool { return f.gate != nil && f.sub.AfterSplit(p) }
+
+// awaitGate waits until the limit rises or the feeder is interrupted. It returns the reason to end, or 0. The records of a
+// deleted stream remain due, whereas a subscription that was stopped for another reason can resume.
+func (f *feeder) awaitGate() stream.EndReason {
+	changed := f.askGate(f.gate.limit)
+	if changed == nil {
+		return 0
+	}
+	f.releaseLarge()
+	f.sub.Hold()
+	ctx, cancel := context.WithCancel(f.w.Context())
+	defer cancel()
+	f.setCancelWait(cancel)
+	defer f.setCancelWait(nil)
+	if r := f.sub.Stopped(); r != 0 && r != stream.EndDeleted {
+		return r
+	}
+	for ; changed != nil; changed = f.askGate(f.gate.limit) {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return 0
+		}
+	}
+	return 0
+}
+
+func (f *feeder) sendSeal(m wire.ShardSealed) error {
+	f.sub.SealSent(m)
+	if f.gate != nil {
+		f.gate.seal = m
+		f.askGate(0)
+		return nil
+	}
+	f.releaseLarge()
+	return f.writeRetaining(wire.AppendMessage(nil, &m), 0)
+}

@@ -1,0 +1,179 @@
+package httpapi
+
+import (
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/sleep"
+)
+
+// layoutWait is how long a response waits for the epoch that follows a seal. It then ends, so that the client can
+// reconnect to a broker that has the catalog.
+const layoutWait = time.Minute
+
+// feedPlan applies a shardplan.Reader to the feeders of a response that reads a whole stream.
+type feedPlan struct {
+	mu           sync.Mutex // guards the other fields once the response has started
+	reader       *shardplan.Reader
+	feeders      []*gatedWriter // by shard; nil for a shard without a feeder
+	changed      chan struct{}  // closed when a limit may have risen; nil if no feeder is waiting
+	awaitedEpoch uint32         // the newest seal for which awaitLayout was started
+}
+
+// gatedWriter is the shardWriter of a planned response. feedPlan.mu guards its mutable fields.
+type gatedWriter struct {
+	shardWriter
+	follower *follower
+	sub      *subscription
+	seal     wire.ShardSealed
+	closing  bool // whether the subscription was stopped because the plan no longer needs it
+}
+
+// layoutOf returns a stream's layout. It includes added shards that this broker has failed to open.
+func layoutOf(st *stream.Stream) shardplan.Layout {
+	l := st.Layout()
+	l.Shards = max(l.Shards, l.History.Latest())
+	return l
+}
+
+// Limit implements egress.Gate. It stops the feeder at each tail, because other shards can be waiting for it.
+func (w *gatedWriter) Limit(next uint64, seal wire.ShardSealed) (uint64, <-chan struct{}) {
+	f, p, shard := w.follower, w.follower.plan, uint32(w.index)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.reader.Layout().Outdated(seal.Epoch) && seal.Epoch > p.awaitedEpoch {
+		p.awaitedEpoch = seal.Epoch
+		f.tasks.Go(func() { f.awaitLayout(seal.Epoch) })
+	}
+	before, _ := p.reader.Awaited(shard)
+	w.seal = seal
+	p.reader.Sealed(shard, seal.Epoch)
+	p.reader.Advance(shard, max(next, seal.Tail))
+	p.settle(w)
+	limit := p.reader.Limit(shard)
+	tail, awaited := p.reader.Awaited(shard)
+	if tail != before {
+		p.wake()
+	}
+	if awaited {
+		limit = min(limit, tail)
+	}
+	if limit > next {
+		return limit, nil
+	}
+	if p.changed == nil {
+		p.changed = make(chan struct{})
+	}
+	return limit, p.changed
+}
+
+// settle applies a feeder's last seal notice to the current layout, and stops the feeder if its shard is finished. The
+// caller holds mu.
+func (p *feedPlan) settle(w *gatedWriter) {
+	shard := uint32(w.index)
+	if w.seal.Covers(shardplan.Open, p.reader.Layout().Epoch) {
+		p.reader.Exhaust(shard)
+	}
+	if p.reader.Done(shard) && !w.closing {
+		w.closing = true
+		w.follower.tasks.Go(func() { w.sub.Stop(stream.EndCancelled) })
+	}
+}
+
+// wake makes the waiting feeders ask for their limits. The caller holds mu.
+func (p *feedPlan) wake() {
+	if p.changed != nil {
+		close(p.changed)
+		p.changed = nil
+	}
+}
+
+func (p *feedPlan) outdated(sealed uint32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reader.Layout().Outdated(sealed)
+}
+
+func (p *feedPlan) add(w *gatedWriter) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.feeders) <= w.index {
+		p.feeders = append(p.feeders, nil)
+	}
+	p.feeders[w.index] = w
+}
+
+// remove records the end of a feeder. If the plan had stopped it, remove returns true and the shard's position.
+func (p *feedPlan) remove(i int, end stream.End) (at wire.Start, finished bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	finished, p.feeders[i] = p.feeders[i].closing, nil
+	if finished {
+		p.reader.Advance(uint32(i), end.Next)
+	} else if end.Reason == stream.EndDeleted {
+		p.reader.Exhaust(uint32(i))
+	}
+	p.wake()
+	return p.reader.Position(uint32(i)), finished
+}
+
+// closeShard releases a shard that has no more matching records, unless a newer layout needs it again.
+func (f *follower) closeShard(i int, at wire.Start) {
+	f.out.move(i, at) // before another feeder can write to the shard's cursor
+	f.replan(func(p *feedPlan) { p.reader.Closed(uint32(i)) })
+	f.leaveShard()
+}
+
+// adoptLayout continues the response with a stream's current layout. It does not block.
+func (f *follower) adoptLayout(st *stream.Stream) {
+	if f.replacedBy(st) {
+		return
+	}
+	f.replan(func(p *feedPlan) {
+		if !p.reader.Update(layoutOf(st)) {
+			return
+		}
+		for _, w := range p.feeders {
+			if w != nil {
+				p.settle(w)
+			}
+		}
+		p.wake()
+	})
+}
+
+// replan changes the plan, and opens the shards that it then needs.
+func (f *follower) replan(change func(*feedPlan)) {
+	p := f.plan
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(p)
+	shards := int(p.reader.Shards())
+	for _, o := range p.reader.Open() {
+		f.liveShards.Add(1)
+		f.tasks.Go(func() {
+			f.out.addShards(shards)
+			f.openShard(o)
+		})
+	}
+}
+
+// awaitLayout ends the response unless the epoch after a sealed one begins in time.
+func (f *follower) awaitLayout(sealed uint32) {
+	deadline := time.Now().Add(layoutWait)
+	for sleep.For(f.out.ctx, lastRetry) == nil && f.plan.outdated(sealed) {
+		switch st, err := f.request.source.Stream(); {
+		case err != nil && classify(err).Code == wire.CodeNotFound:
+			f.out.sendEnd(f.deletedError())
+		case err == nil && f.replacedBy(st):
+			f.out.sendEnd(f.recreatedError())
+		case time.Now().After(deadline):
+			f.out.sendEnd(errOutdatedLayout)
+		case err == nil:
+			f.adoptLayout(st)
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/sleep"
+)
+
+var errOutdatedLayout error = newError(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, "this broker has not learned of the added shards yet")
+
+// subscribeAll fills in f.from and subscribes at those positions. The subscription is nil for a shard that the response
+// does not need, or that is in f.postponed. If the layout proves outdated, it starts again for up to startWait.
+func (f *follower) subscribeAll() ([]*subscription, error) {
+	countKnown := !f.mergesKeys() || f.syncShardCount()
+	deadline := time.Now().Add(startWait)
+	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
+		subs, err := f.trySubscribeAll(countKnown)
+		if !errors.Is(err, errOutdatedLayout) || time.Now().After(deadline) || sleep.For(f.out.ctx, delays.NextBackOff()) != nil {
+			return subs, err
+		}
+	}
+}
+
+// trySubscribeAll postpones an unavailable shard, so that the other shards can start. It fails instead if that shard must
+// start at the latest offset, which an event id cannot express, if the shard's first offset is needed to report a
+// recreation, or if the shard can have a selected key's older records. Any shard can if the shard count is unconfirmed.
+func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
+	st, shards, err := f.selectShards(countKnown)
+	if err != nil {
+		return nil, err
+	}
+	openings, err := f.planOpenings(st, shards)
+	if err != nil {
+		return nil, err
+	}
+	history, historyKnown := wire.ShardHistory(nil), true
+	filtered := shards > 1 && !f.request.keys.IsZero()
+	if filtered {
+		history, historyKnown = f.request.shardHistory(st)
+	}
+	subs, errs := make([]*subscription, shards), make([]error, len(openings))
+	for i, o := range openings {
+		f.tasks.Go(func() {
+			subs[o.Shard], errs[i] = f.subscribe(int(o.Shard), o.Start, f.resumed || !o.Initial, startWait)
+		})
+	}
+	f.tasks.Wait()
+	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && slices.Contains(errs, nil)
+	f.postponed = nil
+	var outdated error
+	for i, o := range openings {
+		switch sub := subs[o.Shard]; {
+		case sub != nil && f.plan != nil && f.plan.outdated(sub.Shard().SealedEpoch()):
+			outdated = errOutdatedLayout
+		case sub != nil:
+			f.from[o.Shard] = f.expectedStart(o, sub.StartOffset())
+		case partial && unavailable(errs[i]) && !mayHaveOlderRecords(history, int(o.Shard)):
+			f.postponed = append(f.postponed, o)
+		case err == nil:
+			err = errs[i]
+		}
+	}
+	if err = cmp.Or(err, outdated); err != nil {
+		for _, sub := range subs {
+			if sub != nil {
+				sub.Cancel()
+			}
+		}
+		return nil, err
+	}
+	if filtered {
+		f.orderHistory(st, history, subs)
+	}
+	return subs, nil
+}
+
+// selectShards validates the requested position and sets f.from. It returns the number of shards in the response.
+func (f *follower) selectShards(countKnown bool) (st *stream.Stream, shards int, err error) {
+	if st, err = f.request.source.Stream(); err == nil && !f.resumed {
+		st, err = f.svc.ConfirmShard(f.out.ctx, st, uint32(max(f.shard, len(f.id.cursor)-1, 0)))
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	f.incarnation = st.Incarnation
+	f.holdsLog = !f.svc.Cluster && f.svc.RelayID == "" && st.Durability != stream.Postgres
+	total, shards := int(layoutOf(st).Shards), 1
+	if f.keys != nil && f.keys.Exact {
+		f.shard = int(wire.ShardOf([]byte(f.keys.Prefix), true, uint32(total), st.Routing))
+	} else if f.shard == allShards {
+		shards = total
+	}
+	if err := f.identify(st); err != nil {
+		return nil, 0, err
+	}
+	if f.from = slices.Clone(f.id.cursor); f.recreated {
+		f.from = nil
+	}
+	// A resumed cursor may have more shards, because the previous broker may have known of added shards.
+	if (!f.resumed || f.recreated) && (f.shard >= total || len(f.from) > total) {
+		return nil, 0, noSuchShard(max(f.shard, len(f.from)-1), total)
+	}
+	if len(f.from) > shards && f.keys == nil { // adoptLayout opens the other shards once they appear
+		f.svc.RefreshShards(f.request.name)
+		// Without a matching tag, the id may be from an earlier stream that had more shards.
+		if f.mergesKeys() && f.id.tag != "" && f.id.tag == tagOf(f.identity) {
+			if countKnown && f.svc.RelayID == "" { // a relay's count can be old even after a refresh
+				return nil, 0, noSuchShard(len(f.from)-1, total)
+			}
+			return nil, 0, errOutdatedLayout
+		}
+	}
+	return st, shards, nil
+}
+
+// planOpenings extends f.from to all shards, and returns those to subscribe to, by their index in the cursor.
+func (f *follower) planOpenings(st *stream.Stream, shards int) (openings []shardplan.Opening, err error) {
+	request := shardplan.Request{Keys: f.request.keys, Positions: slices.Clone(f.from), Start: f.others, Resumed: len(f.from) > 0}
+	f.from = f.from.extend(shards, f.others)
+	if f.shard != allShards || f.keys != nil { // the response has a fixed set of shards
+		for i := range uint32(shards) {
+			if f.since != nil {
+				if f.from[i], err = f.startAtSince(i); err != nil {
+					return nil, err
+				}
+			}
+			openings = append(openings, shardplan.Opening{Shard: i, Start: f.from[i], Initial: true})
+		}
+		return openings, nil
+	}
+	if f.since != nil {
+		request.Start = earliest
+	}
+	r := shardplan.NewReader(layoutOf(st), request)
+	if f.since != nil {
+		err = r.LocateTime(f.startAtSince)
+	} else {
+		err = r.LocateLast(f.lastOffsets)
+	}
+	for i := range f.from {
+		f.from[i] = r.Position(uint32(i))
+	}
+	f.plan = &feedPlan{reader: r}
+	return r.Open(), err
+}
+
+func (f *follower) startAtSince(i uint32) (wire.Start, error) {
+	shard := f.shardAt(int(i))
+	at, err := f.request.startAtTime(f.out.ctx, shard, *f.since)
+	return at, nameShard(err, shard)
+}
+
+// lastOffsets returns the offsets of a shard's last n matching records.
+func (f *follower) lastOffsets(shard, n uint32) (offsets []uint64, err error) {
+	sub, err := f.subscribe(int(shard), wire.StartAtLast(n), false, startWait)
+	if err != nil {
+		return nil, err
+	}
+	sub.Cancel()
+	for next := sub.StartOffset(); next < sub.LiveOffset() && len(offsets) < int(n); {
+		from := next
+		err := f.request.source.Read(f.out.ctx, shard, wire.StartAt(from), maxLimit, func(p *service.Page) {
+			for i := range p.Records {
+				offsets = append(offsets, p.Records[i].Offset)
+			}
+			next = p.Next
+		})
+		if removed, ok := errors.AsType[*stream.CursorError](err); ok {
+			next, err = removed.Available, nil
+		}
+		if err != nil || next <= from {
+			return offsets, nameShard(err, shard)
+		}
+	}
+	return offsets, nil
+}
+
+// expectedStart returns the position from which the client expects the records of a shard whose subscription began at
+// start. Any offsets between them are a gap.
+func (f *follower) expectedStart(o shardplan.Opening, start uint64) wire.Start {
+	if o.Initial {
+		return o.Start
+	}
+	first := f.firstRecord(int(o.Shard))
+	if first == earliest && o.GapFrom == 0 {
+		return wire.StartAt(start)
+	}
+	return wire.StartAt(min(max(o.GapFrom, first.Offset), start))
+}
+
+// orderHistory selects how a filtered response orders its stored records, in addition to the plan's limits. Those suffice
+// for a Routed stream. They also replace a merge that would miss older records on a lagging mirror.
+func (f *follower) orderHistory(st *stream.Stream, history wire.ShardHistory, subs []*subscription) {
+	if len(history) > 0 {
+		last := history[len(history)-1]
+		for i, sub := range subs {
+			if st.Routed || last.Sealed && sub != nil && sub.LagsBehind(last.Tail(uint32(i))) {
+				return
+			}
+		}
+		f.merge = wire.NewMerge(history, st.Routing, uint32(len(subs)))
+	}
+	f.turns = make([]*historyTurn, len(subs))
+}
