@@ -8,7 +8,7 @@ module=../../broker/internal/protocol/httpapi/felix.js
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-js.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 tsc --outDir "$work/types"
-esbuild src/index.ts --bundle --format=esm --target=es2022 --log-level=warning --outfile="$work/felix.js" \
+esbuild src/index.ts --bundle --minify --keep-names --line-limit=200 --format=esm --target=es2022 --log-level=warning --outfile="$work/felix.js" \
 	--banner:js='// Code generated from client/js by "make js". DO NOT EDIT.'
 
 if [ "${1:-}" != --check ]; then

@@ -1,50 +1,9 @@
 // Tests of the JavaScript client against a scripted WebSocket, for cases that a broker does not produce on demand.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
-import { root } from "./support/host.js";
-
-const { Client } = await import(`data:text/javascript;base64,${readFileSync(join(root, "broker/internal/protocol/httpapi/felix.js"), "base64")}`);
-
-/** Returns a client with simulated time. `serve(request, socket)` receives every message except `auth`. */
-function setUp(t, serve, options) {
-  t.mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"] });
-  const sockets = [];
-  globalThis.WebSocket = class {
-    static OPEN = 1;
-    readyState = 1;
-    constructor() {
-      sockets.push(Object.assign(this, { openedAt: Date.now() }));
-    }
-    send(message) {
-      const request = JSON.parse(Buffer.from(message).toString().split("\n")[0]);
-      queueMicrotask(() => (request.op === "auth" ? this.end(request.id) : serve(request, this)));
-    }
-    close() {}
-    data(id, body, type = 1) {
-      this.onmessage?.({ data: new Uint8Array([type, 0, 0, id >> 8, id, ...Buffer.from(body)]).buffer });
-    }
-    end(id) {
-      this.data(id, '{"status":200}', 2);
-    }
-  };
-  const client = new Client({ url: "http://127.0.0.1", tenant: "dev", token: "t", ...options });
-  t.after(() => client.close());
-  /** Advances time until the promise settles. */
-  async function run(promise) {
-    let settled = false;
-    Promise.allSettled([promise]).then(() => (settled = true));
-    for (await settle(); !settled; await settle()) {
-      assert.ok(Date.now() < 3_600_000, "no result within an hour");
-      t.mock.timers.tick(100);
-    }
-    return promise;
-  }
-  return { client, sockets, run };
-}
+import { setUp } from "./support/scripted.js";
 
 test("fuzz: records with 64-bit offsets arrive once despite arbitrary chunks and disconnections", async (t) => {
   let seed = 1;

@@ -2,8 +2,8 @@ import type { Connection } from "./connection.js";
 import { type Bytes, Content, contentOf, parseExact, query, toBytes, toText } from "./encoding.js";
 import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
-import type { Requester, Response } from "./requests.js";
-import type { Request } from "./socket.js";
+import type { Requester } from "./requests.js";
+import type { Request, Response } from "./socket.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 
 export interface CacheEntry {
@@ -117,6 +117,6 @@ export class Cache {
 
   #send(key: string, request: Request, ttl?: string): Promise<Response> {
     const path = `${this.#path}/value`;
-    return this.#requester.send({ ...request, path: path + query({ key, ttl }) }, path + query({ key }), request.op === "GET");
+    return this.#requester.send({ ...request, path: path + query({ key, ttl }) }, path + query({ key }));
   }
 }

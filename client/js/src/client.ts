@@ -1,6 +1,7 @@
 import { Cache } from "./cache.js";
 import { Connection } from "./connection.js";
 import { percentEncode } from "./encoding.js";
+import { Publisher } from "./publisher.js";
 import { Requester } from "./requests.js";
 import { Stream } from "./stream.js";
 
@@ -8,7 +9,7 @@ export interface ClientOptions {
   /** The HTTP port of a broker, relay or proxy, such as `https://felix.example.com`. In a page, it may be relative. */
   url: string | URL;
   tenant: string;
-  /** A token, or a function that the client calls for each connection and before each token expires. */
+  /** A token, or a function that the client calls for each connection, before each token expires, and once after `forbidden`. */
   token: string | (() => string | Promise<string>);
   /** Time limit in milliseconds of a publish or cache request, including its retries. Defaults to 30,000. */
   timeoutMs?: number | undefined;
@@ -23,6 +24,7 @@ export class Client {
   readonly #tenant: string;
   readonly #connection: Connection;
   readonly #requester: Requester;
+  readonly #publisher: Publisher;
 
   constructor(options: ClientOptions) {
     const { url, tenant, token, timeoutMs = 30_000 } = options;
@@ -38,16 +40,25 @@ export class Client {
     this.#tenant = tenant;
     this.#connection = new Connection(options);
     this.#requester = new Requester(this.#connection, timeoutMs);
+    this.#publisher = new Publisher(this.#connection, this.#requester);
   }
 
   /** Returns the stream NAME or NAMESPACE/NAME, without contacting the broker. */
   stream(name: string): Stream {
-    return new Stream(this.#connection, this.#requester, this.#path("streams", name));
+    return new Stream(this.#connection, this.#publisher, this.#path("streams", name));
   }
 
   /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */
   cache(name: string): Cache {
     return new Cache(this.#connection, this.#requester, this.#path("caches", name));
+  }
+
+  /**
+   * Gets a new token now, and resolves when the broker has accepted it. No request is sent meanwhile.
+   * If its subject differs, all subscriptions and pending requests fail with the code `user_changed`.
+   */
+  renewToken(): Promise<void> {
+    return this.#connection.renewToken();
   }
 
   /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */

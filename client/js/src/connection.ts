@@ -1,28 +1,14 @@
 import type { ClientOptions } from "./client.js";
-import { fromBase64, toText } from "./encoding.js";
 import { asError, clientError, FelixError } from "./errors.js";
 import { Socket } from "./socket.js";
-import { backoff, Condition, sleep, until } from "./wait.js";
+import { claimsOf, fetchToken, renewalDelay } from "./token.js";
+import { backoff, Condition, until } from "./wait.js";
 
 const CONNECT_TIMEOUT_MS = 15_000;
 /** Operations fail after the broker has rejected this many consecutive tokens from the callback. */
 const MAX_REJECTIONS = 3;
 
-/** Returns the time at which a token expires, or NaN if it has no readable expiry. */
-function expiryOf(token: string): number {
-  try {
-    return Number((JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))) as { exp?: number }).exp) * 1000;
-  } catch {
-    return NaN;
-  }
-}
-
-/** @internal Returns the milliseconds after which to renew a token, or undefined if it has no readable expiry. */
-export function renewalDelay(token: string, now: number): number | undefined {
-  const left = expiryOf(token) - now;
-  // The broker has just accepted the token, so an expiry in the past means that the local clock is ahead.
-  return left <= 0 ? 30_000 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 86_400_000) || undefined;
-}
+const isForbidden = (error: unknown) => error instanceof FelixError && error.code === "forbidden";
 
 /** @internal Provides an authenticated socket. It connects on demand, reconnects with backoff and renews the token. */
 export class Connection {
@@ -32,12 +18,25 @@ export class Connection {
   readonly #changed = new Condition();
   readonly #operations = new Set<AbortController>();
   readonly #sockets = new Set<Socket>();
+  /** Ends every backoff. */
+  readonly #reachable = new Condition();
+  #user = new AbortController();
+  /** The user's subject in the token and at the broker. The first needs a JWT, and older brokers do not report the second. */
+  #subjects: { token?: string; broker?: string } = {};
+  /** Resolves when all queued connection attempts and renewals have finished. */
+  #authentications: Promise<unknown> = Promise.resolve();
+  #latestRenewal = { number: 0, done: Promise.resolve() };
+  #renewalTimer: number | undefined;
+  /** The calls of renewToken that are in progress. The user may be changing, so they block requests. */
+  #requestedRenewals = 0;
   #current: Socket | undefined;
   #connecting = false;
   #failures = 0;
   #connectedAt = Infinity;
   /** The reason for the latest failure to connect; undefined while connected. */
   lastError: Error | undefined;
+  /** The number of token renewals that have started. */
+  renewals = 0;
 
   constructor(options: ClientOptions) {
     const url = new URL(options.url, (globalThis.location as Location | undefined)?.href);
@@ -46,11 +45,18 @@ export class Connection {
     }
     this.#url = `${url.protocol.replace("http", "ws")}//${url.host}${url.pathname.replace(/(\/v1\/websocket)?\/?$/, "")}/v1/websocket`;
     this.#options = options;
+    globalThis.addEventListener?.("online", () => this.#onOnline(), { signal: this.#closer.signal });
   }
 
-  /** Runs an operation. Its controller aborts if the client closes or cannot authenticate. */
+  /** Aborts when the current user is replaced. */
+  get user(): AbortSignal {
+    return this.#user.signal;
+  }
+
+  /** Runs an operation. Its controller aborts if the user changes, or the client closes or cannot authenticate. */
   async run<T>(controller: AbortController, operation: () => Promise<T>): Promise<T> {
     this.#closer.signal.throwIfAborted();
+    controller.signal.throwIfAborted();
     this.#operations.add(controller);
     try {
       return await operation();
@@ -61,13 +67,39 @@ export class Connection {
 
   async socket(signal: AbortSignal): Promise<Socket> {
     signal.throwIfAborted();
-    while (!this.#current) {
-      if (!this.#connecting) {
+    while (!this.#current || this.#requestedRenewals > 0) {
+      if (!this.#current && !this.#connecting) {
         void this.#connect();
       }
       await this.#changed.wait(signal);
+      signal.throwIfAborted();
     }
     return this.#current;
+  }
+
+  /** Waits before a retry. The wait ends early if the network returns. */
+  pause(ms: number, signal: AbortSignal): Promise<void> {
+    return this.#reachable.wait(signal, ms);
+  }
+
+  async renewToken(): Promise<void> {
+    this.#requestedRenewals++;
+    try {
+      await this.#renew(this.renewals);
+    } finally {
+      this.#requestedRenewals--;
+      this.#changed.notify();
+    }
+  }
+
+  /** Reports whether to retry with a new token. `renewals` is undefined if the operation has already done so. */
+  canRenew(error: unknown, renewals: number | undefined): renewals is number {
+    return isForbidden(error) && renewals !== undefined && typeof this.#options.token === "function";
+  }
+
+  /** Waits for a renewal later than the given count, so that concurrent operations share one. Its failure goes to `onError`. */
+  renewAfter(renewals: number, signal: AbortSignal): Promise<unknown> {
+    return until(Promise.allSettled([this.#renew(renewals)]), signal);
   }
 
   /** Replaces a socket if the error shows that its token has ended or its broker is shutting down. */
@@ -82,12 +114,47 @@ export class Connection {
     const error = clientError("closed", "fatal", "the client is closed");
     this.#closer.abort(error);
     this.#current = undefined;
+    clearTimeout(this.#renewalTimer);
     this.#abortOperations(error);
     this.#sockets.forEach((socket) => socket.close(error.message));
   }
 
   #abortOperations(error: Error): void {
     this.#operations.forEach((controller) => controller.abort(error));
+  }
+
+  #onOnline(): void {
+    this.#failures = 0;
+    this.#reachable.notify();
+    this.#sockets.forEach((socket) => socket.probe()); // a socket from the previous network may be dead
+  }
+
+  /** Ends the previous user's operations and sockets. `keep` is a socket of the new user. */
+  #changeUser(keep?: Socket): void {
+    const error = clientError("user_changed", "fatal", "the new token belongs to another user");
+    this.#user.abort(error);
+    this.#user = new AbortController();
+    this.#subjects = {};
+    this.#abortOperations(error);
+    this.#sockets.forEach((socket) => socket !== keep && socket.close(error.message));
+  }
+
+  /** Records a token's subjects, after changing the user if one of them differs. */
+  #identify(token: string, socket?: Socket, broker?: string): void {
+    const { subject } = claimsOf(token);
+    const differ = (a?: string, b?: string) => a !== undefined && b !== undefined && a !== b;
+    if (differ(subject, this.#subjects.token) || differ(broker, this.#subjects.broker)) {
+      this.#changeUser(socket);
+    }
+    this.#subjects.token ??= subject;
+    this.#subjects.broker ??= broker;
+  }
+
+  /** Runs one authentication at a time, so that a slow callback cannot bring back the previous user's token. */
+  #serialize(task: () => Promise<void>): Promise<void> {
+    const done = this.#authentications.then(task);
+    this.#authentications = done.catch(() => undefined);
+    return done;
   }
 
   /** Tries to connect for as long as an operation needs it. */
@@ -97,9 +164,9 @@ export class Connection {
     for (let rejections = 0; !this.#current && this.#operations.size > 0 && !signal.aborted; this.#failures++) {
       try {
         if (this.#failures > 0) {
-          await sleep(backoff(this.#failures - 1), signal);
+          await this.pause(backoff(this.#failures - 1), signal);
         }
-        await this.#open();
+        await this.#serialize(async () => (this.#current ? undefined : this.#presentNewToken()));
       } catch (thrown) {
         const error = (this.lastError = asError(thrown));
         this.report(error);
@@ -115,8 +182,28 @@ export class Connection {
     this.#changed.notify();
   }
 
-  async #open(): Promise<void> {
-    const token = await this.#fetchToken(this.#closer.signal);
+  /** Fetches a token, and authenticates with it on the current socket or, failing that, on a new one. */
+  async #presentNewToken(): Promise<void> {
+    const token = await fetchToken(this.#options.token, this.#current?.closed ?? this.#closer.signal);
+    this.#identify(token);
+    try {
+      if (this.#current) {
+        await this.#authenticate(this.#current, token);
+      }
+    } catch (error) {
+      // A renewal is forbidden only if the subject differs. Any other failure leaves the old token in use.
+      if (!isForbidden(error)) {
+        throw error;
+      }
+      this.#changeUser();
+    }
+    if (!this.#current) {
+      await this.#open(token);
+    }
+    this.#scheduleRenewal(renewalDelay(token, Date.now()), 0);
+  }
+
+  async #open(token: string): Promise<void> {
     this.#closer.signal.throwIfAborted();
     const socket = new Socket(this.#url);
     this.#sockets.add(socket);
@@ -138,55 +225,42 @@ export class Connection {
     this.#connectedAt = Date.now();
     this.lastError = undefined;
     queueMicrotask(() => this.#options.onConnect?.());
-    if (typeof this.#options.token === "function") {
-      void this.#renew(socket, token);
-    }
-  }
-
-  async #fetchToken(signal: AbortSignal): Promise<string> {
-    const { token } = this.#options;
-    let timer: number | undefined;
-    const fetched = new Promise<string>((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error("the token callback timed out")), CONNECT_TIMEOUT_MS);
-      Promise.resolve(typeof token === "string" ? token : token()).then(resolve, reject);
-    });
-    const result = await until(fetched, signal).finally(() => clearTimeout(timer));
-    if (typeof result !== "string" || result.trim() === "") {
-      throw clientError("unauthenticated", "fatal", "the token must be a string that is not empty");
-    }
-    return result.trim();
+    this.#changed.notify();
+    this.#reachable.notify();
   }
 
   async #authenticate(socket: Socket, token: string): Promise<void> {
     try {
-      await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+      const { subject, features = [] } = await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
+      socket.features = features;
+      this.#identify(token, socket, subject);
     } catch (error) {
       // The broker does not say why it rejects a token.
-      if (error instanceof FelixError && error.code === "unauthenticated" && expiryOf(token) < Date.now()) {
+      if (error instanceof FelixError && error.code === "unauthenticated" && claimsOf(token).expiry < Date.now()) {
         error.message += ": the token has expired";
       }
       throw error;
     }
   }
 
-  /** Renews a socket's token until the socket closes. A failed renewal leaves the old token in use. */
-  async #renew(socket: Socket, token: string): Promise<void> {
-    for (let failures = 0; !socket.closed.aborted; ) {
-      const delay = failures > 0 ? backoff(failures) : renewalDelay(token, Date.now());
-      if (delay === undefined) {
-        return;
-      }
-      try {
-        await sleep(delay, socket.closed);
-        token = await this.#fetchToken(socket.closed);
-        await this.#authenticate(socket, token);
-        failures = 0;
-      } catch (error) {
-        failures++;
-        if (socket === this.#current) {
-          this.report(asError(error));
-        }
-      }
+  /** Returns the result of a renewal later than the given count. It starts one if there is none. */
+  #renew(renewals: number): Promise<void> {
+    if (this.#latestRenewal.number <= renewals) {
+      const done = this.#serialize(() => {
+        this.renewals++;
+        return this.#presentNewToken();
+      });
+      done.catch((error: unknown) => this.report(asError(error)));
+      this.#latestRenewal = { number: renewals + 1, done };
+    }
+    return this.#latestRenewal.done;
+  }
+
+  #scheduleRenewal(delay: number | undefined, failures: number): void {
+    clearTimeout(this.#renewalTimer);
+    if (delay !== undefined && this.#current && typeof this.#options.token === "function") {
+      const retry = () => this.#scheduleRenewal(backoff(failures + 1), failures + 1);
+      this.#renewalTimer = setTimeout(() => void this.#renew(this.renewals).catch(retry), delay);
     }
   }
 
@@ -203,6 +277,7 @@ export class Connection {
       return;
     }
     this.#current = undefined;
+    clearTimeout(this.#renewalTimer);
     this.lastError = cause;
     // A connection that ends soon after it opened does not reset the backoff.
     if (Date.now() - this.#connectedAt > 10_000) {

@@ -7,6 +7,8 @@ export interface Request {
   path?: string;
   headers?: Record<string, string | undefined>;
   credit?: number;
+  /** The ID of a write that must succeed before this one starts. */
+  after?: number | undefined;
   tenant?: string;
   token?: string;
   body?: Uint8Array;
@@ -18,18 +20,27 @@ export interface End {
   error?: ErrorBody;
   version?: bigint;
   expires_at?: string;
+  subject?: string;
+  features?: string[];
+}
+
+/** @internal */
+export interface Response extends End {
+  /** Empty if the request has an onData callback. */
+  body: Uint8Array;
 }
 
 /** @internal A request that has been started. */
 export interface Call {
+  id: number;
   /** Rejects with a FelixError if the request or the connection fails. */
-  ended: Promise<End>;
+  ended: Promise<Response>;
   addCredit(bytes: number): void;
   cancel(): void;
 }
 
 interface Pending {
-  onData: ((chunk: Uint8Array) => void) | undefined;
+  onData(chunk: Uint8Array): void;
   resolve(end: End): void;
   reject(error: FelixError): void;
 }
@@ -41,11 +52,14 @@ const MAX_LINE = 96 * 1024;
 const MAX_IN_FLIGHT = 100;
 /** A quiet connection gets a ping after one whole interval, and is closed after another. */
 const PING_INTERVAL_MS = 15_000;
+const PROBE_TIMEOUT_MS = 5000;
 
 /** @internal One WebSocket. It matches responses to requests, and neither retries nor reconnects. */
 export class Socket {
   /** Aborts with a FelixError when the socket closes. */
   readonly closed: AbortSignal;
+  /** The protocol features that the broker listed in its response to `auth`. */
+  features: string[] = [];
   readonly #closer = new AbortController();
   readonly #ws: WebSocket;
   readonly #pending = new Map<number, Pending>();
@@ -53,6 +67,7 @@ export class Socket {
   /** Sent requests without any response yet. */
   readonly #inFlight = new Set<number>();
   readonly #pinger: number;
+  #probeTimer: number | undefined;
   #lastId = 0;
   #quietIntervals = 0;
 
@@ -75,14 +90,15 @@ export class Socket {
 
   start({ body, ...fields }: Request, onData?: (chunk: Uint8Array) => void): Call {
     const id = this.#newId();
-    const ended = new Promise<End>((resolve, reject) => {
+    const ended = new Promise<Response>((resolve, reject) => {
       this.closed.throwIfAborted();
       const line = toBytes(`${JSON.stringify({ id, ...fields })}\n`);
       if (line.length > MAX_LINE) {
         // The broker would close the connection.
         throw clientError("invalid_request", "fatal", `the request's keys, headers or token exceed ${MAX_LINE} bytes when encoded`);
       }
-      this.#pending.set(id, { onData, resolve, reject });
+      const chunks: Uint8Array[] = [];
+      this.#pending.set(id, { onData: onData ?? ((chunk) => chunks.push(chunk)), resolve: (end) => resolve({ ...end, body: concat(chunks) }), reject });
       this.#unsent.set(id, concat(body ? [line, body] : [line]));
       this.#flush();
     });
@@ -92,6 +108,7 @@ export class Socket {
       }
     };
     return {
+      id,
       ended,
       addCredit: (credit) => control({ op: "credit", credit }),
       cancel: () => (this.#unsent.delete(id) ? this.#pending.delete(id) : control({ op: "cancel" })),
@@ -103,12 +120,24 @@ export class Socket {
     return this.#inFlight.size > 0;
   }
 
+  /** Reports whether a write may wait at the broker for another. Half the slots stay free, so that a slow shard does not take all. */
+  get canPipeline(): boolean {
+    return this.features.includes("after") && this.#inFlight.size < MAX_IN_FLIGHT / 2;
+  }
+
+  /** Closes the socket unless a message arrives soon. */
+  probe(): void {
+    this.#probeTimer ??= setTimeout(() => this.close("the broker does not respond"), PROBE_TIMEOUT_MS);
+    this.#ping();
+  }
+
   close(cause: string): void {
     if (this.closed.aborted) {
       return;
     }
     this.#closer.abort(clientError("disconnected", "retry", cause));
     clearInterval(this.#pinger);
+    clearTimeout(this.#probeTimer);
     this.#ws.onopen = this.#ws.onmessage = this.#ws.onerror = this.#ws.onclose = null;
     this.#ws.close();
     for (const [id, pending] of this.#pending) {
@@ -139,11 +168,13 @@ export class Socket {
 
   #receive(message: ArrayBuffer): void {
     this.#quietIntervals = 0;
+    clearTimeout(this.#probeTimer);
+    this.#probeTimer = undefined;
     const view = new DataView(message);
     const [type, id, rest] = [view.getUint8(0), view.getUint32(1), new Uint8Array(message, 5)];
     const pending = this.#pending.get(id);
     if (type === DATA) {
-      pending?.onData?.(rest);
+      pending?.onData(rest);
     } else if (type === END) {
       const end = parseExact(toText(rest)) as End;
       this.#pending.delete(id);
@@ -163,7 +194,13 @@ export class Socket {
   #checkLiveness(): void {
     if (++this.#quietIntervals > 2) {
       this.close("the broker does not respond");
-    } else if (this.#quietIntervals === 2 && this.#ws.readyState === WebSocket.OPEN) {
+    } else if (this.#quietIntervals === 2) {
+      this.#ping();
+    }
+  }
+
+  #ping(): void {
+    if (this.#ws.readyState === WebSocket.OPEN) {
       // The ping bypasses the queue, so that slow requests do not look like a dead broker. Any response counts.
       this.#ws.send(JSON.stringify({ id: this.#newId(), op: "ping" }));
     }

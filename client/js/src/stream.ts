@@ -1,7 +1,7 @@
 import type { Connection } from "./connection.js";
-import { type Bytes, type Content, contentOf, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
+import { type Bytes, type Content, contentOf, percentEncode, query, toBytes } from "./encoding.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
-import type { Requester } from "./requests.js";
+import type { Publisher } from "./publisher.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 
 export interface StreamRecord {
@@ -52,6 +52,8 @@ export interface PublishOptions {
   headers?: Record<string, Bytes> | [name: string, value: Bytes][] | undefined;
   /** The message ID. Defaults to a random one. With null, the record has none and is not retried after an unknown outcome. */
   id?: string | null | undefined;
+  /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
+  signal?: AbortSignal | undefined;
 }
 
 export interface Receipt {
@@ -98,34 +100,28 @@ function randomId(): string {
 /** A stream. Get one from `Client.stream`. */
 export class Stream {
   readonly #connection: Connection;
-  readonly #requester: Requester;
+  readonly #publisher: Publisher;
   readonly #path: string;
 
   /** @internal */
-  constructor(connection: Connection, requester: Requester, path: string) {
+  constructor(connection: Connection, publisher: Publisher, path: string) {
     this.#connection = connection;
-    this.#requester = requester;
+    this.#publisher = publisher;
     this.#path = path;
   }
 
   /**
-   * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
+   * Publishes a record and resolves after its commit. Publishes with the same key are batched and keep their order.
    * Retries store no duplicate.
    */
   async publish(payload: Bytes, options: PublishOptions = {}): Promise<Receipt> {
-    checkOptions(options, "key headers id");
-    const { key, headers = [], id = randomId() } = options;
+    checkOptions(options, "key headers id signal");
+    const { key, headers = [], id = randomId(), signal } = options;
     if (id !== null && typeof id !== "string") {
       throw new TypeError("id must be a string or null");
     }
-    const path = `${this.#path}/records${query({ key })}`;
     const pairs = (Array.isArray(headers) ? headers : Object.entries(headers)).map((pair) => pair.map(percentEncode).join("="));
-    // The broker removes one pair of quotes, so these preserve any that the ID has.
-    const fields = { "Idempotency-Key": id === null ? undefined : `"${id}"`, "Felix-Headers": pairs.join(",") || undefined };
-    const pin = key === undefined || id === null ? undefined : this.#path;
-    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload), pin }, path, id !== null);
-    const { shard, offset, duplicate = false } = parseExact(toText(body)) as Omit<Receipt, "duplicate"> & Partial<Receipt>;
-    return { shard, offset, duplicate };
+    return this.#publisher.publish(this.#path, key, { payload: toBytes(payload), id: id ?? undefined, headers: pairs.join(",") || undefined }, signal);
   }
 
   /** Starts a subscription that delivers each matching record once, or reports a gap. */

@@ -3,7 +3,7 @@ import { parseExact } from "./encoding.js";
 import { asError, clientError, type ErrorBody, FelixError, isTransient } from "./errors.js";
 import { EventParser } from "./events.js";
 import type { Socket } from "./socket.js";
-import { backoff, Condition, sleep, until } from "./wait.js";
+import { backoff, Condition, until } from "./wait.js";
 
 export interface FollowOptions {
   /** A saved `position` of an equal subscription. It overrides the other start options. */
@@ -32,6 +32,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
   /** Resolves once the broker has fixed the start position. Rejects if the subscription ends before that. */
   readonly ready: Promise<void>;
   readonly #connection: Connection;
+  readonly #user: AbortSignal;
   readonly #path: string;
   readonly #decode: Decoder<T>;
   readonly #window: number;
@@ -54,6 +55,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       throw new TypeError("after must be a subscription's position or undefined");
     }
     this.#connection = connection;
+    this.#user = connection.user;
     this.#path = path;
     this.#decode = decode;
     this.#window = bufferBytes;
@@ -99,6 +101,12 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     while (this.#queue.length === 0 && !this.#ended) {
       await this.#changed.wait();
     }
+    // A subscription that has already failed can still have buffered events.
+    if (this.#user.aborted && this.#queue.length > 0) {
+      this.#queue = [];
+      this.#error = asError(this.#user.reason);
+      this.#ended = true;
+    }
     const value = this.#queue[0]?.value;
     if (value !== undefined) {
       do {
@@ -138,6 +146,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
   /** Subscribes and resumes until the subscription is closed or fails permanently. */
   async #follow(): Promise<never> {
     const { signal } = this.#controller;
+    let renewed = false;
     for (let failures = 0; ; failures++) {
       // With an empty queue, the position is that of the last complete event, and the whole window is free.
       while (this.#queue.length > 0) {
@@ -145,10 +154,17 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       }
       const socket = await this.#connection.socket(signal);
       const starts = this.#starts;
+      const renewals: number | undefined = renewed ? undefined : this.#connection.renewals;
+      renewed = false;
       let retryAfterMs;
       try {
         await this.#receive(socket, signal);
       } catch (error) {
+        if (this.#connection.canRenew(error, renewals)) {
+          await this.#connection.renewAfter(renewals, signal);
+          renewed = true;
+          continue;
+        }
         // A missing stream is probably a mistake at first. Later, the stream may be in the middle of a recreation.
         if (!(error instanceof FelixError) || !isTransient(error) || (error.code === "not_found" && this.#starts === 0)) {
           throw error;
@@ -165,7 +181,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       }
       // A new connection has its own backoff.
       if (!socket.closed.aborted) {
-        await sleep(backoff(failures, retryAfterMs), signal);
+        await this.#connection.pause(backoff(failures, retryAfterMs), signal);
       }
     }
   }

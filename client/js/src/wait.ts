@@ -17,22 +17,19 @@ export function until<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   });
 }
 
-/** @internal */
-export function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  let timer: number;
-  return until(new Promise<void>((resolve) => (timer = setTimeout(resolve, ms))), signal).finally(() => clearTimeout(timer));
-}
-
 /** @internal A condition variable. A waiter whose signal aborts leaves nothing behind. */
 export class Condition {
   readonly #waiters = new Set<() => void>();
 
-  async wait(signal?: AbortSignal): Promise<void> {
+  /** Resolves at the next notification or, if it is set, after timeoutMs. */
+  async wait(signal?: AbortSignal, timeoutMs?: number): Promise<void> {
     let wake!: () => void;
     const woken = new Promise<void>((resolve) => this.#waiters.add((wake = resolve)));
+    const timer = timeoutMs === undefined ? undefined : setTimeout(wake, timeoutMs);
     try {
       await (signal ? until(woken, signal) : woken);
     } finally {
+      clearTimeout(timer);
       this.#waiters.delete(wake);
     }
   }

@@ -4,7 +4,7 @@ export interface ClientOptions {
     /** The HTTP port of a broker, relay or proxy, such as `https://felix.example.com`. In a page, it may be relative. */
     url: string | URL;
     tenant: string;
-    /** A token, or a function that the client calls for each connection and before each token expires. */
+    /** A token, or a function that the client calls for each connection, before each token expires, and once after `forbidden`. */
     token: string | (() => string | Promise<string>);
     /** Time limit in milliseconds of a publish or cache request, including its retries. Defaults to 30,000. */
     timeoutMs?: number | undefined;
@@ -21,6 +21,11 @@ export declare class Client {
     stream(name: string): Stream;
     /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */
     cache(name: string): Cache;
+    /**
+     * Gets a new token now, and resolves when the broker has accepted it. No request is sent meanwhile.
+     * If its subject differs, all subscriptions and pending requests fail with the code `user_changed`.
+     */
+    renewToken(): Promise<void>;
     /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */
     close(): void;
 }

@@ -43,6 +43,8 @@ export interface PublishOptions {
     headers?: Record<string, Bytes> | [name: string, value: Bytes][] | undefined;
     /** The message ID. Defaults to a random one. With null, the record has none and is not retried after an unknown outcome. */
     id?: string | null | undefined;
+    /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
+    signal?: AbortSignal | undefined;
 }
 export interface Receipt {
     shard: number;
@@ -54,7 +56,7 @@ export interface Receipt {
 export declare class Stream {
     #private;
     /**
-     * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
+     * Publishes a record and resolves after its commit. Publishes with the same key are batched and keep their order.
      * Retries store no duplicate.
      */
     publish(payload: Bytes, options?: PublishOptions): Promise<Receipt>;

@@ -12,6 +12,13 @@ export function followFeeds(Client, url, token, report) {
   });
   return {
     ready: Promise.all(subscriptions.map((subscription) => subscription.ready)),
-    publish: (texts) => Promise.all(texts.flatMap((text) => subscriptions.map((_, i) => feed.publish(`${text} for ${i}`, { key: `user/${i}` })))),
+    async publish(texts) {
+      const receipts = [];
+      for (const text of texts) {
+        receipts.push(...subscriptions.map((_, i) => feed.publish(`${text} for ${i}`, { key: `user/${i}` })));
+        await new Promise((resolve) => setTimeout(resolve, 50)); // spreads a key's records over several batches
+      }
+      await Promise.all(receipts);
+    },
   };
 }

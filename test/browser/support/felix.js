@@ -12,9 +12,9 @@ export const felix = join(root, "bin/felix");
 export const leeway = 60;
 
 /** Returns a token that brokers accept for the given seconds. Its expiry is earlier by their leeway. */
-export function shortToken(keyFile, seconds, perms) {
+export function shortToken(keyFile, seconds, perms, sub = "test") {
   const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
-  const claims = { iss: "felix-auth", aud: "felix-broker", tid: "dev", sub: "test", exp: Math.floor(Date.now() / 1000) + seconds - leeway, perms };
+  const claims = { iss: "felix-auth", aud: "felix-broker", tid: "dev", sub, exp: Math.floor(Date.now() / 1000) + seconds - leeway, perms };
   const signed = `${encode({ alg: "EdDSA", typ: "JWT" })}.${encode(claims)}`;
   return `${signed}.${sign(null, Buffer.from(signed), readFileSync(keyFile)).toString("base64url")}`;
 }

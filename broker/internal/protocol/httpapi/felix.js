@@ -1,955 +1,107 @@
 // Code generated from client/js by "make js". DO NOT EDIT.
-
-// src/encoding.ts
-var encoder = new TextEncoder();
-var decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-var Content = class {
-  #value;
-  constructor(value) {
-    this.#value = value;
-  }
-  bytes() {
-    return toBytes(this.#value);
-  }
-  /** Decodes UTF-8. Invalid bytes become U+FFFD. */
-  text() {
-    return toText(this.#value);
-  }
-  json() {
-    return JSON.parse(this.text());
-  }
-};
-function toBytes(value) {
-  if (typeof value === "string") {
-    return encoder.encode(value);
-  }
-  if (!(value instanceof Uint8Array)) {
-    throw new TypeError("a key, payload or value must be a string or a Uint8Array; use JSON.stringify for other data");
-  }
-  return new Uint8Array(value);
-}
-function toText(value) {
-  return typeof value === "string" ? value : decoder.decode(value);
-}
-function concat(parts) {
-  const whole = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
-}
-function fromBase64(text) {
-  return Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (c) => c.charCodeAt(0));
-}
-function contentOf(text, base64 = "") {
-  return new Content(text ?? fromBase64(base64));
-}
-function percentEncode(value) {
-  return Array.from(toBytes(value), (byte) => {
-    const character = String.fromCharCode(byte);
-    return /[\w.~-]/.test(character) ? character : `%${byte.toString(16).padStart(2, "0")}`;
-  }).join("");
-}
-function query(parameters) {
-  const pairs = Object.entries(parameters).flatMap(
-    ([name, values]) => values === void 0 ? [] : [values].flat().map((value) => `${name}=${percentEncode(value)}`)
-  );
-  return `?${pairs.join("&")}`;
-}
-function parseExact(text) {
-  const quoted = text.replace(/"(offset|version|from|to|available)":(\d+)/g, '"$1":"$2"');
-  return JSON.parse(quoted, (name, value) => /^(offset|version|from|to|available)$/.test(name) ? BigInt(value) : value);
-}
-
-// src/errors.ts
-var FelixError = class extends Error {
-  name = "FelixError";
-  code;
-  /** `outcome_unknown` means that a write may have been applied. With any other class, it was not. */
-  retry;
-  reason;
-  retryAfterMs;
-  /** The nearest valid offset, if the requested one is out of range. */
-  available;
-  /** The HTTP status, if the broker rejected a request. 412 is a failed cache condition. */
-  status;
-  /** @internal */
-  constructor(body, status) {
-    super(body.message);
-    this.code = body.code;
-    this.retry = body.retry;
-    this.reason = body.detail?.reason;
-    this.retryAfterMs = body.detail?.retry_after_ms;
-    this.available = body.detail?.available;
-    this.status = status;
-  }
-};
-function clientError(code, retry, message) {
-  return new FelixError({ code, retry, message });
-}
-function isTransient(error) {
-  return error.code === "unauthenticated" || ["retry", "retry_after", "redirect", "outcome_unknown"].includes(error.retry);
-}
-function asError(thrown) {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
-}
-
-// src/options.ts
-var FOLLOW_OPTIONS = "after bufferBytes signal";
-function checkOptions(options, names) {
-  const unknown = Object.keys(options).find((name) => !names.split(" ").includes(name));
-  if (unknown !== void 0) {
-    throw new TypeError(`unknown option ${unknown}; use one of: ${names}`);
-  }
-}
-
-// src/events.ts
-var EventParser = class {
-  #decoder = new TextDecoder();
-  #line = "";
-  #event = {};
-  push(chunk) {
-    const complete = [];
-    const [first = "", ...others] = this.#decoder.decode(chunk, { stream: true }).split("\n");
-    this.#line += first;
-    for (const next of others) {
-      const name = /^(event|data|id): /.exec(this.#line)?.[1];
-      if (name) {
-        this.#event[name] = this.#line.slice(name.length + 2);
-      } else if (this.#line === "") {
-        complete.push(this.#event);
-        this.#event = {};
-      }
-      this.#line = next;
-    }
-    return complete;
-  }
-};
-
-// src/wait.ts
-function backoff(failures, atLeast = 0) {
-  return atLeast + Math.min(1e4, 250 * 2 ** failures) * (0.25 + 0.75 * Math.random());
-}
-function until(promise, signal) {
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(asError(signal.reason));
-    if (signal.aborted) {
-      abort();
-    }
-    signal.addEventListener("abort", abort);
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
-  });
-}
-function sleep(ms, signal) {
-  let timer;
-  return until(new Promise((resolve) => timer = setTimeout(resolve, ms)), signal).finally(() => clearTimeout(timer));
-}
-var Condition = class {
-  #waiters = /* @__PURE__ */ new Set();
-  async wait(signal) {
-    let wake;
-    const woken = new Promise((resolve) => this.#waiters.add(wake = resolve));
-    try {
-      await (signal ? until(woken, signal) : woken);
-    } finally {
-      this.#waiters.delete(wake);
-    }
-  }
-  notify() {
-    this.#waiters.forEach((wake) => wake());
-  }
-};
-
-// src/subscription.ts
-var ROUTINE_ENDS = ["disconnected", "draining", "unauthenticated", "lagged", "recreated"];
-var Subscription = class {
-  /** Resolves once the broker has fixed the start position. Rejects if the subscription ends before that. */
-  ready;
-  #connection;
-  #path;
-  #decode;
-  #window;
-  #controller = new AbortController();
-  #changed = new Condition();
-  /** Credit limits its size. Its first entry always has a value. */
-  #queue = [];
-  #position;
-  #onStart;
-  #starts = 0;
-  #ended = false;
-  #error;
-  /** @internal */
-  constructor(connection, path, decode3, { after, bufferBytes = 262144, signal }) {
-    if (!Number.isInteger(bufferBytes) || bufferBytes < 1 || bufferBytes > 2 ** 30) {
-      throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");
-    }
-    if (after !== void 0 && typeof after !== "string") {
-      throw new TypeError("after must be a subscription's position or undefined");
-    }
-    this.#connection = connection;
-    this.#path = path;
-    this.#decode = decode3;
-    this.#window = bufferBytes;
-    this.#position = after;
-    const close = () => this.close();
-    signal?.addEventListener("abort", close);
-    if (signal?.aborted) {
-      close();
-    }
-    this.ready = new Promise((resolve, reject) => {
-      this.#onStart = resolve;
-      connection.run(this.#controller, () => this.#follow()).catch((thrown) => {
-        const error = asError(thrown);
-        signal?.removeEventListener("abort", close);
-        reject(error);
-        if (error instanceof FelixError && error.code === "closed") {
-          close();
-        } else if (!this.#ended) {
-          this.#error = error;
-          this.#ended = true;
-          this.#changed.notify();
-        }
-      });
-    });
-    this.ready.catch(() => void 0);
-  }
-  /** The position after the last event that iteration returned. Pass it as `after` to continue there. */
-  get position() {
-    return this.#position;
-  }
-  /** Ends the subscription and its iteration, and discards buffered events. Leaving a `for await` loop does the same. */
-  close() {
-    this.#controller.abort(clientError("closed", "fatal", "the subscription is closed"));
-    this.#queue = [];
-    this.#error = void 0;
-    this.#ended = true;
-    this.#changed.notify();
-  }
-  async next() {
-    while (this.#queue.length === 0 && !this.#ended) {
-      await this.#changed.wait();
-    }
-    const value = this.#queue[0]?.value;
-    if (value !== void 0) {
-      do {
-        this.#apply(this.#queue.shift());
-      } while (this.#queue[0] && this.#queue[0].value === void 0);
-      this.#changed.notify();
-      return { value, done: false };
-    }
-    if (this.#error) {
-      throw this.#error;
-    }
-    return { value: void 0, done: true };
-  }
-  return() {
-    this.close();
-    return this.next();
-  }
-  [Symbol.asyncIterator]() {
-    return this;
-  }
-  #apply(entry) {
-    this.#position = entry?.position ?? this.#position;
-    entry?.returnCredit?.();
-  }
-  #enqueue(entry) {
-    if (entry.value === void 0 && this.#queue.length === 0) {
-      this.#apply(entry);
-    } else {
-      this.#queue.push(entry);
-    }
-  }
-  /** Subscribes and resumes until the subscription is closed or fails permanently. */
-  async #follow() {
-    const { signal } = this.#controller;
-    for (let failures = 0; ; failures++) {
-      while (this.#queue.length > 0) {
-        await this.#changed.wait(signal);
-      }
-      const socket = await this.#connection.socket(signal);
-      const starts = this.#starts;
-      let retryAfterMs;
-      try {
-        await this.#receive(socket, signal);
-      } catch (error) {
-        if (!(error instanceof FelixError) || !isTransient(error) || error.code === "not_found" && this.#starts === 0) {
-          throw error;
-        }
-        this.#connection.observe(socket, error);
-        retryAfterMs = error.retryAfterMs;
-        if (this.#starts > starts ? !ROUTINE_ENDS.some((end) => end === error.code || end === error.reason) : error.status !== void 0) {
-          this.#connection.report(error);
-        }
-      }
-      if (this.#starts > starts) {
-        failures = 0;
-      }
-      if (!socket.closed.aborted) {
-        await sleep(backoff(failures, retryAfterMs), signal);
-      }
-    }
-  }
-  /** Queues the events of one request, until the request ends. */
-  async #receive(socket, signal) {
-    const parser = new EventParser();
-    let failure;
-    let consumed = 0;
-    const request = { op: "GET", path: this.#path, credit: this.#window, headers: { "Last-Event-ID": this.#position } };
-    const call = socket.start(request, (chunk) => {
-      if (signal.aborted) {
-        return;
-      }
-      for (const { event = "message", data, id } of parser.push(chunk)) {
-        if (event === "start") {
-          this.#starts++;
-          this.#onStart();
-        } else if (event === "end") {
-          failure = new FelixError(parseExact(data ?? ""));
-        }
-        this.#enqueue({ value: data ? this.#decode(event, parseExact(data)) : void 0, position: id });
-      }
-      const size = chunk.length;
-      const returnCredit = () => {
-        if ((consumed += size) >= this.#window / 2) {
-          call.addCredit(consumed);
-          consumed = 0;
-        }
-      };
-      this.#enqueue({ returnCredit });
-      this.#changed.notify();
-    });
-    try {
-      await until(call.ended, signal);
-    } finally {
-      call.cancel();
-    }
-    if (failure) {
-      throw failure;
-    }
-  }
-};
-
-// src/cache.ts
-var dateOf = (text) => text ? new Date(text) : void 0;
-function decode(type, data) {
-  const { shard, key, version, ...change } = data;
-  if (type !== "message") {
-    return type === "reset" || type === "synced" ? { type, shard } : void 0;
-  }
-  if (change.deleted) {
-    return { type: "delete", shard, key, version };
-  }
-  return { type: "put", shard, key, version, value: contentOf(change.value, change.value_base64), expiresAt: dateOf(change.expires_at) };
-}
-function condition(version) {
-  if (version === null) {
-    return { "If-None-Match": "*" };
-  }
-  return version === void 0 ? {} : { "If-Match": `"${version}"` };
-}
-var Cache = class {
-  #connection;
-  #requester;
-  #path;
-  /** @internal */
-  constructor(connection, requester, path) {
-    this.#connection = connection;
-    this.#requester = requester;
-    this.#path = path;
-  }
-  /** Returns a key's entry, or undefined if it is absent. */
-  async get(key) {
-    try {
-      const { body, version = 0n, expires_at } = await this.#send(key, { op: "GET" });
-      return { value: new Content(body), version, expiresAt: dateOf(expires_at) };
-    } catch (error) {
-      if (error instanceof FelixError && error.reason === "key_not_found") {
-        return void 0;
-      }
-      throw error;
-    }
-  }
-  /** Stores a value and returns its version. */
-  async put(key, value, options = {}) {
-    checkOptions(options, "ttlMs ifVersion");
-    const { ttlMs, ifVersion } = options;
-    const ttl = ttlMs === void 0 ? void 0 : `${ttlMs}ms`;
-    const { body } = await this.#send(key, { op: "PUT", headers: condition(ifVersion), body: toBytes(value) }, ttl);
-    return parseExact(toText(body)).version;
-  }
-  /** Deletes a key and reports whether it existed. */
-  async delete(key, options = {}) {
-    checkOptions(options, "ifVersion");
-    const { body } = await this.#send(key, { op: "DELETE", headers: condition(options.ifVersion) });
-    return parseExact(toText(body)).deleted;
-  }
-  /** Starts a watch. If it cannot resume at its position, it delivers a reset and a snapshot. */
-  watch(options = {}) {
-    checkOptions(options, `key prefix snapshot ${FOLLOW_OPTIONS}`);
-    const { key, prefix, snapshot } = options;
-    return new Subscription(this.#connection, `${this.#path}/events${query({ key, prefix, snapshot: snapshot?.toString() })}`, decode, options);
-  }
-  #send(key, request, ttl) {
-    const path = `${this.#path}/value`;
-    return this.#requester.send({ ...request, path: path + query({ key, ttl }) }, path + query({ key }), request.op === "GET");
-  }
-};
-
-// src/socket.ts
-var DATA = 1;
-var END = 2;
-var MAX_LINE = 96 * 1024;
-var MAX_IN_FLIGHT = 100;
-var PING_INTERVAL_MS = 15e3;
-var Socket = class {
-  /** Aborts with a FelixError when the socket closes. */
-  closed;
-  #closer = new AbortController();
-  #ws;
-  #pending = /* @__PURE__ */ new Map();
-  #unsent = /* @__PURE__ */ new Map();
-  /** Sent requests without any response yet. */
-  #inFlight = /* @__PURE__ */ new Set();
-  #pinger;
-  #lastId = 0;
-  #quietIntervals = 0;
-  constructor(url) {
-    this.closed = this.#closer.signal;
-    this.#ws = new WebSocket(url, "felix.v1");
-    this.#pinger = setInterval(() => this.#checkLiveness(), PING_INTERVAL_MS);
-    this.#ws.binaryType = "arraybuffer";
-    this.#ws.onopen = () => this.#flush();
-    this.#ws.onmessage = (event) => {
-      try {
-        this.#receive(event.data);
-      } catch (error) {
-        this.close(`invalid message from ${url}: ${String(error)}`);
-      }
-    };
-    this.#ws.onerror = this.#ws.onclose = () => this.close(this.#ws.protocol ? `lost the connection to ${url}` : `cannot connect to ${url}; check the address, the certificate and http.allowed_origins`);
-  }
-  start({ body, ...fields }, onData) {
-    const id = this.#newId();
-    const ended = new Promise((resolve, reject) => {
-      this.closed.throwIfAborted();
-      const line = toBytes(`${JSON.stringify({ id, ...fields })}
-`);
-      if (line.length > MAX_LINE) {
-        throw clientError("invalid_request", "fatal", `the request's keys, headers or token exceed ${MAX_LINE} bytes when encoded`);
-      }
-      this.#pending.set(id, { onData, resolve, reject });
-      this.#unsent.set(id, concat(body ? [line, body] : [line]));
-      this.#flush();
-    });
-    const control = (message) => {
-      if (this.#pending.has(id)) {
-        this.#ws.send(JSON.stringify({ id, ...message }));
-      }
-    };
-    return {
-      ended,
-      addCredit: (credit) => control({ op: "credit", credit }),
-      cancel: () => this.#unsent.delete(id) ? this.#pending.delete(id) : control({ op: "cancel" })
-    };
-  }
-  /** Reports whether a request still awaits its first response. */
-  get busy() {
-    return this.#inFlight.size > 0;
-  }
-  close(cause) {
-    if (this.closed.aborted) {
-      return;
-    }
-    this.#closer.abort(clientError("disconnected", "retry", cause));
-    clearInterval(this.#pinger);
-    this.#ws.onopen = this.#ws.onmessage = this.#ws.onerror = this.#ws.onclose = null;
-    this.#ws.close();
-    for (const [id, pending] of this.#pending) {
-      pending.reject(clientError("disconnected", this.#unsent.has(id) ? "retry" : "outcome_unknown", cause));
-    }
-    this.#pending.clear();
-    this.#unsent.clear();
-    this.#inFlight.clear();
-  }
-  #newId() {
-    do {
-      this.#lastId = this.#lastId % 4294967295 + 1;
-    } while (this.#pending.has(this.#lastId));
-    return this.#lastId;
-  }
-  #flush() {
-    for (const [id, message] of this.#unsent) {
-      if (this.#ws.readyState !== WebSocket.OPEN || this.#inFlight.size >= MAX_IN_FLIGHT) {
-        return;
-      }
-      this.#unsent.delete(id);
-      this.#inFlight.add(id);
-      this.#ws.send(message);
-    }
-  }
-  #receive(message) {
-    this.#quietIntervals = 0;
-    const view = new DataView(message);
-    const [type, id, rest] = [view.getUint8(0), view.getUint32(1), new Uint8Array(message, 5)];
-    const pending = this.#pending.get(id);
-    if (type === DATA) {
-      pending?.onData?.(rest);
-    } else if (type === END) {
-      const end = parseExact(toText(rest));
-      this.#pending.delete(id);
-      if (id === 0) {
-        this.close(`the broker closed the connection: ${end.error?.message}`);
-      } else if (end.error) {
-        pending?.reject(new FelixError(end.error, end.status));
-      } else {
-        pending?.resolve(end);
-      }
-    }
-    if (this.#inFlight.delete(id)) {
-      this.#flush();
-    }
-  }
-  #checkLiveness() {
-    if (++this.#quietIntervals > 2) {
-      this.close("the broker does not respond");
-    } else if (this.#quietIntervals === 2 && this.#ws.readyState === WebSocket.OPEN) {
-      this.#ws.send(JSON.stringify({ id: this.#newId(), op: "ping" }));
-    }
-  }
-};
-
-// src/connection.ts
-var CONNECT_TIMEOUT_MS = 15e3;
-var MAX_REJECTIONS = 3;
-function expiryOf(token) {
-  try {
-    return Number(JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))).exp) * 1e3;
-  } catch {
-    return NaN;
-  }
-}
-function renewalDelay(token, now) {
-  const left = expiryOf(token) - now;
-  return left <= 0 ? 3e4 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 864e5) || void 0;
-}
-var Connection = class {
-  #options;
-  #url;
-  #closer = new AbortController();
-  #changed = new Condition();
-  #operations = /* @__PURE__ */ new Set();
-  #sockets = /* @__PURE__ */ new Set();
-  #current;
-  #connecting = false;
-  #failures = 0;
-  #connectedAt = Infinity;
-  /** The reason for the latest failure to connect; undefined while connected. */
-  lastError;
-  constructor(options) {
-    const url = new URL(options.url, globalThis.location?.href);
-    if (!/^(http|ws)s?:$/.test(url.protocol)) {
-      throw new TypeError(`url ${url.href} must start with http://, https://, ws:// or wss://`);
-    }
-    this.#url = `${url.protocol.replace("http", "ws")}//${url.host}${url.pathname.replace(/(\/v1\/websocket)?\/?$/, "")}/v1/websocket`;
-    this.#options = options;
-  }
-  /** Runs an operation. Its controller aborts if the client closes or cannot authenticate. */
-  async run(controller, operation) {
-    this.#closer.signal.throwIfAborted();
-    this.#operations.add(controller);
-    try {
-      return await operation();
-    } finally {
-      this.#operations.delete(controller);
-    }
-  }
-  async socket(signal) {
-    signal.throwIfAborted();
-    while (!this.#current) {
-      if (!this.#connecting) {
-        void this.#connect();
-      }
-      await this.#changed.wait(signal);
-    }
-    return this.#current;
-  }
-  /** Replaces a socket if the error shows that its token has ended or its broker is shutting down. */
-  observe(socket, error) {
-    if (socket === this.#current && ["unauthenticated", "draining"].includes(error.code)) {
-      this.#disconnect(socket, error);
-      void this.#retire(socket, error.message);
-    }
-  }
-  close() {
-    const error = clientError("closed", "fatal", "the client is closed");
-    this.#closer.abort(error);
-    this.#current = void 0;
-    this.#abortOperations(error);
-    this.#sockets.forEach((socket) => socket.close(error.message));
-  }
-  #abortOperations(error) {
-    this.#operations.forEach((controller) => controller.abort(error));
-  }
-  /** Tries to connect for as long as an operation needs it. */
-  async #connect() {
-    this.#connecting = true;
-    const { signal } = this.#closer;
-    for (let rejections = 0; !this.#current && this.#operations.size > 0 && !signal.aborted; this.#failures++) {
-      try {
-        if (this.#failures > 0) {
-          await sleep(backoff(this.#failures - 1), signal);
-        }
-        await this.#open();
-      } catch (thrown) {
-        const error = this.lastError = asError(thrown);
-        this.report(error);
-        const rejected = error instanceof FelixError && error.retry === "fatal";
-        if (rejected && (typeof this.#options.token === "string" || ++rejections >= MAX_REJECTIONS)) {
-          this.#abortOperations(error);
-          this.#failures++;
-          break;
-        }
-      }
-    }
-    this.#connecting = false;
-    this.#changed.notify();
-  }
-  async #open() {
-    const token = await this.#fetchToken(this.#closer.signal);
-    this.#closer.signal.throwIfAborted();
-    const socket = new Socket(this.#url);
-    this.#sockets.add(socket);
-    socket.closed.addEventListener("abort", () => {
-      this.#sockets.delete(socket);
-      this.#disconnect(socket, asError(socket.closed.reason));
-    });
-    const timer = setTimeout(() => socket.close(`timed out connecting to ${this.#url}`), CONNECT_TIMEOUT_MS);
-    try {
-      await this.#authenticate(socket, token);
-      socket.closed.throwIfAborted();
-    } catch (error) {
-      socket.close("authentication failed");
-      throw error;
-    } finally {
-      clearTimeout(timer);
-    }
-    this.#current = socket;
-    this.#connectedAt = Date.now();
-    this.lastError = void 0;
-    queueMicrotask(() => this.#options.onConnect?.());
-    if (typeof this.#options.token === "function") {
-      void this.#renew(socket, token);
-    }
-  }
-  async #fetchToken(signal) {
-    const { token } = this.#options;
-    let timer;
-    const fetched = new Promise((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error("the token callback timed out")), CONNECT_TIMEOUT_MS);
-      Promise.resolve(typeof token === "string" ? token : token()).then(resolve, reject);
-    });
-    const result = await until(fetched, signal).finally(() => clearTimeout(timer));
-    if (typeof result !== "string" || result.trim() === "") {
-      throw clientError("unauthenticated", "fatal", "the token must be a string that is not empty");
-    }
-    return result.trim();
-  }
-  async #authenticate(socket, token) {
-    try {
-      await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
-    } catch (error) {
-      if (error instanceof FelixError && error.code === "unauthenticated" && expiryOf(token) < Date.now()) {
-        error.message += ": the token has expired";
-      }
-      throw error;
-    }
-  }
-  /** Renews a socket's token until the socket closes. A failed renewal leaves the old token in use. */
-  async #renew(socket, token) {
-    for (let failures = 0; !socket.closed.aborted; ) {
-      const delay = failures > 0 ? backoff(failures) : renewalDelay(token, Date.now());
-      if (delay === void 0) {
-        return;
-      }
-      try {
-        await sleep(delay, socket.closed);
-        token = await this.#fetchToken(socket.closed);
-        await this.#authenticate(socket, token);
-        failures = 0;
-      } catch (error) {
-        failures++;
-        if (socket === this.#current) {
-          this.report(asError(error));
-        }
-      }
-    }
-  }
-  /** Closes a socket after giving its requests up to 5 s to finish, so that their outcome is known. */
-  async #retire(socket, cause) {
-    for (let i = 0; i < 100 && socket.busy; i++) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
-    socket.close(cause);
-  }
-  #disconnect(socket, cause) {
-    if (socket !== this.#current) {
-      return;
-    }
-    this.#current = void 0;
-    this.lastError = cause;
-    if (Date.now() - this.#connectedAt > 1e4) {
-      this.#failures = 1;
-    }
-    queueMicrotask(() => this.#options.onDisconnect?.(cause));
-  }
-  /** Passes an error that the client retries to `onError`. */
-  report(error) {
-    if (!this.#closer.signal.aborted) {
-      queueMicrotask(() => this.#options.onError?.(error));
-    }
-  }
-};
-
-// src/shards.ts
-var MAX_AGE_MS = 1e3;
-var MAX_LAG_MS = 6e4;
-var MAX_KNOWN = 1e4;
-var ShardCounts = class {
-  #lookUp;
-  #known = /* @__PURE__ */ new Map();
-  #counts = /* @__PURE__ */ new Map();
-  #clearedAt = 0;
-  constructor(lookUp) {
-    this.#lookUp = lookUp;
-  }
-  get(stream) {
-    if (Math.abs(Date.now() - this.#clearedAt) >= MAX_AGE_MS) {
-      this.#counts.clear();
-      this.#clearedAt = Date.now();
-    }
-    let count = this.#counts.get(stream);
-    if (!count) {
-      count = this.#lookUp(stream).then((reported) => this.#adopt(stream, reported));
-      this.#counts.set(stream, count);
-      count.catch(() => this.#counts.delete(stream));
-    }
-    return count;
-  }
-  /** Returns the count to use. A lower count from a lagging broker would send a key's newer records to its previous shard. */
-  #adopt(stream, reported) {
-    const known = this.#known.get(stream);
-    let adopted = reported;
-    if (known?.incarnation && known.incarnation === reported.incarnation && known.shards > reported.shards) {
-      known.contradictedAt ??= Date.now();
-      if (Date.now() - known.contradictedAt < MAX_LAG_MS) {
-        adopted = known;
-      }
-    }
-    this.#known.delete(stream);
-    this.#known.set(stream, adopted);
-    for (const oldest of this.#known.keys()) {
-      if (this.#known.size <= MAX_KNOWN) {
-        break;
-      }
-      this.#known.delete(oldest);
-    }
-    return adopted.shards;
-  }
-};
-
-// src/requests.ts
-var MAX_PENDING_BYTES = 32 << 20;
-var REQUEST_BYTES = 512;
-var Requester = class {
-  #connection;
-  #timeoutMs;
-  /** For each key with pending requests, a promise that resolves when all have finished. */
-  #tails = /* @__PURE__ */ new Map();
-  #shardCounts = new ShardCounts(async (stream) => {
-    const controller = new AbortController();
-    const { body } = await this.#connection.run(controller, () => this.#retry({ op: "GET", path: `${stream}/shards` }, true, Promise.resolve(), controller));
-    return JSON.parse(toText(body));
-  });
-  #pendingBytes = 0;
-  constructor(connection, timeoutMs) {
-    this.#connection = connection;
-    this.#timeoutMs = timeoutMs;
-  }
-  /** Requests with the same orderKey run one at a time, so that a retry cannot reorder them. */
-  async send(request, orderKey, idempotent) {
-    const size = REQUEST_BYTES + (request.body?.length ?? 0);
-    if (this.#pendingBytes > 0 && this.#pendingBytes + size > MAX_PENDING_BYTES) {
-      throw clientError("overloaded", "retry", "the client has 32 MiB of pending requests; await some before sending more");
-    }
-    const controller = new AbortController();
-    const previous = this.#tails.get(orderKey) ?? Promise.resolve();
-    const response = this.#connection.run(controller, () => this.#retry(request, idempotent, previous, controller));
-    const tail = Promise.allSettled([previous, response]).then(() => this.#tails.get(orderKey) === tail && this.#tails.delete(orderKey));
-    this.#tails.set(orderKey, tail);
-    this.#pendingBytes += size;
-    try {
-      return await response;
-    } finally {
-      this.#pendingBytes -= size;
-    }
-  }
-  async #retry({ pin, ...request }, idempotent, previous, controller) {
-    const { signal } = controller;
-    const { path } = request;
-    let lastError;
-    let possiblyApplied = false;
-    const timer = setTimeout(() => {
-      const cause = (this.#connection.lastError ?? lastError)?.message ?? "no response";
-      controller.abort(clientError("timeout", "retry", `${request.op} ${request.path} timed out after ${this.#timeoutMs} ms: ${cause}`));
-    }, this.#timeoutMs);
-    try {
-      await until(previous, signal);
-      for (let failures = 0; ; failures++) {
-        if (pin && !possiblyApplied) {
-          await this.#connection.socket(signal);
-          request.path = `${path}&shards=${await until(this.#shardCounts.get(pin), signal)}`;
-        }
-        const socket = await this.#connection.socket(signal);
-        const chunks = [];
-        const call = socket.start(request, (chunk) => chunks.push(chunk));
-        try {
-          return { ...await until(call.ended, signal), body: concat(chunks) };
-        } catch (error) {
-          call.cancel();
-          lastError = error;
-          possiblyApplied ||= signal.aborted || lastError.retry === "outcome_unknown";
-          this.#connection.observe(socket, lastError);
-          if (!isTransient(lastError) || lastError.code === "not_found" || possiblyApplied && !idempotent) {
-            throw error;
-          }
-          if (!socket.closed.aborted) {
-            await sleep(backoff(failures, lastError.retryAfterMs), signal);
-          }
-        }
-      }
-    } catch (error) {
-      if (possiblyApplied && request.op !== "GET" && error instanceof FelixError && error.retry !== "outcome_unknown") {
-        const scope = lastError?.status !== void 0 && lastError.retry !== "outcome_unknown" ? "that applies to one attempt, and " : "";
-        const message = `${error.message}; ${scope}the ${request.op === "POST" ? "record" : "change"} may be stored`;
-        throw new FelixError({ code: error.code, message, retry: "outcome_unknown", detail: { reason: error.reason } }, error.status);
-      }
-      throw asError(error);
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-};
-
-// src/stream.ts
-function decode2(type, data) {
-  if (type !== "message") {
-    return type === "gap" ? { ...data, type } : void 0;
-  }
-  const body = data;
-  const key = (body.key ?? body.key_base64) === void 0 ? void 0 : contentOf(body.key, body.key_base64);
-  return {
-    type: "record",
-    shard: body.shard,
-    offset: body.offset,
-    time: body.time ? new Date(body.time) : void 0,
-    key: key?.text(),
-    keyBytes: key?.bytes(),
-    headers: (body.headers ?? []).map((header) => [header.name, contentOf(header.value, header.value_base64)]),
-    payload: contentOf(body.payload, body.payload_base64)
-  };
-}
-function randomId() {
-  return btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(18))));
-}
-var Stream = class {
-  #connection;
-  #requester;
-  #path;
-  /** @internal */
-  constructor(connection, requester, path) {
-    this.#connection = connection;
-    this.#requester = requester;
-    this.#path = path;
-  }
-  /**
-   * Publishes a record and resolves after its commit. Publishes with the same key keep their order.
-   * Retries store no duplicate.
-   */
-  async publish(payload, options = {}) {
-    checkOptions(options, "key headers id");
-    const { key, headers = [], id = randomId() } = options;
-    if (id !== null && typeof id !== "string") {
-      throw new TypeError("id must be a string or null");
-    }
-    const path = `${this.#path}/records${query({ key })}`;
-    const pairs = (Array.isArray(headers) ? headers : Object.entries(headers)).map((pair) => pair.map(percentEncode).join("="));
-    const fields = { "Idempotency-Key": id === null ? void 0 : `"${id}"`, "Felix-Headers": pairs.join(",") || void 0 };
-    const pin = key === void 0 || id === null ? void 0 : this.#path;
-    const { body } = await this.#requester.send({ op: "POST", path, headers: fields, body: toBytes(payload), pin }, path, id !== null);
-    const { shard, offset, duplicate = false } = parseExact(toText(body));
-    return { shard, offset, duplicate };
-  }
-  /** Starts a subscription that delivers each matching record once, or reports a gap. */
-  subscribe(options = {}) {
-    checkOptions(options, `key keyPrefix shard from since last ${FOLLOW_OPTIONS}`);
-    const { key, keyPrefix, shard, from, since, last } = options;
-    if ((key ?? keyPrefix) !== void 0 && [key ?? [], keyPrefix ?? []].flat().length === 0) {
-      throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");
-    }
-    const start = { from: from?.toString(), since: since?.toISOString(), last: last?.toString() };
-    const parameters = query({ format: "json", key, key_prefix: keyPrefix, shard: shard?.toString(), ...start });
-    return new Subscription(this.#connection, `${this.#path}/events${parameters}`, decode2, options);
-  }
-};
-
-// src/client.ts
-var Client = class {
-  #tenant;
-  #connection;
-  #requester;
-  constructor(options) {
-    const { url, tenant, token, timeoutMs = 3e4 } = options;
-    if (!url || !tenant || typeof tenant !== "string" || !["string", "function"].includes(typeof token)) {
-      throw new TypeError("a Felix client requires the options url, tenant and token");
-    }
-    if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
-      throw new RangeError("timeoutMs must be from 1 to 2,147,483,647");
-    }
-    if (typeof WebSocket === "undefined") {
-      throw new Error("the Felix client requires WebSocket, which Node.js has from version 22");
-    }
-    this.#tenant = tenant;
-    this.#connection = new Connection(options);
-    this.#requester = new Requester(this.#connection, timeoutMs);
-  }
-  /** Returns the stream NAME or NAMESPACE/NAME, without contacting the broker. */
-  stream(name) {
-    return new Stream(this.#connection, this.#requester, this.#path("streams", name));
-  }
-  /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */
-  cache(name) {
-    return new Cache(this.#connection, this.#requester, this.#path("caches", name));
-  }
-  /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */
-  close() {
-    this.#connection.close();
-  }
-  #path(kind, name) {
-    const [, namespace = "default", last] = /^(?:([^/]+)\/)?([^/]+)$/.exec(name || "") ?? [];
-    if (!last) {
-      throw new TypeError(`name "${name}" must be NAME or NAMESPACE/NAME`);
-    }
-    return `/v1/${kind}/${[this.#tenant, namespace, last].map(percentEncode).join("/")}`;
-  }
-};
-export {
-  Cache,
-  Client,
-  Content,
-  FelixError,
-  Stream,
-  Subscription
-};
+var ie=Object.defineProperty;var s=(o,e)=>ie(o,"name",{value:e,configurable:!0});var oe=new TextEncoder,se=new TextDecoder("utf-8",{ignoreBOM:!0}),T=class{static{s(this,"Content")}#t;constructor(e){this.#t=e}bytes(){return b(this.#t)}text(){return m(this.#t)}json(){return JSON.parse(
+this.text())}};function b(o){if(typeof o=="string")return oe.encode(o);if(!(o instanceof Uint8Array))throw new TypeError("a key, payload or value must be a string or a Uint8Array; use JSON.stringify f\
+or other data");return new Uint8Array(o)}s(b,"toBytes");function m(o){return typeof o=="string"?o:se.decode(o)}s(m,"toText");function P(o){let e=new Uint8Array(o.reduce((n,r)=>n+r.length,0)),t=0;for(let n of o)
+e.set(n,t),t+=n.length;return e}s(P,"concat");function G(o){return Uint8Array.from(atob(o.replaceAll("-","+").replaceAll("_","/")),e=>e.charCodeAt(0))}s(G,"fromBase64");function C(o,e=""){return new T(
+o??G(e))}s(C,"contentOf");function O(o){return Array.from(b(o),e=>{let t=String.fromCharCode(e);return/[\w.~-]/.test(t)?t:`%${e.toString(16).padStart(2,"0")}`}).join("")}s(O,"percentEncode");function x(o){
+return`?${Object.entries(o).flatMap(([t,n])=>n===void 0?[]:[n].flat().map(r=>`${t}=${O(r)}`)).join("&")}`}s(x,"query");function w(o){let e=o.replace(/"(offset|version|from|to|available)":(\d+)/g,'"$1"\
+:"$2"');return JSON.parse(e,(t,n)=>/^(offset|version|from|to|available)$/.test(t)?BigInt(n):n)}s(w,"parseExact");var l=class extends Error{static{s(this,"FelixError")}name="FelixError";code;retry;reason;retryAfterMs;available;status;constructor(e,t){super(e.message),this.code=e.code,this.retry=e.retry,this.reason=
+e.detail?.reason,this.retryAfterMs=e.detail?.retry_after_ms,this.available=e.detail?.available,this.status=t}};function u(o,e,t){return new l({code:o,retry:e,message:t})}s(u,"clientError");function M(o){
+return o.code==="unauthenticated"||["retry","retry_after","redirect","outcome_unknown"].includes(o.retry)}s(M,"isTransient");function p(o){return o instanceof Error?o:new Error(String(o))}s(p,"asError");var B="after bufferBytes signal";function k(o,e){let t=Object.keys(o).find(n=>!e.split(" ").includes(n));if(t!==void 0)throw new TypeError(`unknown option ${t}; use one of: ${e}`)}s(k,"checkOptions");var $=class{static{s(this,"EventParser")}#t=new TextDecoder;#e="";#n={};push(e){let t=[],[n="",...r]=this.#t.decode(e,{stream:!0}).split(`
+`);this.#e+=n;for(let i of r){let a=/^(event|data|id): /.exec(this.#e)?.[1];a?this.#n[a]=this.#e.slice(a.length+2):this.#e===""&&(t.push(this.#n),this.#n={}),this.#e=i}return t}};function v(o,e=0){return e+Math.min(1e4,250*2**o)*(.25+.75*Math.random())}s(v,"backoff");function g(o,e){return new Promise((t,n)=>{let r=s(()=>n(p(e.reason)),"abort");e.aborted&&r(),e.addEventListener(
+"abort",r),o.then(t,n).finally(()=>e.removeEventListener("abort",r))})}s(g,"until");var E=class{static{s(this,"Condition")}#t=new Set;async wait(e,t){let n,r=new Promise(a=>this.#t.add(n=a)),i=t===void 0?
+void 0:setTimeout(n,t);try{await(e?g(r,e):r)}finally{clearTimeout(i),this.#t.delete(n)}}notify(){this.#t.forEach(e=>e())}};var ae=["disconnected","draining","unauthenticated","lagged","recreated"],A=class{static{s(this,"Subscription")}ready;#t;#e;#n;#r;#i;#c=new AbortController;#d=new E;#o=[];#a;#f;#h=0;#u=!1;#l;constructor(e,t,n,{
+after:r,bufferBytes:i=262144,signal:a}){if(!Number.isInteger(i)||i<1||i>2**30)throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");if(r!==void 0&&typeof r!="string")throw new TypeError(
+"after must be a subscription's position or undefined");this.#t=e,this.#e=e.user,this.#n=t,this.#r=n,this.#i=i,this.#a=r;let d=s(()=>this.close(),"close");a?.addEventListener("abort",d),a?.aborted&&d(),
+this.ready=new Promise((c,h)=>{this.#f=c,e.run(this.#c,()=>this.#p()).catch(f=>{let y=p(f);a?.removeEventListener("abort",d),h(y),y instanceof l&&y.code==="closed"?d():this.#u||(this.#l=y,this.#u=!0,this.#d.
+notify())})}),this.ready.catch(()=>{})}get position(){return this.#a}close(){this.#c.abort(u("closed","fatal","the subscription is closed")),this.#o=[],this.#l=void 0,this.#u=!0,this.#d.notify()}async next(){
+for(;this.#o.length===0&&!this.#u;)await this.#d.wait();this.#e.aborted&&this.#o.length>0&&(this.#o=[],this.#l=p(this.#e.reason),this.#u=!0);let e=this.#o[0]?.value;if(e!==void 0){do this.#s(this.#o.shift());while(this.#o[0]&&
+this.#o[0].value===void 0);return this.#d.notify(),{value:e,done:!1}}if(this.#l)throw this.#l;return{value:void 0,done:!0}}return(){return this.close(),this.next()}[Symbol.asyncIterator](){return this}#s(e){
+this.#a=e?.position??this.#a,e?.returnCredit?.()}#y(e){e.value===void 0&&this.#o.length===0?this.#s(e):this.#o.push(e)}async#p(){let{signal:e}=this.#c,t=!1;for(let n=0;;n++){for(;this.#o.length>0;)await this.#d.
+wait(e);let r=await this.#t.socket(e),i=this.#h,a=t?void 0:this.#t.renewals;t=!1;let d;try{await this.#m(r,e)}catch(c){if(this.#t.canRenew(c,a)){await this.#t.renewAfter(a,e),t=!0;continue}if(!(c instanceof
+l)||!M(c)||c.code==="not_found"&&this.#h===0)throw c;this.#t.observe(r,c),d=c.retryAfterMs,(this.#h>i?!ae.some(h=>h===c.code||h===c.reason):c.status!==void 0)&&this.#t.report(c)}this.#h>i&&(n=0),r.closed.
+aborted||await this.#t.pause(v(n,d),e)}}async#m(e,t){let n=new $,r,i=0,a={op:"GET",path:this.#n,credit:this.#i,headers:{"Last-Event-ID":this.#a}},d=e.start(a,c=>{if(t.aborted)return;for(let{event:y="m\
+essage",data:S,id:L}of n.push(c))y==="start"?(this.#h++,this.#f()):y==="end"&&(r=new l(w(S??""))),this.#y({value:S?this.#r(y,w(S)):void 0,position:L});let h=c.length,f=s(()=>{(i+=h)>=this.#i/2&&(d.addCredit(
+i),i=0)},"returnCredit");this.#y({returnCredit:f}),this.#d.notify()});try{await g(d.ended,t)}finally{d.cancel()}if(r)throw r}};var J=s(o=>o?new Date(o):void 0,"dateOf");function de(o,e){let{shard:t,key:n,version:r,...i}=e;return o!=="message"?o==="reset"||o==="synced"?{type:o,shard:t}:void 0:i.deleted?{type:"delete",shard:t,key:n,
+version:r}:{type:"put",shard:t,key:n,version:r,value:C(i.value,i.value_base64),expiresAt:J(i.expires_at)}}s(de,"decode");function X(o){return o===null?{"If-None-Match":"*"}:o===void 0?{}:{"If-Match":`\
+"${o}"`}}s(X,"condition");var R=class{static{s(this,"Cache")}#t;#e;#n;constructor(e,t,n){this.#t=e,this.#e=t,this.#n=n}async get(e){try{let{body:t,version:n=0n,expires_at:r}=await this.#r(e,{op:"GET"});
+return{value:new T(t),version:n,expiresAt:J(r)}}catch(t){if(t instanceof l&&t.reason==="key_not_found")return;throw t}}async put(e,t,n={}){k(n,"ttlMs ifVersion");let{ttlMs:r,ifVersion:i}=n,a=r===void 0?
+void 0:`${r}ms`,{body:d}=await this.#r(e,{op:"PUT",headers:X(i),body:b(t)},a);return w(m(d)).version}async delete(e,t={}){k(t,"ifVersion");let{body:n}=await this.#r(e,{op:"DELETE",headers:X(t.ifVersion)});
+return w(m(n)).deleted}watch(e={}){k(e,`key prefix snapshot ${B}`);let{key:t,prefix:n,snapshot:r}=e;return new A(this.#t,`${this.#n}/events${x({key:t,prefix:n,snapshot:r?.toString()})}`,de,e)}#r(e,t,n){
+let r=`${this.#n}/value`;return this.#e.send({...t,path:r+x({key:e,ttl:n})},r+x({key:e}))}};var ce=1,he=2,V=96*1024,H=100,le=15e3,ue=5e3,q=class{static{s(this,"Socket")}closed;features=[];#t=new AbortController;#e;#n=new Map;#r=new Map;#i=new Set;#c;#d;#o=0;#a=0;constructor(e){this.closed=this.#t.
+signal,this.#e=new WebSocket(e,"felix.v1"),this.#c=setInterval(()=>this.#l(),le),this.#e.binaryType="arraybuffer",this.#e.onopen=()=>this.#h(),this.#e.onmessage=t=>{try{this.#u(t.data)}catch(n){this.close(
+`invalid message from ${e}: ${String(n)}`)}},this.#e.onerror=this.#e.onclose=()=>this.close(this.#e.protocol?`lost the connection to ${e}`:`cannot connect to ${e}; check the address, the certificate a\
+nd http.allowed_origins`)}start({body:e,...t},n){let r=this.#f(),i=new Promise((d,c)=>{this.closed.throwIfAborted();let h=b(`${JSON.stringify({id:r,...t})}
+`);if(h.length>V)throw u("invalid_request","fatal",`the request's keys, headers or token exceed ${V} bytes when encoded`);let f=[];this.#n.set(r,{onData:n??(y=>f.push(y)),resolve:s(y=>d({...y,body:P(f)}),
+"resolve"),reject:c}),this.#r.set(r,P(e?[h,e]:[h])),this.#h()}),a=s(d=>{this.#n.has(r)&&this.#e.send(JSON.stringify({id:r,...d}))},"control");return{id:r,ended:i,addCredit:s(d=>a({op:"credit",credit:d}),
+"addCredit"),cancel:s(()=>this.#r.delete(r)?this.#n.delete(r):a({op:"cancel"}),"cancel")}}get busy(){return this.#i.size>0}get canPipeline(){return this.features.includes("after")&&this.#i.size<H/2}probe(){
+this.#d??=setTimeout(()=>this.close("the broker does not respond"),ue),this.#s()}close(e){if(!this.closed.aborted){this.#t.abort(u("disconnected","retry",e)),clearInterval(this.#c),clearTimeout(this.#d),
+this.#e.onopen=this.#e.onmessage=this.#e.onerror=this.#e.onclose=null,this.#e.close();for(let[t,n]of this.#n)n.reject(u("disconnected",this.#r.has(t)?"retry":"outcome_unknown",e));this.#n.clear(),this.#r.
+clear(),this.#i.clear()}}#f(){do this.#o=this.#o%4294967295+1;while(this.#n.has(this.#o));return this.#o}#h(){for(let[e,t]of this.#r){if(this.#e.readyState!==WebSocket.OPEN||this.#i.size>=H)return;this.#r.
+delete(e),this.#i.add(e),this.#e.send(t)}}#u(e){this.#a=0,clearTimeout(this.#d),this.#d=void 0;let t=new DataView(e),[n,r,i]=[t.getUint8(0),t.getUint32(1),new Uint8Array(e,5)],a=this.#n.get(r);if(n===
+ce)a?.onData(i);else if(n===he){let d=w(m(i));this.#n.delete(r),r===0?this.close(`the broker closed the connection: ${d.error?.message}`):d.error?a?.reject(new l(d.error,d.status)):a?.resolve(d)}this.#i.
+delete(r)&&this.#h()}#l(){++this.#a>2?this.close("the broker does not respond"):this.#a===2&&this.#s()}#s(){this.#e.readyState===WebSocket.OPEN&&this.#e.send(JSON.stringify({id:this.#f(),op:"ping"}))}};var fe=15e3;function F(o){try{let{sub:e,exp:t}=JSON.parse(m(G(o.split(".")[1]??"")));return{subject:e,expiry:Number(t)*1e3}}catch{return{expiry:NaN}}}s(F,"claimsOf");function K(o,e){let t=F(o).expiry-
+e;return t<=0?3e4:Math.min(Math.max(t*(.6+.2*Math.random()),500),864e5)||void 0}s(K,"renewalDelay");async function Y(o,e){e.throwIfAborted();let t,n=new Promise((i,a)=>{t=setTimeout(()=>a(new Error("t\
+he token callback timed out")),fe),Promise.resolve(typeof o=="string"?o:o()).then(i,a)}),r=await g(n,e).finally(()=>clearTimeout(t));if(typeof r!="string"||r.trim()==="")throw u("unauthenticated","fat\
+al","the token must be a string that is not empty");return r.trim()}s(Y,"fetchToken");var pe=15e3,ye=3,Q=s(o=>o instanceof l&&o.code==="forbidden","isForbidden"),I=class{static{s(this,"Connection")}#t;#e;#n=new AbortController;#r=new E;#i=new Set;#c=new Set;#d=new E;#o=new AbortController;#a={};#f=Promise.
+resolve();#h={number:0,done:Promise.resolve()};#u;#l=0;#s;#y=!1;#p=0;#m=1/0;lastError;renewals=0;constructor(e){let t=new URL(e.url,globalThis.location?.href);if(!/^(http|ws)s?:$/.test(t.protocol))throw new TypeError(
+`url ${t.href} must start with http://, https://, ws:// or wss://`);this.#e=`${t.protocol.replace("http","ws")}//${t.host}${t.pathname.replace(/(\/v1\/websocket)?\/?$/,"")}/v1/websocket`,this.#t=e,globalThis.
+addEventListener?.("online",()=>this.#b(),{signal:this.#n.signal})}get user(){return this.#o.signal}async run(e,t){this.#n.signal.throwIfAborted(),e.signal.throwIfAborted(),this.#i.add(e);try{return await t()}finally{
+this.#i.delete(e)}}async socket(e){for(e.throwIfAborted();!this.#s||this.#l>0;)!this.#s&&!this.#y&&this.#C(),await this.#r.wait(e),e.throwIfAborted();return this.#s}pause(e,t){return this.#d.wait(t,e)}async renewToken(){
+this.#l++;try{await this.#w(this.renewals)}finally{this.#l--,this.#r.notify()}}canRenew(e,t){return Q(e)&&t!==void 0&&typeof this.#t.token=="function"}renewAfter(e,t){return g(Promise.allSettled([this.#w(
+e)]),t)}observe(e,t){e===this.#s&&["unauthenticated","draining"].includes(t.code)&&(this.#T(e,t),this.#O(e,t.message))}close(){let e=u("closed","fatal","the client is closed");this.#n.abort(e),this.#s=
+void 0,clearTimeout(this.#u),this.#g(e),this.#c.forEach(t=>t.close(e.message))}#g(e){this.#i.forEach(t=>t.abort(e))}#b(){this.#p=0,this.#d.notify(),this.#c.forEach(e=>e.probe())}#E(e){let t=u("user_ch\
+anged","fatal","the new token belongs to another user");this.#o.abort(t),this.#o=new AbortController,this.#a={},this.#g(t),this.#c.forEach(n=>n!==e&&n.close(t.message))}#v(e,t,n){let{subject:r}=F(e),i=s(
+(a,d)=>a!==void 0&&d!==void 0&&a!==d,"differ");(i(r,this.#a.token)||i(n,this.#a.broker))&&this.#E(t),this.#a.token??=r,this.#a.broker??=n}#x(e){let t=this.#f.then(e);return this.#f=t.catch(()=>{}),t}async#C(){
+this.#y=!0;let{signal:e}=this.#n;for(let t=0;!this.#s&&this.#i.size>0&&!e.aborted;this.#p++)try{this.#p>0&&await this.pause(v(this.#p-1),e),await this.#x(async()=>this.#s?void 0:this.#k())}catch(n){let r=this.
+lastError=p(n);if(this.report(r),r instanceof l&&r.retry==="fatal"&&(typeof this.#t.token=="string"||++t>=ye)){this.#g(r),this.#p++;break}}this.#y=!1,this.#r.notify()}async#k(){let e=await Y(this.#t.token,
+this.#s?.closed??this.#n.signal);this.#v(e);try{this.#s&&await this.#A(this.#s,e)}catch(t){if(!Q(t))throw t;this.#E()}this.#s||await this.#P(e),this.#S(K(e,Date.now()),0)}async#P(e){this.#n.signal.throwIfAborted();
+let t=new q(this.#e);this.#c.add(t),t.closed.addEventListener("abort",()=>{this.#c.delete(t),this.#T(t,p(t.closed.reason))});let n=setTimeout(()=>t.close(`timed out connecting to ${this.#e}`),pe);try{
+await this.#A(t,e),t.closed.throwIfAborted()}catch(r){throw t.close("authentication failed"),r}finally{clearTimeout(n)}this.#s=t,this.#m=Date.now(),this.lastError=void 0,queueMicrotask(()=>this.#t.onConnect?.()),
+this.#r.notify(),this.#d.notify()}async#A(e,t){try{let{subject:n,features:r=[]}=await e.start({op:"auth",tenant:this.#t.tenant,token:t}).ended;e.features=r,this.#v(t,e,n)}catch(n){throw n instanceof l&&
+n.code==="unauthenticated"&&F(t).expiry<Date.now()&&(n.message+=": the token has expired"),n}}#w(e){if(this.#h.number<=e){let t=this.#x(()=>(this.renewals++,this.#k()));t.catch(n=>this.report(p(n))),this.#h=
+{number:e+1,done:t}}return this.#h.done}#S(e,t){if(clearTimeout(this.#u),e!==void 0&&this.#s&&typeof this.#t.token=="function"){let n=s(()=>this.#S(v(t+1),t+1),"retry");this.#u=setTimeout(()=>{this.#w(
+this.renewals).catch(n)},e)}}async#O(e,t){for(let n=0;n<100&&e.busy;n++)await new Promise(r=>setTimeout(r,50));e.close(t)}#T(e,t){e===this.#s&&(this.#s=void 0,clearTimeout(this.#u),this.lastError=t,Date.
+now()-this.#m>1e4&&(this.#p=1),queueMicrotask(()=>this.#t.onDisconnect?.(t)))}report(e){this.#n.signal.aborted||queueMicrotask(()=>this.#t.onError?.(e))}};function Z(o,e){let t=[o.id,e.id];return t.every(n=>n===void 0)||t.every(n=>n&&b(n).length<=255)}s(Z,"canShareBatch");function ee(o,e){if(e.length>1){let i=e.flatMap(({payload:a,id:d,headers:c})=>[b(`${JSON.
+stringify({size:a.length,id:d,headers:c})}
+`),a]);return{op:"POST",path:`${o}&format=batch`,body:P(i)}}let{payload:t,id:n,headers:r}=e[0];return{op:"POST",path:o,headers:{"Idempotency-Key":n===void 0?n:`"${n}"`,"Felix-Headers":r},body:t}}s(ee,
+"publishRequest");function te(o,e){let t=w(m(o)),{records:n=[t]}=t;if(n.length!==e)throw new Error(`${n.length} receipts for ${e} records`);return n.map(({shard:r,offset:i,duplicate:a=!1})=>({shard:r,
+offset:i,duplicate:a}))}s(te,"parseReceipts");var me=32<<20,ge=512;function W(o){return M(o)&&o.code!=="not_found"}s(W,"isRetryable");var j=class{static{s(this,"Requester")}timeoutMs;#t;#e=new Map;#n=0;constructor(e,t){this.#t=e,this.timeoutMs=t}send(e,t){
+let n=this.#e.get(t)??Promise.resolve();return this.admit(e,e.body?.length??0,r=>{let i=g(n,r.signal).then(()=>this.#i(e,r)),a=Promise.allSettled([n,i]).then(()=>this.#e.get(t)===a&&this.#e.delete(t));
+return this.#e.set(t,a),i})}lookUp(e){let t={op:"GET",path:e};return this.#r(t,n=>this.#i(t,n))}async admit(e,t,n,r){let i=ge+t;if(this.#n>0&&this.#n+i>me)throw u("overloaded","retry","the client has \
+32 MiB of pending requests; await some before sending more");this.#n+=i;try{return await this.#r(e,n,r)}finally{this.#n-=i}}async#r({op:e,path:t},n,r){let i=new AbortController,a={signal:i.signal,renewals:this.#t.
+renewals},d=s(()=>i.abort(u("aborted","fatal",`${e} ${t} was aborted`)),"abort");r?.addEventListener("abort",d),r?.aborted&&d();let c=setTimeout(()=>{let h=(this.#t.lastError??a.lastError)?.message??"\
+no response";i.abort(u("timeout","retry",`${e} ${t} timed out after ${this.timeoutMs} ms: ${h}`))},this.timeoutMs);try{return await this.#t.run(i,()=>n(a))}catch(h){let{inFlight:f,possiblyApplied:y,lastError:S}=a;
+if((f||y)&&e!=="GET"&&h instanceof l&&h.retry!=="outcome_unknown"){let L=S?.status!==void 0&&S.retry!=="outcome_unknown"?"that applies to one attempt, and ":"",re=`${h.message}; ${L}the ${e==="POST"?"\
+record":"change"} may be stored`;throw new l({code:h.code,message:re,retry:"outcome_unknown",detail:{reason:h.reason}},h.status)}throw p(h)}finally{clearTimeout(c),r?.removeEventListener("abort",d)}}async#i(e,t){
+let{signal:n}=t,r=this.#t;for(let i=0;;i++){let a=await r.socket(n),d=a.start(e);try{return await g(d.ended,n)}catch(c){d.cancel();let h=t.lastError=c;if(t.possiblyApplied||=n.aborted||h.retry==="outc\
+ome_unknown",r.observe(a,h),r.canRenew(h,t.renewals))await r.renewAfter(t.renewals,n),t.renewals=void 0;else{if(!W(h)||t.possiblyApplied&&e.op!=="GET")throw h;a.closed.aborted||await r.pause(v(i,h.retryAfterMs),
+n)}}}}};var ne=1024,be=262144,we=8;function Ee({code:o,reason:e}){return["invalid_request","limit_exceeded","overloaded"].includes(o)&&e!=="message_id"}s(Ee,"isPartial");var N=class{static{s(this,"PublishQueu\
+e")}#t;#e;#n;#r;#i=new Set;#c=new E;#d=new AbortController;#o=[];#a=ne;#f=0;#h=0;constructor(e,t,n,r,i){this.#t=e,this.#e=t,this.#n=n,this.#r=r,this.#d.signal.addEventListener("abort",i),queueMicrotask(
+()=>{this.#u()})}add(e,t,n){return new Promise((r,i)=>{let a=s(c=>(this.#i.delete(d),this.#i.size===0&&this.#d.abort(),this.#c.notify(),c instanceof Error?i(c):r(c)),"settle"),d={...e,index:this.#h++,
+size:t,operation:n,settle:a};n.signal.addEventListener("abort",()=>a(p(n.signal.reason))),this.#i.add(d),this.#c.notify()})}async#u(){let{signal:e}=this.#d;try{for(;;){e.throwIfAborted();let[t]=this.#o;
+if(t?.error)await this.#b(t,t.error,e);else if(t&&Date.now()-t.sentAt>=this.#n)t.error=u("timeout","outcome_unknown","no response");else{let[n]=this.#s()?this.#l():[];await(n?this.#y(n,e):this.#c.wait(
+e))}}}catch(t){this.#i.forEach(n=>n.settle(p(t))),this.#o.forEach(({call:n})=>n.cancel())}}*#l(){for(let e of this.#i)e.operation.inFlight||(yield e)}#s(){let e=this.#o,t=this.#f===0&&!e.some(({error:n})=>n);
+return!e[0]||t&&e.length<we&&e[0].socket.canPipeline}async#y(e,t){let n=e.pinned;if(this.#r&&e.id!==void 0&&!n){await this.#t.socket(t);let i=this.#h;try{n=await g(this.#r(),t)}catch(a){a instanceof l&&
+a.code==="timeout"||[...this.#l()].forEach(d=>d.index<i&&d.settle(p(a)));return}}let r=await this.#t.socket(t);if(!(!this.#i.has(e)||!this.#s())){if(this.#o.some(i=>i.socket!==r))return this.#c.wait(t);
+this.#m(r,this.#p(e,r.features.includes("batch")?this.#a:1),n)}}#p(e,t){let n=[],r=0;for(let i of this.#l()){if(r+=i.size,i!==e&&(n.length>=t||r>be||i.pinned!==e.pinned||!Z(e,i)))break;n.push(i)}return n}#m(e,t,n){
+let r=ee(n?`${this.#e}&shards=${n}`:this.#e,t),i=e.start({...r,after:this.#o.at(-1)?.call.id}),a={entries:t,shards:n,socket:e,call:i,sentAt:Date.now()};this.#o.push(a),t.forEach(({operation:d})=>d.inFlight=
+!0),i.ended.then(({body:d})=>{te(d,t.length).forEach((c,h)=>t[h]?.settle(c)),this.#o=this.#o.filter(c=>c!==a),this.#a=Math.min(2*this.#a,ne),this.#f=0}).catch(d=>{a.error=d instanceof l?d:u("internal",
+"outcome_unknown",`invalid response: ${String(d)}`),this.#c.notify()})}#g(e){let t=!0;for(let{entries:n,shards:r,call:i,error:a=e}of this.#o.splice(0)){let d=t&&a.retry==="outcome_unknown";t=d&&a.status===
+void 0,i.cancel();for(let c of n)c.operation.inFlight=!1,d&&(c.operation.possiblyApplied=!0,c.pinned=r,c.id===void 0&&c.settle(a))}}async#b({entries:e,socket:t},n,r){let i=this.#t,a=this.#f++,d=e.length>
+1&&Ee(n);if(this.#g(n),i.observe(t,n),d&&(this.#a=e.length>>1),W(n)){this.#i.forEach(({operation:h})=>h.lastError=n),t.closed.aborted||await i.pause(v(a,n.retryAfterMs),r);return}this.#f=1;let c;for(let h of d?
+[]:e){let{operation:f}=h;f.lastError=n,i.canRenew(n,f.renewals)?(c=f.renewals,f.renewals=void 0):h.settle(n)}c!==void 0&&await i.renewAfter(c,r)}};var U=class{static{s(this,"ShardCounts")}#t;#e=new Map;#n=new Map;#r=0;constructor(e){this.#t=e}get(e){Math.abs(Date.now()-this.#r)>=1e3&&(this.#n.clear(),this.#r=Date.now());let t=this.#n.get(e);return t||
+(t=this.#t(e).then(n=>this.#i(e,n)),this.#n.set(e,t),t.catch(()=>this.#n.delete(e))),t}#i(e,t){let n=this.#e.get(e),r=t;n?.incarnation&&n.incarnation===t.incarnation&&n.shards>t.shards&&(n.contradictedAt??=
+Date.now(),Date.now()-n.contradictedAt<6e4&&(r=n)),this.#e.delete(e),this.#e.set(e,r);for(let i of this.#e.keys()){if(this.#e.size<=1e4)break;this.#e.delete(i)}return r.shards}};var D=class{static{s(this,"Publisher")}#t;#e;#n=new Map;#r;constructor(e,t){this.#t=e,this.#e=t,this.#r=new U(async n=>JSON.parse(m((await t.lookUp(`${n}/shards`)).body)))}publish(e,t,n,r){let i=`${e}\
+/records${x({key:t})}`,a=i.length+n.payload.length+(n.id?.length??0)+(n.headers?.length??0),d=s(c=>{let h=this.#n.get(i);if(!h){let f=t===void 0?void 0:()=>this.#r.get(e);h=new N(this.#t,i,this.#e.timeoutMs,
+f,()=>this.#n.delete(i)),this.#n.set(i,h)}return h.add(n,a,c)},"enqueue");return this.#e.admit({op:"POST",path:i},a,d,r)}};function ve(o,e){if(o!=="message")return o==="gap"?{...e,type:o}:void 0;let t=e,n=(t.key??t.key_base64)===void 0?void 0:C(t.key,t.key_base64);return{type:"record",shard:t.shard,offset:t.offset,time:t.
+time?new Date(t.time):void 0,key:n?.text(),keyBytes:n?.bytes(),headers:(t.headers??[]).map(r=>[r.name,C(r.value,r.value_base64)]),payload:C(t.payload,t.payload_base64)}}s(ve,"decode");function xe(){return btoa(
+String.fromCharCode(...crypto.getRandomValues(new Uint8Array(18))))}s(xe,"randomId");var _=class{static{s(this,"Stream")}#t;#e;#n;constructor(e,t,n){this.#t=e,this.#e=t,this.#n=n}async publish(e,t={}){
+k(t,"key headers id signal");let{key:n,headers:r=[],id:i=xe(),signal:a}=t;if(i!==null&&typeof i!="string")throw new TypeError("id must be a string or null");let d=(Array.isArray(r)?r:Object.entries(r)).
+map(c=>c.map(O).join("="));return this.#e.publish(this.#n,n,{payload:b(e),id:i??void 0,headers:d.join(",")||void 0},a)}subscribe(e={}){k(e,`key keyPrefix shard from since last ${B}`);let{key:t,keyPrefix:n,
+shard:r,from:i,since:a,last:d}=e;if((t??n)!==void 0&&[t??[],n??[]].flat().length===0)throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");let c={from:i?.toString(),
+since:a?.toISOString(),last:d?.toString()},h=x({format:"json",key:t,key_prefix:n,shard:r?.toString(),...c});return new A(this.#t,`${this.#n}/events${h}`,ve,e)}};var z=class{static{s(this,"Client")}#t;#e;#n;#r;constructor(e){let{url:t,tenant:n,token:r,timeoutMs:i=3e4}=e;if(!t||!n||typeof n!="string"||!["string","function"].includes(typeof r))throw new TypeError(
+"a Felix client requires the options url, tenant and token");if(!(i>0&&i<2**31))throw new RangeError("timeoutMs must be from 1 to 2,147,483,647");if(typeof WebSocket>"u")throw new Error("the Felix cli\
+ent requires WebSocket, which Node.js has from version 22");this.#t=n,this.#e=new I(e),this.#n=new j(this.#e,i),this.#r=new D(this.#e,this.#n)}stream(e){return new _(this.#e,this.#r,this.#i("streams",
+e))}cache(e){return new R(this.#e,this.#n,this.#i("caches",e))}renewToken(){return this.#e.renewToken()}close(){this.#e.close()}#i(e,t){let[,n="default",r]=/^(?:([^/]+)\/)?([^/]+)$/.exec(t||"")??[];if(!r)
+throw new TypeError(`name "${t}" must be NAME or NAMESPACE/NAME`);return`/v1/${e}/${[this.#t,n,r].map(O).join("/")}`}};export{R as Cache,z as Client,T as Content,l as FelixError,_ as Stream,A as Subscription};

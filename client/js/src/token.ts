@@ -1,0 +1,38 @@
+import type { ClientOptions } from "./client.js";
+import { fromBase64, toText } from "./encoding.js";
+import { clientError } from "./errors.js";
+import { until } from "./wait.js";
+
+const CALLBACK_TIMEOUT_MS = 15_000;
+
+/** @internal Returns a token's subject and its expiry in Unix milliseconds. They are undefined and NaN if it is not a JWT. */
+export function claimsOf(token: string): { subject?: string; expiry: number } {
+  try {
+    const { sub, exp } = JSON.parse(toText(fromBase64(token.split(".")[1] ?? ""))) as { sub?: string; exp?: number };
+    return { subject: sub, expiry: Number(exp) * 1000 };
+  } catch {
+    return { expiry: NaN };
+  }
+}
+
+/** @internal Returns the milliseconds after which to renew a token, or undefined if it has no readable expiry. */
+export function renewalDelay(token: string, now: number): number | undefined {
+  const left = claimsOf(token).expiry - now;
+  // The broker has just accepted the token, so an expiry in the past means that the local clock is ahead.
+  return left <= 0 ? 30_000 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 86_400_000) || undefined;
+}
+
+/** @internal Returns the fixed token, or a new one from the callback. */
+export async function fetchToken(token: ClientOptions["token"], signal: AbortSignal): Promise<string> {
+  signal.throwIfAborted();
+  let timer: number | undefined;
+  const fetched = new Promise<string>((resolve, reject) => {
+    timer = setTimeout(() => reject(new Error("the token callback timed out")), CALLBACK_TIMEOUT_MS);
+    Promise.resolve(typeof token === "string" ? token : token()).then(resolve, reject);
+  });
+  const result = await until(fetched, signal).finally(() => clearTimeout(timer));
+  if (typeof result !== "string" || result.trim() === "") {
+    throw clientError("unauthenticated", "fatal", "the token must be a string that is not empty");
+  }
+  return result.trim();
+}

@@ -1,0 +1,111 @@
+// Tests of token renewal, user changes and network changes against a scripted WebSocket.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setUp } from "./support/scripted.js";
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const jwt = (sub, seconds = 5) => `${sub}.${Buffer.from(JSON.stringify({ sub, exp: Date.now() / 1000 + seconds })).toString("base64url")}.`;
+const feed = 'event: start\ndata: {}\n\ndata: {"shard":0,"offset":0,"payload":"private"}\n\n';
+
+function authenticate({ id, token }, socket, reportSubject) {
+  const [subject] = token.split(".");
+  return (socket.user ??= subject) === subject ? socket.end(id, reportSubject && { subject }) : socket.fail(id, "forbidden", "fatal");
+}
+
+for (const [name, mint, reportSubject, trigger] of [
+  ["a scheduled renewal", jwt, false, () => {}],
+  ["a reconnection", jwt, false, (_, socket) => socket.onclose()],
+  ["a renewal of an opaque token", String, false, (client) => client.renewToken()],
+  ["a reconnection with an opaque token", String, true, (_, socket) => socket.onclose()],
+]) {
+  test(`a new subject at ${name} ends the previous user's feeds and requests`, async (t) => {
+    let user = "ann";
+    const asBob = [];
+    function serve({ op, id, path, body }, socket) {
+      if (socket.user === "bob") {
+        asBob.push(body);
+        socket.data(id, '{"shard":0,"offset":0}');
+        socket.end(id);
+      } else if (op === "GET") {
+        socket.data(id, feed);
+        if (path.includes("failed")) {
+          socket.fail(id, "invalid_request", "fatal");
+        }
+      }
+    }
+    const { client, sockets, run } = setUp(t, serve, { token: () => mint(user), auth: (request, socket) => authenticate(request, socket, reportSubject) });
+    const feeds = [client.stream("s").subscribe(), client.stream("failed").subscribe(), client.cache("c").watch()];
+    const results = Promise.allSettled(["sent", "queued"].map((payload) => client.stream("s").publish(payload)));
+    await run(sleep(100));
+    user = "bob";
+    await run(trigger(client, sockets[0]));
+    assert.deepEqual((await run(results)).map(({ reason }) => `${reason?.code} ${reason?.retry}`), ["user_changed outcome_unknown", "user_changed fatal"]);
+    for (const subscription of feeds) {
+      await assert.rejects(subscription.next(), { code: "user_changed" });
+    }
+    await run(client.stream("s").publish("from bob"));
+    assert.deepEqual(asBob, ["from bob"]);
+  });
+}
+
+test("a slow token callback cannot restore the previous user, and no request is sent during renewToken", async (t) => {
+  const tokens = [() => sleep(1000).then(() => jwt("ann")), () => sleep(100).then(() => jwt("bob"))];
+  const requests = [];
+  const { client, sockets, run } = setUp(t, (request) => requests.push(request), { token: () => tokens.shift()(), auth: authenticate });
+  const { ready } = client.stream("s").subscribe();
+  await run(client.renewToken());
+  await assert.rejects(ready, { code: "user_changed" });
+  assert.deepEqual([sockets.map(({ user }) => user), requests], [["ann", "bob"], []]);
+});
+
+test("a failed renewal keeps the connection, and the next renewal follows the newest token's expiry", async (t) => {
+  const down = () => Promise.reject(new Error("down"));
+  const tokens = [() => jwt("ann", 1000), down, () => jwt("ann"), down, () => jwt("ann", 1000)];
+  const { client, sockets, run } = setUp(t, () => {}, { token: () => tokens.shift()() });
+  await client.renewToken();
+  await assert.rejects(client.renewToken(), /down/);
+  await client.renewToken();
+  await run(sleep(5000));
+  assert.deepEqual([tokens.length, sockets.length], [0, 1]);
+  client.close();
+  await assert.rejects(client.renewToken(), { code: "closed" });
+});
+
+test("online ends the backoff, keeps a responsive socket and replaces a dead one", async (t) => {
+  const window = new EventTarget();
+  globalThis.addEventListener = window.addEventListener.bind(window);
+  t.after(() => delete globalThis.addEventListener);
+  let up = false;
+  const serve = ({ op, id }, socket) => op === "ping" && !socket.dead && socket.end(id);
+  const { client, sockets, run } = setUp(t, serve, { auth: ({ id }, socket) => (up ? socket.end(id) : socket.onclose()) });
+  async function socketsOpenedWithin(ms) {
+    const before = sockets.length;
+    window.dispatchEvent(new Event("online"));
+    await run(sleep(ms));
+    return sockets.length - before;
+  }
+  client.stream("s").subscribe();
+  while (sockets.length < 8) {
+    await run(sleep(100));
+  }
+  up = true;
+  assert.equal(await socketsOpenedWithin(100), 1);
+  assert.equal(await socketsOpenedWithin(6000), 0);
+  sockets.at(-1).dead = true;
+  assert.equal(await socketsOpenedWithin(6000), 1);
+});
+
+test("a feed resumes at the broker's position, whichever shards it names", async (t) => {
+  const positions = ["4@a", "4,,,9@a", ",,,10@a"];
+  const resumed = [];
+  const { client, run } = setUp(t, ({ id, headers }, socket) => {
+    socket.data(id, `event: start\ndata: {"shards":4}\n\ndata: {"shard":3,"offset":9}\nid: ${positions[resumed.push(headers["Last-Event-ID"]) - 1]}\n\n`);
+    socket.end(id);
+  });
+  const subscription = client.stream("s").subscribe({ key: "k" });
+  while (resumed.length <= positions.length) {
+    await run(subscription.next());
+  }
+  assert.deepEqual(resumed, [undefined, ...positions]);
+});

@@ -1,0 +1,30 @@
+// A TCP proxy between two loopback ports, which delays data and can fail.
+
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+
+/** Starts a proxy to a port. `stall` makes the open connections drop their data without closing. */
+export async function startLink(port, roundTripMs = 0) {
+  const sockets = new Set();
+  const later = (action) => setTimeout(action, roundTripMs / 2);
+  function forward(from, to) {
+    sockets.add(from.setNoDelay());
+    from.on("data", (data) => later(() => to.write(data)));
+    from.on("error", () => from.destroy());
+    from.on("close", () => sockets.delete(from) && later(() => to.destroy()));
+  }
+  const server = createServer((client) => {
+    const broker = connect(port, "127.0.0.1");
+    forward(client, broker);
+    forward(broker, client);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return {
+    url: `http://127.0.0.1:${server.address().port}`,
+    stall: () => sockets.forEach((socket) => socket.removeAllListeners("data")),
+    close() {
+      server.close();
+      sockets.forEach((socket) => socket.destroy());
+    },
+  };
+}
