@@ -13,6 +13,7 @@ const (
 	felix     tool = "felix"
 	quiclimit tool = "quiclimit"
 	peers     tool = "peers"
+	node      tool = "node"
 )
 
 // command is one run in a group. Its name is unique within the group.

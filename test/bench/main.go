@@ -73,8 +73,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		p.print(stdout)
 		return nil
 	}
+	nodePath, _ := exec.LookPath("node") // without Node.js, its cases are skipped
 	r := &runner{
-		paths:   map[tool]string{felix: s.binary, quiclimit: *limit, peers: *peer},
+		paths:   map[tool]string{felix: s.binary, quiclimit: *limit, peers: *peer, node: nodePath},
 		timeout: *timeout, raw: io.Discard, log: stderr,
 	}
 	var earlier []result
