@@ -70,6 +70,10 @@ func (s *Service) groupSite(at Location) *groups.Site {
 	return &groups.Site{
 		Shard: at.Shard, Stream: at.Stream, Index: at.Index, Send: s.GroupRequest, Gate: s.Capabilities, Log: s.Log,
 		Current: current, DefaultPolicy: s.GroupPolicy,
+		Sync: func(ctx context.Context) bool {
+			name := at.Stream.Name
+			return s.SyncStream(ctx, wire.Target{Tenant: name.Tenant, Namespace: name.Namespace, Name: name.Stream})
+		},
 	}
 }
 

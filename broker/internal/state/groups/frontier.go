@@ -71,6 +71,12 @@ type check struct {
 	// others combines the frontiers. Its heads are limited to the keys of the awaiting records.
 	others   wire.GroupFrontier
 	redriven *redriveCheck // nil if no redriven record is parked
+
+	missing  uint32      // the number of frontiers that have not been added
+	unlisted []wire.Rank // by shard; 0 while its frontier is missing
+	history  wire.ShardHistory
+	moved    map[arrival]movedKey
+	routed   bool // a current catalog has confirmed, after the check began, that the stream is Routed
 }
 
 // startCheck returns the check that a poll must now run, or nil if none is due.
@@ -84,6 +90,10 @@ func (g *group) startCheck() *check {
 		shards: g.at.history[len(g.at.history)-1].From, end: g.next, rewinds: h.rewinds, holds: h.holds, nextAt: h.checkAt, redriven: g.startRedriveCheck(),
 		others: wire.GroupFrontier{Unlisted: wire.MaxRank, Settled: wire.LastRank(h.known), Fenced: h.known, Heads: make(map[uint64]wire.Rank)},
 	}
+	c.unlisted, c.history, c.moved = make([]wire.Rank, c.shards), g.at.history, g.movedKeys()
+	if c.missing = c.shards; g.at.index < c.shards {
+		c.missing--
+	}
 	for e := range g.entries(hasBlocked) {
 		if e.awaits != 0 {
 			c.others.Heads[e.key] = wire.MaxRank
@@ -94,7 +104,8 @@ func (g *group) startCheck() *check {
 
 func hasBlocked(s *summary) bool { return s.parked+s.waiting > 0 }
 
-func (c *check) add(f *wire.GroupFrontier) {
+func (c *check) add(shard uint32, f *wire.GroupFrontier) {
+	c.unlisted[shard], c.missing = f.Unlisted, c.missing-1
 	o := &c.others
 	o.Unlisted, o.Settled, o.Fenced = min(o.Unlisted, f.Unlisted), min(o.Settled, f.Settled), min(o.Fenced, f.Fenced)
 	for key, rank := range f.Heads {
@@ -106,8 +117,12 @@ func (c *check) add(f *wire.GroupFrontier) {
 
 // clears reports whether no other shard has an older unfinished record of e's key.
 func (c *check) clears(e *entry) bool {
+	return !e.has(redriven) && e.offset < c.end && (c.clearsByRank(e) || c.routed && c.rangesFinished(arrival{e.key, e.awaits}))
+}
+
+func (c *check) clearsByRank(e *entry) bool {
 	o := &c.others
-	return !e.has(redriven) && e.offset < c.end && e.awaits <= max(o.Fenced, noFence) && e.rank <= min(o.Unlisted, o.Heads[e.key])
+	return c.missing == 0 && e.awaits <= max(o.Fenced, noFence) && e.rank <= min(o.Unlisted, o.Heads[e.key])
 }
 
 // completeCheck releases the records that c clears. It returns the delay before the next check, which is 0 if a record
@@ -121,7 +136,9 @@ func (g *group) completeCheck(c *check) (delayMS uint64) {
 		h.checkAt = g.at.stopwatch.ms + minCheckMS
 		return minCheckMS
 	}
-	h.settled = max(h.settled, c.others.Settled)
+	if c.missing == 0 {
+		h.settled = max(h.settled, c.others.Settled)
+	}
 	g.release(c.clears)
 	if h.checkDelay = min(max(2*h.checkDelay, minCheckMS), handoverCheckMS); g.blocked < blocked {
 		h.checkDelay = 0

@@ -57,9 +57,10 @@ type shardView struct {
 	offsetAt func(micros int64) (uint64, error)
 
 	index, shards uint32 // the shard's index and the stream's shard count
-	pendingShards uint32 // the count of an addition that may be in progress, or 0
+	pendingShards uint32 // above shards if an addition may be in progress
 	routing       wire.Routing
 	history       wire.ShardHistory
+	routed        bool   // see shardplan.Layout
 	first         uint64 // the offset at which the shard began
 
 	defaultPolicy grouppolicy.Policy // of this broker

@@ -16,6 +16,8 @@ const (
 	// to handoverCheckMS.
 	minCheckMS      = 10
 	handoverCheckMS = 1000
+	// catalogCheckMS is how often a waiting poll checks whether its broker has learned of added shards.
+	catalogCheckMS = 50
 	// noFence is the value of delivery.awaits for a record that waits for no fence. No addition leads to one shard.
 	noFence = 1
 	// minFenceSpan is the number of offsets after an addition that a fence covers whatever the times of their records.
@@ -32,7 +34,7 @@ const (
 // deadlock. Checks end when the other shards have finished their records from within wire.AdoptionWindow.
 //
 // If the stream's routing moved the key, the record also waits until the other shards have read up to a fence, because
-// a publisher's earlier records can be appended after its later ones.
+// a publisher's earlier records can be appended after its later ones. A Routed stream needs less: see movedkeys.go.
 //
 // Brokers' wall clocks differ and can step, so the times are readings of the leader's stopwatch.
 //
@@ -157,7 +159,7 @@ func (g *group) rankRecord(e *entry, r *stream.Record) {
 	if shards := rank.Shards(); e.rank < wire.LastRank(shards) || h.fenced < shards {
 		e.rank = rank
 	}
-	if e.rank > h.settled {
+	if e.rank > h.settled && (arrived != 0 || !g.isUnmoved(r)) {
 		e.status, e.awaits = parked, max(arrived, noFence)
 	}
 }

@@ -19,6 +19,8 @@ type shardedGroup struct {
 	now     uint64
 	shards  []*groupShard
 	ordered bool
+	// routed is the flag in the shards' catalogs. With unconfirmed, a current catalog does not have it.
+	routed, unconfirmed bool
 	// partition, if set, replaces the stream's routing. With kafka, the records have a producer time.
 	partition func(key string, count uint32) uint32
 	kafka     bool
@@ -30,6 +32,7 @@ type groupShard struct {
 	*fixture
 	log     []numberedRecord
 	claimed []uint64
+	down    bool   // the shard sends no frontier
 	skew    int64  // the error of the leader's wall clock in milliseconds
 	started uint64 // when the leader's stopwatch started
 }
@@ -49,7 +52,7 @@ func newShardedGroup(t *testing.T, routing wire.Routing, shards uint32) *sharded
 
 func (s *shardedGroup) grow(by uint32) {
 	from := uint32(len(s.shards))
-	a := wire.ShardAddition{From: from, To: from + by, TimeMicros: int64(s.now) * 1000}
+	a := wire.ShardAddition{From: from, To: from + by, TimeMicros: int64(s.now) * 1000, Sealed: s.routed}
 	for _, k := range s.shards {
 		a.Tails = append(a.Tails, k.tail)
 	}
@@ -78,6 +81,7 @@ func (s *shardedGroup) grow(by uint32) {
 func (s *shardedGroup) shard(i int) *groupShard {
 	k := s.shards[i]
 	k.now, k.history, k.shards = s.now+uint64(k.skew), s.history, uint32(len(s.shards))
+	k.routed = s.routed
 	k.stopwatch = stopwatch{id: 1 + k.started, ms: 1 + s.now - k.started}
 	return k
 }
@@ -137,13 +141,16 @@ func (s *shardedGroup) poll(i, n int) {
 func (s *shardedGroup) check(i int) (c *check) {
 	s.shard(i).change(func(g *group) { c = g.startCheck() })
 	for other := 0; c != nil && other < int(c.shards); other++ {
-		if other != i {
+		if other != i && !s.shards[other].down {
 			s.shard(other).change(func(g *group) {
 				f, err := g.frontier()
 				testkit.Must(s.t, err)
-				c.add(f)
+				c.add(uint32(other), f)
 			})
 		}
+	}
+	if c != nil {
+		c.routed = c.needsRouted() && !s.unconfirmed
 	}
 	return c
 }

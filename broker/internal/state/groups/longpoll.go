@@ -136,7 +136,7 @@ func (r *pollRequest) recheckAfter(g *group) time.Duration {
 		recheck = max(time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)), time.Millisecond)
 	}
 	if g.historyLags() {
-		recheck = min(recheck, handoverCheckMS*time.Millisecond)
+		recheck = min(recheck, catalogCheckMS*time.Millisecond)
 	} else if g.hasParked() {
 		now := g.at.stopwatch.ms
 		recheck = min(recheck, time.Duration(max(g.handover.checkAt, now+1)-now)*time.Millisecond)

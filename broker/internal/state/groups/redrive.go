@@ -66,9 +66,9 @@ func (g *group) busyKeys(m *wire.GroupKeyCheck) (busy []uint64) {
 	for _, key := range m.Keys {
 		requested[key] = true
 	}
-	// No hold stops the unread records from before the first addition. A shard without capacity may be waiting for the
+	// No hold stops the unread records that are never parked. A shard without capacity may be waiting for the
 	// requesting shard, so those records must not block the request then.
-	allBusy := g.next < g.at.tail && g.room() > 0 && g.at.history.RankAt(g.at.index, g.next, 0) == 0
+	allBusy := g.room() > 0 && g.hasUnheldUnread()
 	for e := range g.entries(func(s *summary) bool { return m.Hold || s.open > s.waiting }) {
 		switch {
 		case e.key == 0 && g.draining: // the record's key is unknown

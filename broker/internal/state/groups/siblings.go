@@ -144,6 +144,58 @@ func (r *request) consultSiblings(
 	})
 }
 
+// fetchFrontiers adds the frontiers of the shards that respond in time. If those that respond within busyCheckTimeout
+// suffice for a moved key, it does not wait for the rest.
+func (r *request) fetchFrontiers(ctx context.Context, c *check, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	type response struct {
+		shard    uint32
+		settings *wire.GroupSettings // nil after a failure
+	}
+	responses := make(chan response)
+	go func() {
+		defer close(responses)
+		var tasks errgroup.Group
+		tasks.SetLimit(maxSiblingRequests)
+		for shard := uint32(0); shard < c.shards && ctx.Err() == nil; shard++ {
+			if shard != r.site.Index {
+				tasks.Go(func() error {
+					settings, err := send[*wire.GroupSettings](ctx, r.site, &wire.GroupSync{GroupRef: r.refTo(shard), Frontier: true})
+					responses <- response{shard, settings}
+					return err
+				})
+			}
+		}
+		_ = tasks.Wait() // check.missing counts the failures
+	}()
+	for soon := time.After(busyCheckTimeout); ; {
+		select {
+		case <-soon:
+			if c.needsRouted() {
+				cancel()
+			}
+		case got, open := <-responses:
+			switch {
+			case !open:
+				return
+			case got.settings != nil:
+				c.add(got.shard, cmp.Or(got.settings.Frontier, new(wire.GroupFrontier)))
+			case len(c.moved) == 0: // the check needs every frontier
+				cancel()
+			}
+		}
+	}
+}
+
+// confirmRouted reports whether the stream is still Routed. A publisher that needs the grace period clears that flag
+// before it stores a record, but this broker's catalog can lag behind the shard.
+func (r *request) confirmRouted(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return r.site.Sync(ctx) && r.site.Current().Routed
+}
+
 // runCheck fetches the other shards' frontiers, releases the records that they clear, and returns the time until the
 // poll should try again. A failure needs no report, because a later poll checks again.
 func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Duration {
@@ -151,14 +203,19 @@ func (r *request) runCheck(ctx context.Context, c *check, busy bool) time.Durati
 	if busy {
 		timeout = busyCheckTimeout
 	}
+	r.fetchFrontiers(ctx, c, timeout)
+	if c.routed = c.needsRouted() && r.confirmRouted(ctx, timeout); c.missing > 0 && !c.routed {
+		return handoverCheckMS * time.Millisecond
+	}
 	var delayMS uint64
-	err := r.consultSiblings(ctx, timeout, c.shards, wire.GroupSync{Frontier: true},
-		func(s *wire.GroupSettings) { c.add(cmp.Or(s.Frontier, new(wire.GroupFrontier))) },
-		func(g *group) { delayMS = g.completeCheck(c) })
+	err := r.run(ctx, writeOperation, func(g *group) error {
+		delayMS = g.completeCheck(c)
+		return nil
+	})
 	switch {
 	case err != nil:
 		delayMS = handoverCheckMS
-	case c.redriven != nil && r.runRedriveCheck(ctx, c.redriven, timeout):
+	case c.missing == 0 && c.redriven != nil && r.runRedriveCheck(ctx, c.redriven, timeout):
 		delayMS = 0
 	}
 	return time.Duration(delayMS) * time.Millisecond

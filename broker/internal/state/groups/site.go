@@ -20,6 +20,8 @@ type Site struct {
 	Index  uint32
 	// Current returns the stream as it is now. It can gain shards while a poll waits.
 	Current func() *stream.Stream
+	// Sync waits until Current reflects every earlier change of the catalog, and reports whether it succeeded.
+	Sync func(context.Context) bool
 	// Send sends a request to the leader of another shard of the stream.
 	Send func(context.Context, wire.ShardRequest) (wire.Message, error)
 	Gate *capability.Gate
@@ -36,6 +38,7 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 	at.pendingShards, at.defaultPolicy = s.Shard.PendingShards(), s.DefaultPolicy
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
+	at.routed = current.Routed
 	// The seal is read after the view's tail, so it precedes every record of a later epoch in the view.
 	if current.Layout().Outdated(s.Shard.SealedEpoch()) {
 		at.pendingShards = at.shards + 1 // a seal does not give the count
