@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // withHotKey runs a test against an ordered group with n records of one key.
@@ -100,6 +102,42 @@ func TestRunSurvivesStoppingWorkersAndABrokerRestart(t *testing.T) {
 		e.node.Start()
 		time.Sleep(15 * time.Second) // lets the clients reconnect
 		e.awaitDrained(10*time.Second, 0)
+	})
+}
+
+func TestRunContinuesThroughARelayAfterALeaderChange(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		api := c.Members()[0].Admin()
+		_, _, err := api.CreateStream(t.Context(), admin.StreamSpec{Name: jobsName, Durability: "Quorum"}, "")
+		testkit.Must(t, err)
+		e := &env{T: t, cluster: c, node: c.AddRelay("relay", c.Members()).Start(), shards: 1}
+		e.client = e.node.Client()
+		e.group = e.client.Group(jobs, "g")
+		time.Sleep(time.Second) // lets every broker learn of the stream
+		e.publish(0, 150)
+		e.configure(client.GroupConfig{Ordered: true})
+		groups, err := api.ConsumerGroups(t.Context(), admin.ConsumerGroupQuery{})
+		testkit.Must(t, err)
+		var next atomic.Uint64
+		paused, resume := make(chan struct{}), make(chan struct{})
+		e.start(client.ConsumeConfig{Concurrency: 4}, e.inOrder(&next, func(_ context.Context, d client.Delivery) error {
+			if d.Attempts != 1 {
+				t.Errorf("offset %d has attempt %d, want 1", d.Offset, d.Attempts)
+			} else if d.Offset == 100 {
+				close(paused)
+				<-resume
+			}
+			return nil
+		}))
+		<-paused
+		c.Node(groups.Groups[0].Shards[0].Broker).Kill()
+		close(resume)
+		if time.Sleep(time.Millisecond); next.Load() <= 101 {
+			t.Errorf("the worker stopped at offset %d without a leader, want it to continue its run", next.Load())
+		}
+		e.awaitDrained(20*time.Second, 0)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
@@ -111,6 +112,56 @@ func TestStoredFormatOfARun(t *testing.T) {
 	const want = "020100000266" + "000109010000006500000100" + key + "01" + "00010c01000000000000010000" + key + "00"
 	if got := fmt.Sprintf("%x", appendPage(nil, &f.group.pages[0])); got != want {
 		t.Errorf("page: got %s, want %s", got, want)
+	}
+}
+
+func TestRunsRequireTheExtensionAndFinalization(t *testing.T) {
+	const both = wire.FeatureHiGroupPolicy | wire.FeatureHiGroupRuns
+	for _, c := range []struct {
+		version capability.Version
+		offer   wire.FeaturesHi
+		want    int
+	}{{7, both, 0}, {8, wire.FeatureHiGroupPolicy, 0}, {8, wire.FeatureHiGroupRuns, 0}, {8, both, 5}} {
+		site, from := &Site{Gate: capability.NewGate(capability.Latest)}, &Client{Offer: wire.Offer{FeaturesHi: c.offer}}
+		site.Gate.Advance(c.version)
+		r := pollRequest{request: &request{site: site, Client: from}, GroupPoll: &wire.GroupPoll{MaxRun: 5}}
+		if got := r.newPoll().maxRun; got != c.want {
+			t.Errorf("poll at version %d with the offer %#x: got runs of %d, want %d", c.version, c.offer, got, c.want)
+		}
+	}
+}
+
+func TestRunsKeepKeyOrderAcrossAdditions(t *testing.T) {
+	seed, runs := testkit.Seed(t), 0
+	for run := range testkit.Cases[uint64](15, 2000) {
+		rng, s := rand.New(rand.NewPCG(seed, run)), newShardedGroup(t, wire.RoutingModulo, 1)
+		s.configure(true)
+		for step := range 400 {
+			s.now += 1 + rng.Uint64N(500)
+			switch shard := rng.IntN(len(s.shards)); {
+			case step%50 == 25 && step < 200: // keys leave a shard and return to it
+				s.grow(1)
+			case step < 150 || rng.IntN(3) == 0:
+				s.publish(fmt.Sprint("key", rng.IntN(6)), uint32(len(s.shards)))
+			default:
+				s.poll(shard, 0)
+				k, delivered := s.shard(shard), map[string]int{}
+				p := k.pollWith(poll{maxRecords: 1 + rng.IntN(40), maxRun: 40, visibilityMS: maxDelayMS})
+				for _, r := range p.records {
+					got := k.log[r.Offset]
+					if delivered[got.key]++; got.number != s.finished[got.key]+delivered[got.key] {
+						t.Fatalf("case %d: shard %d delivered %+v, want number %d", run, shard, got, s.finished[got.key]+delivered[got.key])
+					}
+					k.claimed = append(k.claimed, r.Offset)
+				}
+				runs += len(p.runs)
+				s.ack(rng.IntN(len(s.shards)), rng.IntN(10))
+			}
+		}
+		s.drain()
+	}
+	if runs == 0 {
+		t.Error("no poll returned a run")
 	}
 }
 
