@@ -95,6 +95,31 @@ describe("JavaScript client", () => {
     assert.equal((await stream.publish("a", { id: null })).offset, 1n);
   });
 
+  test("pipelined publishes and their feeds keep each key's order while shards are added", async (t) => {
+    const stream = await newStream(t, "growing");
+    const keys = [..."abcdef"];
+    const feeds = keys.map((key) => stream.subscribe({ key }));
+    await Promise.all(feeds.map((feed) => feed.ready));
+    const rounds = [];
+    const publish = () => rounds.push(Promise.all(keys.map((key) => stream.publish(`${rounds.length}`, { key }))));
+    for (const shards of [4, 16]) {
+      const added = broker.request("PATCH", "streams/dev/default/growing", JSON.stringify({ shards }));
+      for (let i = 0; i < 30; i++) {
+        publish();
+        publish();
+        await new Promise((resolve) => setTimeout(resolve, 10));
+      }
+      await added;
+    }
+    publish();
+    const receipts = await Promise.all(rounds);
+    assert.ok(receipts.at(-1).some(({ shard }) => shard > 0), "no key has moved");
+    for (const [k, feed] of feeds.entries()) {
+      const got = (await take(feed, rounds.length)).map(({ payload, shard, offset }) => [payload.text(), shard, offset]);
+      assert.deepEqual(got, receipts.map((round, i) => [`${i}`, round[k].shard, round[k].offset]));
+    }
+  });
+
   test("a stalled subscription blocks no other, and records can exceed the buffer", async (t) => {
     const stream = await newStream(t, "credit");
     const [stalled, active] = [stream.subscribe({ bufferBytes: 100 }), stream.subscribe({ bufferBytes: 100 })];
