@@ -138,3 +138,29 @@ func TestAdditionWaitsForAShardWithoutBlockingTheOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestMessageIDOfAMovedKeyIsRefusedWhileItsEarlierShardIsDown(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, withHTTP)
+		s := &httpSite{t: t, c: c, core: c.Members()[0], at: c.Members()[0]}
+		s.create("Durable", 1)
+		const publish = "POST " + streamURL + "records?key=cy"
+		s.check(publish, "1", http.StatusOK, `"shard":0`, "Idempotency-Key:a")
+		s.setShardCount(4)
+		places := s.catalogEntry().Places
+		earlier := c.Node(places[0].Owner)
+		s.at = c.Node(places[2].Owner)
+		earlier.Stop()
+		s.check(publish, "1", http.StatusServiceUnavailable, "shard 0 is unavailable", "Idempotency-Key:a")
+		began := time.Now()
+		s.check(publish, "1", http.StatusServiceUnavailable, "shard 0 is unavailable", "Idempotency-Key:a")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("repeat the publish: got a refusal after %v, want it within a second", took)
+		}
+		s.check(publish, "2", http.StatusOK, `"shard":2`)
+		earlier.Start()
+		time.Sleep(10 * time.Second)
+		s.check(publish, "1", http.StatusOK, `"duplicate":true`, "Idempotency-Key:a")
+	})
+}

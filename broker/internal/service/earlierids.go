@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,8 @@ const (
 	// available. It allows for a clock that is a day ahead.
 	idLookupWindow      = 2 * stream.NewestMessageIDWindow
 	idLookupConcurrency = 16
+	// A lookup delays its connection's later writes. For idOutage after a failure, it therefore waits only idOutageWait.
+	idOutage, idOutageWait = 30 * time.Second, 200 * time.Millisecond
 )
 
 // earlierDuplicates are the records of a batch whose message IDs an earlier shard of their key remembers.
@@ -88,13 +91,16 @@ func (g *publishGate) findEarlierDuplicates(ctx context.Context, st *stream.Stre
 		return earlierDuplicates{}, nil
 	}
 	g.mu.Lock()
-	oldest := g.oldestIDs
+	oldest, wait := g.oldestIDs, leaderWait
+	if time.Since(g.idsFailedAt) < idOutage {
+		wait = idOutageWait
+	}
 	g.mu.Unlock()
 	lookups := planIDLookups(l, target, r.Meta, oldest)
 	if len(lookups) == 0 {
 		return earlierDuplicates{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var requests errgroup.Group
 	requests.SetLimit(idLookupConcurrency)
@@ -108,6 +114,11 @@ func (g *publishGate) findEarlierDuplicates(ctx context.Context, st *stream.Stre
 		})
 	}
 	if err := requests.Wait(); err != nil {
+		if wait == leaderWait && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			g.mu.Lock()
+			g.idsFailedAt = time.Now()
+			g.mu.Unlock()
+		}
 		return earlierDuplicates{}, AsError(err)
 	}
 	return duplicatesIn(lookups), nil

@@ -87,7 +87,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 		}
 	}
 	if p.PinnedShards = p.Pin.Shards; p.Pin.Shards != 0 && p.Shard == nil && !p.Pin.Fits(r.stream) &&
-(p.Keyed || p.Pin.Mode == PinExact && hasKeys(p.Records.Meta)) {
+		(p.Keyed || p.Pin.Mode == PinExact && hasKeys(p.Records.Meta)) {
 		return nil, &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: wire.ReasonShardsMismatch,
 			Message: "the stream has fewer shards than the batch was built for, or different routing",

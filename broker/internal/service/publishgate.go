@@ -30,7 +30,8 @@ type publishGate struct {
 	held      []*routedPublish // ordered by position
 	releasing bool             // whether a goroutine is running release
 	// oldestIDs has the last KnownIDs.Oldest of each shard that was asked. It is replaced, never modified.
-	oldestIDs map[uint32]uint64
+	oldestIDs   map[uint32]uint64
+	idsFailedAt time.Time // when a lookup of message IDs last failed after the full wait
 }
 
 type gateKey struct {
