@@ -56,7 +56,7 @@ func (p *publisher) closedLoop(ctx context.Context, inflight int, l phaseLimit) 
 
 func (p *publisher) publishAsync(ctx context.Context, seq uint64) (*client.Pending, error) {
 	p.pattern.write(p.buf, record{seq: seq, publisher: p.id})
-	pending, err := p.pub.Publish(ctx, client.Message{Payload: p.buf})
+	pending, err := p.pub.Publish(ctx, p.message(seq))
 	if err != nil {
 		return nil, fmt.Errorf("bench: publish: %w", err)
 	}

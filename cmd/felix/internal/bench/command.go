@@ -132,6 +132,9 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.DurationVar((*time.Duration)(&o.Warmup), "warmup", time.Duration(o.Warmup), "time to run before the measurement starts")
 	f.Int64Var(&o.Volume, "volume", o.Volume, "minimum bytes to publish per stream, even after --duration")
 	f.IntVar(&o.Window, "window", cmp.Or(o.Window, 4<<20), "maximum bytes published but not yet delivered to the slowest healthy subscriber (at least 16 records)")
+	if o.Scenario == scenarioPublish {
+		f.IntVar(&o.Keys, "keys", 0, "number of keys that each publisher uses in rotation (default no keys)")
+	}
 	if o.Scenario == scenarioSlow {
 		f.BoolVar(&o.Baseline, "baseline", o.Baseline, "first measure a baseline without stalled subscribers")
 	}

@@ -86,13 +86,18 @@ func (p *publisher) publishAtRate(ctx context.Context, start time.Duration, peri
 	return p.flush(ctx)
 }
 
-func (p *publisher) send(ctx context.Context, r record) error {
-	p.pattern.write(p.buf, r)
+// message returns the message for the record in p.buf.
+func (p *publisher) message(seq uint64) client.Message {
 	m := client.Message{Payload: p.buf}
 	if p.keys > 0 {
-		m.Key = strconv.AppendUint(nil, r.seq%p.keys, 10)
+		m.Key = strconv.AppendUint(nil, seq%p.keys, 10)
 	}
-	if _, err := p.pub.Publish(ctx, m); err != nil {
+	return m
+}
+
+func (p *publisher) send(ctx context.Context, r record) error {
+	p.pattern.write(p.buf, r)
+	if _, err := p.pub.Publish(ctx, p.message(r.seq)); err != nil {
 		return fmt.Errorf("bench: publish: %w", err)
 	}
 	p.seq++
