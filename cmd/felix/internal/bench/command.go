@@ -50,6 +50,8 @@ publisher is paced by the slowest healthy subscriber, the run also fails when a 
 			params{Size: 256, Fanout: 1000, Durability: durabilityDurable, Duration: seconds(time.Second)}),
 		scenarioCommand(scenarioFailover, "Measure the time from a leader's kill to the next record from felix pub to felix sub",
 			params{Size: 256, Fanout: 1, Rate: 200, Durability: durabilityQuorum, Duration: seconds(time.Second), Warmup: seconds(time.Second)}),
+		scenarioCommand(scenarioAddShards, "Compare a publisher's pause when shards are added and when its leader is killed",
+			params{Size: 256, Fanout: 1, Rate: 200, Durability: durabilityQuorum, Duration: seconds(time.Second), Warmup: seconds(time.Second)}),
 		scenarioCommand(scenarioIdleCluster, "Measure the resource usage of a cluster with idle streams",
 			params{
 				Size: 256, Durability: durabilityQuorum, Streams: 1000,
@@ -138,7 +140,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	if o.Scenario == scenarioSlow {
 		f.BoolVar(&o.Baseline, "baseline", o.Baseline, "first measure a baseline without stalled subscribers")
 	}
-	if o.Scenario == scenarioFailover {
+	if o.Scenario == scenarioFailover || o.Scenario == scenarioAddShards {
 		f.IntVar(&o.Kills, "kills", 5, "number of times to kill the leader")
 	}
 	if o.Scenario == scenarioConsume {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -28,8 +27,9 @@ type failoverReport struct {
 	Median float64   `json:"median_ms"`
 }
 
-func (b *bench) failover(ctx context.Context) (_ *report, err error) {
-	dir, err := os.MkdirTemp(b.dir, "felix-bench-failover-")
+// withDevCluster runs a scenario on broker processes with default settings.
+func (b *bench) withDevCluster(ctx context.Context, run func(context.Context, *devcluster.Cluster) (*report, error)) (_ *report, err error) {
+	dir, err := os.MkdirTemp(b.dir, "felix-bench-"+b.p.Scenario+"-")
 	if err != nil {
 		return nil, err
 	}
@@ -42,15 +42,19 @@ func (b *bench) failover(ctx context.Context) (_ *report, err error) {
 		return nil, err
 	}
 	defer c.Kill()
-	spec := b.p.spec(admin.Name{Tenant: devcluster.Tenant, Namespace: catalog.DefaultNamespace, Stream: failoverStream})
 	if err := c.Settled(ctx); err != nil {
 		return nil, err
 	}
+	return run(ctx, c)
+}
+
+func (b *bench) failover(ctx context.Context, c *devcluster.Cluster) (*report, error) {
+	spec := b.p.spec(admin.Name{Tenant: devcluster.Tenant, Namespace: catalog.DefaultNamespace, Stream: failoverStream})
 	if _, _, err := c.HTTP(c.Brokers[0]).CreateStream(ctx, spec, ""); err != nil {
 		return nil, fmt.Errorf("bench: create the stream: %w", err)
 	}
 	f, pipe := &failoverReport{}, &pipeline{p: &b.p, contextFile: c.ContextFile}
-	err = pipe.runDuring(ctx, func(ctx context.Context) error {
+	err := pipe.runDuring(ctx, func(ctx context.Context) error {
 		for range b.p.Kills {
 			took, err := b.killLeader(ctx, c, pipe)
 			if err != nil {
@@ -63,27 +67,33 @@ func (b *bench) failover(ctx context.Context) (_ *report, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: failover: %w", err)
 	}
-	sorted := slices.Sorted(slices.Values(f.Kills))
-	f.Median = (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+	f.Median = median(f.Kills)
 	sent := pipe.sent.Load()
 	return &report{Scenario: b.p.Scenario, Failover: f, Published: sent, Expected: sent, Delivered: pipe.received.Load()}, nil
+}
+
+func restartStopped(ctx context.Context, c *devcluster.Cluster) error {
+	for _, broker := range c.Brokers {
+		if !broker.Running() {
+			if err := errors.Join(broker.Start(), broker.Ready(ctx), c.Settled(ctx)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // killLeader restarts any stopped broker, kills the stream's leader and returns the length of the outage.
 func (b *bench) killLeader(ctx context.Context, c *devcluster.Cluster, pipe *pipeline) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
-	for _, broker := range c.Brokers {
-		if !broker.Running() {
-			if err := errors.Join(broker.Start(), broker.Ready(ctx), c.Settled(ctx)); err != nil {
-				return 0, err
-			}
-		}
+	if err := restartStopped(ctx, c); err != nil {
+		return 0, err
 	}
 	if err := errors.Join(sleep.For(ctx, time.Duration(b.p.Warmup)), pipe.awaitNext(ctx)); err != nil {
 		return 0, err
 	}
-	leader, err := failoverLeader(ctx, c)
+	leader, err := shardLeader(ctx, c, failoverStream, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -93,16 +103,16 @@ func (b *bench) killLeader(ctx context.Context, c *devcluster.Cluster, pipe *pip
 	return time.Since(start), err
 }
 
-func failoverLeader(ctx context.Context, c *devcluster.Cluster) (*devcluster.Broker, error) {
+func shardLeader(ctx context.Context, c *devcluster.Cluster, stream string, shard uint32) (*devcluster.Broker, error) {
 	conn, err := client.Dial(ctx, client.Config{Addrs: c.Addrs(), Tenant: devcluster.Tenant, Token: c.Token, CAFile: c.CAFile})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }() // no request is in flight, so a close error is harmless
 	for {
-		owners, err := conn.ShardOwners(ctx, client.Stream{Namespace: catalog.DefaultNamespace, Name: failoverStream})
-		if len(owners) == 1 && owners[0].Addr != "" {
-			return c.Broker(owners[0].NodeID), nil
+		owners, err := conn.ShardOwners(ctx, client.Stream{Namespace: catalog.DefaultNamespace, Name: stream})
+		if len(owners) > int(shard) && owners[shard].Addr != "" {
+			return c.Broker(owners[shard].NodeID), nil
 		}
 		if over := sleep.For(ctx, 20*time.Millisecond); over != nil {
 			return nil, fmt.Errorf("find the leader: %w", errors.Join(over, err))

@@ -22,6 +22,7 @@ const (
 	scenarioReplay      = "replay"
 	scenarioReconnect   = "reconnect"
 	scenarioFailover    = "failover"
+	scenarioAddShards   = "add-shards"
 )
 
 // Values of the enumerated flags.
@@ -44,6 +45,7 @@ const (
 // restartDurability lists the scenarios that restart brokers, with the durability that each requires.
 var restartDurability = map[string]string{
 	scenarioReplay: durabilityDurable, scenarioReconnect: durabilityDurable, scenarioFailover: durabilityQuorum,
+	scenarioAddShards: durabilityQuorum,
 }
 
 // seconds is a duration that is encoded in JSON as a number of seconds.
@@ -205,8 +207,8 @@ func (p *params) Validate() error {
 	if want := restartDurability[p.Scenario]; want != "" && p.Durability != want {
 		fail("--durability %s: %s requires %s", p.Durability, p.Scenario, want)
 	}
-	if p.Scenario == scenarioFailover && (p.Brokers < 3 || p.Kills < 1 || p.Rate < 1) {
-		fail("failover requires --brokers of at least 3, and --kills and --rate of at least 1")
+	if (p.Scenario == scenarioFailover || p.Scenario == scenarioAddShards) && (p.Brokers < 3 || p.Kills < 1 || p.Rate < 1) {
+		fail("%s requires --brokers of at least 3, and --kills and --rate of at least 1", p.Scenario)
 	}
 	if p.OnFull == onFullCatchUp && p.Durability == durabilityMemory {
 		fail("--on-full %s: a memory stream has no log to catch up from", onFullCatchUp)

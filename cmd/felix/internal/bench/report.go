@@ -67,6 +67,7 @@ type report struct {
 	Idle    *idleReport `json:"idle,omitempty"`
 
 	Failover    *failoverReport    `json:"failover,omitempty"`
+	AddShards   *addShardsReport   `json:"add_shards,omitempty"`
 	Cluster     *clusterReport     `json:"cluster,omitempty"`
 	IdleCluster *idleClusterReport `json:"idle_cluster,omitempty"`
 	Streams     *streamsReport     `json:"streams,omitempty"`

@@ -21,6 +21,7 @@ func TestRestartScenariosRejectOtherBrokers(t *testing.T) {
 	for args, want := range map[string]string{
 		"replay --durability memory":   "requires durable",
 		"reconnect --addr 127.0.0.1:1": "starts its own brokers",
+		"add-shards --kills 0":         "at least 1",
 		"failover --brokers 2":         "at least 3",
 	} {
 		if _, err := execute(t, strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {

@@ -38,7 +38,9 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 	case scenarioReconnect:
 		r, err = b.reconnect(ctx)
 	case scenarioFailover:
-		r, err = b.failover(ctx)
+		r, err = b.withDevCluster(ctx, b.failover)
+	case scenarioAddShards:
+		r, err = b.withDevCluster(ctx, b.addShards)
 	case scenarioCachePut, scenarioCacheGet, scenarioCacheWatch:
 		r, err = b.runCache(ctx)
 	case scenarioSlow:

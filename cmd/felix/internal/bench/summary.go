@@ -18,6 +18,9 @@ func (r *report) writeSummary(w io.Writer) {
 		r.Streams.summarize(line)
 	} else if f := r.Failover; f != nil {
 		line("outage", "median %.0f ms; each kill: %.0f ms", f.Median, f.Kills)
+	} else if a := r.AddShards; a != nil {
+		line("addition", "longest pause: median %.0f ms; each round: %.0f ms", a.AdditionMedian, a.Additions)
+		line("failover", "longest pause: median %.0f ms; each round: %.0f ms", a.FailoverMedian, a.Failovers)
 	} else if i := r.Idle; i != nil {
 		line("broker", "%d subscriptions: RSS %s -> %s, %.1f KiB and %.2f goroutines each",
 			i.Subscriptions, formatMiB(i.Before), formatMiB(i.After), i.Each/1024, i.Goroutines)
