@@ -109,7 +109,7 @@ func TestMalformedFrames(t *testing.T) {
 	}
 	for name, frame := range map[string][]byte{
 		"kind":               change(0, 9),
-		"flags":              change(1, 2),
+		"flags":              change(1, 4),
 		"reserved":           change(3, 1),
 		"length":             change(4, 0xff, 0xff, 0xff, 0xff),
 		"count":              change(8, 0xff, 0xff, 0xff, 0xff),
