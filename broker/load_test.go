@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -141,6 +142,9 @@ func TestReadingIsTheSameLoadOnEveryProtocol(t *testing.T) {
 	}
 	eachLoadSite(t, "SSE with merged history", broker.TenantLimit{}, func(s *loadSite) {
 		s.fill()
+		st, err := s.leader.Broker().Streams().Stream(stream.Name(named("s")))
+		testkit.Must(s.t, err)
+		testkit.Must(s.t, s.leader.Broker().API().ClearRouted(s.t.Context(), st)) // a routed stream needs no merge
 		s.addShard()
 		before := s.measure()
 		testkit.Must(s.t, readLoadEvents(s.http()("GET", "events?from=earliest&key=k", nil)))

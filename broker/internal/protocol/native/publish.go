@@ -111,6 +111,9 @@ func (s *session) readPublish(h wire.Header) (*publish, stream.Place, error) {
 func (s *session) admitPublish(p *publish, tenant, namespace, name []byte) stream.Place {
 	s.reserveAck(p)
 	p.Pin = s.pin.forBatch(namespace, name, p.HasProducer)
+	if p.form == ackNone { // the client would not see a rejection
+		p.Pin.Mode = service.PinFixed
+	}
 	place, e := s.Admit(&p.Publish, tenant, namespace, name)
 	if e != nil {
 		p.done(stream.Result{Err: e})
