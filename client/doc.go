@@ -21,8 +21,8 @@
 //
 // # Subscribing
 //
-// [Client.Subscribe] returns a [Subscription] to one shard. To read a whole stream, use [Client.Shards] and
-// [Client.FollowShards]. [Client.Read] returns a range of records without subscribing.
+// [Client.Subscribe] returns a [Subscription] to one shard. To read a whole stream, use [Client.SubscribeAll].
+// [Client.Read] returns a range of records without subscribing.
 //
 //   - A subscription delivers the records of its shard in offset order, without duplicates. The client never drops
 //     records. Event.Gap reports records that the broker dropped.

@@ -11,7 +11,8 @@ import (
 // The known parameter is the number of shards that the caller already reads. The config function
 // returns a shard's configuration, but its Shard and Start are ignored: each subscription starts at its shard's oldest
 // retained record. If earlier records have been removed, FollowShards calls OnGap before it yields the subscription,
-// and the first event has a Gap. The caller must close the subscriptions.
+// and the first event has a Gap. The caller must close the subscriptions. Unlike SubscribeAll, FollowShards does not
+// order a moved key's records.
 //
 // Transient errors are retried. The sequence ends with an error when ctx ends or a request fails permanently. It does
 // not end when the stream is deleted or a renewable token has expired, which the subscriptions report.
@@ -86,7 +87,7 @@ func (f *shardFollower) subscribe(ctx context.Context, shard uint32, cfg Subscri
 	}
 	switch {
 	case err == nil:
-		sub.reportRemovedRecords()
+		sub.reportRemovedRecords(0)
 		return sub, nil
 	case ctx.Err() != nil:
 		return nil, err
@@ -113,11 +114,11 @@ func (f *shardFollower) checkIncarnation(sub *Subscription) error {
 // recreated reports whether two incarnations are known and differ.
 func recreated(before, after string) bool { return before != "" && after != "" && before != after }
 
-// reportRemovedRecords reports the offsets between the shard's first record and the start of a new subscription as a
-// gap. It calls OnGap immediately, because the shard may never receive another record.
-func (s *Subscription) reportRemovedRecords() {
-	if s.Incarnation() != "" && s.firstOffset < s.startOffset {
-		s.dec.initialGap = s.startOffset - s.firstOffset
-		s.reportGap(s.firstOffset, s.startOffset)
+// reportRemovedRecords reports the shard's offsets between from and the start of a new subscription as a gap. It calls
+// OnGap immediately, because the shard may never receive another record.
+func (s *Subscription) reportRemovedRecords(from uint64) {
+	if from = max(from, s.firstOffset); s.Incarnation() != "" && from < s.startOffset {
+		s.dec.initialGap = s.startOffset - from
+		s.reportGap(from, s.startOffset)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // ShardBatch contains consecutive events of one shard.
 type ShardBatch struct {
 	Shard uint32
-	// Events and their payloads are valid until the iteration continues.
+	// Events and their payloads are valid until the next batch is requested.
 	Events []Event
 }
 
@@ -21,7 +21,7 @@ type ShardBatch struct {
 // shards, or only one. They remain usable for the later records. An error ends the iteration, and its batch names the shard.
 // A shard's history ends early if its subscription continues in a recreated stream.
 //
-// SubscribeAll does this automatically.
+// Prefer SubscribeAll, which also orders new records, and uses sealed epochs instead of clocks.
 func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscription) iter.Seq2[ShardBatch, error] {
 	if len(subs) < 2 {
 		return mergeHistory(ctx, nil, wire.RoutingModulo, subs)
@@ -64,21 +64,27 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 	case err != nil:
 		return nil, err
 	}
-	first := s.cursor
-	for ; s.cursor < len(s.events); s.cursor++ {
-		e := &s.events[s.cursor]
-		if e.Offset >= s.historyEnd {
-			m.Finish()
-			break
-		}
+	stored := eventsBelow(s.events[s.cursor:], s.historyEnd)
+	if len(stored) == 0 {
+		m.Finish()
+	}
+	events := admittedEvents(m, stored)
+	if s.cursor += len(events); len(events) > 0 {
+		s.advancePosition(&events[len(events)-1])
+	}
+	return events, nil
+}
+
+// admittedEvents returns the leading events of m's selected shard that are due.
+func admittedEvents(m *wire.Merge, events []Event) []Event {
+	for i := range events {
 		var a wire.Attributes
-		if meta := e.Metadata; meta != nil {
+		if meta := events[i].Metadata; meta != nil {
 			a = wire.Attributes{Key: meta.Key, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
 		}
-		if !m.Admit(m.Rank(e.Offset, &a)) {
-			break
+		if !m.Admit(m.Rank(events[i].Offset, &a)) {
+			return events[:i]
 		}
-		s.advancePosition(e)
 	}
-	return s.events[first:s.cursor], nil
+	return events
 }

@@ -25,6 +25,8 @@ type shardWatch struct {
 	stream  Stream
 	retry   *backoff.Backoff
 	changed chan struct{} // capacity 1; signalled by a stream_changed notice
+	// onDetails, if set, receives the full description with each count.
+	onDetails func(Description)
 
 	started  bool
 	conn     *conn // the connection whose notices signal the changed channel, or nil
@@ -69,12 +71,15 @@ func (w *shardWatch) request(ctx context.Context) (uint32, error) {
 	cn.shardWatches = append(cn.shardWatches, w) // before the request, because a notice can overtake the response
 	cn.mu.Unlock()
 	view, err := cn.streamShards(ctx, &wire.StreamShards{
-		Namespace: w.stream.Namespace, Stream: w.stream.Name, Watch: cn.featuresHi.Has(wire.FeatureHiFollow),
+		Namespace: w.stream.Namespace, Stream: w.stream.Name, Watch: cn.featuresHi.Has(wire.FeatureHiFollow), Details: w.onDetails != nil,
 	})
 	if err != nil {
 		return 0, err
 	}
 	w.watching = view.Watching
+	if w.onDetails != nil {
+		w.onDetails(descriptionOf(view))
+	}
 	return view.Shards, nil
 }
 

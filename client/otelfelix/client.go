@@ -96,6 +96,12 @@ func (c *Client) SubscribeSince(ctx context.Context, s client.Stream, t time.Tim
 	return c.Client.SubscribeSince(ctx, s, t, cfg)
 }
 
+// SubscribeAll calls client.Client.SubscribeAll, and requests the metadata that Process needs.
+func (c *Client) SubscribeAll(ctx context.Context, s client.Stream, cfg client.StreamConfig) (*client.StreamSubscription, error) {
+	cfg.Metadata = true
+	return c.Client.SubscribeAll(ctx, s, cfg)
+}
+
 // FollowShards calls client.Client.FollowShards, and requests the metadata that Process needs.
 func (c *Client) FollowShards(ctx context.Context, s client.Stream, known uint32, config func(shard uint32) client.SubscribeConfig) iter.Seq2[*client.Subscription, error] {
 	return c.Client.FollowShards(ctx, s, known, func(shard uint32) client.SubscribeConfig {

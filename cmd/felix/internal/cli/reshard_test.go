@@ -35,8 +35,22 @@ func TestSubFollowsAddedShards(t *testing.T) {
 
 func TestFailedShardPollOnlyWarns(t *testing.T) {
 	var stderr strings.Builder
-	r := &subRun{app: &app{env: Env{Stderr: &stderr}}} // the empty stream name fails permanently
-	if err := r.followNewShards(t.Context(), new(client.Client), nil, 1); err != nil || !strings.Contains(stderr.String(), "warning") {
-		t.Errorf("got error %v and output %q, want only a warning", err, stderr.String())
+	r := &subRun{app: &app{env: Env{Stderr: &stderr}}, opts: &subOptions{quiet: true}}
+	if r.streamConfig(1).OnFollowError(client.ErrClosed); !strings.Contains(stderr.String(), "warning") {
+		t.Errorf("got the output %q, want a warning", stderr.String())
+	}
+}
+
+func TestSubPrintsAMovedKeyInOrder(t *testing.T) {
+	h := newTestBroker(t, nil)
+	for i, shards := range []string{"4", "5", "6", "7"} {
+		h.run(t, 0, "", "pub", "demo", "--key", "cy", fmt.Sprint(2*i), fmt.Sprint(2*i+1))
+		h.run(t, 0, "", "stream", "update", "demo", "--shards", shards)
+	}
+	for flags, want := range map[string]string{"--from earliest": "01234567", "--from earliest --key cy": "01234567", "--last 3 --key cy": "567"} {
+		sub := h.start(t.Context(), nil, nil, strings.Fields("sub demo --to-end -o raw "+flags)...)
+		if sub.wait(t, 0); sub.out.String() != want {
+			t.Errorf("felix sub %s: got %q, want %q", flags, sub.out.String(), want)
+		}
 	}
 }

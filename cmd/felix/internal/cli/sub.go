@@ -30,6 +30,7 @@ type subOptions struct {
 	quiet    bool
 
 	resumeTimeout time.Duration // 0 selects the client's default
+	unsharded     bool          // whether the broker predates sharding
 }
 
 func (a *app) subCommand() *cobra.Command {
@@ -38,7 +39,7 @@ func (a *app) subCommand() *cobra.Command {
 		Use:   "sub STREAM",
 		Short: "Subscribe to a stream and print its records",
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
-shards, including any that are added while it runs. Records are ordered only within a shard.
+shards, including any that are added while it runs. Records are ordered within a shard and for each key.
 
 With --key or --key-prefix, the broker sends only the records that match. Each key's stored records are then printed
 oldest first, even if added shards moved the key.
@@ -68,7 +69,7 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
-	f.Uint32Var(&o.last, "last", 0, "start at the last N matching records of each shard, at most 10000")
+	f.Uint32Var(&o.last, "last", 0, "start at the last N records of a single --key, or else of each shard, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
@@ -154,6 +155,14 @@ func parseStart(s string) (client.Start, error) {
 	return client.At(offset), nil
 }
 
+// positions returns the offset that --from specifies, or nil for any other start.
+func (o *subOptions) positions() []uint64 {
+	if offset, err := strconv.ParseUint(o.from.String(), 10, 64); err == nil {
+		return []uint64{offset}
+	}
+	return nil
+}
+
 func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) error {
 	r := newSubRun(a, stream, o)
 	wait := !o.noResume && a.resumesForever(o.resumeTimeout)
@@ -170,7 +179,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	if o.group != "" {
 		err = r.consume(ctx, c, len(shards))
 	} else {
-		err = r.run(ctx, c, shards)
+		err = r.run(ctx, c, uint32(len(shards)))
 	}
 	r.finish()
 	err = explainResumeTimeout(a.explainLateAuthError(err))
@@ -215,11 +224,11 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 	var unsupported *client.UnsupportedError
 	switch {
 	case errors.As(err, &unsupported): // the broker predates sharding, so the stream has one shard
-		all.Count = 1
+		all.Count, o.unsharded = 1, true
 	case err != nil:
 		return nil, err
 	}
-	if all.Count > 1 && o.last == 0 && o.from != client.Latest() && o.from != client.Earliest() {
+	if all.Count > 1 && o.positions() != nil {
 		return nil, usagef("%s has %d shards with independent offsets: --from OFFSET requires --shard", formatStream(stream.Namespace, stream.Name), all.Count)
 	}
 	shards := make([]uint32, max(all.Count, 1))

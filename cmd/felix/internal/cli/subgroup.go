@@ -79,7 +79,7 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
 		r.reportRemoved(ctx, c, &d)
 		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
-		if stopped = r.printBatch(nil, d.Shard, []client.Event{event}); stopped != nil {
+		if stopped = r.printBatch(d.Shard, []client.Event{event}); stopped != nil {
 			end(stopped)
 		}
 		if errors.Is(stopped, errCountReached) {

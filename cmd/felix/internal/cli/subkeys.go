@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/base64"
 
 	"github.com/spf13/pflag"
@@ -35,17 +34,4 @@ func addKeyFilterFlags(f *pflag.FlagSet) func() (client.KeyFilter, error) {
 		}
 		return keys, nil
 	}
-}
-
-// readHistory prints the stored records of filtered subscriptions, each key's oldest first.
-func (r *subRun) readHistory(ctx context.Context, c *client.Client, subs []*client.Subscription) error {
-	for batch, err := range c.MergeHistory(ctx, r.stream, subs) {
-		if err != nil {
-			return r.explainReadError(err, batch.Shard)
-		}
-		if err := r.printBatch(subs[batch.Shard-subs[0].Shard()], batch.Shard, batch.Events); err != nil {
-			return err
-		}
-	}
-	return nil
 }

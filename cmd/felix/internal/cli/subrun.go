@@ -6,14 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
@@ -39,7 +35,7 @@ func (e *shortReadError) Error() string {
 	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.reason)
 }
 
-// subRun is the state that the per-shard goroutines of one `felix sub` share.
+// subRun is the state of one `felix sub`.
 type subRun struct {
 	stream    client.Stream
 	opts      *subOptions
@@ -56,19 +52,20 @@ type subRun struct {
 	out              *term.Buffered
 	printer          printer
 	progress         *term.Progress
-	historyRemaining uint64 // number of unread records that were already stored when the subscriptions began
+	historyRemaining uint64            // number of unread records that were already stored when the subscriptions began
+	historyInexact   bool              // whether historyRemaining can include offsets without a record
+	live             map[uint32]uint64 // the end of each shard when it was opened
 	received         uint64
 	bytes            uint64
 	// next is the offset after the last printed record, by shard.
 	next        map[uint32]uint64
-	reading     map[uint32]*client.Subscription // the subscription of each shard that has been read
-	idleTimer   *time.Timer                     // nil without a timeout
-	lastRetried error                           // the last transient error, or nil if there was none
+	idleTimer   *time.Timer // nil without a timeout
+	lastRetried error       // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
 	r := &subRun{
-		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, reading: map[uint32]*client.Subscription{},
+		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, live: map[uint32]uint64{},
 		out: term.NewBuffered(a.env.Stdout), printer: newPrinter(o.output),
 	}
 	r.retries.print = r.notice
@@ -95,56 +92,42 @@ func (r *subRun) withIdleTimeout(ctx context.Context) (context.Context, context.
 	}
 }
 
-func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) error {
+func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error {
 	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
 	r.end = end
-	subs := make([]*client.Subscription, 0, len(shards))
-	defer func() {
-		for _, s := range subs {
-			_ = s.Close() // Close never fails
-		}
-	}()
-	for _, shard := range shards {
-		s, err := r.subscribe(ctx, c, shard)
-		if err != nil {
-			return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
-		}
-		subs = append(subs, s)
-		r.setLastRetried(nil)
+	if r.opts.shard >= 0 || r.opts.unsharded {
+		return r.runShard(ctx, c, uint32(max(r.opts.shard, 0)))
 	}
-	r.retries.recovered("subscribed")
-	r.startProgress(subs)
-	r.mu.Lock()
-	for _, s := range subs {
-		r.reading[s.Shard()] = s
+	all, err := c.SubscribeAll(ctx, r.stream, r.streamConfig(shards))
+	if err != nil {
+		return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
 	}
-	r.mu.Unlock()
-	if !r.opts.keys.IsZero() {
-		if err := r.readHistory(ctx, c, subs); err != nil {
-			return r.withShardPositions(r.classifyEnd(ctx, err))
-		}
-	}
-	group, groupCtx := errgroup.WithContext(ctx)
-	for i, s := range subs {
-		group.Go(func() error { return r.readShard(groupCtx, s, shards[i]) })
-	}
-	if r.opts.shard < 0 && !r.opts.toEnd {
-		group.Go(func() error { return r.followNewShards(groupCtx, c, group, uint32(len(shards))) })
-	}
-	return r.withShardPositions(r.classifyEnd(ctx, group.Wait()))
+	defer func() { _ = all.Close() }() // Close never fails
+	r.subscribed()
+	err = r.classifyEnd(ctx, r.readStream(ctx, all))
+	return withShardPositions(err, all.Positions())
 }
 
-// withShardPositions adds each shard's position to err if several shards were read, because --from then needs --shard.
-func (r *subRun) withShardPositions(err error) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err == nil || len(r.reading) < 2 {
+func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) error {
+	s, err := r.subscribe(ctx, c, shard)
+	if err != nil {
+		return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
+	}
+	defer func() { _ = s.Close() }() // Close never fails
+	r.shardOpened(shard, s.StartOffset(), s.LiveOffset())
+	r.subscribed()
+	return r.classifyEnd(ctx, r.explainReadError(r.readShard(ctx, c, s), shard))
+}
+
+// withShardPositions adds each shard's position to err if there are several, because --from then needs --shard.
+func withShardPositions(err error, positions []uint64) error {
+	if err == nil || len(positions) < 2 {
 		return err
 	}
 	e := shardPositionsError{error: err}
-	for _, shard := range slices.Sorted(maps.Keys(r.reading)) {
-		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %d", shard, r.reading[shard].Position()))
+	for shard, position := range positions {
+		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %d", shard, position))
 	}
 	return e
 }
@@ -170,29 +153,28 @@ func (r *subRun) notOpenedError(ctx context.Context) error {
 	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), r.lastRetried)
 }
 
-// followNewShards subscribes to each shard that is added to the stream, and reads it in a new goroutine of the
-// errgroup.
-func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
-	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
-		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
-			return nil // the broker does not support sharding, so no shard can be added
-		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, client.ErrStreamRecreated) {
-			// The open subscriptions may still work. Warn even with --quiet, because records may be missed.
+// streamConfig returns the configuration for reading a whole stream that has the given number of shards so far.
+func (r *subRun) streamConfig(shards uint32) client.StreamConfig {
+	cfg := client.StreamConfig{
+		SubscribeConfig: r.subscribeConfig(0), Positions: r.opts.positions(), ToEnd: r.opts.toEnd,
+		ConfigureShard: func(cfg *client.SubscribeConfig) { *cfg = r.subscribeConfig(cfg.Shard) },
+		OnShardOpened: func(shard uint32, start, live uint64) {
+			if first := r.shardOpened(shard, start, live); first && shard >= shards {
+				r.sharded.Store(true)
+				r.notice("shard %d was added; reading from offset %d", shard, start)
+			}
+		},
+		OnFollowError: func(err error) { // printed even with --quiet, because records may be missed
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		r.sharded.Store(true)
-		r.notice("shard %d was added; reading from offset %d", s.Shard(), s.StartOffset())
-		group.Go(func() error {
-			defer func() { _ = s.Close() }() // Close never fails
-			return r.readShard(ctx, s, s.Shard())
-		})
+		},
 	}
-	return nil
+	if cfg.Positions != nil {
+		cfg.Start = client.Latest()
+	}
+	if r.opts.since != nil {
+		cfg.Since, cfg.Start = *r.opts.since, client.Earliest() // Start applies to the zero time
+	}
+	return cfg
 }
 
 // classifyEnd records why reading ended, and returns an error only if that was a failure.
@@ -235,7 +217,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		return fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
-		Keys: r.opts.keys, Metadata: r.opts.output == "json" || !r.opts.keys.IsZero(),
+		Keys: r.opts.keys, Metadata: r.opts.output == "json",
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost,
 		ResumeTimeout: r.opts.resumeTimeout, OnResumeError: r.retries.failed,
 		OnRetry: func(err error) {
@@ -267,17 +249,26 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 	}
 }
 
-// startProgress sets up the progress line for reading history. It is disabled if records are printed to a terminal.
-func (r *subRun) startProgress(subs []*client.Subscription) {
-	exact := true
-	for _, s := range subs {
-		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() && r.opts.keys.IsZero() {
-			r.historyRemaining += s.LiveOffset() - s.StartOffset()
-			exact = exact && !seglog.MayHaveGap(s.StartOffset(), s.LiveOffset())
-		}
+// shardOpened counts a shard's stored records, and reports whether the shard was opened for the first time.
+func (r *subRun) shardOpened(shard uint32, start, live uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.progress == nil && live > start && r.opts.keys.IsZero() {
+		r.historyRemaining += live - start
+		r.historyInexact = r.historyInexact || seglog.MayHaveGap(start, live)
 	}
+	_, known := r.live[shard]
+	r.live[shard] = live
+	return !known
+}
+
+// subscribed sets up the progress line for reading history. It is disabled if records are printed to a terminal.
+func (r *subRun) subscribed() {
+	r.retries.recovered("subscribed")
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	total := int64(-1)
-	if exact {
+	if !r.historyInexact {
 		total = int64(r.historyRemaining)
 	}
 	r.progress = term.NewProgress(r.app.env.Stderr, "history", total)
@@ -286,20 +277,45 @@ func (r *subRun) startProgress(subs []*client.Subscription) {
 	}
 }
 
-func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard uint32) error {
-	r.mu.Lock()
-	r.reading[shard] = s
-	r.mu.Unlock()
+func (r *subRun) readStream(ctx context.Context, all *client.StreamSubscription) error {
+	for {
+		batch, err := all.NextBatch(ctx)
+		if e, ok := errors.AsType[*client.ShardError](err); ok {
+			return r.explainReadError(e.Err, e.Shard)
+		}
+		if errors.Is(err, client.ErrEndReached) {
+			return nil
+		}
+		if err == nil {
+			err = r.printBatch(batch.Shard, batch.Events)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (r *subRun) readShard(ctx context.Context, c *client.Client, s *client.Subscription) error {
+	if r.opts.toEnd && !r.opts.keys.IsZero() { // NextBatch would wait for a match after the end
+		for batch, err := range c.MergeHistory(ctx, r.stream, []*client.Subscription{s}) {
+			if err == nil {
+				err = r.printBatch(batch.Shard, batch.Events)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
 	live := s.LiveOffset()
 	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
 		events, err := s.NextBatch(ctx)
 		if err != nil {
-			return r.explainReadError(err, shard)
+			return err
 		}
 		if r.opts.toEnd {
 			events = eventsBefore(events, live)
 		}
-		if err := r.printBatch(s, shard, events); err != nil {
+		if err := r.printBatch(s.Shard(), events); err != nil {
 			return err
 		}
 	}
@@ -328,7 +344,7 @@ func eventsBefore(events []client.Event, end uint64) []client.Event {
 }
 
 // printBatch prints a batch and flushes standard output, so that a downstream process receives it immediately.
-func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []client.Event) error {
+func (r *subRun) printBatch(shard uint32, events []client.Event) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.idleTimer != nil {
@@ -357,7 +373,7 @@ func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []clien
 	if r.historyRemaining > 0 {
 		n := min(uint64(printed), r.historyRemaining)
 		r.progress.Add(int(n))
-		if r.historyRemaining -= min(n+skipped, r.historyRemaining); r.historyRemaining == 0 || s.Position() >= s.LiveOffset() && len(r.next) == 1 {
+		if r.historyRemaining -= min(n+skipped, r.historyRemaining); r.historyRemaining == 0 || r.next[shard] >= r.live[shard] && len(r.next) == 1 {
 			r.progress.Done()
 		}
 	}

@@ -1,0 +1,199 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+)
+
+// open subscribes to the first shards. If they reveal a newer layout, it starts again, because a start such as Last
+// depends on the layout. No other goroutine uses the subscription yet.
+func (a *StreamSubscription) open(ctx context.Context) error {
+	err := a.client.lookUp(ctx, a.cfg.retriesForever(), func() (err error) {
+		a.described, err = a.describe(ctx, nil)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for {
+		if err := a.openDescribed(ctx); err != nil || !a.plan.Outdated() {
+			return err
+		}
+		old := a.plan.Layout()
+		d, ok := a.awaitDescription(ctx, func(d Description) bool { return d.Count > old.Shards || d.readerLayout().Epoch > old.Epoch })
+		if !ok {
+			return nil // refresh continues to wait
+		}
+		a.closeUnstarted()
+		a.described = d
+	}
+}
+
+func (a *StreamSubscription) openDescribed(ctx context.Context) error {
+	a.incarnation = ""
+	if err := a.planStart(ctx); err != nil {
+		return err
+	}
+	a.readers = make([]*shardReader, a.plan.Shards())
+	for _, o := range a.plan.Open() {
+		r := a.newReader(o.Shard)
+		if err := a.retryUnknown(ctx, o.Shard, func() error { return r.subscribe(ctx, o) }); err != nil {
+			return err
+		}
+		a.incarnation = cmp.Or(a.incarnation, r.sub.Incarnation())
+		a.opened(r)
+	}
+	if last := a.plan.Shards() - 1; last >= a.described.Count { // fails unless the description was outdated
+		sub, err := a.client.Subscribe(ctx, a.stream, a.probeConfig(last, Latest()))
+		if err != nil {
+			return err
+		}
+		return sub.Close()
+	}
+	return nil
+}
+
+func (a *StreamSubscription) planStart(ctx context.Context) error {
+	request := shardplan.Request{Keys: a.cfg.Keys, Start: a.cfg.Start.wire(), Resumed: len(a.cfg.Positions) > 0}
+	for _, offset := range a.cfg.Positions {
+		request.Positions = append(request.Positions, wire.StartAt(offset))
+	}
+	if a.cfg.startsAtTime() {
+		request.Start = Earliest().wire()
+	}
+	a.plan = shardplan.NewReader(a.described.readerLayout(), request)
+	if a.cfg.startsAtTime() && len(a.plan.Rounds()) > 1 {
+		return a.plan.LocateTime(func(shard uint32) (wire.Start, error) { return a.findTime(ctx, shard) })
+	}
+	return a.plan.LocateLast(func(shard, n uint32) ([]uint64, error) { return a.findLast(ctx, shard, n) })
+}
+
+func (cfg *StreamConfig) startsAtTime() bool { return !cfg.Since.IsZero() && len(cfg.Positions) == 0 }
+
+// probeConfig returns the configuration of a subscription whose events the application does not receive.
+func (a *StreamSubscription) probeConfig(shard uint32, start Start) SubscribeConfig {
+	cfg := a.shardConfig(shard)
+	return SubscribeConfig{
+		Shard: shard, Start: start, Keys: cfg.Keys, SkipLost: true, EndOnRecreated: true,
+		NoReconnect: cfg.NoReconnect, ResumeTimeout: cfg.ResumeTimeout, OnRetry: cfg.OnRetry,
+	}
+}
+
+func (a *StreamSubscription) shardConfig(shard uint32) SubscribeConfig {
+	cfg := a.cfg.SubscribeConfig
+	cfg.Shard = shard
+	if a.cfg.ConfigureShard != nil {
+		a.cfg.ConfigureShard(&cfg)
+	}
+	return cfg
+}
+
+func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wire.Start, err error) {
+	err = a.retryUnknown(ctx, shard, func() error {
+		sub, err := a.client.SubscribeSince(ctx, a.stream, a.cfg.Since, a.probeConfig(shard, Latest()))
+		if err != nil {
+			return err
+		}
+		at = wire.StartAt(sub.Position())
+		return sub.Close()
+	})
+	return at, err
+}
+
+func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (offsets []uint64, err error) {
+	var sub *Subscription
+	err = a.retryUnknown(ctx, shard, func() (err error) {
+		sub, err = a.client.Subscribe(ctx, a.stream, a.probeConfig(shard, Last(n)))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = sub.Close() }() // Subscription.Close always returns nil
+	for batch, err := range a.client.MergeHistory(ctx, a.stream, []*Subscription{sub}) {
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range batch.Events {
+			offsets = append(offsets, e.Offset)
+		}
+	}
+	return offsets, nil
+}
+
+// retryUnknown repeats a request for a described shard if the broker has not learned of that shard yet.
+func (a *StreamSubscription) retryUnknown(ctx context.Context, shard uint32, request func() error) error {
+	if err := request(); !isUnknownShard(err) {
+		return err
+	}
+	return a.client.retryFor(ctx, a.cfg.ResumeTimeout, shard, request)
+}
+
+func (a *StreamSubscription) closeUnstarted() {
+	for _, r := range a.readers {
+		if r != nil {
+			r.close()
+		}
+	}
+}
+
+// start begins to read the shards that open has subscribed to.
+func (a *StreamSubscription) start() {
+	for _, r := range a.readers {
+		if r != nil {
+			r.announce()
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.cfg.Keys.IsZero() && len(a.readers) > 1 {
+		a.merge = newStoredMerge(a.plan)
+	}
+	if a.fixed = a.cfg.ToEnd && !a.plan.Outdated(); !a.fixed {
+		a.tasks.Go(a.follow)
+	}
+	for _, r := range a.readers {
+		if r != nil {
+			a.tasks.Go(func() { r.finish(r.read()) })
+		}
+	}
+	a.reconcile()
+}
+
+// subscribe sets r.sub to a subscription that starts where the plan specifies.
+func (r *shardReader) subscribe(ctx context.Context, o shardplan.Opening) (err error) {
+	c, s, cfg := r.all.client, r.all.stream, r.config()
+	if r.gapFrom = shardplan.Open; o.Initial && r.all.cfg.startsAtTime() {
+		r.sub, err = c.SubscribeSince(ctx, s, r.all.cfg.Since, cfg)
+		return err
+	}
+	switch o.Start.Kind {
+	case wire.StartOffset:
+		cfg.Start = At(o.Start.Offset)
+	case wire.StartEarliest:
+		cfg.Start, r.gapFrom = Earliest(), o.GapFrom
+	case wire.StartLatest, wire.StartLast: // only the application's own start has these kinds
+	}
+	r.sub, err = c.Subscribe(ctx, s, cfg)
+	// Positions reports 0 for an added shard that was not open yet, but the shard can begin at a higher offset.
+	strict := o.Initial && (o.Start.Offset > 0 || !r.added)
+	cursor, ok := errors.AsType[*CursorError](err)
+	if !ok || cursor.Reason != wire.CursorTooOld || strict {
+		return err
+	}
+	cfg.Start, r.gapFrom = Earliest(), o.GapFrom
+	switch r.sub, err = c.Subscribe(ctx, s, cfg); {
+	case err != nil:
+	case o.Initial && r.sub.startOffset > r.sub.firstOffset:
+		return cursor
+	case r.sub.startOffset < o.Start.Offset: // a restore lost the position but kept older records
+		_ = r.sub.Close() // Subscription.Close always returns nil
+		cfg.Start = At(cursor.Available)
+		r.sub, err = c.Subscribe(ctx, s, cfg)
+	}
+	return err
+}

@@ -1,0 +1,202 @@
+package client
+
+import (
+	"fmt"
+	"io"
+	"sort"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+)
+
+// This file selects the events that are due. Except for take, its methods require StreamSubscription.mu.
+
+// take passes up to n due events of one shard to use, and reports whether there were any.
+func (a *StreamSubscription) take(n int, use func(*shardReader, []Event)) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lent != nil {
+		a.lent.release()
+		a.lent = nil
+	}
+	r, events := a.nextStored(n)
+	for i := 0; a.merge == nil && len(events) == 0 && i < len(a.readers); i++ {
+		if r = a.readers[(a.turn+i)%len(a.readers)]; r != nil {
+			events = a.due(r, n)
+		}
+	}
+	if len(events) == 0 {
+		a.endIfFinished()
+		return false
+	}
+	r.pending, r.position = r.pending[len(events):], events[len(events)-1].Offset+1
+	if a.turn = int(r.shard); len(r.pending) == 0 {
+		a.turn++
+	}
+	for i := 0; r.ranked && !a.cfg.Metadata && i < len(events); i++ {
+		events[i].Metadata = nil
+	}
+	a.settle(r)
+	use(r, events)
+	return true
+}
+
+// plans reports whether the plan applies to r. It does not if r is closed, or still reads a stream that was replaced.
+func (a *StreamSubscription) plans(r *shardReader) bool {
+	return a.readers[r.shard] == r && r.shard < a.plan.Shards() && !recreated(a.incarnation, r.incarnation)
+}
+
+// due returns up to n pending events of r that the plan allows.
+func (a *StreamSubscription) due(r *shardReader, n int) []Event {
+	events := r.pending[:min(n, len(r.pending))]
+	if a.cfg.ToEnd {
+		events = eventsBelow(events, max(r.storedEnd, a.awaited(r)))
+	}
+	if len(events) == 0 || a.orphaned || !a.plans(r) {
+		return events
+	}
+	limit, ok := a.limits[r.shard]
+	if !ok {
+		limit = a.plan.Limit(r.shard)
+		a.limits[r.shard] = limit
+	}
+	return eventsBelow(events, limit)
+}
+
+func eventsBelow(events []Event, end uint64) []Event {
+	return events[:sort.Search(len(events), func(i int) bool { return events[i].Offset >= end })]
+}
+
+// awaited returns the next sealed tail that r must reach, or 0 if there is none.
+func (a *StreamSubscription) awaited(r *shardReader) (end uint64) {
+	if a.plans(r) {
+		end, _ = a.plan.Awaited(r.shard)
+	}
+	return end
+}
+
+// reached reports whether the reader has returned every event below an offset.
+func (r *shardReader) reached(end uint64) bool {
+	return r.position >= end || len(r.pending) > 0 && r.pending[0].Offset >= end
+}
+
+// settle reports r's progress to the plan, and stops r if the plan no longer needs it.
+func (a *StreamSubscription) settle(r *shardReader) {
+	if !r.open || !a.plans(r) {
+		return
+	}
+	if !a.fixed {
+		a.plan.Sealed(r.shard, r.seal.Epoch)
+	}
+	for end := a.awaited(r); end > 0 && a.pass(r, end); end = a.awaited(r) {
+		clear(a.limits)
+	}
+	a.plan.Advance(r.shard, r.position)
+	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && len(a.due(r, 1)) == 0
+	if a.plan.Done(r.shard) {
+		a.plan.Closed(r.shard)
+		a.readers[r.shard] = nil
+		r.stop()
+	}
+}
+
+// pass moves the plan past a sealed tail if r has no more records below it, and reports whether it did.
+func (a *StreamSubscription) pass(r *shardReader, tail uint64) bool {
+	covered := r.position >= r.sealFrom && r.seal.Covers(tail, a.plan.Layout().Epoch)
+	switch {
+	case r.reached(tail), covered && r.seal.Tail >= tail:
+		a.plan.Advance(r.shard, tail)
+	case covered, r.deleted:
+		a.plan.Exhaust(r.shard)
+	default:
+		return false
+	}
+	return true
+}
+
+func (a *StreamSubscription) finishedStored(r *shardReader) bool {
+	return r.open && r.reached(r.storedEnd) && a.awaited(r) == 0
+}
+
+// endIfFinished ends the subscription if no shard has more to deliver.
+func (a *StreamSubscription) endIfFinished() {
+	cause := ErrEndReached
+	for _, r := range a.readers {
+		switch {
+		case r == nil, a.cfg.ToEnd && a.finishedStored(r) && !a.plan.Outdated():
+		case r.shard >= a.plan.Shards():
+			if a.cfg.ToEnd {
+				cause = fmt.Errorf("%w, and the new stream has fewer shards", ErrStreamRecreated)
+			}
+		case r.deleted:
+			cause = io.EOF
+		default:
+			return
+		}
+	}
+	a.end(cause)
+}
+
+// storedMerge orders a filter's stored records within each epoch: by rank if publishers can have chosen their own
+// shards, and otherwise by shard.
+type storedMerge struct {
+	layout shardplan.Layout
+	rounds [][]uint64
+	order  *wire.Merge // of rounds[0]; nil until that round begins
+}
+
+func newStoredMerge(plan *shardplan.Reader) *storedMerge {
+	m := &storedMerge{layout: plan.Layout(), rounds: plan.Rounds()}
+	if m.layout.Routed {
+		m.layout.History = nil
+	}
+	return m
+}
+
+// next returns the shard to read and the end of its round, or false after the last round.
+func (m *storedMerge) next() (shard uint32, end uint64, ok bool) {
+	for ; len(m.rounds) > 0; m.rounds, m.order = m.rounds[1:], nil {
+		if m.order == nil {
+			m.order = wire.NewMerge(m.layout.History, m.layout.Routing, m.layout.Shards)
+		}
+		if shard, ok := m.order.Next(); ok {
+			return shard, m.rounds[0][shard], true
+		}
+	}
+	return 0, 0, false
+}
+
+// nextStored returns up to n events that the merge admits. It removes the merge after the last stored record.
+func (a *StreamSubscription) nextStored(n int) (*shardReader, []Event) {
+	for a.merge != nil {
+		shard, end, ok := a.merge.next()
+		if !ok {
+			a.merge = nil
+			break
+		}
+		r := a.readers[shard]
+		if r == nil || r.deleted || a.finishedRound(r, end) {
+			a.merge.order.Finish()
+			continue
+		}
+		if end == shardplan.Open {
+			end = r.storedEnd
+		}
+		events := eventsBelow(a.due(r, n), end)
+		if len(events) == 0 {
+			break
+		}
+		if events = admittedEvents(a.merge.order, events); len(events) > 0 {
+			return r, events
+		}
+	}
+	return nil, nil
+}
+
+func (a *StreamSubscription) finishedRound(r *shardReader, end uint64) bool {
+	if end == shardplan.Open {
+		return a.finishedStored(r)
+	}
+	awaited := a.awaited(r)
+	return awaited == 0 || awaited > end
+}

@@ -1,0 +1,213 @@
+package client
+
+import (
+	"context"
+	"io"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/sleep"
+)
+
+// shardReader reads one batch of a shard ahead for a StreamSubscription.
+type shardReader struct {
+	all      *StreamSubscription
+	shard    uint32
+	added    bool // whether the stream was created without the shard
+	ranked   bool // whether the merge needs the events' keys and times
+	lifetime context.Context
+	stop     context.CancelFunc
+	drained  chan struct{} // capacity 1; signalled when the batch is no longer in use
+
+	// Only the reading goroutine uses these fields.
+
+	sub     *Subscription
+	gapFrom uint64 // the offsets from here to the start of sub are lost
+	rebased bool   // whether the resume in progress has voided the earlier offsets
+
+	// StreamSubscription.mu guards the remaining fields.
+
+	open        bool
+	conn        *conn
+	incarnation string
+	pending     []Event
+	position    uint64
+	storedEnd   uint64 // the shard's end when it was first opened
+	seal        wire.ShardSealed
+	sealFrom    uint64 // the position at which any gap before the seal has been reported
+	held        bool   // whether an event has had to wait for another shard or a layout
+	deleted     bool
+}
+
+// newReader registers the reader of a shard. The caller holds mu.
+func (a *StreamSubscription) newReader(shard uint32) *shardReader {
+	r := &shardReader{all: a, shard: shard, incarnation: a.incarnation, drained: make(chan struct{}, 1)}
+	if l := a.plan.Layout(); len(l.History) > 0 {
+		r.added, r.ranked = shard >= l.History[0].From, !l.Routed && !a.cfg.Keys.IsZero()
+	}
+	r.lifetime, r.stop = context.WithCancel(a.lifetime)
+	a.readers[shard] = r
+	return r
+}
+
+func (r *shardReader) config() SubscribeConfig {
+	cfg := r.all.shardConfig(r.shard)
+	cfg.Metadata = cfg.Metadata || r.ranked
+	cfg.OnPosition = inOrder(func(position uint64) { r.update(func() { r.position = position }) }, cfg.OnPosition)
+	cfg.OnSealed = inOrder(func(wire.ShardSealed) { r.update(r.observe) }, cfg.OnSealed)
+	cfg.OnResumed = inOrder(func(Resumed) { r.resumed() }, cfg.OnResumed)
+	cfg.onRebased = func(uint64) { r.rebased = true }
+	cfg.onRemoved = func() {
+		r.all.replan(r, "", true)
+		r.update(func() { r.position = 0 })
+	}
+	return cfg
+}
+
+// inOrder returns a callback that calls first and then second, which may be nil.
+func inOrder[T any](first, second func(T)) func(T) {
+	return func(v T) {
+		if first(v); second != nil {
+			second(v)
+		}
+	}
+}
+
+// update changes the reader's guarded fields, and applies the consequences.
+func (r *shardReader) update(change func()) {
+	a := r.all
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	epoch, incarnation := r.seal.Epoch, r.incarnation
+	change()
+	if a.settle(r); r.seal.Epoch != epoch || r.incarnation != incarnation {
+		a.reconcile()
+	}
+	sleep.Wake(a.ready)
+}
+
+// observe copies the state of the subscription, which has an event stream and no pending events. The caller holds mu.
+func (r *shardReader) observe() {
+	s := r.sub
+	r.conn, r.incarnation, r.position, r.seal = s.current.conn, s.Incarnation(), s.Position(), *s.Sealed()
+	r.seal.Epoch = max(r.seal.Epoch, s.current.sealedEpoch)
+	if !s.target.keys.IsZero() {
+		r.sealFrom = s.current.startOffset
+	}
+}
+
+// opened records that r has subscribed. The caller holds mu.
+func (a *StreamSubscription) opened(r *shardReader) {
+	if !r.open {
+		r.open, r.storedEnd = true, r.sub.LiveOffset()
+	}
+	r.observe()
+	a.settle(r)
+}
+
+func (r *shardReader) resumed() {
+	r.all.replan(r, r.sub.Incarnation(), r.rebased)
+	r.update(func() {
+		if r.rebased || recreated(r.incarnation, r.sub.Incarnation()) {
+			r.storedEnd = min(r.storedEnd, r.sub.current.liveOffset)
+		}
+		r.observe()
+	})
+	r.rebased = false
+}
+
+func (r *shardReader) announce() {
+	r.sub.reportRemovedRecords(r.gapFrom)
+	if opened := r.all.cfg.OnShardOpened; opened != nil {
+		opened(r.shard, r.sub.StartOffset(), r.sub.LiveOffset())
+	}
+}
+
+// join opens and reads a shard of a running subscription.
+func (r *shardReader) join(o shardplan.Opening, incarnation string) error {
+	a := r.all
+	o.Initial = false
+	if err := a.client.retryFor(r.lifetime, a.cfg.ResumeTimeout, r.shard, func() error { return r.subscribe(r.lifetime, o) }); err != nil {
+		return err
+	}
+	if got := r.sub.Incarnation(); recreated(incarnation, got) {
+		if !a.cfg.skipsRecreation() {
+			return ErrStreamRecreated
+		}
+		if r.sub.cfg.OnRecreated != nil {
+			r.sub.cfg.OnRecreated()
+		}
+		a.replan(r, got, true) // replaces this reader
+		return r.lifetime.Err()
+	}
+	r.announce()
+	r.update(func() { a.opened(r) })
+	return r.read()
+}
+
+func (r *shardReader) read() error {
+	for {
+		events, err := r.sub.NextBatch(r.lifetime)
+		if err != nil {
+			if err = r.reopen(err); err != nil {
+				return err
+			}
+			continue
+		}
+		r.update(func() { r.pending = events })
+		select {
+		case <-r.drained:
+		case <-r.lifetime.Done():
+			return r.lifetime.Err()
+		}
+	}
+}
+
+// reopen subscribes again despite NoReconnect if waiting for another shard can have made this one a slow subscriber.
+// Otherwise it returns the cause.
+func (r *shardReader) reopen(cause error) error {
+	var held bool
+	r.update(func() { held, r.held = r.held, false })
+	if !held || !r.all.cfg.NoReconnect || !isA[*LaggedError](cause) && !isA[*LostError](cause) {
+		return cause
+	}
+	old := r.sub
+	cfg := old.cfg
+	cfg.Start = At(old.Position())
+	sub, err := r.all.client.Subscribe(r.lifetime, r.all.stream, cfg)
+	if err != nil {
+		return cause
+	}
+	if r.sub = sub; recreated(old.Incarnation(), sub.Incarnation()) {
+		return cause
+	}
+	r.update(r.observe)
+	return nil
+}
+
+// release lets the reader overwrite its batch if all events have been returned. The caller holds mu.
+func (r *shardReader) release() {
+	if len(r.pending) == 0 {
+		sleep.Wake(r.drained)
+	}
+}
+
+// finish closes the reader, and reports the error that ended it.
+func (r *shardReader) finish(err error) {
+	defer r.close()
+	r.update(func() {
+		switch a := r.all; {
+		case r.lifetime.Err() != nil:
+		case err == io.EOF: //nolint:errorlint // a wrapped EOF is not the clean end
+			r.deleted = true
+		case !a.fixed || !a.finishedStored(r):
+			a.end(&ShardError{r.shard, err})
+		}
+	})
+}
+
+func (r *shardReader) close() {
+	if r.stop(); r.sub != nil {
+		_ = r.sub.Close() // Subscription.Close always returns nil
+	}
+}
