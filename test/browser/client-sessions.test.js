@@ -13,6 +13,22 @@ function authenticate({ id, token }, socket, reportSubject) {
   return (socket.user ??= subject) === subject ? socket.end(id, reportSubject && { subject }) : socket.fail(id, "forbidden", "fatal");
 }
 
+const outcomeOf = (write) => write.then(() => "sent").catch(({ code }) => code);
+
+/** Returns a session whose token callback fails while `user` is undefined. `writers` has the user of each write. */
+function signIn(t, mint, user) {
+  const session = { user, writers: [], disconnects: 0 };
+  function serve({ op, id }, socket) {
+    socket.data(id, op === "GET" ? feed : '{"shard":0,"offset":0}');
+    if (op !== "GET") {
+      session.writers.push(socket.user);
+      socket.end(id);
+    }
+  }
+  const token = () => (session.user ? mint(session.user) : Promise.reject(new Error("offline")));
+  return Object.assign(session, setUp(t, serve, { token, auth: authenticate, onDisconnect: () => session.disconnects++ }));
+}
+
 for (const [name, mint, reportSubject, trigger] of [
   ["a scheduled renewal", jwt, false, () => {}],
   ["a reconnection", jwt, false, (_, socket) => socket.onclose()],
@@ -59,17 +75,77 @@ test("a slow token callback cannot restore the previous user, and no request is 
   assert.deepEqual([sockets.map(({ user }) => user), requests], [["ann", "bob"], []]);
 });
 
-test("a failed renewal keeps the connection, and the next renewal follows the newest token's expiry", async (t) => {
+test("a failed scheduled renewal keeps the connection, and the next renewal follows the newest token's expiry", async (t) => {
   const down = () => Promise.reject(new Error("down"));
-  const tokens = [() => jwt("ann", 1000), down, () => jwt("ann"), down, () => jwt("ann", 1000)];
+  const tokens = [() => jwt("ann", 1000), () => jwt("ann"), down, () => jwt("ann", 1000)];
   const { client, sockets, run } = setUp(t, () => {}, { token: () => tokens.shift()() });
   await client.renewToken();
-  await assert.rejects(client.renewToken(), /down/);
   await client.renewToken();
   await run(sleep(5000));
   assert.deepEqual([tokens.length, sockets.length], [0, 1]);
   client.close();
   await assert.rejects(client.renewToken(), { code: "closed" });
+});
+
+for (const [name, mint, before, after, want] of [
+  ["another user", jwt, "ann", "bob", "user_changed"],
+  ["the same user", jwt, "ann", "ann", "sent"],
+  ["an unidentified user", String, "ann", "bob", "user_changed"],
+  ["the first user", jwt, undefined, "bob", "user_changed"],
+]) {
+  test(`a failed renewToken closes the socket before a token of ${name} arrives`, async (t) => {
+    const session = signIn(t, mint, before);
+    const { client, run, writers } = session;
+    client.stream("s").subscribe();
+    await run(sleep(100));
+    session.user = undefined;
+    const held = outcomeOf(client.cache("c").put("k", "v"));
+    await run(assert.rejects(client.renewToken(), /offline/));
+    await run(sleep(100));
+    assert.deepEqual([writers, session.disconnects], [[], before ? 1 : 0]);
+    session.user = after;
+    assert.deepEqual([await run(held), writers], [want, want === "sent" ? [after] : []]);
+  });
+}
+
+for (const [name, mint, before, want] of [
+  ["fails writes that precede the first token", jwt, undefined, "user_changed"],
+  ["keeps the writes of a user that the broker confirms", String, "bob", "sent"],
+]) {
+  test(`renewToken ${name}, and keeps feeds and later writes`, async (t) => {
+    const session = signIn(t, mint, before);
+    const { client, run, writers } = session;
+    const subscription = client.stream("s").subscribe();
+    await run(sleep(100));
+    const earlier = [client.stream("s").publish("x"), client.cache("c").put("k", "v")];
+    session.user = "bob";
+    const renewal = client.renewToken();
+    const outcomes = Promise.all([...earlier, client.stream("s").publish("y")].map(outcomeOf));
+    await run(renewal);
+    assert.deepEqual([await run(outcomes), writers.length], [[want, want, "sent"], want === "sent" ? 3 : 1]);
+    assert.equal((await run(subscription.next())).value.payload.text(), "private");
+  });
+}
+
+test("a running feed gets a new token each time it ends with forbidden", async (t) => {
+  let [tokens, required, revoke] = [0, 0, undefined];
+  function serve({ id }, socket) {
+    revoke = () => socket.fail(id, "forbidden", "fatal");
+    return tokens < required ? revoke() : socket.data(id, feed);
+  }
+  const { client, run } = setUp(t, serve, { token: () => String(++tokens) });
+  const subscription = client.stream("s").subscribe();
+  await run(subscription.next());
+  await run(client.renewToken());
+  for (required of [3, 4]) {
+    revoke();
+    await run(subscription.next());
+    assert.equal(tokens, required);
+  }
+  required = Infinity;
+  revoke();
+  await run(assert.rejects(subscription.next(), { code: "forbidden" }));
+  assert.equal(tokens, 5);
 });
 
 test("online ends the backoff, keeps a responsive socket and replaces a dead one", async (t) => {

@@ -17,6 +17,8 @@ export class Connection {
   readonly #closer = new AbortController();
   readonly #changed = new Condition();
   readonly #operations = new Set<AbortController>();
+  /** The operations that change data. */
+  readonly #writes = new WeakSet<AbortController>();
   readonly #sockets = new Set<Socket>();
   /** Ends every backoff. */
   readonly #reachable = new Condition();
@@ -29,6 +31,8 @@ export class Connection {
   #renewalTimer: number | undefined;
   /** The calls of renewToken that are in progress. The user may be changing, so they block requests. */
   #requestedRenewals = 0;
+  /** The number of the renewal that the latest call of renewToken awaits. */
+  #latestRequested = 0;
   #current: Socket | undefined;
   #connecting = false;
   #failures = 0;
@@ -54,10 +58,13 @@ export class Connection {
   }
 
   /** Runs an operation. Its controller aborts if the user changes, or the client closes or cannot authenticate. */
-  async run<T>(controller: AbortController, operation: () => Promise<T>): Promise<T> {
+  async run<T>(controller: AbortController, operation: () => Promise<T>, writes = false): Promise<T> {
     this.#closer.signal.throwIfAborted();
     controller.signal.throwIfAborted();
     this.#operations.add(controller);
+    if (writes) {
+      this.#writes.add(controller);
+    }
     try {
       return await operation();
     } finally {
@@ -83,10 +90,19 @@ export class Connection {
   }
 
   async renewToken(): Promise<void> {
+    const socket = this.#current;
+    const identified = (this.#subjects.token ?? this.#subjects.broker) !== undefined;
+    const unattributed = identified ? [] : [...this.#operations].filter((controller) => this.#writes.has(controller));
     this.#requestedRenewals++;
+    this.#latestRequested = this.renewals + 1;
     try {
       await this.#renew(this.renewals);
     } finally {
+      // Without a subject, only a renewal on the same socket shows that the user is the same.
+      if (!socket || socket !== this.#current) {
+        const error = clientError("user_changed", "fatal", "the new token may belong to another user");
+        unattributed.forEach((controller) => controller.abort(error));
+      }
       this.#requestedRenewals--;
       this.#changed.notify();
     }
@@ -191,7 +207,7 @@ export class Connection {
         await this.#authenticate(this.#current, token);
       }
     } catch (error) {
-      // A renewal is forbidden only if the subject differs. Any other failure leaves the old token in use.
+      // A renewal is forbidden only if the subject differs.
       if (!isForbidden(error)) {
         throw error;
       }
@@ -246,9 +262,17 @@ export class Connection {
   /** Returns the result of a renewal later than the given count. It starts one if there is none. */
   #renew(renewals: number): Promise<void> {
     if (this.#latestRenewal.number <= renewals) {
-      const done = this.#serialize(() => {
-        this.renewals++;
-        return this.#presentNewToken();
+      const done = this.#serialize(async () => {
+        const requested = ++this.renewals === this.#latestRequested;
+        try {
+          await this.#presentNewToken();
+        } catch (error) {
+          // The user may have changed. A new connection fetches a token and identifies its user.
+          if (requested) {
+            this.#sockets.forEach((socket) => socket.close("renewToken failed"));
+          }
+          throw error;
+        }
       });
       done.catch((error: unknown) => this.report(asError(error)));
       this.#latestRenewal = { number: renewals + 1, done };

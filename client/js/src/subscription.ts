@@ -154,13 +154,18 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       }
       const socket = await this.#connection.socket(signal);
       const starts = this.#starts;
-      const renewals: number | undefined = renewed ? undefined : this.#connection.renewals;
+      const renewalsBefore: number | undefined = renewed ? undefined : this.#connection.renewals;
       renewed = false;
       let retryAfterMs;
       try {
         await this.#receive(socket, signal);
       } catch (error) {
+        // A feed that had started was refused under the latest token, so no earlier renewal helps it.
+        const renewals: number | undefined = this.#starts > starts ? this.#connection.renewals : renewalsBefore;
         if (this.#connection.canRenew(error, renewals)) {
+          if (renewalsBefore === undefined) {
+            await this.#connection.pause(backoff(failures), signal); // the previous request was forbidden too
+          }
           await this.#connection.renewAfter(renewals, signal);
           renewed = true;
           continue;

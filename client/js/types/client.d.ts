@@ -24,6 +24,7 @@ export declare class Client {
     /**
      * Gets a new token now, and resolves when the broker has accepted it. No request is sent meanwhile.
      * If its subject differs, all subscriptions and pending requests fail with the code `user_changed`.
+     * Pending writes also fail if the previous user is unknown. After a failure, the client reconnects with a new token.
      */
     renewToken(): Promise<void>;
     /** Closes the connection. Subscriptions end, and pending requests fail with the code `closed`. */
