@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -42,7 +43,7 @@ func (q *jobQueue) maintain(now time.Time) time.Duration {
 		switch age := now.Sub(j.claimedAt); {
 		case age >= j.terms.visibility: // the broker was unreachable, or the process was suspended
 			q.claimLost(j)
-		case age >= min(j.terms.visibility/3, maxExtensionInterval) && !j.renewing:
+		case (age >= min(j.terms.visibility/3, maxExtensionInterval) || j.blame == blameWithdrawing) && !j.renewing:
 			j.renewing, j.shard.renewals = true, append(j.shard.renewals, j)
 			sleep.Wake(j.shard.wakeSettle)
 		}
@@ -65,6 +66,7 @@ func (q *jobQueue) eachUnfinished(visit func(*job)) {
 
 // claimLost cancels a job's handler or, if the job is queued, releases it. The caller must then call removeLostJobs.
 func (q *jobQueue) claimLost(j *job) {
+	j.blame = blameNone
 	if i := slices.IndexFunc(q.slots, func(w *slot) bool { return w.job == j }); i >= 0 {
 		q.slots[i].cancel(ErrClaimLost)
 	} else {
@@ -89,6 +91,9 @@ func (q *jobQueue) takeRenewals(s *shardQueue) []*job {
 	for _, j := range jobs {
 		j.renewal = j.outcome(wire.GroupActionExtend)
 		j.renewal.Millis = ceilMillis(j.terms.visibility)
+		if j.blame == blameWithdrawing {
+			j.renewal.Reason = grouppolicy.ReasonShared
+		}
 	}
 	return jobs
 }
@@ -99,6 +104,10 @@ func (q *jobQueue) renewed(jobs []*job, stale map[uint64]int, deadline uint64) {
 	defer q.mu.Unlock()
 	now := time.Now()
 	for _, j := range jobs {
+		if j.renewal.Reason == grouppolicy.ReasonShared {
+			j.blame = blameNone
+			q.expireIsolation(now)
+		}
 		if stale[j.renewal.Offset] == 0 {
 			j.claimedAt, j.deadline, j.renewing = now, deadline, false
 			continue

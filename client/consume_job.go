@@ -16,6 +16,7 @@ var fallbackPolicy = GroupPolicy{MaxAttempts: 15, Backoff: time.Second, MaxBacko
 // claimTerms describes the claims of one poll.
 type claimTerms struct {
 	hasPolicy  bool // the broker applies the group's policy and accepts the actions of wire.FeatureHiGroupPolicy
+	keepsBlame bool // the broker may be unable to undo a suspect's start action
 	ordered    bool
 	visibility time.Duration
 }
@@ -38,6 +39,7 @@ type job struct {
 	claimedAt time.Time // when the broker last confirmed the claim
 	deadline  uint64    // the claim's wire.GroupRange.Deadline, or 0 if the broker reported none
 	queuedAt  time.Time
+	blame     blame
 	renewing  bool
 	done      bool
 }
@@ -154,7 +156,8 @@ func (k *consumer) prepare(ctx, claim context.Context, j *job) bool {
 	case ctx.Err() != nil:
 		return false
 	case j.suspect:
-		confirmed = k.queue.confirm(j.shard, j.outcome(wire.GroupActionStart))
+		confirmed = k.queue.confirm(j.shard, k.queue.requestBlame(j)...)
+		defer k.queue.recordBlame(j)
 	case j.risky():
 		confirmed = k.queue.confirm(j.shard)
 	default:

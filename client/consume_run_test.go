@@ -21,7 +21,12 @@ func TestRunIsHalfASecondOfWorkForOneHandler(t *testing.T) {
 
 func TestIsolationDoublesUpToItsLimit(t *testing.T) {
 	for attempts, want := range map[uint32]time.Duration{2: minIsolation, 3: minIsolation, 5: 4 * minIsolation, math.MaxUint32: maxIsolation} {
-		if got := isolationTime(attempts); got != want {
+		j := job{Delivery: Delivery{Attempts: attempts}, terms: &claimTerms{keepsBlame: true}}
+		if got := j.isolationTime(); got != maxIsolation {
+			t.Errorf("isolation of attempt %d at an older broker: got %v, want %v", attempts, got, maxIsolation)
+		}
+		j.terms.keepsBlame = false
+		if got := j.isolationTime(); got != want {
 			t.Errorf("isolation of attempt %d: got %v, want %v", attempts, got, want)
 		}
 	}

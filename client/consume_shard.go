@@ -86,6 +86,7 @@ func (s *shardConsumer) poll(ctx context.Context, request *wire.GroupPoll) error
 		terms.visibility = groupPolicyOf(response.Policy).Visibility
 	}
 	terms.visibility = cmp.Or(s.cfg.Visibility, terms.visibility)
+	terms.keepsBlame = len(response.Suspects) > 0 && s.group.client.brokerKeepsBlame()
 	if response.Lost > 0 && s.cfg.OnLost != nil {
 		s.cfg.OnLost(s.index, response.Lost)
 	}

@@ -235,3 +235,60 @@ func TestIsolationOfLongSuspectsEndsAndIsReported(t *testing.T) {
 		e.awaitDrained(30*time.Second, 0)
 	})
 }
+
+func TestCrashBesideASuspectDoesNotCountAgainstIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		suspects int
+		crashing uint64
+		takes    [2]time.Duration
+	}{
+		"the second suspect crashes": {2, 1, [2]time.Duration{8 * time.Second, 0}},
+		"the first suspect crashes":  {2, 0, [2]time.Duration{8 * time.Second, 4 * time.Second}},
+		"a new record crashes":       {1, 1, [2]time.Duration{8 * time.Second, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, true, 1, func(e *env) {
+				e.configure(client.GroupConfig{Policy: client.GroupPolicy{MaxAttempts: 3, Visibility: 3 * time.Second}})
+				e.publish(0, c.suspects)
+				for range 2 {
+					e.crashOn(0, [2]time.Duration{time.Second, time.Minute})
+				}
+				if c.suspects == 1 {
+					e.publish(0, 1)
+				}
+				for i := 0; i < 6 && e.total().Lag > 0; i++ {
+					e.crashOn(c.crashing, c.takes)
+				}
+				if l := e.deadLetters(0); len(l) != 1 || l[0].Offset != c.crashing {
+					e.Errorf("dead letters: got %+v, want only offset %d", l, c.crashing)
+				}
+				e.awaitDrained(time.Second, 1)
+			})
+		})
+	}
+}
+
+// crashOn runs a worker that crashes at the end of one record, and then lets its claims expire. takes is the handler's
+// time by offset.
+func (e *env) crashOn(offset uint64, takes [2]time.Duration) {
+	ctx, cancel := context.WithTimeout(e.Context(), 20*time.Second)
+	defer cancel()
+	var crashed atomic.Bool
+	c := e.node.Client()
+	err := c.Consume(ctx, jobs, "g", client.ConsumeConfig{Concurrency: 4}, func(_ context.Context, d client.Delivery) error {
+		select {
+		case <-time.After(takes[d.Offset]):
+		case <-ctx.Done():
+		}
+		if d.Offset == offset {
+			crashed.Store(true)
+			_ = c.Close() // requests in flight fail, as in a crash
+			cancel()
+		}
+		return ctx.Err()
+	})
+	if !crashed.Load() {
+		testkit.Must(e, err)
+	}
+	time.Sleep(4 * time.Second)
+}

@@ -161,7 +161,7 @@ func (g *group) deadLetter(offset uint64, reason string) error {
 	case g.legacy && reason != "":
 		return sharedFormatError()
 	}
-	return g.moveToDeadLetters(e, cmp.Or(reason, reasonGaveUp))
+	return interruptRun(e, func() error { return g.moveToDeadLetters(e, cmp.Or(reason, reasonGaveUp)) })
 }
 
 // resolve redrives or discards dead letters, and returns their number. Redriven records can exceed maxOpen, but then

@@ -167,6 +167,20 @@ func (g *group) endRun(head *entry) {
 	}
 }
 
+// interruptRun applies an outcome that names no claim, and so may come from another client. The consumer may continue the
+// run, so its records stay lent, as after an expiry.
+func interruptRun(head *entry, apply func() error) error {
+	if !head.leadsRun() {
+		return apply()
+	}
+	head.owner = owner{}
+	err := apply()
+	if err != nil {
+		head.owner = runOwner
+	}
+	return err
+}
+
 // skipRuns passes each run's claim to its last record before a seek revokes it. The consumer may be at any record of the
 // run, so an earlier acknowledgement must not free the key.
 func (g *group) skipRuns() {

@@ -105,6 +105,23 @@ func TestLateAcknowledgementOfARunCountsUnlessItWasRedelivered(t *testing.T) {
 		&wire.GroupSettled{Stale: []uint64{2, 3}})
 }
 
+func TestOutcomeFromAnotherClientLeavesARunLent(t *testing.T) {
+	for _, deadLetter := range []bool{true, false} {
+		f := newKeyedGroup(t, "aaaa")
+		f.pollRuns(9)
+		if deadLetter {
+			f.expect(&wire.GroupDeadLetter{Offset: 0}, success)
+		} else {
+			f.expect(&wire.GroupNack{Offset: 0}, success)
+			f.settle(wire.GroupActionAck, "", f.pollRuns(9)...)
+		}
+		expectOffsets(t, f.pollRuns(9), 1)
+		f.expect(&wire.GroupExtend{Offset: 2, Attempts: 1, ExtendMS: 1}, staleFatal)
+		f.expectResponse(&wire.GroupSettle{Ranges: []wire.GroupRange{{Action: wire.GroupActionAck, Offset: 1, Count: 3, Attempts: 1}}},
+			&wire.GroupSettled{Stale: []uint64{1, 2, 3}})
+	}
+}
+
 func TestStoredFormatOfARun(t *testing.T) {
 	f := newKeyedGroup(t, "aa")
 	f.pollRuns(2)

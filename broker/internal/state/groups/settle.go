@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/grouppolicy"
 )
 
 // findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,
@@ -77,6 +78,8 @@ func (g *group) nack(offset uint64, attempts uint32, delayMS uint64, reason stri
 	switch {
 	case e == nil:
 		return err
+	case attempts == 0 && e.leadsRun():
+		return interruptRun(e, func() error { return g.fail(e, delayMS, g.retriesAtOnce(e), reason) })
 	case !g.legacy && e.isClaimed():
 		return g.fail(e, delayMS, g.retriesAtOnce(e), reason)
 	case g.legacy || delayMS != 0:
@@ -155,6 +158,9 @@ func (g *group) settleOne(r *wire.GroupRange, offset uint64, out *wire.GroupSett
 		return g.nack(offset, r.Attempts, r.Millis, r.Reason)
 	case wire.GroupActionExtend:
 		err := g.extend(offset, r.Attempts, r.Millis)
+		if err == nil && r.Reason == grouppolicy.ReasonShared {
+			g.find(offset).flags &^= expiryCounts
+		}
 		if err == nil && g.ordered {
 			out.Deadline = g.at.now + clampMillis(r.Millis)
 		}
