@@ -61,7 +61,7 @@ func (r *run) strike(targets []*simcluster.Node, provoke func(context.Context), 
 	// The delays end before the broker's response arrives, just after it, and during the next few disk syncs.
 	delay := pick(r, 0, 0, simnet.Latency*3/2, time.Duration(r.rand.Int64N(int64(2*time.Millisecond))))
 	how, restart := pick(r, "kill", "power off", "power off", "isolate", "blackout"), r.oneIn(2)
-	nodes, before := names(targets), len(r.faults)
+	nodes := names(targets)
 	e, ok := r.raft.await(aimLimit, func(e rafttrace.Event) bool {
 		return slices.Contains(kinds, e.Kind) && slices.Contains(nodes, nodeOf(e.Server))
 	}, provoke)
@@ -71,6 +71,12 @@ func (r *run) strike(targets []*simcluster.Node, provoke func(context.Context), 
 	time.Sleep(delay)
 	n := r.c.Node(nodeOf(e.Server))
 	r.logf("strike %v after the %s of group %d on %s", delay, e.Kind, e.Group, n.Name)
+	r.hit(n, how, restart)
+}
+
+// hit applies the named fault, if any, to a healthy broker.
+func (r *run) hit(n *simcluster.Node, how string, restart bool) {
+	before := len(r.faults)
 	switch how {
 	case "kill":
 		r.applyFault(how, n, kill)

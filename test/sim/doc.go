@@ -21,6 +21,9 @@
 // A quarter of the runs give the brokers the lowest memory limit and a workload that exceeds it. A third lower other limits.
 // Some faults are aimed at the moment after a vote, an append or a snapshot.
 //
+// TestExploreGrowth has shorter runs, which aim faults at additions of shards. For each key, every subscriber, ordered
+// groups and message IDs must behave as on a stream with one shard. See package keymodel.
+//
 // # Failure limits
 //
 // Any number of brokers may crash, lose power, be partitioned or have a faulty disk. The schedule stays within the

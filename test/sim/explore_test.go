@@ -47,9 +47,11 @@ var seedsWithoutWrongClocks = []uint64{
 	5024, 5027, // a follower that compacted its log on a full disk never catches up
 }
 
-// TestExplore runs SIM_SEEDS consecutive seeds, starting at FELIX_SEED.
-func TestExplore(t *testing.T) {
-	count, seeds := fixedSeeds, slices.Clone(failedSeeds)
+func TestExplore(t *testing.T) { runSeeds(t, fixedSeeds, failedSeeds, explore) }
+
+// runSeeds runs the failed seeds, and count consecutive ones from FELIX_SEED. SIM_SEEDS replaces count and omits the former.
+func runSeeds(t *testing.T, count int, failed []uint64, explore func(*testing.T, uint64)) {
+	seeds := slices.Clone(failed)
 	if text := os.Getenv("SIM_SEEDS"); text != "" {
 		var err error
 		count, err = strconv.Atoi(text)
@@ -97,13 +99,17 @@ type run struct {
 	snapshotMembers string
 }
 
-func explore(t *testing.T, seed uint64) {
-	r := &run{
+func newRun(t *testing.T, seed uint64) *run {
+	return &run{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: simcluster.New(t, seed),
 		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
-		memoryLimit: drawMemoryLimit(seed), raft: &raftWatch{t: t, model: raftModel{}},
+		raft: &raftWatch{t: t, model: raftModel{}},
 	}
-	r.kafka = drawKafka(r, seed)
+}
+
+func explore(t *testing.T, seed uint64) {
+	r := newRun(t, seed)
+	r.memoryLimit, r.kafka = drawMemoryLimit(seed), drawKafka(r, seed)
 	size := 3 + r.rand.IntN(5)
 	r.groups, r.replicas, r.voters = 1+r.rand.IntN(4), 3, pick(r, 3, 5, 5)
 	if size >= 5 && r.oneIn(6) {

@@ -184,7 +184,7 @@ func (f *feeds) check() {
 	}
 	counts, stored := map[string]int{}, map[feedRecord]bool{}
 	for shard, events := range f.stored {
-		// Each shard has its own message IDs, so a publish that is repeated after a shard was added can be in two shards.
+		// TestExploreGrowth checks the order and the duplicates across shards.
 		last := map[string]int{}
 		for _, e := range events {
 			record, err := parseFeedRecord(e.Payload)

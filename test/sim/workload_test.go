@@ -67,12 +67,17 @@ func (t *tasks) repeat(rng *rand.Rand, maxPause time.Duration, f func(context.Co
 	})
 }
 
-func startWorkload(r *run, durable bool) *workload {
+func newWorkload(r *run) *workload {
 	w := &workload{r: r, history: history.NewRecorder(), began: time.Now()}
 	w.writers.ctx, w.writers.cancel = context.WithCancel(r.t.Context())
 	w.readers.ctx, w.readers.cancel = context.WithCancel(r.t.Context())
 	r.t.Cleanup(w.readers.stop)
 	r.t.Cleanup(w.writers.stop)
+	return w
+}
+
+func startWorkload(r *run, durable bool) *workload {
+	w := newWorkload(r)
 	w.client = w.dial(r.brokers...)
 	w.edge = w.client
 	if r.oneIn(3) {
