@@ -26,6 +26,7 @@
 //	TestKillUnderLoad, TestTerminateUnderLoad, TestPauseUnderLoad  signals to a standalone broker, and `felix inspect`
 //	TestLeaderKilledInFlight/processes                             SIGKILL of a leader
 //	TestProcessSeeds, TestRetentionAndAPausedFollower              SIGSTOP and other signals in a cluster
+//	TestFeedsSurviveAddedShardsAndAPause                           SIGSTOP while a stream with 1,000 feeds gains shards
 //	TestFollowerFarBehind                                          the peak memory of a process
 //	TestPostgresLifecycle                                          a PostgreSQL server
 //
