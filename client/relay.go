@@ -134,3 +134,10 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 		}
 	}
 }
+
+// ConfirmRouted reports whether wire.StreamDetails.Routed was true when the call began. It returns false if the request
+// fails. Relays use it, and pass via as for Describe.
+func (c *Client) ConfirmRouted(ctx context.Context, s Stream, via []string) bool {
+	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via, Confirm: true})
+	return err == nil && d.Details != nil && d.Details.Routed
+}

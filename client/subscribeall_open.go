@@ -38,6 +38,9 @@ func (a *StreamSubscription) openDescribed(ctx context.Context) error {
 	if err := a.planStart(ctx); err != nil {
 		return err
 	}
+	if a.cfg.Start != Latest() || a.cfg.startsAtTime() || len(a.cfg.Positions) > 0 {
+		a.plan.Confirm(func() bool { return a.client.ConfirmRouted(ctx, a.stream, nil) })
+	}
 	a.readers = make([]*shardReader, a.plan.Shards())
 	for _, o := range a.plan.Open() {
 		r := a.newReader(o.Shard)
@@ -67,7 +70,7 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 	}
 	a.plan = shardplan.NewReader(a.described.readerLayout(), request)
 	if a.cfg.startsAtTime() && len(a.plan.Rounds()) > 1 {
-		return a.plan.LocateTime(func(shard uint32) (wire.Start, error) { return a.findTime(ctx, shard) })
+		return a.plan.LocateTime(func(shard uint32) (wire.Start, bool, error) { return a.findTime(ctx, shard) })
 	}
 	return a.plan.LocateLast(func(shard, n uint32) ([]uint64, error) { return a.findLast(ctx, shard, n) })
 }
@@ -92,16 +95,24 @@ func (a *StreamSubscription) shardConfig(shard uint32) SubscribeConfig {
 	return cfg
 }
 
-func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wire.Start, err error) {
+// findTime reads the shard's end first, so that a record that is appended during the search is not skipped.
+func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wire.Start, found bool, err error) {
 	err = a.retryUnknown(ctx, shard, func() error {
-		sub, err := a.client.SubscribeSince(ctx, a.stream, a.cfg.Since, a.probeConfig(shard, Latest()))
+		sub, err := a.client.Subscribe(ctx, a.stream, a.probeConfig(shard, Latest()))
 		if err != nil {
 			return err
 		}
 		at = wire.StartAt(sub.Position())
-		return sub.Close()
+		_ = sub.Close() // Subscription.Close always returns nil
+		return a.client.lookUp(ctx, a.cfg.retriesForever(), func() error {
+			offset, ok, err := a.client.OffsetForTime(ctx, a.stream, shard, a.cfg.Since)
+			if found = ok; found {
+				at = wire.StartAt(offset)
+			}
+			return err
+		})
 	})
-	return at, err
+	return at, found, err
 }
 
 func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (offsets []uint64, err error) {
@@ -179,8 +190,8 @@ func (r *shardReader) subscribe(ctx context.Context, o shardplan.Opening) (err e
 	case wire.StartLatest, wire.StartLast: // only the application's own start has these kinds
 	}
 	r.sub, err = c.Subscribe(ctx, s, cfg)
-	// Positions reports 0 for an added shard that was not open yet, but the shard can begin at a higher offset.
-	strict := o.Initial && (o.Start.Offset > 0 || !r.added)
+	// Positions reports 0 for a shard that was not open yet, but the shard can begin at a higher offset.
+	strict := o.Initial && (o.Start.Offset > 0 || !r.optional)
 	cursor, ok := errors.AsType[*CursorError](err)
 	if !ok || cursor.Reason != wire.CursorTooOld || strict {
 		return err

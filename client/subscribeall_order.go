@@ -105,7 +105,7 @@ func (a *StreamSubscription) pass(r *shardReader, tail uint64) bool {
 	covered := r.position >= r.sealFrom && r.seal.Covers(tail, a.plan.Layout().Epoch)
 	switch {
 	case r.reached(tail), covered && r.seal.Tail >= tail:
-		a.plan.Advance(r.shard, tail)
+		a.plan.Pass(r.shard, tail)
 	case covered, r.deleted:
 		a.plan.Exhaust(r.shard)
 	default:

@@ -13,7 +13,7 @@ import (
 type shardReader struct {
 	all      *StreamSubscription
 	shard    uint32
-	added    bool // whether the stream was created without the shard
+	optional bool // whether an earlier subscription can have left the shard unopened
 	ranked   bool // whether the merge needs the events' keys and times
 	lifetime context.Context
 	stop     context.CancelFunc
@@ -42,8 +42,10 @@ type shardReader struct {
 // newReader registers the reader of a shard. The caller holds mu.
 func (a *StreamSubscription) newReader(shard uint32) *shardReader {
 	r := &shardReader{all: a, shard: shard, incarnation: a.incarnation, drained: make(chan struct{}, 1)}
-	if l := a.plan.Layout(); len(l.History) > 0 {
-		r.added, r.ranked = shard >= l.History[0].From, !l.Routed && !a.cfg.Keys.IsZero()
+	l := a.plan.Layout()
+	r.optional = l.Epoch != 0 && len(a.cfg.Positions) > 0 && !a.cfg.Keys.IsZero()
+	if len(l.History) > 0 {
+		r.optional, r.ranked = r.optional || shard >= l.History[0].From, !l.Routed && !a.cfg.Keys.IsZero()
 	}
 	r.lifetime, r.stop = context.WithCancel(a.lifetime)
 	a.readers[shard] = r

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -83,6 +84,12 @@ func (s *Stream) checkLayout() {
 	if l := layoutOf(s.Description()); !s.relay.cfg.Proxy && l.Routed && l.Shards > 1 && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) {
 		s.refreshInBackground(descriptionTTL / 2)
 	}
+}
+
+// ConfirmRouted reports whether upstream confirms that a stream is still Routed. It uses no cached description.
+func (r *Relay) ConfirmRouted(ctx context.Context, name stream.Name, via []string) bool {
+	c, err := r.client(ctx, name.Tenant)
+	return err == nil && c.ConfirmRouted(ctx, upstreamName(name), append(slices.Clip(via), r.cfg.Self))
 }
 
 func (sh *shard) handleSeal(m wire.ShardSealed) {

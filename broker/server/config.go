@@ -78,6 +78,8 @@ type Config struct {
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
+	// UpstreamRouted is set on a relay. It reports whether upstream confirms that a stream is still Routed.
+	UpstreamRouted func(ctx context.Context, name stream.Name, via []string) bool
 	// Ready, if set, reports whether the health checks of the HTTP listener succeed. They also fail during a shutdown.
 	Ready func() bool
 	// Inspector serves shard_inspect and subscriptions_list. If it is nil, these requests are not advertised.
@@ -298,6 +300,7 @@ func (c Config) WithDefaults() Config {
 func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
 		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, KeyRouting: c.KeyRouting, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
+		UpstreamRouted:  c.UpstreamRouted,
 		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,

@@ -14,7 +14,7 @@ type finishedEpoch struct {
 // fed. Only the goroutine that calls Feed may call it.
 func (s *Shard) FeedSeal(m wire.ShardSealed) {
 	s.AssumeSealed(m.Epoch)
-	if old := s.fedSeal.Load(); m.Finished > 0 && (old == nil || m.Finished > old.epoch) {
+	if old := s.fedSeal.Load(); (m.Finished > 0 || m.Tail > 0) && (old == nil || m.Finished > old.epoch || m.Finished == old.epoch && m.Tail > old.tail) {
 		s.fedSeal.Store(&finishedEpoch{m.Finished, m.Tail, s.Mark()})
 	}
 	s.announceSeal()
@@ -46,15 +46,16 @@ func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
 	}
 	stored, tail := sealOf(s.shard.Tables())
 	m = s.sentSeal
-	if m.Epoch = max(m.Epoch, stored, s.shard.assumedSeal.Load()); m.Epoch == m.Finished {
-		return m, false
+	m.Epoch = max(m.Epoch, stored, s.shard.assumedSeal.Load())
+	if s.next.Load() >= s.opts.SealedTail {
+		m.Tail = max(m.Tail, s.opts.SealedTail)
 	}
 	f := &finishedEpoch{m.Epoch, tail, tail}
 	if s.shard.store.isRemote() {
 		f = s.shard.fedSeal.Load()
 	}
 	if f != nil && f.epoch <= m.Epoch && s.next.Load() >= f.end {
-		m.Finished, m.Tail = f.epoch, f.tail
+		m.Finished, m.Tail = f.epoch, max(m.Tail, f.tail)
 	}
 	return m, m != s.sentSeal
 }

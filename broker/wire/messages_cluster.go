@@ -39,6 +39,8 @@ type StreamShards struct {
 	Via     []string `json:"via,omitempty"`
 	// Watch requests one StreamChanged when the shard count differs from the response. It requires FeatureHiFollow.
 	Watch bool `json:"watch,omitempty"`
+	// Confirm makes StreamDetails.Routed false unless the metadata leader confirms it.
+	Confirm bool `json:"confirm,omitempty"`
 }
 
 // MessageType returns "stream_shards".

@@ -38,6 +38,16 @@ func (l Layout) SealedSince(shards uint32) bool {
 	return ok && a.Sealed
 }
 
+// LastTail returns a shard's tail in the newest sealed addition, or 0 if it has none.
+func (l Layout) LastTail(shard uint32) uint64 {
+	for _, a := range slices.Backward(l.History) {
+		if a.Sealed {
+			return a.Tail(shard)
+		}
+	}
+	return 0
+}
+
 // Range is the offsets of a shard from Start up to, but excluding, End.
 type Range struct {
 	Shard      uint32
@@ -79,8 +89,11 @@ func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uin
 	}
 	holders := make([]bool, max(passed.Latest(), shard+1)) // the shards that can have held the key since
 	holders[shard] = true
-	for i := len(passed) - 1; i >= 0 && passed[i].Sealed; i-- {
+	for i := len(passed) - 1; i >= 0; i-- {
 		a := passed[i]
+		if !a.Sealed { // the stream is not Routed, so every shard of an earlier addition is a source
+			continue
+		}
 		sources := l.sources(a, holders)
 		for from := range a.From {
 			if !holders[from] && sources[int(from)%len(sources)] {

@@ -88,3 +88,12 @@ func TestBarrierAfterDoublingHasOneShardPerAddition(t *testing.T) {
 		t.Errorf("barrier of the last shard: got %v, want %d ranges", got, len(l.History))
 	}
 }
+
+func TestBarrierOutlastsAnUnsealedAddition(t *testing.T) {
+	l := Layout{Shards: 3, History: wire.ShardHistory{{From: 1, To: 2, Tails: []uint64{10}, Sealed: true}, {From: 2, To: 3}}}
+	for _, shard := range []uint32{1, 2} {
+		if got, _ := l.Barrier(shard, 0); !slices.Equal(got, []Range{{End: 10}}) {
+			t.Errorf("barrier of shard %d: got %v, want shard 0 up to offset 10", shard, got)
+		}
+	}
+}

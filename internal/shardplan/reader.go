@@ -88,6 +88,15 @@ func (r *Reader) Update(l Layout) bool {
 	return true
 }
 
+// Confirm widens the plan to all shards if it leaves out records outside the chains and routed returns false. A reader of
+// stored records calls it just before Open, because its layout can predate an acknowledged publish that cleared Routed.
+func (r *Reader) Confirm(routed func() bool) {
+	if l := r.layout; r.narrow() && l.Shards > 1 && !routed() {
+		l.Routed = false
+		r.Update(l)
+	}
+}
+
 func (r *Reader) adopt(l Layout) {
 	l.History = withoutLostOffsets(l.History)
 	r.layout, r.chains = l, nil
@@ -112,13 +121,18 @@ func (r *Reader) adopt(l Layout) {
 // and ranges that overlap could wait for each other.
 func withoutLostOffsets(h wire.ShardHistory) wire.ShardHistory {
 	h = slices.Clone(h)
-	for i := len(h) - 2; i >= 0; i-- {
-		if h[i].Sealed && h[i+1].Sealed {
+	var later *wire.ShardAddition
+	for i := len(h) - 1; i >= 0; i-- {
+		if !h[i].Sealed {
+			continue
+		}
+		if later != nil {
 			h[i].Tails = slices.Clone(h[i].Tails)
 			for shard, tail := range h[i].Tails {
-				h[i].Tails[shard] = min(tail, h[i+1].Tail(uint32(shard)))
+				h[i].Tails[shard] = min(tail, later.Tail(uint32(shard)))
 			}
 		}
+		later = &h[i]
 	}
 	return h
 }
@@ -153,6 +167,14 @@ func (r *Reader) Open() (openings []Opening) {
 func (r *Reader) Advance(shard uint32, next uint64) {
 	c := &r.shards[shard]
 	c.at, c.initial, c.gapFrom = wire.StartAt(max(next, offsetOf(c.at))), false, 0
+}
+
+// Pass records that a shard has no undelivered record below a sealed tail. It moves the position only in a Routed stream,
+// because a restored shard can lack that offset.
+func (r *Reader) Pass(shard uint32, tail uint64) {
+	if r.shards[shard].exhausted = max(r.shards[shard].exhausted, tail); r.layout.Routed {
+		r.Advance(shard, tail)
+	}
 }
 
 // Awaited returns the next sealed tail that a shard has not reached, if there is one. Other shards can be waiting for it.

@@ -129,8 +129,9 @@ func (m *modelSubscriber) start(oneKey bool) (from int, err error) {
 	case kind == 1:
 		plan(earliest)
 		from = m.random.IntN(len(m.log) + 1)
-		return from, m.plan.LocateTime(func(shard uint32) (wire.Start, error) {
-			return wire.StartAt(append(m.offsets(shard, func(r modelRecord) bool { return r.index >= from }), m.end(shard))[0]), nil
+		return from, m.plan.LocateTime(func(shard uint32) (wire.Start, bool, error) {
+			since := m.offsets(shard, func(r modelRecord) bool { return r.index >= from })
+			return wire.StartAt(append(since, m.end(shard))[0]), len(since) > 0, nil
 		})
 	case kind == 2 && oneKey && m.layout.Routed:
 		n := 1 + m.random.Uint32N(10)
@@ -244,7 +245,7 @@ func TestExhaustedShardReleasesItsBarrier(t *testing.T) {
 
 func TestSlowClockDoesNotHideLaterRecords(t *testing.T) {
 	r := NewReader(oneToFour(), Request{Keys: filterOf(t, []string{"cy"}, nil), Start: earliest})
-	err := r.LocateTime(func(uint32) (wire.Start, error) { return wire.StartAt(7), nil })
+	err := r.LocateTime(func(uint32) (wire.Start, bool, error) { return wire.StartAt(7), true, nil })
 	want := []Opening{{0, wire.StartAt(7), false, Open}, {2, earliest, false, Open}}
 	if got := r.Open(); err != nil || !slices.Equal(got, want) {
 		t.Errorf("opened %v, %v; want %v", got, err, want)

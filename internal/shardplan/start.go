@@ -41,11 +41,8 @@ func NewReader(l Layout, request Request) *Reader {
 		switch end := c.chainEnd(); {
 		case r.narrow() && c.at.Kind != wire.StartOffset && (end == 0 || end != Open && c.at.Kind == wire.StartLatest):
 			c.at, c.initial = startAt(end), false
-		case request.Resumed && r.keys != nil && l.Epoch != 0 && c.parked():
-			c.initial = false
-			if !l.Routed {
-				c.gapFrom = c.nextInChain()
-			}
+		case request.Resumed && r.keys != nil && l.Epoch != 0 && c.parked() && (l.Routed || c.at == earliest):
+			c.initial = false // unless the stream is Routed, removed records may have matched and are a gap
 		case !request.Resumed && c.at.Kind != wire.StartOffset:
 			c.gapFrom = Open
 		}
@@ -114,21 +111,21 @@ func (r *Reader) LocateLast(last func(shard, n uint32) ([]uint64, error)) (err e
 }
 
 // LocateTime moves a request for the earliest records to a time. Call it before Open. The find function returns the
-// position of that time in a shard. All epochs after the first one that contains such a position are read in full, so
-// that clocks that disagree cannot leave out a key's later records.
-func (r *Reader) LocateTime(find func(shard uint32) (wire.Start, error)) error {
+// position of a shard's first record since that time, or else the shard's end and false. All epochs after the first one
+// that contains such a record are read in full, so that clocks that disagree cannot leave out a key's later records.
+func (r *Reader) LocateTime(find func(shard uint32) (wire.Start, bool, error)) error {
 	rounds, starts := r.Rounds(), map[uint32]wire.Start{}
 	first := len(rounds) - 1
 	for shard := range r.layout.Shards {
 		if r.Done(shard) {
 			continue
 		}
-		at, err := find(shard)
+		at, found, err := find(shard)
 		if err != nil {
 			return err
 		}
 		starts[shard] = at
-		for first > 0 && at.Kind == wire.StartOffset && at.Offset < rounds[first-1][shard] {
+		for found && first > 0 && at.Offset < rounds[first-1][shard] {
 			first--
 		}
 	}

@@ -37,6 +37,7 @@ type Config struct {
 	}
 	Describe        func(name stream.Name, via []string) (Description, error)
 	Watch           func(name stream.Name, changed func(*stream.Stream)) (stop func())
+	UpstreamRouted  func(context.Context, stream.Name, []string) bool
 	Refresh         func(stream.Name)
 	Forward         func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 	TenantLimit     func(tenant string) TenantLimit

@@ -182,6 +182,7 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 	if a.target.Cache {
 		return a.registerChangeLog(at, o, w)
 	}
+	o.SealedTail = at.Stream.Layout().LastTail(at.Index)
 	return a.register(at, o)
 }
 

@@ -42,6 +42,7 @@ func layoutOf(st *stream.Stream) shardplan.Layout {
 // Limit implements egress.Gate. It stops the feeder at each tail, because other shards can be waiting for it.
 func (w *gatedWriter) Limit(next uint64, seal wire.ShardSealed) (uint64, <-chan struct{}) {
 	f, p, shard := w.follower, w.follower.plan, uint32(w.index)
+	w.turn.reached(next) // the next record can be waiting for a shard with a later turn
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.reader.Layout().Outdated(seal.Epoch) && seal.Epoch > p.awaitedEpoch {

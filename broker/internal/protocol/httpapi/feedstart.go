@@ -36,7 +36,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	if err != nil {
 		return nil, err
 	}
-	openings, err := f.planOpenings(st, shards)
+	openings, err := f.planOpenings(st, shards, countKnown)
 	if err != nil {
 		return nil, err
 	}
@@ -121,13 +121,13 @@ func (f *follower) selectShards(countKnown bool) (st *stream.Stream, shards int,
 }
 
 // planOpenings extends f.from to all shards, and returns those to subscribe to, by their index in the cursor.
-func (f *follower) planOpenings(st *stream.Stream, shards int) (openings []shardplan.Opening, err error) {
+func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) (openings []shardplan.Opening, err error) {
 	request := shardplan.Request{Keys: f.request.keys, Positions: slices.Clone(f.from), Start: f.others, Resumed: len(f.from) > 0}
 	f.from = f.from.extend(shards, f.others)
 	if f.shard != allShards || f.keys != nil { // the response has a fixed set of shards
 		for i := range uint32(shards) {
 			if f.since != nil {
-				if f.from[i], err = f.startAtSince(i); err != nil {
+				if f.from[i], _, err = f.startAtSince(i); err != nil {
 					return nil, err
 				}
 			}
@@ -144,6 +144,9 @@ func (f *follower) planOpenings(st *stream.Stream, shards int) (openings []shard
 	} else {
 		err = r.LocateLast(f.lastOffsets)
 	}
+	if err == nil && f.mergesKeys() && (!countKnown || f.svc.RelayID != "") {
+		r.Confirm(func() bool { return f.svc.ConfirmRouted(f.out.ctx, f.request.name, nil) })
+	}
 	for i := range f.from {
 		f.from[i] = r.Position(uint32(i))
 	}
@@ -151,10 +154,10 @@ func (f *follower) planOpenings(st *stream.Stream, shards int) (openings []shard
 	return r.Open(), err
 }
 
-func (f *follower) startAtSince(i uint32) (wire.Start, error) {
+func (f *follower) startAtSince(i uint32) (wire.Start, bool, error) {
 	shard := f.shardAt(int(i))
-	at, err := f.request.startAtTime(f.out.ctx, shard, *f.since)
-	return at, nameShard(err, shard)
+	at, found, err := f.request.startAtTime(f.out.ctx, shard, *f.since)
+	return at, found, nameShard(err, shard)
 }
 
 // lastOffsets returns the offsets of a shard's last n matching records.
@@ -201,7 +204,7 @@ func (f *follower) orderHistory(st *stream.Stream, history wire.ShardHistory, su
 	if len(history) > 0 {
 		last := history[len(history)-1]
 		for i, sub := range subs {
-			if st.Routed || last.Sealed && sub != nil && sub.LagsBehind(last.Tail(uint32(i))) {
+			if f.plan.reader.Layout().Routed || last.Sealed && sub != nil && sub.LagsBehind(last.Tail(uint32(i))) {
 				return
 			}
 		}

@@ -60,7 +60,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	case id.tag != "":
 		from[0], err = req.pageStart(uint32(shard), id)
 	case query.Has("since"):
-		from[0], err = req.startAtTime(ctx, uint32(shard), since)
+		from[0], _, err = req.startAtTime(ctx, uint32(shard), since)
 	}
 	if err != nil {
 		return err
@@ -116,20 +116,20 @@ func parseSince(query url.Values) (time.Time, error) {
 	return since, nil
 }
 
-// startAtTime returns the position of the first record that was appended at or after t, or else the end of the shard.
-func (r *request) startAtTime(ctx context.Context, shard uint32, t time.Time) (wire.Start, error) {
+// startAtTime returns the position of the first record that was appended at or after t, or else the shard's end and false.
+func (r *request) startAtTime(ctx context.Context, shard uint32, t time.Time) (wire.Start, bool, error) {
 	// Read the end first, so that a record that is appended during the search is not skipped.
 	sub, err := r.source.Subscribe(shard, wire.Start{}, nil)
 	if err != nil {
-		return earliest, err
+		return earliest, false, err
 	}
 	defer sub.Cancel()
 	found, err := call[*wire.OffsetValue](ctx, r, &wire.OffsetForTime{StreamRef: r.name.Ref(), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))}, 0)
 	switch {
 	case err != nil:
-		return earliest, err
+		return earliest, false, err
 	case found.Offset == nil:
-		return wire.StartAt(sub.StartOffset()), nil
+		return wire.StartAt(sub.StartOffset()), false, nil
 	}
-	return wire.StartAt(*found.Offset), nil
+	return wire.StartAt(*found.Offset), true, nil
 }

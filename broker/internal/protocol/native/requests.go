@@ -46,6 +46,9 @@ func (s *session) streamShards(m *wire.StreamShards) error {
 	if m.Watch && e == nil && d.Shards > 0 && s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) && s.svc.Watch != nil && s.svc.Describe != nil {
 		view.Watching = s.conn.Protocol.watches.add(s.conn, name, versionOf(&d))
 	}
+	if m.Confirm && view.Details != nil && view.Details.Routed {
+		view.Details.Routed = s.svc.ConfirmRouted(s.conn.Context(), name, m.Via)
+	}
 	return s.respond(view, e)
 }
 
