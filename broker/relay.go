@@ -111,6 +111,11 @@ func (d relayDirectory) UpstreamIncarnation(name stream.Name) string {
 	return d.upstream.Relay.GroupIncarnation(name)
 }
 
+// UpstreamLacksShard reports whether upstream confirms that a stream has no such shard.
+func (d relayDirectory) UpstreamLacksShard(ctx context.Context, name stream.Name, shard uint32) bool {
+	return d.upstream.Relay.LacksShard(ctx, name, shard)
+}
+
 func (d relayDirectory) open(name stream.Name) (*stream.Stream, error) {
 	if s, err := d.Entry(name); err == nil {
 		return s, nil

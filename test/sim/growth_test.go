@@ -22,7 +22,9 @@ import (
 const growingStream = "growing"
 
 // failedGrowthSeeds have each found a fault.
-var failedGrowthSeeds []uint64
+var failedGrowthSeeds = []uint64{
+	229, // a relay with a lagging upstream denies that an added shard exists
+}
 
 // TestExploreGrowth compares a stream that gains shards during faults with a model that has one shard.
 func TestExploreGrowth(t *testing.T) { runSeeds(t, 3, failedGrowthSeeds, exploreGrowth) }

@@ -88,14 +88,35 @@ func (s *Service) ConfirmShard(ctx context.Context, st *stream.Stream, shard uin
 		return st, nil
 	}
 	if s.RelayID != "" && s.Describe != nil {
-		s.RefreshShards(st.Name)
-		if _, err := s.Describe(st.Name, nil); err != nil { // waits briefly for the refresh
-			return nil, err
-		}
-	} else if !s.SyncStream(ctx, target) {
+		return s.confirmUpstreamShard(ctx, st.Name, shard)
+	}
+	if !s.SyncStream(ctx, target) {
 		return nil, unconfirmedCatalogError()
 	}
 	return s.Lookup(target)
+}
+
+// shardConfirmer is the Directory of a relay.
+type shardConfirmer interface {
+	UpstreamLacksShard(ctx context.Context, name stream.Name, shard uint32) bool
+}
+
+func (s *Service) confirmUpstreamShard(ctx context.Context, name stream.Name, shard uint32) (*stream.Stream, error) {
+	s.RefreshShards(name)
+	if _, err := s.Describe(name, nil); err != nil { // waits briefly for the refresh
+		return nil, err
+	}
+	st, err := s.Directory.Stream(name)
+	directory, ok := s.Directory.(shardConfirmer)
+	if err != nil || !ok {
+		return st, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogSyncTimeout)
+	defer cancel()
+	if _, known := st.Place(shard); !known && !directory.UpstreamLacksShard(ctx, name, shard) {
+		return nil, unconfirmedCatalogError()
+	}
+	return st, nil
 }
 
 // missingShardError rejects a publish to a shard that st lacks. The error is fatal only if the current stream lacks it too.
