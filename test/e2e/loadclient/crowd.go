@@ -68,9 +68,8 @@ func (c *subscriberPool) execute(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	})
-	dialling := make(chan struct{}, maxDials)
 	for i := range c.connections {
-		groups.Go(func() { c.runConnection(ctx, i, dialling, cancel) })
+		groups.Go(func() { c.runConnection(ctx, i, cancel) })
 	}
 	groups.Wait()
 	err := context.Cause(ctx)
@@ -80,17 +79,12 @@ func (c *subscriberPool) execute(ctx context.Context) {
 	c.finish(err)
 }
 
-// maxDials limits concurrent handshakes. Thousands in one process take so much CPU time that each of them times out.
-const maxDials = 64
-
 var errStopped = errors.New("told to stop")
 
 // runConnection runs every c.connections-th subscriber on one client, starting at the given index. It passes their
 // errors to the fail callback.
-func (c *subscriberPool) runConnection(ctx context.Context, first int, dialling chan struct{}, fail func(error)) {
-	dialling <- struct{}{}
+func (c *subscriberPool) runConnection(ctx context.Context, first int, fail func(error)) {
 	cl, err := c.dial(ctx)
-	<-dialling
 	if err != nil {
 		fail(err)
 		return
