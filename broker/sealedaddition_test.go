@@ -164,3 +164,20 @@ func TestMessageIDOfAMovedKeyIsRefusedWhileItsEarlierShardIsDown(t *testing.T) {
 		s.check(publish, "1", http.StatusOK, `"duplicate":true`, "Idempotency-Key:a")
 	})
 }
+
+func TestMemoryStreamGainsNoShardsWithoutSeals(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		s := &httpSite{t: t, c: c, core: c.Members()[0]}
+		s.create("Memory", 2)
+		places := s.catalogEntry().Places
+		s.core = c.Node(places[0].Owner)
+		c.Node(places[1].Owner).Kill()
+		time.Sleep(5 * time.Second)
+		_, err := s.core.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(4))})
+		if e := s.catalogEntry(); err == nil || !strings.Contains(err.Error(), "shard 1 accepts no writes") || e.Spec.Shards != 2 || !e.Epochs.Routed {
+			t.Errorf("add shards: got %v and %d shards, want a refusal that names shard 1", err, e.Spec.Shards)
+		}
+	})
+}

@@ -133,13 +133,13 @@ func TestDecode(t *testing.T) {
 			"lag notice after events",
 			decoder{id: 4, hasExpected: true},
 			new(script).at(0, "a").message(&wire.SubscriptionLagged{SubscriptionID: 4, ResumeFrom: 1}),
-			[]string{"0:a", "end {lagged:true resumeFrom:1 addr:}"},
+			[]string{"0:a", "end {seal:<nil> lagged:true resumeFrom:1 addr:}"},
 		},
 		{
 			"moved",
 			decoder{id: 4, hasExpected: true},
 			new(script).message(&wire.ShardMoved{SubscriptionID: 4, ResumeFrom: &offset, Addr: "b:1"}),
-			[]string{"end {lagged:false resumeFrom:10 addr:b:1}"},
+			[]string{"end {seal:<nil> lagged:false resumeFrom:10 addr:b:1}"},
 		},
 		{
 			"notice of another",

@@ -16,7 +16,7 @@ var leafPackages = []string{
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var allowedPackages = map[string][]string{
-	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
+	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/shardplan", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/wire":         {},

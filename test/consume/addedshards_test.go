@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -197,6 +198,8 @@ func TestConsumeOutlastsALaggingCatalog(t *testing.T) {
 				OnReady: func(uint32) { ready.Add(1) },
 				OnError: func(err error) {
 					if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == wire.ReasonUnknownShard {
+						t.Errorf("poll at the lagging broker: got %v, want no denial of the shard", err)
+					} else if ok && strings.Contains(e.Message, "does not know the shard") {
 						unknown.Add(1)
 					}
 				},

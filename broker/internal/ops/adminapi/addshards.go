@@ -114,7 +114,9 @@ func outcomeUnknown(ctx context.Context, err error) bool {
 // newestEntry returns a stream's catalog entry, or nil if there is none. In a cluster, it syncs the catalog first.
 func (a Streams) newestEntry(ctx context.Context, name catalog.Name) (e *catalog.Entry, err error) {
 	if a.Peers != nil {
-		err = a.Peers.Cluster.Sync(ctx)
+		if err = a.Peers.Cluster.Sync(ctx); errors.Is(err, peer.ErrUnreachable) {
+			err = unavailableError("the metadata leader did not respond: %v", err)
+		}
 	}
 	return a.Registry.Stored(name), err
 }

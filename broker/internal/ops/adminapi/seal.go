@@ -35,9 +35,6 @@ func (a Streams) addSealed(ctx context.Context, e *catalog.Entry, requested, pro
 	}
 	// Publishers wait while an epoch is sealed, so first check that every shard can seal.
 	if _, err := a.sealAll(ctx, e, 0); err != nil {
-		if e.Spec.Durability == catalog.Memory && ctx.Err() == nil { // earlier releases needed none of its shards
-			return a.addShards(ctx, e, protected)
-		}
 		return nil, err
 	}
 	if err := a.beginSealing(ctx, e, requested); err != nil {
