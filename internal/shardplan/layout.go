@@ -89,7 +89,7 @@ func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uin
 	}
 	holders := make([]bool, max(passed.Latest(), shard+1)) // the shards that can have held the key since
 	holders[shard] = true
-	for i := len(passed) - 1; i >= 0; i-- {
+	for i := range slices.Backward(passed) {
 		a := passed[i]
 		if !a.Sealed { // the stream is not Routed, so every shard of an earlier addition is a source
 			continue

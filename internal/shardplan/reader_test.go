@@ -186,7 +186,7 @@ func filterOf(t *testing.T, keys, prefixes []string) wire.KeyFilter {
 func TestReaderMatchesAStreamWithOneShard(t *testing.T) {
 	filters := []wire.KeyFilter{filterOf(t, []string{"k0"}, nil), filterOf(t, []string{"k1", "k2", "k3"}, nil), filterOf(t, nil, []string{"k"}), {}}
 	for seed := range uint64(2000) {
-		random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // the test must be repeatable
+		random := rand.New(rand.NewPCG(seed, 0))
 		s := &growingStream{random: random, first: random.Uint64N(2) * 1000}
 		s.layout = Layout{Shards: 1 + random.Uint32N(3), Routing: []wire.Routing{wire.RoutingModulo, wire.RoutingJump}[random.IntN(2)], Epoch: 1, Routed: true}
 		s.shards = make([][]modelRecord, s.layout.Shards)
