@@ -14,7 +14,7 @@ import (
 
 const (
 	formatName    = "felix-catalog"
-	formatVersion = 8
+	formatVersion = 9
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -70,6 +70,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
+	case s.finalized > VersionRebalancing: // a release without epochs would report a journal record with them as corruption
+		return 9
 	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins, rebalancing, shard histories and Kafka groups require a Finalize
 		return 8
 	case s.anyEntry((*Entry).isCacheOrCompressed):
@@ -175,6 +177,9 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	want := versionOf(st, body.Cluster != nil)
 	if env.JournalBytes != 0 {
 		want = max(want, journalVersion)
+	}
+	if want == 9 && env.Version == 8 { // format version 8 is older than file version 9
+		want = 8
 	}
 	if env.Version != want {
 		return nil, corrupt(fmt.Sprintf("declared version is %d, but the content has version %d", env.Version, want), nil)

@@ -31,6 +31,19 @@ func TestFileFollowsTheFinalizedVersion(t *testing.T) {
 	goldenFile(t, "testdata/catalog-v8.json", cfg, c)
 }
 
+func TestFormatVersion8RaisesTheFileVersion(t *testing.T) {
+	cfg := testConfig(t)
+	c := sample(t, cfg)
+	if err := c.Finalize(8); err != nil {
+		t.Fatal(err)
+	}
+	wantFileVersion(t, cfg, 9, 8)
+	goldenFile(t, "testdata/catalog-v9.json", cfg, c)
+	if st, err := decode("c", envelope(8, `{"finalized":8}`)); err != nil || st.Finalized() != 8 {
+		t.Errorf("decode of file version 8: got %v and error %v, want format version 8", st, err)
+	}
+}
+
 func TestLargeCatalogHasNoJournalUntilFinalized(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
