@@ -97,7 +97,8 @@ func (c *Client) SubscribeSince(ctx context.Context, s client.Stream, t time.Tim
 }
 
 // SubscribeAll calls client.Client.SubscribeAll, and requests the metadata that Process needs.
-func (c *Client) SubscribeAll(ctx context.Context, s client.Stream, cfg client.StreamConfig) (*client.StreamSubscription, error) {
+// The receiver is a value, because the method must stay in the method set of Client.
+func (c Client) SubscribeAll(ctx context.Context, s client.Stream, cfg client.StreamConfig) (*client.StreamSubscription, error) {
 	cfg.Metadata = true
 	return c.Client.SubscribeAll(ctx, s, cfg)
 }
