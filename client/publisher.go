@@ -103,7 +103,8 @@ func (c *PublisherConfig) usesSequences() bool { return c.Idempotent || c.StopOn
 // share a batch. If the broker does not support shard lookups, each batch contains records with the same key.
 //
 // When shards are added, the publisher waits for its batches in flight and routes the other records again, so each key
-// stays in order. The batches in flight of an Unacked publisher are stored in their keys' previous shards.
+// stays in order. A record that moves to an existing shard follows the records that this shard has already stored.
+// The batches in flight of an Unacked publisher are stored in their keys' previous shards.
 type Publisher struct {
 	client *Client
 	cfg    PublisherConfig // the caller's configuration, with defaults applied
@@ -130,7 +131,7 @@ type Publisher struct {
 	rerouting *rerouting
 	// brokersMayLagUntil ends the period after a rerouting in which a broker may not know the new shard count.
 	brokersMayLagUntil time.Time
-	lastSerial         uint64 // the serial of the newest batch
+	lastSerial         uint64 // the serial of the newest record
 	// refreshingRouting is set while a routing lookup is in progress.
 	refreshingRouting bool
 	activeFlushes     int         // number of Flush calls in progress; Linger is ignored while it is not 0

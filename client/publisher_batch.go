@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -15,8 +16,10 @@ type batch struct {
 	// id is the request ID. It also determines the batch's index in publishQueue.batches.
 	id   uint64
 	span *shardSpan
-	// serial orders the batches of all queues by their creation.
-	serial uint64
+	// serial is the first record's position in the order of Publish calls. lastSerial is the last record's.
+	serial, lastSerial uint64
+	// serialSteps has a uvarint for each later record: the distance from its predecessor. It is empty if all are 1.
+	serialSteps []byte
 	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
@@ -73,6 +76,20 @@ type batch struct {
 	first    [1]Pending
 }
 
+// addSerial stores the serial of the record at index b.count.
+func (b *batch) addSerial(serial uint64) {
+	switch {
+	case b.count == 0:
+		b.serial = serial
+	case serial != b.serial+uint64(b.count):
+		for len(b.serialSteps) < int(b.count)-1 {
+			b.serialSteps = append(b.serialSteps, 1)
+		}
+		b.serialSteps = binary.AppendUvarint(b.serialSteps, serial-b.lastSerial)
+	}
+	b.lastSerial = serial
+}
+
 func (b *batch) newPending() *Pending {
 	if b.count == 1 {
 		b.pendings = b.first[:0]
@@ -100,7 +117,7 @@ func (p *Publisher) recycle(b *batch) {
 	if b.records != nil && len(p.freeBuffers) < maxFreeBuffers && cap(b.records) <= maxFreeBufferSize {
 		p.freeBuffers = append(p.freeBuffers, b.records)
 	}
-	b.records, b.meta = nil, batchMetadata{}
+	b.records, b.meta, b.serialSteps = nil, batchMetadata{}, nil
 }
 
 var errNoHeaders = &UnsupportedError{What: "record headers"}

@@ -111,10 +111,9 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	}
 	fresh := b == nil
 	if fresh {
-		q.p.lastSerial++
 		b = &batch{
 			id: q.base + uint64(len(q.batches)), records: q.p.takeBuffer(), created: time.Now(), done: make(chan struct{}),
-			serial: q.p.lastSerial, hasIDs: m.ID != "", keyOmitted: m.keyed() && !a.Keyed,
+			hasIDs: m.ID != "", keyOmitted: m.keyed() && !a.Keyed,
 		}
 		if m.keyed() {
 			q.p.refreshRouting(b.created)
@@ -131,6 +130,8 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	}
 	b.records = wire.AppendRecord(b.records, m.Payload)
 	b.meta.add(b.count, a)
+	q.p.lastSerial++
+	b.addSerial(q.p.lastSerial)
 	b.size += size
 	b.count++
 	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes || b.hasIDs && b.count >= wire.MaxBatchIDs {

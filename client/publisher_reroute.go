@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
@@ -141,10 +142,11 @@ func (p *Publisher) rebuild() {
 	}
 	p.routing, p.rerouting = p.rerouting.target, nil
 	p.leaders.interval, p.brokersMayLagUntil = minProbeInterval, time.Now().Add(wire.AdditionMargin)
-	// A shard's batches can be in several queues after a leader change.
-	slices.SortFunc(held, func(a, b *batch) int { return cmp.Compare(a.serial, b.serial) })
+	for _, r := range inPublishOrder(held) {
+		p.moveRecord(r)
+	}
 	for _, b := range held {
-		p.moveRecords(b)
+		p.recycle(b)
 	}
 	for _, q := range p.queues {
 		for _, b := range q.openBatches {
@@ -156,27 +158,46 @@ func (p *Publisher) rebuild() {
 	}
 }
 
-// moveRecords enqueues the records of b again. They keep their share of the budget, and their deadline.
-func (p *Publisher) moveRecords(b *batch) {
-	b.moved = make([]*Pending, b.count)
-	attributes := b.meta.encoded.Reader(0)
-	for i, payload := range (wire.Records{Count: b.count, Bytes: b.records}).All() {
-		a := attributes.Next()
-		m := Message{Key: a.Key, Keyed: a.Keyed, Payload: payload, ID: string(a.ID)}
-		if b.keyOmitted {
-			m.Key, m.Keyed = b.key, true
-		}
-		b.moved[i] = p.enqueue(&m, &a)
-		to := b.moved[i].batch
-		if n := len(to.sources); n == 0 || to.sources[n-1] != b {
-			to.sources, to.maybeStored = append(to.sources, b), to.maybeStored || b.maybeStored
-			b.successors++
-			if b.created.Before(to.created) {
-				to.created = b.created
-			}
+// heldRecord is a record of a held batch.
+type heldRecord struct {
+	serial     uint64
+	batch      *batch
+	payload    []byte
+	attributes *wire.AttributeReader // shared by the records of the batch
+}
+
+// inPublishOrder merges the records of the batches, because a shard can receive keys from several others.
+func inPublishOrder(held []*batch) []heldRecord {
+	var records []heldRecord
+	for _, b := range held {
+		serial, steps, attributes := b.serial, b.serialSteps, b.meta.encoded.Reader(0)
+		for _, payload := range (wire.Records{Count: b.count, Bytes: b.records}).All() {
+			records = append(records, heldRecord{serial, b, payload, &attributes})
+			step, n := binary.Uvarint(steps)
+			serial, steps = serial+max(step, 1), steps[n:]
 		}
 	}
-	p.recycle(b)
+	slices.SortFunc(records, func(a, b heldRecord) int { return cmp.Compare(a.serial, b.serial) })
+	return records
+}
+
+// moveRecord enqueues the next record of a held batch again. It keeps its share of the budget, and its deadline.
+func (p *Publisher) moveRecord(r heldRecord) {
+	b, a := r.batch, r.attributes.Next()
+	m := Message{Key: a.Key, Keyed: a.Keyed, Payload: r.payload, ID: string(a.ID)}
+	if b.keyOmitted {
+		m.Key, m.Keyed = b.key, true
+	}
+	pending := p.enqueue(&m, &a)
+	b.moved = append(b.moved, pending)
+	to := pending.batch
+	if n := len(to.sources); n == 0 || to.sources[n-1] != b {
+		to.sources, to.maybeStored = append(to.sources, b), to.maybeStored || b.maybeStored
+		b.successors++
+		if b.created.Before(to.created) {
+			to.created = b.created
+		}
+	}
 }
 
 // complete publishes the result of b, and of each rebuilt batch whose last pending records were in b.

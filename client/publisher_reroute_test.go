@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -110,6 +111,29 @@ func TestReroutingSplitsKeylessAndKeyedRecordsDuringClose(t *testing.T) {
 		is(t, errors.Join(b.publishAndClose(t, cfg, m...)...), nil)
 		b.want(t, 0, "0", "2")
 		b.want(t, movedShard, "1", "3")
+	}
+}
+
+func TestHeldRecordsAreMergedInPublishOrder(t *testing.T) {
+	for seed := range uint64(50) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		held := []*batch{{}, {}, {}}
+		var got, want []string
+		for range 10 {
+			b := held[rng.IntN(len(held))]
+			for range 1 << rng.IntN(9) {
+				payload := fmt.Sprint(len(want))
+				want, b.records = append(want, payload), wire.AppendRecord(b.records, []byte(payload))
+				b.addSerial(uint64(len(want)))
+				b.count++
+			}
+		}
+		for _, r := range inPublishOrder(held) {
+			got = append(got, string(r.payload))
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Fatalf("inPublishOrder with seed %d (-want +got):\n%s", seed, diff)
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ var publisherKinds = map[string]client.PublisherConfig{
 type liveRecord struct {
 	kind            string
 	number          int // increases in publish order
+	burst           int // equal for the records of a publisher that were in flight together
 	acked, rejected bool
 	delivered       bool
 }
@@ -58,6 +59,8 @@ type liveStream struct {
 	lastGap  int                // how many records were published before the last gap
 	deleting bool
 	ended    int // publishers and subscriptions that learned of the deletion
+
+	lateBursts map[int]bool // the bursts in which a record followed a newer one
 }
 
 // startLive starts the clients of an existing stream and waits until records arrive.
@@ -71,6 +74,7 @@ func (c *cluster) startLive(name, durability string, undisturbed bool, cl *clien
 	s := &liveStream{
 		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, quit: make(chan struct{}),
 		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
+		lateBursts: map[int]bool{},
 	}
 	s.ctx, s.fail = context.WithCancelCause(c.t.Context())
 	c.t.Cleanup(s.stop)
@@ -128,7 +132,7 @@ func (s *liveStream) followShards(cl *client.Client, known uint32) {
 }
 
 func (s *liveStream) publish(kind string, p *client.Publisher) {
-	for s.c.pause(s.ctx, s.c.interval(20*time.Millisecond)) {
+	for n := 0; s.c.pause(s.ctx, s.c.interval(20*time.Millisecond)); n++ {
 		select {
 		case <-s.quit:
 			return
@@ -136,7 +140,7 @@ func (s *liveStream) publish(kind string, p *client.Publisher) {
 		}
 		burst := map[*liveRecord]*client.Pending{}
 		for range 6 {
-			r, key := s.newRecord(kind)
+			r, key := s.newRecord(kind, n)
 			if pending, err := p.Publish(s.ctx, client.Message{Key: key, Payload: key}); err == nil {
 				burst[r] = pending
 			} else if !s.settle(r, err) {
@@ -151,10 +155,10 @@ func (s *liveStream) publish(kind string, p *client.Publisher) {
 	}
 }
 
-func (s *liveStream) newRecord(kind string) (*liveRecord, []byte) {
+func (s *liveStream) newRecord(kind string, burst int) (*liveRecord, []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := &liveRecord{kind: kind, number: len(s.records) + 1}
+	r := &liveRecord{kind: kind, number: len(s.records) + 1, burst: burst}
 	key := fmt.Sprintf("%s-%d-%p", kind, r.number, s) // distinct from the records of a deleted stream
 	s.records[key] = r
 	return r, []byte(key)
@@ -220,11 +224,20 @@ func (s *liveStream) deliver(shard uint32, key []byte) error {
 		return fmt.Errorf("%s is in the wrong shard for every count in %v", key, s.counts)
 	}
 	path := recordPath{r.kind, shard}
-	if r.kind == "idempotent" && !s.mayLose && r.number < s.newest[path] {
+	if r.kind == "idempotent" && !s.mayLose && r.number < s.newest[path] && !s.rerouted(r, key, shard) {
 		return fmt.Errorf("%s follows record %d", key, s.newest[path])
 	}
 	r.delivered, s.newest[path] = true, max(r.number, s.newest[path])
 	return nil
+}
+
+// rerouted reports whether an addition explains why r follows a newer record: r was in flight to another shard, and its
+// key moved to this existing one. Each addition can explain one burst.
+func (s *liveStream) rerouted(r *liveRecord, key []byte, shard uint32) bool {
+	s.lateBursts[r.burst] = true
+	return len(s.lateBursts) < len(s.counts) && slices.ContainsFunc(s.counts[:len(s.counts)-1], func(n uint32) bool {
+		return shard < n && wire.ShardOf(key, true, n, wire.RoutingModulo) != shard
+	})
 }
 
 // await polls check, with the lock held, until it returns nil.
