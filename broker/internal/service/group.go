@@ -105,6 +105,12 @@ func (c *Call) routeOwn(ctx context.Context) (wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := c.svc.ConfirmShard(ctx, st, c.Target.Shard); err != nil {
+		return nil, err
+	}
+	if st, err = c.lookupStream(); err != nil { // checks the confirmed stream, which may be another incarnation
+		return nil, err
+	}
 	place, ok := st.Place(c.Target.Shard)
 	if !ok {
 		return nil, noSuchShard(c.Target.Shard, st)

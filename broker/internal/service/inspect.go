@@ -51,11 +51,26 @@ func (s *Session) InspectShard(m *wire.ShardInspect) (wire.Message, *stream.Erro
 		return nil, e
 	}
 	view, err := s.svc.Inspector.InspectShard(m)
+	if IsUnknownShard(err) && m.Kind != wire.OwnersOfCache {
+		view, err = s.inspectConfirmedShard(m)
+	}
 	if err != nil {
 		return nil, AsError(err)
 	}
 	view.NodeID = s.svc.inspectedNode()
 	return &wire.ShardInspectInfo{View: view, RequestID: m.RequestID}, nil
+}
+
+// inspectConfirmedShard repeats the inspection of an unknown shard, which may have just been added.
+func (s *Session) inspectConfirmedShard(m *wire.ShardInspect) (wire.ShardView, error) {
+	st, err := s.svc.Lookup(wire.Target{Tenant: m.TenantID, Namespace: m.Namespace, Name: m.Name})
+	if err == nil {
+		_, err = s.svc.ConfirmShard(s.conn.ctx, st, m.Shard)
+	}
+	if err != nil {
+		return wire.ShardView{}, err
+	}
+	return s.svc.Inspector.InspectShard(m)
 }
 
 // ListSubscriptions returns a page of this broker's subscriptions. The caller must check that Config.Inspector is set.

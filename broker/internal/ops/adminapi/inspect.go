@@ -36,7 +36,7 @@ func (a Streams) InspectShard(m *wire.ShardInspect) (wire.ShardView, error) {
 	shards := v.Entry.Spec.Shards
 	if m.Shard >= shards {
 		return wire.ShardView{}, &stream.Error{
-			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal,
+			Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: wire.ReasonUnknownShard,
 			Message: fmt.Sprintf("there is no shard %d: %s has %d", m.Shard, name.Describe(), shards),
 		}
 	}
