@@ -85,6 +85,11 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 		if e, err := v.State.Get(n); err == nil && change.Shards != nil && *change.Shards > e.Spec.Shards {
 			grown := e.Spec
 			grown.Shards = *change.Shards
+			if grown.Durability != catalog.Quorum && grown.Durability != catalog.Postgres { // the keys that move depend on one broker
+				for _, node := range s.Cluster.Unresponsive(ctx) {
+					v.Down[node] = true
+				}
+			}
 			cmd.Places = placement.Shards(v, grown, e.Spec.Shards)
 		}
 		return cmd
