@@ -31,7 +31,7 @@ func (s *httpSite) interruptAddition(intent bool, sealAt ...*simcluster.Node) {
 	s.t.Helper()
 	e := s.catalogEntry()
 	if intent {
-		step := catalog.EpochStep{Action: catalog.BeginSealing, Epoch: 1, Adding: &catalog.Change{Shards: new(uint32(4))}}
+		step := catalog.EpochStep{Action: catalog.BeginSealing, Epoch: e.Epochs.Current(), Adding: &catalog.Change{Shards: new(uint32(4))}}
 		testkit.Must(s.t, s.core.Broker().Streams().Step(bounded(s.t), e, catalog.Condition{}, step))
 	}
 	for _, n := range sealAt {
@@ -153,10 +153,13 @@ func TestMessageIDOfAMovedKeyIsRefusedWhileItsEarlierShardIsDown(t *testing.T) {
 		s.at = c.Node(places[2].Owner)
 		earlier.Stop()
 		s.check(publish, "1", http.StatusServiceUnavailable, "shard 0 is unavailable", "Idempotency-Key:a")
-		began := time.Now()
-		s.check(publish, "1", http.StatusServiceUnavailable, "shard 0 is unavailable", "Idempotency-Key:a")
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("repeat the publish: got a refusal after %v, want it within a second", took)
+		for i := range 4 {
+			began := time.Now()
+			s.check(publish, "1", http.StatusServiceUnavailable, "shard 0 is unavailable", "Idempotency-Key:a")
+			if took := time.Since(began); took > 50*time.Millisecond {
+				t.Errorf("repeat %d of the publish: got a refusal after %v, want it immediately", i, took)
+			}
+			time.Sleep(25 * time.Second)
 		}
 		s.check(publish, "2", http.StatusOK, `"shard":2`)
 		earlier.Start()

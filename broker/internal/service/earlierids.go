@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -21,8 +20,6 @@ const (
 	// available. It allows for a clock that is a day ahead.
 	idLookupWindow      = 2 * stream.NewestMessageIDWindow
 	idLookupConcurrency = 16
-	// A lookup delays its connection's later writes. For idOutage after a failure, it therefore waits only idOutageWait.
-	idOutage, idOutageWait = 30 * time.Second, 200 * time.Millisecond
 )
 
 // earlierDuplicates are the records of a batch whose message IDs an earlier shard of their key remembers.
@@ -91,34 +88,32 @@ func (g *publishGate) findEarlierDuplicates(ctx context.Context, st *stream.Stre
 		return earlierDuplicates{}, nil
 	}
 	g.mu.Lock()
-	oldest, wait := g.oldestIDs, leaderWait
-	if time.Since(g.idsFailedAt) < idOutage {
-		wait = idOutageWait
-	}
+	oldest := g.oldestIDs
 	g.mu.Unlock()
 	lookups := planIDLookups(l, target, r.Meta, oldest)
 	if len(lookups) == 0 {
 		return earlierDuplicates{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	if e := g.checkOutages(lookups); e != nil {
+		return earlierDuplicates{}, e
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	var requests errgroup.Group
 	requests.SetLimit(idLookupConcurrency)
 	for _, lookup := range lookups {
 		requests.Go(func() (err error) {
 			if lookup.known, err = g.svc.KeyRouting.FindMessageIDs(ctx, st, lookup.shard, lookup.ids); err != nil {
-				return notWrittenError(stream.ReasonNotReady, fmt.Sprintf("shard %d is unavailable, and may have the message IDs of a key that has moved", lookup.shard))
+				if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+					g.beginOutage(st, lookup.shard)
+				}
+				return earlierShardError(lookup.shard)
 			}
 			g.noteOldestID(lookup.shard, lookup.known.Oldest)
 			return nil
 		})
 	}
 	if err := requests.Wait(); err != nil {
-		if wait == leaderWait && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			g.mu.Lock()
-			g.idsFailedAt = time.Now()
-			g.mu.Unlock()
-		}
 		return earlierDuplicates{}, AsError(err)
 	}
 	return duplicatesIn(lookups), nil

@@ -30,8 +30,9 @@ type publishGate struct {
 	held      []*routedPublish // ordered by position
 	releasing bool             // whether a goroutine is running release
 	// oldestIDs has the last KnownIDs.Oldest of each shard that was asked. It is replaced, never modified.
-	oldestIDs   map[uint32]uint64
-	idsFailedAt time.Time // when a lookup of message IDs last failed after the full wait
+	oldestIDs map[uint32]uint64
+	// idOutages has the shards that do not respond to lookups of message IDs, and when a publish last needed each.
+	idOutages map[uint32]time.Time
 }
 
 type gateKey struct {

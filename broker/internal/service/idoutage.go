@@ -1,0 +1,65 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
+
+// A lookup of message IDs delays its connection's later writes, which keeps their order. Only the first lookups
+// therefore wait for an unavailable shard. Later ones fail immediately, until the shard responds to a probe.
+
+// idOutageIdle is how long a shard is probed after the last publish that needed it.
+const idOutageIdle = time.Minute
+
+func earlierShardError(shard uint32) *stream.Error {
+	return notWrittenError(stream.ReasonNotReady, fmt.Sprintf("shard %d is unavailable, and may have the message IDs of a key that has moved", shard))
+}
+
+// checkOutages returns an error if a lookup needs a shard that is known to be unavailable.
+func (g *publishGate) checkOutages(lookups []*idLookup) *stream.Error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, lookup := range lookups {
+		if _, down := g.idOutages[lookup.shard]; down {
+			g.idOutages[lookup.shard] = time.Now()
+			return earlierShardError(lookup.shard)
+		}
+	}
+	return nil
+}
+
+// beginOutage marks a shard as unavailable, and starts to probe it.
+func (g *publishGate) beginOutage(st *stream.Stream, shard uint32) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, down := g.idOutages[shard]; down {
+		return
+	}
+	if g.idOutages == nil {
+		g.idOutages = make(map[uint32]time.Time)
+	}
+	g.idOutages[shard] = time.Now()
+	g.svc.Go(func() {
+		for ended := false; !ended; {
+			ended = g.probe(st, shard)
+		}
+	})
+}
+
+// probe waits for a response from the shard, and reports whether it has ended the outage.
+func (g *publishGate) probe(st *stream.Stream, shard uint32) bool {
+	ctx, cancel := context.WithTimeout(g.svc.polls, leaderWait)
+	defer cancel()
+	_, err := g.svc.KeyRouting.FindMessageIDs(ctx, st, shard, nil)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(g.idOutages[shard]) < idOutageIdle {
+		return false
+	}
+	delete(g.idOutages, shard)
+	return true
+}
