@@ -15,10 +15,14 @@ var ErrCommitState = errors.New("stream: the shard holds commit state")
 // the last of them. A repeated call returns the same offset, until a later epoch is sealed. Epoch 0 only checks that
 // the shard could seal.
 func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err error) {
-	result, err := s.Execute(ctx, shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)})
+	result, err := s.Execute(ctx, sealCommand(epoch))
 	tail, _ = result.(uint64)
 	s.announceSeal()
 	return tail, err
+}
+
+func sealCommand(epoch uint32) shardstate.Command {
+	return shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)}
 }
 
 var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx *shardstate.Tx, data []byte) (any, error) {

@@ -1,0 +1,29 @@
+package stream
+
+import (
+	"encoding/hex"
+	"os"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestGoldenSeal(t *testing.T) {
+	command, b := sealCommand(5), new(shardstate.State).Begin()
+	if command.Machine != 49 || !command.Appends {
+		t.Errorf("build a seal: got %+v, want an appending command of machine 49", command)
+	}
+	testkit.Must(t, b.Run(command, shardstate.Input{Next: 300}).Err)
+	for name, got := range map[string][]byte{"seal": command.Data, "seal-state": shardstate.AppendChanges(nil, b.Changes()...)} {
+		text, err := os.ReadFile("testdata/" + name + ".hex")
+		testkit.Must(t, err)
+		if want := strings.Join(strings.Fields(string(text)), ""); hex.EncodeToString(got) != want {
+			t.Errorf("encode %s: got %x, want %s", name, got, want)
+		}
+	}
+	if epoch, tail := sealOf(b.Finish()); epoch != 5 || tail != 300 {
+		t.Errorf("read the seal: got epoch %d with tail %d, want 5 with 300", epoch, tail)
+	}
+}
