@@ -14,6 +14,8 @@ const (
 	// leaderWait is how long a request waits by default while its shard has no leader. It is long enough for an
 	// election, because some published clients do not retry.
 	leaderWait = 5 * time.Second
+	// For newShardAge after an addition, a subscription waits up to newShardWait for an added shard to open.
+	newShardAge, newShardWait = 5 * time.Second, time.Second
 	// A waiting request checks for a leader at intervals that double between these limits.
 	minLeaderPollInterval, maxLeaderPollInterval = 2 * time.Millisecond, 50 * time.Millisecond
 )
@@ -58,6 +60,22 @@ func (c *Conn) Resolve(st *stream.Stream, index uint32, useMirror func(leader st
 		shard, leader = place.Here()
 	}
 	return Location{st, index, place, shard, leader}, nil
+}
+
+// AwaitNewShard waits briefly while a shard that has just been added is opening, so that its first subscribers do not
+// report an outage.
+func (c *Conn) AwaitNewShard(st *stream.Stream, index uint32) error {
+	place, ok := st.Place(index)
+	if !ok || len(st.History) == 0 {
+		return nil
+	}
+	if last := st.History[len(st.History)-1]; index < last.From || time.Since(time.UnixMicro(last.TimeMicros)).Abs() > newShardAge {
+		return nil
+	}
+	return c.svc.awaitLeader(c.ctx, newShardWait, func() bool {
+		shard, leader := place.Here()
+		return shard == nil && leader.Addr == ""
+	})
 }
 
 // NewLeader returns the location of a shard that has just rejected a request with stream.ErrNotLeader.

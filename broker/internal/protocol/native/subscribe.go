@@ -63,6 +63,9 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		st, err = s.svc.ConfirmShard(s.conn.Context(), st, index)
 	}
 	if err == nil {
+		err = s.conn.AwaitNewShard(st, index)
+	}
+	if err == nil {
 		at, err = s.conn.Resolve(st, index, func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() })
 	}
 	if err != nil {
