@@ -53,6 +53,9 @@ type Detail struct {
 	RetryAfterMS uint64 `json:"retry_after_ms,omitempty"`
 }
 
+// ReasonPending is the Detail.Reason of a change that was accepted, and completes without another request.
+const ReasonPending = "pending"
+
 // Error is the body of an error response.
 type Error struct {
 	// HTTP status. Zero selects the default for the code.

@@ -164,6 +164,12 @@ type Stream struct {
 	FirstOffset uint64 `json:"first_offset,omitempty"`
 	// Additions of shards since format version 7 was finalized, oldest first.
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Shard count of an accepted addition that is not complete yet.
+	PendingShards uint32 `json:"pending_shards,omitempty"`
+	// Whether every key is in the shards that the routing selects, so that a subscription by key reads only those.
+	Routed bool `json:"routed,omitempty"`
+	// Why the stream is not routed. The wording may change between releases.
+	UnroutedCause string `json:"unrouted_cause,omitempty"`
 	// Size limit of each shard in bytes, if it is above the equal share of the stream's limit. It falls as the stream fills.
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Restore that created the stream, if any.

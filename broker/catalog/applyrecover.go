@@ -68,7 +68,7 @@ func (c RecoverCluster) apply(t *transition) error {
 // recoverEntry cancels the moves of a stream and assigns its Memory shards to the survivor. A Durable shard of another
 // broker keeps its owner, so that it is reported as lost.
 func (c RecoverCluster) recoverEntry(e Entry, survivor *Broker) *Entry {
-	e.Epochs.Routed = false // the survivor may have missed the change that cleared it
+	e.Epochs = e.Epochs.clearRouted(unroutedByRecovery) // the survivor may have missed the change that cleared it
 	unused := e.floors[min(len(e.floors), len(e.FirstOffsets)):]
 	e.floors, e.floor = slices.Concat(e.FirstOffsets, c.raiseOffsets(unused)), c.raiseOffset(e.floor)
 	e.Reserved, e.Places = c.raiseOffsets(e.Reserved), slices.Clone(e.Places)

@@ -15,6 +15,8 @@ type Epochs struct {
 	Ended uint32 `json:"ended,omitempty"`
 	// Routed is wire.StreamDetails.Routed.
 	Routed bool `json:"routed,omitempty"`
+	// Unrouted is the event that cleared Routed, or "" if none has. Entry.UnroutedCause explains it.
+	Unrouted string `json:"unrouted,omitempty"`
 	// Adding is the accepted change that adds shards, until it is applied or cancelled.
 	Adding *Change `json:"adding,omitempty"`
 	// Sealing reports that shards may have sealed the current epoch.
@@ -23,6 +25,55 @@ type Epochs struct {
 
 // Current returns the current epoch.
 func (e Epochs) Current() uint32 { return e.Ended + 1 }
+
+// The values of Epochs.Unrouted.
+const (
+	unroutedByPublish  = "publish"
+	unroutedByAddition = "addition"
+	unroutedByRecovery = "recovery"
+)
+
+// clearRouted retains the first cause.
+func (e Epochs) clearRouted(cause string) Epochs {
+	if e.Routed {
+		e.Routed, e.Unrouted = false, cause
+	}
+	return e
+}
+
+// ended returns the following epoch, without a pending addition.
+func (e Epochs) ended() Epochs {
+	return Epochs{Ended: e.Current(), Routed: e.Routed, Unrouted: e.Unrouted}
+}
+
+// PendingShards returns the shard count of the pending addition, or 0 if there is none.
+func (e Epochs) PendingShards() uint32 {
+	if e.Adding == nil {
+		return 0
+	}
+	return *e.Adding.Shards
+}
+
+// UnroutedCause tells users why a stream is not routed. It returns "" for a routed stream or a cache.
+func (e *Entry) UnroutedCause() string {
+	switch {
+	case e.Epochs.Routed || e.Spec.Name.IsCache():
+		return ""
+	case e.Epochs.Unrouted == unroutedByPublish:
+		return "a publisher chose a key's shard, as Kafka producers do, or could not follow added shards"
+	case e.Epochs.Unrouted == unroutedByAddition:
+		return "shards were added without pausing publishers"
+	case e.Epochs.Unrouted == unroutedByRecovery:
+		return "the cluster was recovered by force"
+	case e.Spec.Durability == Postgres:
+		return "applications can write to PostgreSQL directly"
+	case e.Restore != Restore{}:
+		return "the stream was restored from a backup"
+	case e.Incarnation == "": // a relay's entry
+		return "the upstream does not report the stream as routed"
+	}
+	return "the stream was created before format version 8"
+}
 
 // EpochAction is the effect of an EpochStep.
 type EpochAction string
@@ -62,19 +113,19 @@ func (e *Entry) epochsAfter(ch *Change) (Epochs, error) {
 	grows, sealed := shards > e.Spec.Shards, ch.Addition != nil && ch.Addition.Sealed
 	switch {
 	case step == nil && grows && next != Epochs{}:
-		next = Epochs{Ended: next.Current()}
+		next = next.ended().clearRouted(unroutedByAddition)
 	case step == nil && ch.Shards != nil && !next.Sealing: // the current count cancels a postponed addition
 		next.Adding = nil
 	case step == nil:
 		next.Adding = withoutSettings(next.Adding, ch)
 	case step.Action == ClearRouted:
-		next.Routed = false
+		next = next.clearRouted(unroutedByPublish)
 	case step.Epoch != next.Current(), step.Action == BeginSealing && next.Sealing:
 		return next, fmt.Errorf("catalog: update %s: %w: shards are being added concurrently", e.Spec.Name.Describe(), ErrConflict)
 	case step.Action == BeginSealing:
 		next.Adding, next.Sealing = cmp.Or(step.Adding, next.Adding), true
 	case step.Action == EndEpoch:
-		next = Epochs{Ended: next.Current(), Routed: next.Routed}
+		next = next.ended()
 	case step.Action == PostponeAddition:
 		next.Ended, next.Sealing = next.Current(), false
 	default:

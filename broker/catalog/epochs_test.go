@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func activation(epoch uint32) Change {
@@ -23,6 +24,26 @@ func TestCommandsWithEpochsHaveVersion8(t *testing.T) {
 		UpdateStream{Name: spec.Name, Change: Change{Step: &EpochStep{Action: BeginSealing, Epoch: 1, Adding: adding}}},
 		UpdateStream{Name: spec.Name, Change: activation(1)},
 	}))
+}
+
+func TestGoldenFileWithEpochs(t *testing.T) {
+	cfg := testConfig(t)
+	c := sample(t, cfg)
+	testkit.Must(t, c.Finalize(8))
+	for _, stream := range []string{"routed", "s"} {
+		_, _, err := c.CreateFrom(CreateStream{Spec: StreamSpec{Name: name(stream)}, Routed: true})
+		testkit.Must(t, err)
+	}
+	for _, change := range []Change{
+		{Step: &EpochStep{BeginSealing, 1, &Change{Shards: new(uint32(4))}}},
+		activation(1),
+		{Step: &EpochStep{Action: ClearRouted}},
+		{Step: &EpochStep{BeginSealing, 2, &Change{Shards: new(uint32(8))}}},
+	} {
+		_, err := c.Update(name("s"), change)
+		testkit.Must(t, err)
+	}
+	goldenFile(t, "testdata/catalog-v9-epochs.json", cfg, c)
 }
 
 func TestEpochEndsOnlyOnce(t *testing.T) {
@@ -49,7 +70,8 @@ func TestEpochEndsOnlyOnce(t *testing.T) {
 		{"begin another", Change{Step: &EpochStep{BeginSealing, 3, &Change{Shards: new(uint32(8))}}}, nil, func(e Epochs) bool { return e.Sealing }},
 		{"postpone it", Change{Step: &EpochStep{PostponeAddition, 3, nil}}, nil, func(e Epochs) bool { return e.Adding != nil }},
 		{"cancel it", Change{Shards: new(uint32(4))}, nil, func(e Epochs) bool { return e.Adding == nil }},
-		{"add without seals", Change{Shards: new(uint32(5))}, nil, func(e Epochs) bool { return e == Epochs{Ended: 4} }},
+		{"add without seals", Change{Shards: new(uint32(5))}, nil, func(e Epochs) bool { return e == Epochs{Ended: 4, Unrouted: unroutedByAddition} }},
+		{"clear the flag again", Change{Step: &EpochStep{Action: ClearRouted}}, nil, func(e Epochs) bool { return e.Unrouted == unroutedByAddition }},
 	} {
 		if _, err := c.Update(name("s"), step.change); !errors.Is(err, step.err) {
 			t.Fatalf("%s: got %v, want %v", step.what, err, step.err)

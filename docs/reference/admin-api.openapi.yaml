@@ -1355,6 +1355,16 @@ components:
           description: Records that an update discards or a new stream shares. Only in the responses to those requests.
           type: array
           items: {type: string}
+        pending_shards:
+          type: integer
+          format: uint32
+          description: Shard count of an accepted addition that is not complete yet.
+        routed:
+          type: boolean
+          description: Whether every key is in the shards that the routing selects, so that a subscription by key reads only those.
+        unrouted_cause:
+          type: string
+          description: Why the stream is not routed. The wording may change between releases.
         shard_max_bytes:
           type: integer
           format: int64

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/metrics"
@@ -90,7 +91,8 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 		(p.Keyed || p.Pin.Mode == PinExact && hasKeys(p.Records.Meta)) {
 		return nil, &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: wire.ReasonShardsMismatch,
-			Message: "the stream has fewer shards than the batch was built for, or different routing",
+			Message: fmt.Sprintf("the publisher's shard count (%d) or routing does not match stream %s (%d): "+
+				"the stream was recreated, or this broker has not learned of added shards yet", p.Pin.Shards, r.stream.Name, len(r.stream.Places())),
 		}
 	}
 	s.Wait.received = p.cost

@@ -6,7 +6,7 @@ import "felix.dev/felix/internal/shardstate"
 type kind uint8
 
 const (
-	kindTrims kind = iota
+	kindShard kind = iota
 	kindCache
 	kindCommits
 	kindGroups
@@ -20,7 +20,7 @@ const (
 
 // kinds has each kind's name in metrics and JSON, and its noun and remedy in errors.
 var kinds = [numKinds]struct{ name, noun, remedy string }{
-	kindTrims:        {"trims", "trim headers", "delete streams"},
+	kindShard:        {"shard_metadata", "shard metadata", "delete streams"},
 	kindCache:        {"cache_keys", "caches", "delete keys or caches"},
 	kindCommits:      {"commit_state", "commit state", "delete keys of the commit state"},
 	kindGroups:       {"groups", "consumer groups", "delete unused groups"},
@@ -32,7 +32,7 @@ var kinds = [numKinds]struct{ name, noun, remedy string }{
 }
 
 var tableKinds = [shardstate.Tables]kind{
-	shardstate.TableShard:         kindTrims,
+	shardstate.TableShard:         kindShard,
 	shardstate.TableCommits:       kindCommits,
 	shardstate.TableGroups:        kindGroups,
 	shardstate.TableGroupAcks:     kindUnfinished,

@@ -37,6 +37,7 @@ func (r *Registry) reconcile(name catalog.Name) error {
 	next := &Stream{Entry: desired}
 	if current != nil {
 		next.backend, next.serving = current.backend, current.serving
+		logLayoutChange(r.cfg.Log, current.Entry, desired)
 	} else {
 		next.backend = r.cfg.Backends[desired.Spec.Durability].Open(desired)
 	}

@@ -68,3 +68,10 @@ func clusterError(err error) error {
 	}
 	return out
 }
+
+// pendingError reports a change that continues in the background.
+func pendingError(format string, args ...any) *admin.Error {
+	e := unavailableError(format, args...)
+	e.Detail = &admin.Detail{Reason: admin.ReasonPending}
+	return e
+}

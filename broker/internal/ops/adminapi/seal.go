@@ -29,6 +29,9 @@ func (a Streams) sealsAddition(e *catalog.Entry, change catalog.Change) bool {
 func (a Streams) addSealed(ctx context.Context, e *catalog.Entry, requested, protected catalog.Change) (*registry.Stream, error) {
 	if e.Epochs.Sealing {
 		if err := a.resumeAddition(ctx, e); err != nil && !errors.Is(err, catalog.ErrConflict) {
+			if hasCode(err, admin.CodeShardUnavailable) && *requested.Shards != e.Epochs.PendingShards() { // this request was not stored
+				err = unavailableError("cannot add shards to stream %s while its addition to %d shards waits for a shard", e.Spec.Name, e.Epochs.PendingShards())
+			}
 			return nil, err
 		}
 		return nil, fmt.Errorf("%w: shards were added concurrently", catalog.ErrConflict)
@@ -107,7 +110,7 @@ func (a Streams) sealAll(ctx context.Context, e *catalog.Entry, epoch uint32) ([
 		case err != nil && epoch == 0:
 			return unavailableError("cannot add shards to stream %s while shard %d accepts no writes: %v", e.Spec.Name, shard.Shard, err)
 		case err != nil:
-			return unavailableError("shards will be added to stream %s in the background once shard %d accepts writes: %v", e.Spec.Name, shard.Shard, err)
+			return pendingError("shards will be added to stream %s in the background once shard %d accepts writes: %v", e.Spec.Name, shard.Shard, err)
 		case resp.HasState:
 			return commitStateError(e, shard.Shard)
 		}

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/relay"
+	"felix.dev/felix/broker/stream"
 )
 
 // The response to an update waits up to openWait for the status of shards that are still opening.
@@ -150,7 +152,11 @@ func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin
 	if err := a.requireCatalog(); err != nil {
 		return err
 	}
-	return adminError(a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition()))
+	err := a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition())
+	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonOwnerUnavailable {
+		return pendingError("%s", e.Message)
+	}
+	return adminError(err)
 }
 
 func streamView(s *registry.Stream) admin.Stream {
@@ -158,6 +164,7 @@ func streamView(s *registry.Stream) admin.Stream {
 	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
 	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
 	out.ShardHistory, out.ShardMaxBytes = e.ShardHistory, e.Spec.ShardBytes
+	out.PendingShards, out.Routed, out.UnroutedCause = e.Epochs.PendingShards(), e.Epochs.Routed, e.UnroutedCause()
 	if e.Spec.Durability == catalog.Postgres {
 		out.FirstOffset = e.FirstOffsets[0]
 	}

@@ -178,6 +178,12 @@ func continueAdvice(err error, offset uint64) string {
 	return fmt.Sprintf("use --from %d", offset)
 }
 
+// isPending reports whether the broker continues the failed change of a stream in the background.
+func isPending(err error) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && e.Detail != nil && e.Detail.Reason == admin.ReasonPending && !errors.As(err, new(cacheError))
+}
+
 // remedy returns a suggested fix for err, or "" if there is none.
 func remedy(err error) string {
 	const retry = "try again later"
@@ -200,6 +206,8 @@ func remedy(err error) string {
 		return ""
 	case errors.As(err, new(stoppedWaitingError)):
 		return "follow it with 'felix cluster status'"
+	case isPending(err):
+		return "follow it with 'felix stream describe'"
 	case errors.As(err, &certificate), errors.As(err, &hostname):
 		return "check --ca-file and --server-name"
 	case errors.As(err, &lookup) && lookup.IsNotFound:

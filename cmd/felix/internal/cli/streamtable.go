@@ -39,6 +39,14 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
 	about.Row("durability", s.Spec.Durability)
 	about.Row("routing", s.Spec.Routing)
+	if s.Routed {
+		about.Row("routed", "yes; a subscription by key reads only that key's shards")
+	} else if s.UnroutedCause != "" { // earlier releases report neither
+		about.Row("routed", "no, because "+s.UnroutedCause+"; a subscription by key reads every shard")
+	}
+	if s.PendingShards > 0 {
+		about.Row("adding shards", fmt.Sprintf("from %d to %d, once every shard accepts writes; to cancel, update with --shards %[1]d", len(s.Shards), s.PendingShards))
+	}
 	about.Row("retention", describeRetention(s.Spec.Retention))
 	if s.ShardMaxBytes > 0 {
 		about.Row("shard limit", term.Bytes(uint64(s.ShardMaxBytes))+", falling to an equal share as the stream fills")
