@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/logpage"
 	"felix.dev/felix/internal/testkit"
@@ -35,10 +36,16 @@ func (s *httpSite) restoreUpTo(ends ...uint64) {
 	state, err := backups.ReadState(ctx, shard(0), "")
 	testkit.Must(t, err)
 	for i, end := range ends {
-		page, err := backups.ReadLog(ctx, shard(i), 0)
-		testkit.Must(t, err)
-		records, err := logpage.Parse(page.Records)
-		testkit.Must(t, err)
+		var records []seglog.Record
+		for next := uint64(0); len(records) == 0 || next < end; next = records[len(records)-1].Next() {
+			page, err := backups.ReadLog(ctx, shard(i), next)
+			testkit.Must(t, err)
+			more, err := logpage.Parse(page.Records)
+			if err != nil || len(more) == 0 {
+				t.Fatalf("reading shard %d at offset %d: got %d records, %v; want some", i, next, len(more), err)
+			}
+			records = append(records, more...)
+		}
 		first := records[0].Base
 		request.FirstOffsets, logs[i] = append(request.FirstOffsets, first), logpage.Append(nil, records[:end-first]...)
 	}
@@ -96,6 +103,64 @@ func TestReadersPassTheTailOfAShardThatLostItsSeal(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestReadersFinishAStreamThatWasRestoredToAnEarlierEpoch(t *testing.T) {
+	key := keyVisiting(map[uint32]uint32{2: 1, 3: 2, 4: 3})
+	for name, tc := range map[string]struct {
+		ends []uint64
+		next int // the number after the restored records
+	}{
+		"after the additions":     {[]uint64{4, 2, 1}, 6},
+		"at the second tails":     {[]uint64{4, 2, 0}, 5},
+		"before the second tails": {[]uint64{4, 1, 0}, 4},
+		"before the first tail":   {[]uint64{2, 0, 0}, 2},
+		"before any record":       {[]uint64{1, 0, 0}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+				began := time.Now()
+				s.create("Durable", 1)
+				s.postNumbers(key, 0, 3, 1)
+				s.trimFirstShard(1)
+				s.growTo(2)
+				s.postNumbers(key, 3, 5, 1)
+				s.growTo(3)
+				s.postNumbers(key, 5, 6, 1)
+				s.restoreUpTo(tc.ends...)
+				time.Sleep(5 * time.Second)
+				s.wantStored(key, began, 1, tc.next)
+				s.postNumbers(key, tc.next, tc.next+1, 1)
+				s.growTo(4)
+				s.postNumbers(key, tc.next+1, tc.next+2, 1)
+				time.Sleep(2 * time.Second)
+				s.wantStored(key, began, 1, tc.next+2)
+			})
+		})
+	}
+}
+
+// wantStored verifies that each kind of start returns the numbers in [from, to), and that ToEnd then ends.
+func (s *httpSite) wantStored(key string, since time.Time, from, to int) {
+	s.t.Helper()
+	c := s.at.Client()
+	for query, cfg := range map[string]client.StreamConfig{
+		"from=earliest":                                 {SubscribeConfig: client.SubscribeConfig{Start: client.Earliest()}},
+		"from=earliest&key=" + key:                      keyedFrom(client.Earliest(), key),
+		"last=20&key=" + key:                            keyedFrom(client.Last(20), key),
+		"since=" + since.UTC().Format(time.RFC3339Nano): {Since: since},
+	} {
+		s.t.Logf("read %s up to record %d", query, to)
+		cfg.ToEnd = true
+		sub := subscribeAll(s.t, c, cfg)
+		for n := from; n < to; n++ {
+			wantPayloads(s.t, sub, fmt.Sprint(n))
+		}
+		if _, err := sub.Next(bounded(s.t)); !errors.Is(err, client.ErrEndReached) {
+			s.t.Fatalf("after the stored records of %s: got %v, want ErrEndReached", query, err)
+		}
+		s.openFeed(query).expect(s.t, from, to)
 	}
 }
 

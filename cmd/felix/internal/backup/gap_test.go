@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -72,5 +73,23 @@ func TestUntilKeepsEarlierTrimIntoGap(t *testing.T) {
 	d.wantEvents("copy", d.events("orders"))
 	if got := d.consume("copy", "g", 5); len(got) != 2 {
 		t.Errorf("the group received %v, want the two records that it had not finished in the earlier backup", got)
+	}
+}
+
+func TestUntilBetweenTrimsEndsAtTheLastRecord(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	d.trim("orders", 1)
+	d.trim("orders", 2)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	d.trim("orders", 3)
+	r.create(d)
+	r.restore(d, o)
+	sub, err := d.subscribe("copy", client.SubscribeConfig{Start: client.Earliest()})
+	testkit.Must(t, err)
+	defer sub.Close()
+	if got := sub.LiveOffset(); got != 10 {
+		t.Errorf("live offset of the restored stream: got %d, want 10, because no event follows", got)
 	}
 }

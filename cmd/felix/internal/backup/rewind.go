@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -86,8 +87,40 @@ func (r *Repository) rewind(ctx context.Context, state *stateWriter, shard *shar
 	if last, ok := state.table.commitAtOrAfter(next); ok {
 		return fmt.Errorf("the commit at offset %d replaced too much state to be undone; use a later --until or an earlier --backup", last)
 	}
+	if !state.table.trimmedAtOrAfter(next) {
+		return nil
+	}
 	state.table.undoTrims(next, shard.earlierTable)
-	return nil
+	// The log can end with a trim that no backup's state describes. A read up to the end would wait for an event after it.
+	first, end, err := r.finalControlRun(ctx, shard, next)
+	if first < end {
+		entry := shardstate.Entry{Value: binary.BigEndian.AppendUint64(nil, first), Version: end}
+		state.table.apply(shardstate.Change{Table: shardstate.TableShard, Key: shardstate.KeyControlRun, Entry: entry})
+	}
+	return err
+}
+
+// finalControlRun returns the offsets of the consecutive control records that only gaps separate from the offset next.
+func (r *Repository) finalControlRun(ctx context.Context, shard *shardBackup, next uint64) (first, end uint64, _ error) {
+	for _, c := range slices.Backward(shard.Chunks) {
+		if c.First >= next {
+			continue
+		}
+		records, err := r.readChunk(ctx, c)
+		if err != nil {
+			return 0, 0, err
+		}
+		for _, record := range slices.Backward(records) {
+			switch {
+			case record.Base >= next, record.Kind == seglog.KindGap && end == 0:
+			case record.Kind == seglog.KindGenerationStart:
+				first, end = record.Base, max(end, record.Next())
+			default:
+				return first, end, nil
+			}
+		}
+	}
+	return first, end, nil
 }
 
 // undoTrims replaces a trim at or after the offset next by the trim in an earlier table, if that has one.
