@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/test/internal/keymodel"
@@ -39,6 +40,9 @@ type growth struct {
 	endpoints []keymodel.Endpoint // of every broker and the relay
 	writers   []*keyWriter
 
+	created     time.Time
+	wrongClocks bool // whether a clock has been wrong
+
 	initial, requested uint32 // shard counts
 	promised           uint32 // the highest count that a response has confirmed or announced
 }
@@ -54,15 +58,16 @@ func exploreGrowth(t *testing.T, seed uint64) {
 	g.startCluster()
 	g.clocks = &clocks{r: g.run, rand: g.fork()}
 	g.createStream()
+	g.created = time.Now()
 	g.startWriters()
 	g.startGroup("live")
 	g.startFeeds(4, false)
 	time.Sleep(300 * time.Millisecond) // for the first records
 	for range 1 + g.rand.IntN(3) {
-		g.clocks.step()
+		g.stepClocks()
 		g.pause(pick(g.run, 5*time.Millisecond, 500*time.Millisecond))
 		g.addShards()
-		g.clocks.step()
+		g.stepClocks()
 		g.startFeeds(2, false)
 		g.pause(pick(g.run, 5*time.Millisecond, 400*time.Millisecond, 3*time.Second))
 		if g.healSome(); !g.oneIn(4) {
@@ -76,6 +81,7 @@ func exploreGrowth(t *testing.T, seed uint64) {
 	time.Sleep(3 * time.Second) // for the mirrors that no feed has waited for
 	g.startGroup("stored")
 	g.startFeeds(6, true)
+	g.startPages()
 	g.awaitFeeds()
 	for _, w := range g.writers {
 		w.finish(t.Context())
@@ -221,6 +227,10 @@ func (g *growth) startFeeds(count int, idle bool) {
 			}
 		}
 		protocol, limit, rng := pick(g.run, "SubscribeAll", "HTTP"), pick(g.run, 1<<30, 20*(3-min(2*len(s.Keys), 2))), g.fork()
+		if s.Last == 0 && !s.Latest && rng.IntN(2) == 0 {
+			s.Since = g.created.Add(time.Duration(rng.Int64N(1 + int64(time.Since(g.created)))))
+			s.WrongClocks = g.wrongClocks || !idle // a clock can become wrong before the feed starts
+		}
 		f := g.model.NewFeed(protocol+" since "+timestamp(), s)
 		f.Pace = pick(g.run, 0, 0, 10*time.Millisecond)
 		g.load.readers.repeat(rng, 10*time.Millisecond, func(ctx context.Context) {
@@ -235,6 +245,28 @@ func (g *growth) startFeeds(count int, idle bool) {
 			}
 		})
 	}
+}
+
+// startPages reads one key in pages, along its chain in the final layout.
+func (g *growth) startPages() {
+	key, endpoint, rng := pick(g.run, g.keys...), pick(g.run, g.endpoints...), g.fork()
+	endpoint.WebSocket = false
+	f, chain := g.model.NewFeed("pages at "+endpoint.Addr, keymodel.Selection{Keys: []string{key}}), g.layout().Chain([]byte(key))
+	g.load.readers.repeat(rng, 50*time.Millisecond, func(ctx context.Context) { chain = f.ReadPage(ctx, endpoint, chain, 1+rng.IntN(100)) })
+}
+
+func (g *growth) layout() (l shardplan.Layout) {
+	g.within(syncLimit, "describe the stream", func(ctx context.Context) error {
+		d, err := g.clients[1].Describe(ctx, clientName(growingStream), []string{"explorer"})
+		l = shardplan.Of(d.Count, d.Routing, d.Details)
+		return err
+	})
+	return l
+}
+
+func (g *growth) stepClocks() {
+	g.clocks.step()
+	g.wrongClocks = g.wrongClocks || g.clocks.wrong != nil
 }
 
 func oneOf[T any](rng *rand.Rand, choices []T) T { return choices[rng.IntN(len(choices))] }

@@ -17,6 +17,9 @@ type Selection struct {
 	// Latest starts with new records. Last, which requires exactly one key, starts that many records earlier.
 	Latest bool
 	Last   int
+	// Since, if set, is the start instead. Unless WrongClocks is set, every publish that began later must arrive.
+	Since       time.Time
+	WrongClocks bool
 	// Idle promises that every broker has every record, and that none is published until the feed has started. Otherwise a
 	// lagging broker may start the feed early.
 	Idle bool
@@ -66,10 +69,14 @@ func (f *Feed) String() string { return fmt.Sprintf("%s %+v", f.name, f.selectio
 func (f *Feed) start() {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	if s := f.selection; !f.started && (s.Latest || s.Last > 0) {
+	if s := f.selection; !f.started && (s.Latest || s.Last > 0 || !s.Since.IsZero()) {
 		for key, next := range f.next {
-			if next.most = 1 + max(f.m.begun[key]-s.Last, 0); s.Idle {
+			switch next.most = 1 + max(f.m.begun[key]-s.Last, 0); {
+			case s.Since.IsZero() && s.Idle:
 				next.least = next.most
+			case !s.Since.IsZero() && !s.WrongClocks:
+				earlier, _ := slices.BinarySearchFunc(f.m.times[key], s.Since, time.Time.Compare)
+				next.most = 1 + earlier
 			}
 			f.next[key] = next
 		}
@@ -109,7 +116,7 @@ func (f *Feed) report(ctx context.Context, err error) error {
 
 // Subscribe receives up to limit records with SubscribeAll. After that, or after an error, another call resumes.
 func (f *Feed) Subscribe(ctx context.Context, c *client.Client, stream client.Stream, limit int) error {
-	s, cfg := f.selection, client.StreamConfig{Positions: f.positions}
+	s, cfg := f.selection, client.StreamConfig{Positions: f.positions, Since: f.selection.Since}
 	if cfg.ResumeTimeout = time.Hour; len(s.Keys)+len(s.Prefixes) > 0 {
 		cfg.Keys = client.KeysAndPrefixes(s.Keys, s.Prefixes)
 	}

@@ -125,9 +125,12 @@ func (e Endpoint) Publish(ctx context.Context, r Record, shards uint32) (client.
 func (f *Feed) Follow(ctx context.Context, e Endpoint, limit int) error {
 	s := f.selection
 	query := url.Values{"format": {"json"}, "key": s.Keys, "key_prefix": s.Prefixes}
-	if s.Last > 0 {
+	switch {
+	case !s.Since.IsZero():
+		query.Set("since", s.Since.UTC().Format(time.RFC3339Nano))
+	case s.Last > 0:
 		query.Set("last", strconv.Itoa(s.Last))
-	} else if !s.Latest {
+	case !s.Latest:
 		query.Set("from", "earliest")
 	}
 	const credit = 1024 // small, so that a slow WebSocket subscriber falls behind in the broker

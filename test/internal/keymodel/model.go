@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"felix.dev/felix/client"
 )
@@ -27,14 +28,15 @@ type Model struct {
 	keys []string
 
 	mu      sync.Mutex
-	records map[string]Record // by payload
-	begun   map[string]int    // by key, the number of records whose publish has begun
+	records map[string]Record      // by payload
+	begun   map[string]int         // by key, the number of records whose publish has begun
+	times   map[string][]time.Time // by key, when each publish began
 	feeds   []*Feed
 }
 
 // New returns the model of an empty stream. It reports differences to t.
 func New(t testing.TB, keys []string) *Model {
-	return &Model{t: t, keys: keys, records: map[string]Record{}, begun: map[string]int{}}
+	return &Model{t: t, keys: keys, records: map[string]Record{}, begun: map[string]int{}, times: map[string][]time.Time{}}
 }
 
 // Append returns a key's next record. The caller must publish it until it is acknowledged.
@@ -42,6 +44,7 @@ func (m *Model) Append(key string) Record {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.begun[key]++
+	m.times[key] = append(m.times[key], time.Now())
 	r := Record{key, m.begun[key]}
 	m.records[r.String()] = r
 	return r
