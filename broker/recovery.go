@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 )
 
@@ -70,6 +72,12 @@ func StreamsLostInRecovery(cfg Config, log *wal.Log) ([]string, error) {
 	}
 	cfg.setDefaults()
 	return cluster.StreamsLostWithout(cfg.FS, cfg.path(datadir.RaftDir), log, plan.Survivor)
+}
+
+// ReadMemberCatalog returns the catalog in the data directory of a stopped cluster member. log is that broker's
+// write-ahead log, opened read-only.
+func ReadMemberCatalog(dataDir string, log *wal.Log) (*catalog.State, error) {
+	return cluster.ReadCatalog(vfs.OS, filepath.Join(dataDir, datadir.RaftDir), log)
 }
 
 func resumeOffset(highest uint64) uint64 { return seglog.ResumeOffset(time.Now(), highest) }

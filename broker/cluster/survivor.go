@@ -35,14 +35,21 @@ func RejectSurvivor(node string, cause error) error {
 	return permanentError(CodeRefused, "cannot recover from broker %s: %v. Choose another survivor, or save the records with 'felix export'. Nothing was changed", node, cause)
 }
 
-// StreamsLostWithout returns the streams and caches that have a Durable shard on any broker but the survivor. It reads
-// the catalog from the Raft directory and write-ahead log of the stopped survivor.
-func StreamsLostWithout(fsys vfs.FS, raftDir string, log *wal.Log, survivor string) (names []string, _ error) {
+// ReadCatalog returns the catalog in the Raft directory and write-ahead log of a stopped broker.
+func ReadCatalog(fsys vfs.FS, raftDir string, log *wal.Log) (*catalog.State, error) {
 	m := newMachine(func(*catalog.State) {}, func(error) {})
 	if err := quorum.Replay(fsys, raftDir, log, catalog.MetadataGroup, m); err != nil || m.failure != nil {
 		return nil, errors.Join(err, m.failure)
 	}
-	st := m.state.Load()
+	return m.state.Load(), nil
+}
+
+// StreamsLostWithout returns the streams and caches that have a Durable shard on any broker but the stopped survivor.
+func StreamsLostWithout(fsys vfs.FS, raftDir string, log *wal.Log, survivor string) (names []string, _ error) {
+	st, err := ReadCatalog(fsys, raftDir, log)
+	if err != nil {
+		return nil, err
+	}
 	self, _ := st.Broker(survivor)
 	for e := range st.All() {
 		if e.Spec.Durability == catalog.Durable && !e.Deleting &&

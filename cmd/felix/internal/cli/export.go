@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/internal/logpage"
@@ -33,7 +35,7 @@ func (a *app) exportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export STREAM",
 		Short: "Print records from a stopped broker's data directory",
-		Long: `Print a stream's records from a data directory, one shard after another, in the formats of 'felix sub'. STREAM is
+		Long: `Print a stream's records from a data directory, each key's in order, in the formats of 'felix sub'. STREAM is
 [[TENANT/]NAMESPACE/]NAME. The command needs no broker, quorum or token, and does not modify the directory.
 
 A cluster member has only the shards assigned to it, and its replicas may lack the newest records. If data is corrupt or
@@ -76,20 +78,18 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 		errs = append(errs, fmt.Errorf("%s: %w", f.Path, f.Err))
 	}
 	out := term.NewBuffered(a.env.Stdout)
-	printShard, unit := o.printShard, "record"
+	printShards, unit := o.printRecords, "record"
 	if o.includeState {
-		printShard, unit = printState, "key"
+		printShards, unit = printStates, "key"
 	}
-	for i := range shards {
-		s := &shards[i]
-		n, err := printShard(ctx, out, dir, s)
+	for s := range printShards(ctx, out, dir, shards) {
 		if err := errors.Join(out.Flush(), context.Cause(ctx)); err != nil {
 			return err
 		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("shard %d: %w", s.Index, err))
+		if s.err != nil {
+			errs = append(errs, fmt.Errorf("shard %d: %w", s.index, s.err))
 		}
-		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.Index, term.Plural(n, unit))
+		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.index, term.Plural(s.printed, unit))
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("the export may be incomplete: %w", errors.Join(errs...))
@@ -97,7 +97,58 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	return nil
 }
 
-func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard) (n int, err error) {
+// exportedShard is the result of printing a shard.
+type exportedShard struct {
+	index   uint32
+	printed int
+	err     error
+}
+
+// printRecords merges the shards, and yields each when it is finished. Without the stream's history, append times decide.
+func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
+	last := &shards[len(shards)-1]
+	merge := wire.NewMerge(nil, wire.RoutingModulo, last.Index+1)
+	rank := func(_ uint64, a *wire.Attributes) wire.Rank { return wire.Rank(max(a.TimeMicros, 0)) }
+	if e := dir.Entry(last); e != nil {
+		merge = wire.NewMerge(e.ShardHistory, e.Spec.Routing, last.Index+1)
+		rank = merge.Rank
+	}
+	return func(yield func(exportedShard) bool) {
+		var finished exportedShard
+		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
+		for i := range shards {
+			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
+				n, err := o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
+					for !merge.Admit(rank(offset, a)) {
+						if !pause(struct{}{}) {
+							return context.Canceled
+						}
+					}
+					return nil
+				})
+				finished = exportedShard{shards[i].Index, n, err}
+			})
+			defer stop()
+			scans[shards[i].Index] = resume
+		}
+		for shard, ok := merge.Next(); ok; shard, ok = merge.Next() {
+			if resume := scans[shard]; resume != nil {
+				if _, paused := resume(); paused {
+					continue
+				}
+				if !yield(finished) {
+					return
+				}
+			}
+			merge.Finish()
+		}
+	}
+}
+
+// printShard calls awaitTurn before it prints each record.
+func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard,
+	awaitTurn func(offset uint64, a *wire.Attributes) error,
+) (n int, err error) {
 	printer := newPrinter(o.output.value)
 	var next, gap, skipped uint64
 	err = dir.Scan(s, func(r seglog.Record) error {
@@ -113,9 +164,12 @@ func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offl
 		}
 		attributes := events.Meta.Reader(r.TimeMicros)
 		for i, payload := range events.All() {
-			metadata := client.NewMetadata(attributes.Next())
+			a := attributes.Next()
 			if offset := r.Base + uint64(i); offset >= o.from {
-				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: metadata}
+				if err := awaitTurn(offset, &a); err != nil {
+					return err
+				}
+				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: client.NewMetadata(a)}
 				if err := printer.print(out, s.Index, e); err != nil {
 					return err
 				}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"iter"
 	"unicode/utf8"
 
 	"felix.dev/felix/cmd/felix/internal/offline"
@@ -27,6 +28,16 @@ func stateField(b []byte) (text *string, raw []byte) {
 		return new(string(b)), nil
 	}
 	return nil, b
+}
+
+func printStates(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
+	return func(yield func(exportedShard) bool) {
+		for i := range shards {
+			if n, err := printState(ctx, out, dir, &shards[i]); !yield(exportedShard{shards[i].Index, n, err}) {
+				return
+			}
+		}
+	}
 }
 
 func printState(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard) (n int, _ error) {

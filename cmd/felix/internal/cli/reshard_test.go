@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -52,5 +54,23 @@ func TestSubPrintsAMovedKeyInOrder(t *testing.T) {
 		if sub.wait(t, 0); sub.out.String() != want {
 			t.Errorf("felix sub %s: got %q, want %q", flags, sub.out.String(), want)
 		}
+	}
+}
+
+func TestExportPrintsAMovedKeyInOrder(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.exec(t, 0, "stream", "create", "orders", "--routing", "modulo")
+	for i := range 8 {
+		h.exec(t, 0, "pub", "orders", "--key", "cy", fmt.Sprint(i))
+		h.exec(t, 0, "stream", "update", "orders", "--shards", fmt.Sprint(i+2))
+	}
+	h.close(t)
+	const want = "01234567"
+	if got := h.exec(t, 0, "export", "--data", h.dir, "orders", "-o", "raw"); got != want {
+		t.Errorf("export: got %q, want %q", got, want)
+	}
+	testkit.Must(t, os.Remove(filepath.Join(h.dir, "catalog.json")))
+	if got := h.exec(t, exitFailure, "export", "--data", h.dir, "orders", "-o", "raw"); got != want {
+		t.Errorf("export without a catalog: got %q, want %q", got, want)
 	}
 }

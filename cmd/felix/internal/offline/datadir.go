@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
@@ -29,8 +30,9 @@ type DataDir struct {
 	// Faults lists the missing or corrupt files that do not belong to a single shard, such as the catalog.
 	Faults []Fault
 
-	root string
-	wal  *wal.Log // write-ahead log, opened read-only; nil if it is missing or unreadable
+	root    string
+	catalog *catalog.State // of a standalone broker; nil otherwise
+	wal     *wal.Log       // write-ahead log, opened read-only; nil if it is missing or unreadable
 }
 
 // Fault is a file or directory that prevents a broker or one of its Raft groups from starting.
@@ -75,6 +77,7 @@ func Open(root string) (*DataDir, error) {
 	}
 	paths = slices.DeleteFunc(paths, func(path string) bool { return !inventory.IsLogPath(path) })
 	state := d.readCatalog(len(paths) > 0)
+	d.catalog = state
 	expected, err := d.expectedLogs(state)
 	if err != nil {
 		return nil, err
@@ -145,6 +148,24 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 	return c.State()
 }
 
+// Entry returns the catalog entry of a shard's stream, or nil if the directory has no readable catalog that lists the shard.
+func (d *DataDir) Entry(s *Shard) *catalog.Entry {
+	state := d.catalog
+	if state == nil && d.wal != nil && exists(d.root, "raft", "g0") {
+		state, _ = broker.ReadMemberCatalog(d.root, d.wal) // nil after an error
+	}
+	return s.entryIn(state)
+}
+
+func (s *Shard) entryIn(state *catalog.State) *catalog.Entry {
+	if state != nil {
+		if e := state.Lookup(s.Name); e != nil && e.Incarnation == s.Incarnation && s.Index < e.Spec.Shards {
+			return e
+		}
+	}
+	return nil
+}
+
 // checkInstance records a fault if the instance file does not match the instance ID in cluster.json.
 func (d *DataDir) checkInstance() {
 	var member struct {
@@ -188,10 +209,7 @@ func (d *DataDir) addShard(path string, state *catalog.State, logs map[string]in
 		Name:        catalog.Name{Tenant: parts[1], Namespace: parts[2], Stream: parts[3]},
 		Incarnation: parts[4], Index: uint32(index), Dir: filepath.Join(d.root, path), Replicated: listed.Replicated,
 	}
-	if state != nil {
-		e := state.Lookup(s.Name)
-		s.Stray = e == nil || e.Incarnation != s.Incarnation || s.Index >= e.Spec.Shards
-	}
+	s.Stray = state != nil && s.entryIn(state) == nil
 	found, err := seglog.Survey(vfs.OS, s.Dir)
 	if err != nil || found.Segments == 0 && (s.Stray || !expected) {
 		return err
