@@ -1,8 +1,10 @@
 package broker_test
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -209,6 +211,75 @@ func TestFeedSealNoticeReachesIdleAndLateSubscribers(t *testing.T) {
 			if got, want := *sub.Sealed(), (wire.ShardSealed{Epoch: 1, Finished: 1, Tail: 3}); got != want {
 				t.Errorf("seal of subscription %d: got %+v after %v, want %+v", i, got, err, want)
 			}
+		}
+	})
+}
+
+func TestLastCountsAKeyAcrossTheShardsOfAnUnroutedStream(t *testing.T) {
+	for _, durability := range []string{"Memory", "Durable"} {
+		t.Run(durability, func(t *testing.T) {
+			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+				s.create(durability, 2)
+				var want []string
+				produce := func(shards ...uint32) {
+					for _, shard := range shards {
+						want = append(want, fmt.Sprint(len(want)))
+						fieldtest.Produce(t, s.core.Client(), streamOf("s"), shard, "k", want[len(want)-1])
+						time.Sleep(time.Second)
+					}
+				}
+				produce(1, 1)
+				s.growTo(3)
+				produce(1, 0, 0) // the producer adopts the count late
+				s.growTo(18)
+				produce(17, 17)
+				c := s.at.Client()
+				for _, n := range []int{1, 3, 5, 9} {
+					first := max(len(want)-n, 0)
+					s.openFeed(fmt.Sprint("key=k&last=", n)).expect(t, first, len(want))
+					wantPayloads(t, subscribeAll(t, c, keyedFrom(client.Last(uint32(n)), "k")), want[first:]...)
+				}
+			})
+		})
+	}
+}
+
+// The id of a finished shard returns to the end of the key's range, although earlier ids can have passed other keys' records.
+func TestKeyFeedResumesFromEveryID(t *testing.T) {
+	key, other := keyVisiting(map[uint32]uint32{2: 1, 3: 0, 4: 1}), keyVisiting(map[uint32]uint32{2: 1, 3: 1})
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 2)
+		open := func() io.Reader { return httpRequest(t, s.c, s.at, "GET", "events?from=earliest&key="+key, "", "") }
+		live := open()
+		for i := range 3 {
+			s.postNumbers(key, 2*i, 2*i+2, 1)
+			s.postNumbers(other, 0, 2, 1)
+			time.Sleep(6 * time.Second) // for an event with only an id
+			s.growTo(uint32(3 + i))
+		}
+		s.postNumbers(key, 6, 7, 1)
+		nextAfter := map[string]int{}
+		for _, feed := range []io.Reader{live, open()} {
+			for lines, next := bufio.NewScanner(feed), 0; next < 7 && lines.Scan(); {
+				switch field, value, _ := strings.Cut(strings.ReplaceAll(lines.Text(), " ", ""), ":"); {
+				case field == "data" && value == fmt.Sprint(next):
+					next++
+				case field == "id":
+					nextAfter[value] = next
+				}
+			}
+		}
+		if len(nextAfter) < 8 {
+			t.Fatalf("reading the feeds: got the ids %v, want at least 8", nextAfter)
+		}
+		for end := 7; end <= 8; end++ {
+			for id, next := range nextAfter {
+				s.openFeed("key="+key+"&from="+id).expect(t, next, end)
+			}
+			shard := (wire.ShardOf([]byte(key), true, 6, wire.RoutingModulo) + 1) % 6
+			s.growTo(6)
+			fieldtest.Produce(t, s.core.Client(), streamOf("s"), shard, key, fmt.Sprint(end)) // the stream ceases to be routed
+			time.Sleep(3 * time.Second)
 		}
 	})
 }

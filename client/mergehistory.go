@@ -78,13 +78,18 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 // admittedEvents returns the leading events of m's selected shard that are due.
 func admittedEvents(m *wire.Merge, events []Event) []Event {
 	for i := range events {
-		var a wire.Attributes
-		if meta := events[i].Metadata; meta != nil {
-			a = wire.Attributes{Key: meta.Key, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
-		}
+		a := rankedAttributes(events[i].Metadata)
 		if !m.Admit(m.Rank(events[i].Offset, &a)) {
 			return events[:i]
 		}
 	}
 	return events
+}
+
+// rankedAttributes returns the attributes that determine a record's rank. meta may be nil.
+func rankedAttributes(meta *Metadata) wire.Attributes {
+	if meta == nil {
+		return wire.Attributes{}
+	}
+	return wire.Attributes{Key: meta.Key, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
 }

@@ -38,9 +38,6 @@ func (a *StreamSubscription) openDescribed(ctx context.Context) error {
 	if err := a.planStart(ctx); err != nil {
 		return err
 	}
-	if a.cfg.Start != Latest() || a.cfg.startsAtTime() || len(a.cfg.Positions) > 0 {
-		a.plan.Confirm(func() bool { return a.client.ConfirmRouted(ctx, a.stream, nil) })
-	}
 	a.readers = make([]*shardReader, a.plan.Shards())
 	for _, o := range a.plan.Open() {
 		r := a.newReader(o.Shard)
@@ -69,10 +66,13 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 		request.Start = Earliest().wire()
 	}
 	a.plan = shardplan.NewReader(a.described.readerLayout(), request)
+	if a.cfg.Start != Latest() || a.cfg.startsAtTime() || len(a.cfg.Positions) > 0 {
+		a.plan.Confirm(func() bool { return a.client.ConfirmRouted(ctx, a.stream, nil) })
+	}
 	if a.cfg.startsAtTime() && len(a.plan.Rounds()) > 1 {
 		return a.plan.LocateTime(func(shard uint32) (wire.Start, bool, error) { return a.findTime(ctx, shard) })
 	}
-	return a.plan.LocateLast(func(shard, n uint32) ([]uint64, error) { return a.findLast(ctx, shard, n) })
+	return a.plan.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return a.findLast(ctx, shard, n) })
 }
 
 func (cfg *StreamConfig) startsAtTime() bool { return !cfg.Since.IsZero() && len(cfg.Positions) == 0 }
@@ -115,25 +115,29 @@ func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wir
 	return at, found, err
 }
 
-func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (offsets []uint64, err error) {
+func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
+	cfg := a.probeConfig(shard, Last(n))
+	cfg.Metadata = !a.plan.Layout().Routed
 	var sub *Subscription
 	err = a.retryUnknown(ctx, shard, func() (err error) {
-		sub, err = a.client.Subscribe(ctx, a.stream, a.probeConfig(shard, Last(n)))
+		sub, err = a.client.Subscribe(ctx, a.stream, cfg)
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer func() { _ = sub.Close() }() // Subscription.Close always returns nil
+	end = sub.LiveOffset()
 	for batch, err := range a.client.MergeHistory(ctx, a.stream, []*Subscription{sub}) {
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		for _, e := range batch.Events {
-			offsets = append(offsets, e.Offset)
+			ranked := rankedAttributes(e.Metadata)
+			matches = append(matches, shardplan.Match{Offset: e.Offset, TimeMicros: ranked.TimeMicros, HasProducerTime: ranked.HasProducerTime})
 		}
 	}
-	return offsets, nil
+	return matches, end, nil
 }
 
 // retryUnknown repeats a request for a described shard if the broker has not learned of that shard yet.

@@ -306,7 +306,7 @@ components:
     Last:
       name: last
       in: query
-      description: Starts at this many last matching records of each shard. Cannot be combined with from or since.
+      description: Starts at this many last matching records of each shard, or of a single key. Cannot be combined with from or since.
       schema: {type: integer, minimum: 1, maximum: 10000}
     RecordKey:
       name: key

@@ -89,11 +89,14 @@ func (r *Reader) Update(l Layout) bool {
 }
 
 // Confirm widens the plan to all shards if it leaves out records outside the chains and routed returns false. A reader of
-// stored records calls it just before Open, because its layout can predate an acknowledged publish that cleared Routed.
+// stored records calls it first, because its layout can predate an acknowledged publish that cleared Routed.
 func (r *Reader) Confirm(routed func() bool) {
 	if l := r.layout; r.narrow() && l.Shards > 1 && !routed() {
-		l.Routed = false
-		r.Update(l)
+		if l.Routed = false; r.request.Resumed {
+			r.Update(l)
+		} else { // the request's start applies to every shard
+			*r = *NewReader(l, r.request)
+		}
 	}
 }
 

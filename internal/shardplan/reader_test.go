@@ -133,7 +133,7 @@ func (m *modelSubscriber) start(oneKey bool) (from int, err error) {
 			since := m.offsets(shard, func(r modelRecord) bool { return r.index >= from })
 			return wire.StartAt(append(since, m.end(shard))[0]), len(since) > 0, nil
 		})
-	case kind == 2 && oneKey && m.layout.Routed:
+	case kind == 2 && oneKey:
 		n := 1 + m.random.Uint32N(10)
 		plan(wire.StartAtLast(n))
 		for from = len(m.log); from > 0 && n > 0; from-- {
@@ -141,7 +141,12 @@ func (m *modelSubscriber) start(oneKey bool) (from int, err error) {
 				n--
 			}
 		}
-		return from, m.plan.LocateLast(func(shard, n uint32) ([]uint64, error) { return m.last(shard, n), nil })
+		return from, m.plan.LocateLast(func(shard, n uint32) (matches []Match, end uint64, _ error) {
+			for _, offset := range m.last(shard, n) {
+				matches = append(matches, Match{Offset: offset})
+			}
+			return matches, m.end(shard), nil
+		})
 	}
 	plan(earliest)
 	return 0, nil

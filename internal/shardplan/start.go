@@ -75,41 +75,6 @@ func (r *Reader) locate(shard uint32, at wire.Start) {
 	}
 }
 
-// LocateLast makes a request for the last records of one key count along the key's chain, instead of in each shard.
-// It does nothing for other requests. Call it before Open. The last function returns the ascending offsets of a shard's
-// last n matching records, and may add newer ones.
-func (r *Reader) LocateLast(last func(shard, n uint32) ([]uint64, error)) (err error) {
-	missing := uint32(r.request.Start.Last())
-	if missing == 0 || len(r.request.Positions) > 0 || !r.narrow() || len(r.chains) != 1 || len(r.chains[0]) == 1 {
-		return nil
-	}
-	found := map[uint32][]uint64{}
-	for _, part := range slices.Backward(r.chains[0]) {
-		offsets, visited := found[part.Shard]
-		if missing == 0 {
-			if !visited {
-				found[part.Shard] = nil
-				r.locate(part.Shard, startAt(part.End))
-			}
-			continue
-		}
-		if !visited {
-			if offsets, err = last(part.Shard, missing); err != nil {
-				return err
-			}
-			found[part.Shard] = offsets
-		}
-		start := part.Start
-		for _, offset := range slices.Backward(offsets) {
-			if missing > 0 && part.Start <= offset && offset < part.End {
-				start, missing = offset, missing-1
-			}
-		}
-		r.locate(part.Shard, startAt(start))
-	}
-	return nil
-}
-
 // LocateTime moves a request for the earliest records to a time. Call it before Open. The find function returns the
 // position of a shard's first record since that time, or else the shard's end and false. All epochs after the first one
 // that contains such a record are read in full, so that clocks that disagree cannot leave out a key's later records.

@@ -139,13 +139,13 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 		request.Start = earliest
 	}
 	r := shardplan.NewReader(layoutOf(st), request)
+	if f.mergesKeys() && (!countKnown || f.svc.RelayID != "") {
+		r.Confirm(func() bool { return f.svc.ConfirmRouted(f.out.ctx, f.request.name, nil) })
+	}
 	if f.since != nil {
 		err = r.LocateTime(f.startAtSince)
 	} else {
-		err = r.LocateLast(f.lastOffsets)
-	}
-	if err == nil && f.mergesKeys() && (!countKnown || f.svc.RelayID != "") {
-		r.Confirm(func() bool { return f.svc.ConfirmRouted(f.out.ctx, f.request.name, nil) })
+		err = r.LocateLast(f.findLast)
 	}
 	for i := range f.from {
 		f.from[i] = r.Position(uint32(i))
@@ -160,18 +160,20 @@ func (f *follower) startAtSince(i uint32) (wire.Start, bool, error) {
 	return at, found, nameShard(err, shard)
 }
 
-// lastOffsets returns the offsets of a shard's last n matching records.
-func (f *follower) lastOffsets(shard, n uint32) (offsets []uint64, err error) {
+// findLast implements shardplan.FindLast.
+func (f *follower) findLast(shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
 	sub, err := f.subscribe(int(shard), wire.StartAtLast(n), false, startWait)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	sub.Cancel()
-	for next := sub.StartOffset(); next < sub.LiveOffset() && len(offsets) < int(n); {
+	end = sub.LiveOffset()
+	for next := sub.StartOffset(); next < end && len(matches) < int(n); {
 		from := next
 		err := f.request.source.Read(f.out.ctx, shard, wire.StartAt(from), maxLimit, func(p *service.Page) {
 			for i := range p.Records {
-				offsets = append(offsets, p.Records[i].Offset)
+				r := &p.Records[i]
+				matches = append(matches, shardplan.Match{Offset: r.Offset, TimeMicros: r.TimeMicros, HasProducerTime: r.HasProducerTime})
 			}
 			next = p.Next
 		})
@@ -179,10 +181,10 @@ func (f *follower) lastOffsets(shard, n uint32) (offsets []uint64, err error) {
 			next, err = removed.Available, nil
 		}
 		if err != nil || next <= from {
-			return offsets, nameShard(err, shard)
+			return matches, end, nameShard(err, shard)
 		}
 	}
-	return offsets, nil
+	return matches, end, nil
 }
 
 // expectedStart returns the position from which the client expects the records of a shard whose subscription began at

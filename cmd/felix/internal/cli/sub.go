@@ -69,7 +69,7 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
-	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key in a routed stream, at most 10000")
+	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
