@@ -157,10 +157,25 @@ var transportWording = []struct {
 // resumeCursorError reports that a running subscription could not resume, because its position is out of range.
 type resumeCursorError struct {
 	error
-	shardFlag string // " --shard N" if the stream has several shards
+	cursor    *client.CursorError
+	shard     uint32
+	shardFlag string // " --shard N" if the command has that flag
 }
 
 func (e resumeCursorError) Unwrap() error { return e.error }
+
+// advice returns how to continue the subscription that ended with err, which wraps e.
+func (e resumeCursorError) advice(err error) string {
+	const skip = "pass --skip-lost to continue after such a loss"
+	switch resume := continueAdvice(err, e.cursor.Available) + e.shardFlag; {
+	case e.cursor.Reason != wire.CursorTooOld:
+		return resume
+	case errors.As(err, new(shardPositionsError)):
+		return skip + ", or " + resume
+	default:
+		return resume + ", or " + skip
+	}
+}
 
 // shardPositionsError reports that a subscription to several shards failed.
 type shardPositionsError struct {
@@ -216,10 +231,8 @@ func remedy(err error) string {
 		return cacheRemedy(err)
 	case errors.Is(err, client.ErrStreamRecreated):
 		return "use --from earliest to read the new stream"
-	case errors.As(err, &resuming) && errors.As(err, &cursor) && cursor.Reason != wire.CursorTooOld:
-		return fmt.Sprintf("use --from %d%s", cursor.Available, resuming.shardFlag)
-	case errors.As(err, &resuming) && errors.As(err, &cursor):
-		return fmt.Sprintf("use --from %d%s, or pass --skip-lost to continue after such a loss", cursor.Available, resuming.shardFlag)
+	case errors.As(err, &resuming):
+		return resuming.advice(err)
 	case errors.As(err, &lost) && codeOf(err) == wire.CodeNotFound:
 		return ""
 	case errors.As(err, &cursor):

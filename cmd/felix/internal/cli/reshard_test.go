@@ -74,3 +74,22 @@ func TestExportPrintsAMovedKeyInOrder(t *testing.T) {
 		t.Errorf("export without a catalog: got %q, want %q", got, want)
 	}
 }
+
+func TestLostPositionAdviceCoversTheShardsThatWereRead(t *testing.T) {
+	for _, tc := range []struct {
+		shard     int
+		reason    string
+		positions []uint64
+		want      string
+	}{
+		{-1, "too_old", []uint64{3, 1}, "pass --skip-lost to continue after such a loss, or run one command for each shard, with --shard 0 --from 3, --shard 1 --from 9"},
+		{-1, "in_future", []uint64{3, 12}, "run one command for each shard, with --shard 0 --from 3, --shard 1 --from 9"},
+		{1, "too_old", nil, "use --from 9 --shard 1, or pass --skip-lost to continue after such a loss"},
+	} {
+		r := &subRun{opts: &subOptions{shard: tc.shard}}
+		err := withShardPositions(r.explainReadError(&client.CursorError{Reason: tc.reason, Available: 9}, 1), tc.positions)
+		if got := remedy(err); got != tc.want {
+			t.Errorf("advice for %s with --shard %d: got %q, want %q", tc.reason, tc.shard, got, tc.want)
+		}
+	}
+}

@@ -126,7 +126,11 @@ func withShardPositions(err error, positions []uint64) error {
 		return err
 	}
 	e := shardPositionsError{error: err}
+	lost, isLost := errors.AsType[resumeCursorError](err)
 	for shard, position := range positions {
+		if isLost && shard == int(lost.shard) {
+			position = lost.cursor.Available
+		}
 		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %d", shard, position))
 	}
 	return e
@@ -324,11 +328,12 @@ func (r *subRun) readShard(ctx context.Context, c *client.Client, s *client.Subs
 
 // explainReadError adds the flags that continue after a position that the shard no longer has.
 func (r *subRun) explainReadError(err error, shard uint32) error {
-	if cursor, ok := errors.AsType[*client.CursorError](err); !ok || cursor.Recreated {
+	cursor, ok := errors.AsType[*client.CursorError](err)
+	if !ok || cursor.Recreated {
 		return err
 	}
-	e := resumeCursorError{error: err}
-	if r.sharded.Load() || shard > 0 {
+	e := resumeCursorError{error: err, cursor: cursor, shard: shard}
+	if r.opts.shard >= 0 {
 		e.shardFlag = fmt.Sprintf(" --shard %d", shard)
 	}
 	return e
