@@ -202,6 +202,67 @@ func TestResumedKeyReadersReportRemovedRecordsOutsideTheChain(t *testing.T) {
 	})
 }
 
+func TestKeyReadersIgnoreRecordsThatWereRemovedWhileRouted(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 1)
+		s.postNumbers("cy", 0, 1, 1)
+		s.growTo(4)
+		s.postNumbers("cy", 1, 2, 1)
+		for _, shard := range []uint32{0, 1} { // the key has left shard 0, and was never in shard 1
+			s.postNumbers(keyVisiting(map[uint32]uint32{4: shard}), 0, 3, 1)
+		}
+		c, cfg := s.at.Client(), keyedFrom(client.Earliest(), "cy")
+		feed, sub := s.openFeed("key=cy&from=earliest"), subscribeAll(t, c, cfg)
+		id := feed.expect(t, 0, 2)[1]
+		wantPayloads(t, sub, "0", "1")
+		cfg.Positions = sub.Positions()
+		for _, shard := range []uint32{0, 1} {
+			_, err := s.core.Client().Trim(t.Context(), streamOf("s"), client.Trim{Shard: shard, Before: 3})
+			testkit.Must(t, err)
+		}
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 1, "cy", "2")
+		time.Sleep(3 * time.Second)
+		feed.expect(t, 2, 3)
+		wantPayloads(t, sub, "2")
+		s.openFeed("key=cy&from="+id).expect(t, 2, 3)
+		wantPayloads(t, subscribeAll(t, c, cfg), "2")
+	})
+}
+
+func TestKeyReadersReportARecordThatWasRemovedBeforeTheyWidened(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, key := laggingSite(t), keyVisiting(map[uint32]uint32{2: 1})
+		s.postNumbers(keyVisiting(map[uint32]uint32{2: 0}), 0, 3, 1)
+		publisher := s.at.Client() // its broker asks other brokers for the tails
+		s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, withHTTP).Start()
+		cfg, gaps := keyedFrom(client.Latest(), key), make(chan [2]uint64, 8)
+		cfg.OnGap = func(from, to uint64) { gaps <- [2]uint64{from, to} }
+		feed, c := s.openFeed("key="+key), s.core.Client()
+		sub, err := s.at.Client().SubscribeAll(bounded(t), streamOf("s"), cfg)
+		testkit.Must(t, err)
+		defer sub.Close()
+		s.c.Net.Delay("relay", s.core.Name, 200*time.Millisecond, 0)
+		fieldtest.Produce(t, publisher, streamOf("s"), 0, key, "removed")
+		stored, _, err := c.Read(t.Context(), streamOf("s"), client.ReadConfig{})
+		testkit.Must(t, err)
+		offset := stored[3].Offset
+		s.trimFirstShard(offset + 1)
+		time.Sleep(10 * time.Second)
+		if len(gaps) != 1 {
+			t.Fatalf("SubscribeAll: got %d gaps, want 1", len(gaps))
+		}
+		if got, want := <-gaps, [2]uint64{offset, offset + 1}; got != want {
+			t.Errorf("SubscribeAll: got the gap %v, want %v", got, want)
+		}
+		for _, want := range []string{`{"shards":2}`, fmt.Sprintf(`{"shard":0,"from":%d,"to":%d}`, offset, offset+1)} {
+			if e, err := feed.Next(); err != nil || e.Data != want {
+				t.Fatalf("feed: got event %q with %s, %v; want %s", e.Type, e.Data, err, want)
+			}
+		}
+	})
+}
+
 func TestKeyReadersConfirmThatTheStreamIsRouted(t *testing.T) {
 	for _, site := range []string{"relay", "lagging broker"} {
 		t.Run(site, func(t *testing.T) {

@@ -250,7 +250,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 		if limit := sizelimit.OfShard(spec); limit < spec.Retention.MaxBytes && (spec.Durability != catalog.Memory || spec.TailBytes == 0) {
 			out.Details.ShardMaxBytes = limit
 		}
-		out.Details.Epoch, out.Details.Routed = st.Epoch, st.Routed
+		out.Details.Epoch, out.Details.Routed, out.Details.RoutedTails = st.Epoch, st.Routed, st.RoutedTails
 		if len(st.History) > 0 {
 			out.Details.ShardHistory = new(st.History)
 		}

@@ -194,10 +194,13 @@ func (r *shardReader) subscribe(ctx context.Context, o shardplan.Opening) (err e
 	case wire.StartLatest, wire.StartLast: // only the application's own start has these kinds
 	}
 	r.sub, err = c.Subscribe(ctx, s, cfg)
-	// Positions reports 0 for a shard that was not open yet, but the shard can begin at a higher offset.
-	strict := o.Initial && (o.Start.Offset > 0 || !r.optional)
 	cursor, ok := errors.AsType[*CursorError](err)
-	if !ok || cursor.Reason != wire.CursorTooOld || strict {
+	if !ok || cursor.Reason != wire.CursorTooOld {
+		return err
+	}
+	o.Initial = o.Initial && (o.Start.Kind != wire.StartOffset || cursor.Available > o.GapFrom) // otherwise no match was removed
+	// Positions reports 0 for a shard that was not open yet, but the shard can begin at a higher offset.
+	if o.Initial && (o.Start.Offset > 0 || !r.optional) {
 		return err
 	}
 	cfg.Start, r.gapFrom = Earliest(), o.GapFrom

@@ -15,6 +15,8 @@ type Epochs struct {
 	Ended uint32 `json:"ended,omitempty"`
 	// Routed is wire.StreamDetails.Routed.
 	Routed bool `json:"routed,omitempty"`
+	// RoutedTails is wire.StreamDetails.RoutedTails.
+	RoutedTails *[]uint64 `json:"routed_tails,omitempty"`
 	// Unrouted is the event that cleared Routed, or "" if none has. Entry.UnroutedCause explains it.
 	Unrouted string `json:"unrouted,omitempty"`
 	// Adding is the accepted change that adds shards, until it is applied or cancelled.
@@ -33,9 +35,9 @@ const (
 	unroutedByRecovery = "recovery"
 )
 
-// clearRouted retains the first cause.
+// clearRouted retains the first cause. It discards RoutedTails, which unsealed additions and recoveries invalidate.
 func (e Epochs) clearRouted(cause string) Epochs {
-	if e.Routed {
+	if e.RoutedTails = nil; e.Routed {
 		e.Routed, e.Unrouted = false, cause
 	}
 	return e
@@ -43,7 +45,7 @@ func (e Epochs) clearRouted(cause string) Epochs {
 
 // ended returns the following epoch, without a pending addition.
 func (e Epochs) ended() Epochs {
-	return Epochs{Ended: e.Current(), Routed: e.Routed, Unrouted: e.Unrouted}
+	return Epochs{Ended: e.Current(), Routed: e.Routed, RoutedTails: e.RoutedTails, Unrouted: e.Unrouted}
 }
 
 // PendingShards returns the shard count of the pending addition, or 0 if there is none.
@@ -94,6 +96,8 @@ type EpochStep struct {
 	Action EpochAction `json:"action"`
 	Epoch  uint32      `json:"epoch,omitempty"`
 	Adding *Change     `json:"adding,omitempty"`
+	// Tails becomes Epochs.RoutedTails if the step clears Routed.
+	Tails *[]uint64 `json:"tails,omitempty"`
 }
 
 var errEpochStep = errors.New("invalid step of an addition of shards")
@@ -119,7 +123,10 @@ func (e *Entry) epochsAfter(ch *Change) (Epochs, error) {
 	case step == nil:
 		next.Adding = withoutSettings(next.Adding, ch)
 	case step.Action == ClearRouted:
-		next = next.clearRouted(unroutedByPublish)
+		if next.Routed { // the tails of a later step can follow a record outside its chain
+			next = next.clearRouted(unroutedByPublish)
+			next.RoutedTails = step.Tails
+		}
 	case step.Epoch != next.Current(), step.Action == BeginSealing && next.Sealing:
 		return next, fmt.Errorf("catalog: update %s: %w: shards are being added concurrently", e.Spec.Name.Describe(), ErrConflict)
 	case step.Action == BeginSealing:

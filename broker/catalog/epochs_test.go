@@ -35,10 +35,10 @@ func TestGoldenFileWithEpochs(t *testing.T) {
 		testkit.Must(t, err)
 	}
 	for _, change := range []Change{
-		{Step: &EpochStep{BeginSealing, 1, &Change{Shards: new(uint32(4))}}},
+		{Step: &EpochStep{Action: BeginSealing, Epoch: 1, Adding: &Change{Shards: new(uint32(4))}}},
 		activation(1),
 		{Step: &EpochStep{Action: ClearRouted}},
-		{Step: &EpochStep{BeginSealing, 2, &Change{Shards: new(uint32(8))}}},
+		{Step: &EpochStep{Action: BeginSealing, Epoch: 2, Adding: &Change{Shards: new(uint32(8))}}},
 	} {
 		_, err := c.Update(name("s"), change)
 		testkit.Must(t, err)
@@ -60,15 +60,15 @@ func TestEpochEndsOnlyOnce(t *testing.T) {
 		holds  func(Epochs) bool
 	}{
 		{"activate without an intent", activation(1), errEpochStep, func(e Epochs) bool { return e == Epochs{Routed: true} }},
-		{"begin", Change{Step: &EpochStep{BeginSealing, 1, adding}}, nil, func(e Epochs) bool { return e.Sealing }},
-		{"begin twice", Change{Step: &EpochStep{BeginSealing, 1, adding}}, ErrConflict, func(e Epochs) bool { return e.Sealing }},
-		{"postpone", Change{Step: &EpochStep{PostponeAddition, 1, nil}}, nil, func(e Epochs) bool { return !e.Sealing && e.Adding != nil }},
+		{"begin", Change{Step: &EpochStep{Action: BeginSealing, Epoch: 1, Adding: adding}}, nil, func(e Epochs) bool { return e.Sealing }},
+		{"begin twice", Change{Step: &EpochStep{Action: BeginSealing, Epoch: 1, Adding: adding}}, ErrConflict, func(e Epochs) bool { return e.Sealing }},
+		{"postpone", Change{Step: &EpochStep{Action: PostponeAddition, Epoch: 1}}, nil, func(e Epochs) bool { return !e.Sealing && e.Adding != nil }},
 		{"set a newer ring size", Change{TailBytes: new(int64(4 << 20))}, nil, func(e Epochs) bool { return e.Adding.TailBytes == nil }},
-		{"begin again", Change{Step: &EpochStep{BeginSealing, 2, nil}}, nil, func(e Epochs) bool { return e.Sealing }},
+		{"begin again", Change{Step: &EpochStep{Action: BeginSealing, Epoch: 2}}, nil, func(e Epochs) bool { return e.Sealing }},
 		{"activate with old tails", activation(1), ErrConflict, func(e Epochs) bool { return e.Current() == 2 }},
 		{"activate", activation(2), nil, func(e Epochs) bool { return e == Epochs{Ended: 2, Routed: true} }},
-		{"begin another", Change{Step: &EpochStep{BeginSealing, 3, &Change{Shards: new(uint32(8))}}}, nil, func(e Epochs) bool { return e.Sealing }},
-		{"postpone it", Change{Step: &EpochStep{PostponeAddition, 3, nil}}, nil, func(e Epochs) bool { return e.Adding != nil }},
+		{"begin another", Change{Step: &EpochStep{Action: BeginSealing, Epoch: 3, Adding: &Change{Shards: new(uint32(8))}}}, nil, func(e Epochs) bool { return e.Sealing }},
+		{"postpone it", Change{Step: &EpochStep{Action: PostponeAddition, Epoch: 3}}, nil, func(e Epochs) bool { return e.Adding != nil }},
 		{"cancel it", Change{Shards: new(uint32(4))}, nil, func(e Epochs) bool { return e.Adding == nil }},
 		{"add without seals", Change{Shards: new(uint32(5))}, nil, func(e Epochs) bool { return e == Epochs{Ended: 4, Unrouted: unroutedByAddition} }},
 		{"clear the flag again", Change{Step: &EpochStep{Action: ClearRouted}}, nil, func(e Epochs) bool { return e.Unrouted == unroutedByAddition }},
@@ -79,6 +79,21 @@ func TestEpochEndsOnlyOnce(t *testing.T) {
 		c = open(t, cfg)
 		if got := c.State().Lookup(name("s")).Epochs; !step.holds(got) {
 			t.Fatalf("%s and reopen: got %+v, want the step's effect", step.what, got)
+		}
+	}
+}
+
+func TestOnlyTheStepThatClearsRoutedStoresTails(t *testing.T) {
+	cfg := testConfig(t)
+	c := open(t, cfg)
+	if _, _, err := c.CreateFrom(CreateStream{Spec: StreamSpec{Name: name("s")}, Routed: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, tail := range []uint64{7, 9} {
+		_, err := c.Update(name("s"), Change{Step: &EpochStep{Action: ClearRouted, Tails: &[]uint64{tail}}})
+		c = open(t, cfg)
+		if got := c.State().Lookup(name("s")).Epochs.RoutedTails; err != nil || got == nil || (*got)[0] != 7 {
+			t.Fatalf("clear Routed at offset %d and reopen: got the tails %v, %v; want 7", tail, got, err)
 		}
 	}
 }

@@ -45,7 +45,9 @@ func (s *Stream) adopt(d client.Description) bool {
 			return false
 		}
 		details := *d.Details
-		after.Routed = after.Routed && before.Routed
+		if after.Routed {
+			after.Routed, details.RoutedTails = before.Routed, before.RoutedTails
+		}
 		d.Details, details.Routed = &details, after.Routed
 	}
 	if after.Epoch > max(before.Epoch, 1) {

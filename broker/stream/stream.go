@@ -47,15 +47,16 @@ type Stream struct {
 	FirstOffsets []uint64
 	// History lists the recorded additions of shards.
 	History wire.ShardHistory
-	// Epoch and Routed are those of wire.StreamDetails.
-	Epoch  uint32
-	Routed bool
-	places []Place
+	// Epoch, Routed and RoutedTails are those of wire.StreamDetails.
+	Epoch       uint32
+	Routed      bool
+	RoutedTails *[]uint64
+	places      []Place
 }
 
 // Layout returns the stream's shards and their history.
 func (s *Stream) Layout() shardplan.Layout {
-	return shardplan.Layout{Shards: uint32(len(s.places)), Routing: s.Routing, History: s.History, Epoch: s.Epoch, Routed: s.Routed}
+	return shardplan.Layout{Shards: uint32(len(s.places)), Routing: s.Routing, History: s.History, Epoch: s.Epoch, Routed: s.Routed, RoutedTails: s.RoutedTails}
 }
 
 // NewStream returns a stream with the given shard handles, which are indexed by shard number.

@@ -82,6 +82,8 @@ type StreamDetails struct {
 	Epoch uint32 `json:"epoch,omitempty"`
 	// Routed reports that every keyed record is in the shard that the routing selected in the record's epoch.
 	Routed bool `json:"routed,omitempty"`
+	// RoutedTails has, by shard, an offset below which Routed still holds after a publish has cleared it. It may be nil.
+	RoutedTails *[]uint64 `json:"routed_tails,omitempty"`
 	// Incarnation changes when the stream is deleted and recreated.
 	Incarnation string `json:"incarnation,omitempty"`
 	// GroupIncarnation is like Incarnation, but is the same on all standalone brokers that serve one Postgres stream.

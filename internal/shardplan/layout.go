@@ -19,6 +19,8 @@ type Layout struct {
 	Epoch uint32
 	// Routed reports that every keyed record is in its key's Chain. It can become false, but never true again.
 	Routed bool
+	// RoutedTails is wire.StreamDetails.RoutedTails.
+	RoutedTails *[]uint64
 }
 
 // Of returns the layout that a broker described. d may be nil. An invalid history is ignored.
@@ -26,7 +28,15 @@ func Of(shards uint32, routing wire.Routing, d *wire.StreamDetails) Layout {
 	if d == nil || !d.History().Valid(shards) {
 		return Layout{Shards: shards, Routing: routing}
 	}
-	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed}
+	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed, RoutedTails: d.RoutedTails}
+}
+
+// routedTail returns a shard's offset in RoutedTails, or 0 if it has none.
+func (l Layout) routedTail(shard uint32) uint64 {
+	if l.RoutedTails == nil || int(shard) >= len(*l.RoutedTails) {
+		return 0
+	}
+	return (*l.RoutedTails)[shard]
 }
 
 // Outdated reports whether a shard that has sealed the given epoch can have records that l does not explain.

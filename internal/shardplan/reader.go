@@ -74,30 +74,27 @@ func (r *Reader) Update(l Layout) bool {
 		if routed == old.Routed {
 			return false
 		}
+		old.RoutedTails = l.RoutedTails
 		l = old
 	}
 	l.Routed = routed
 	r.adopt(l)
-	if old.Routed && !routed && r.keys != nil {
-		for i := range r.shards {
-			if c := &r.shards[i]; !c.open {
-				c.gapFrom = max(c.gapFrom, c.nextInChain())
-			}
-		}
-	}
 	return true
 }
 
 // Confirm widens the plan to all shards if it leaves out records outside the chains and routed returns false. A reader of
 // stored records calls it first, because its layout can predate an acknowledged publish that cleared Routed.
 func (r *Reader) Confirm(routed func() bool) {
-	if l := r.layout; r.narrow() && l.Shards > 1 && !routed() {
-		if l.Routed = false; r.request.Resumed {
-			r.Update(l)
-		} else { // the request's start applies to every shard
-			*r = *NewReader(l, r.request)
-		}
+	l := r.layout
+	if !r.narrow() || l.Shards == 1 || routed() {
+		return
 	}
+	if l.Routed = false; !r.request.Resumed { // the request's start applies to every shard
+		*r = *NewReader(l, r.request)
+		return
+	}
+	l.RoutedTails = new(slices.Repeat([]uint64{Open}, int(l.Shards))) // a missing confirmation does not make removed records a gap
+	r.Update(l)
 }
 
 func (r *Reader) adopt(l Layout) {
@@ -159,6 +156,9 @@ func (r *Reader) Open() (openings []Opening) {
 		}
 		if next := c.nextInChain(); r.narrow() && next > offsetOf(c.at) && (c.at == earliest || c.at.Kind == wire.StartOffset) {
 			c.at, c.initial = wire.StartAt(next), false
+		}
+		if r.keys != nil { // no matching record is outside the chains and below the routed tail
+			c.gapFrom = max(c.gapFrom, min(c.nextInChain(), r.layout.routedTail(shard)))
 		}
 		openings = append(openings, Opening{shard, c.at, c.initial, max(c.gapFrom, offsetOf(c.at))})
 		c.open = true

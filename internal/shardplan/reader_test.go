@@ -224,15 +224,15 @@ func oneToFour() Layout {
 	return Layout{Shards: 4, Epoch: 2, Routed: true, History: wire.ShardHistory{{From: 1, To: 4, Tails: []uint64{10}, Sealed: true}}}
 }
 
-func TestClearingRoutedOpensTheOtherShardsWithoutAGap(t *testing.T) {
+func TestClearingRoutedOpensTheOtherShardsWithGapsFromTheirTails(t *testing.T) {
 	l := oneToFour()
 	r := NewReader(l, Request{Keys: filterOf(t, []string{"cy"}, nil)})
 	if got := r.Open(); len(got) != 1 || got[0].Shard != 2 {
 		t.Fatalf("opened %v, want only shard 2", got)
 	}
-	l.Routed = false
+	l.Routed, l.RoutedTails = false, &[]uint64{12, 5, 3, 0}
 	r.Update(l)
-	want := []Opening{{0, wire.StartAt(10), false, Open}, {1, earliest, false, Open}, {3, earliest, false, Open}}
+	want := []Opening{{0, wire.StartAt(10), false, 12}, {1, earliest, false, 5}, {3, earliest, false, 0}}
 	if got := r.Open(); !slices.Equal(got, want) {
 		t.Errorf("opened %v, want %v", got, want)
 	}

@@ -61,7 +61,7 @@ func (s *Stream) setHandles(handles []stream.Place) {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History = s.Entry.FirstOffsets, s.Entry.ShardHistory
-		s.serving.Epoch, s.serving.Routed = epoch, s.Entry.Epochs.Routed
+		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
 		} else if s.Entry.Restore.Source != "" {

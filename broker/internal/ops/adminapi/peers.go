@@ -41,6 +41,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	s.registerFences(streams)
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
+	handleShardCall[markRequest](s, streams, methodMark)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {

@@ -23,6 +23,7 @@ type shardCall[R any] interface {
 }
 
 func (req sealRequest) target() *logRequest { return &req.logRequest }
+func (req markRequest) target() *logRequest { return &req.logRequest }
 func (req idsRequest) target() *logRequest  { return &req.logRequest }
 
 // callShard runs a request on the broker that serves its shard. It retries until ctx ends.

@@ -151,7 +151,13 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 		f.from[i] = r.Position(uint32(i))
 	}
 	f.plan = &feedPlan{reader: r}
-	return r.Open(), err
+	openings = r.Open()
+	for i, o := range openings {
+		if o.GapFrom > o.Start.Offset && request.Resumed { // the position may be too old although no match was removed
+			openings[i].Initial = false
+		}
+	}
+	return openings, err
 }
 
 func (f *follower) startAtSince(i uint32) (wire.Start, bool, error) {
