@@ -1,9 +1,11 @@
 package broker_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -136,6 +138,34 @@ func TestAdditionWaitsForAShardWithoutBlockingTheOthers(t *testing.T) {
 		if got, _ := s.follow("key=cy&from", "earliest", 2); got != "12" {
 			t.Errorf("read the key: got %s, want 12", got)
 		}
+	})
+}
+
+func TestUpdateDuringAnAdditionIsPendingOnlyIfItIsStored(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		s := &httpSite{t: t, c: c, core: c.Members()[0]}
+		s.create("Durable", 2)
+		places := s.catalogEntry().Places
+		s.core = c.Node(places[0].Owner)
+		c.Node(places[1].Owner).Stop()
+		time.Sleep(5 * time.Second)
+		s.interruptAddition(true, s.core)
+		var updates sync.WaitGroup
+		for what, change := range map[string]admin.StreamChange{
+			"cancel":          {Shards: new(uint32(2))},
+			"another count":   {Shards: new(uint32(8))},
+			"another setting": {Shards: new(uint32(4)), TailBytes: new(int64(4 << 20))},
+		} {
+			updates.Go(func() {
+				_, err := s.core.Broker().Admin().UpdateStream(bounded(t), named("s"), change)
+				if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeShardUnavailable || e.Detail != nil && e.Detail.Reason == admin.ReasonPending {
+					t.Errorf("%s: got %v, want shard_unavailable that is not pending", what, err)
+				}
+			})
+		}
+		updates.Wait()
 	})
 }
 

@@ -74,9 +74,14 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 	if err := checkChange(&have.Spec, change); err != nil {
 		return nil, err
 	}
+	var unresponsive []string
 	if grown, shards := have.Spec, intended(change).Shards; shards != nil {
 		grown.Shards = *shards
-		if err := s.admitShards(grown, have.Spec.Shards); err != nil {
+		singleCopy := grown.Durability == catalog.Durable || grown.Durability == catalog.Memory
+		if singleCopy && change.Shards != nil && grown.Shards > have.Spec.Shards { // the keys that move depend on one broker
+			unresponsive = s.Cluster.Unresponsive(ctx)
+		}
+		if err := s.admitShards(grown, have.Spec.Shards, unresponsive...); err != nil {
 			return nil, err
 		}
 	}
@@ -85,12 +90,7 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 		if e, err := v.State.Get(n); err == nil && change.Shards != nil && *change.Shards > e.Spec.Shards {
 			grown := e.Spec
 			grown.Shards = *change.Shards
-			if grown.Durability != catalog.Quorum && grown.Durability != catalog.Postgres { // the keys that move depend on one broker
-				for _, node := range s.Cluster.Unresponsive(ctx) {
-					v.Down[node] = true
-				}
-			}
-			cmd.Places = placement.Shards(v, grown, e.Spec.Shards)
+			cmd.Places = placement.Shards(markDown(v, unresponsive), grown, e.Spec.Shards)
 		}
 		return cmd
 	})
@@ -100,9 +100,16 @@ func (s *Raft) Update(ctx context.Context, n catalog.Name, change catalog.Change
 	return r.Entry, nil
 }
 
+func markDown(v placement.View, nodes []string) placement.View {
+	for _, node := range nodes {
+		v.Down[node] = true
+	}
+	return v
+}
+
 // admitShards returns an error if a broker lacks the memory for the shards from an index on that it would receive.
-func (s *Raft) admitShards(spec catalog.StreamSpec, from uint32) error {
-	if err := s.Cluster.AdmitShards(placement.Shards(s.Cluster.View(), spec, from)); err != nil {
+func (s *Raft) admitShards(spec catalog.StreamSpec, from uint32, unresponsive ...string) error {
+	if err := s.Cluster.AdmitShards(placement.Shards(markDown(s.Cluster.View(), unresponsive), spec, from)); err != nil {
 		e := stream.NoMemory(err)
 		e.Err = nil // the admin API would repeat the cause after the message
 		return e

@@ -60,6 +60,10 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 
 // resize applies a change to a stream's shard count or size limits.
 func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog.Change) (*registry.Stream, error) {
+	onlyCount := requested.Shards != nil && requested == catalog.Change{Shards: requested.Shards, If: requested.If}
+	if e.Epochs.Sealing && onlyCount && *requested.Shards == e.Spec.Shards {
+		return nil, unavailableError("cannot cancel adding shards to stream %s while an attempt is in progress", e.Spec.Name)
+	}
 	change, err := a.protectRecords(ctx, e, requested)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -29,7 +30,8 @@ func (a Streams) sealsAddition(e *catalog.Entry, change catalog.Change) bool {
 func (a Streams) addSealed(ctx context.Context, e *catalog.Entry, requested, protected catalog.Change) (*registry.Stream, error) {
 	if e.Epochs.Sealing {
 		if err := a.resumeAddition(ctx, e); err != nil && !errors.Is(err, catalog.ErrConflict) {
-			if hasCode(err, admin.CodeShardUnavailable) && *requested.Shards != e.Epochs.PendingShards() { // this request was not stored
+			requested.If = catalog.Condition{}
+			if hasCode(err, admin.CodeShardUnavailable) && !reflect.DeepEqual(&requested, e.Epochs.Adding) { // this request was not stored
 				err = unavailableError("cannot add shards to stream %s while its addition to %d shards waits for a shard", e.Spec.Name, e.Epochs.PendingShards())
 			}
 			return nil, err
