@@ -27,6 +27,7 @@ type FindLast func(shard, n uint32) (matches []Match, end uint64, err error)
 func (r *Reader) LocateLast(find FindLast) error {
 	switch n := uint32(r.request.Start.Last()); {
 	case n == 0 || len(r.request.Positions) > 0 || len(r.keys) != 1 || r.layout.Shards == 1:
+	case len(r.layout.History) == 0: // no key has moved, so a search would only read the records twice
 	case !r.narrow():
 		return r.locateLastByRank(n, find)
 	case len(r.chains[0]) > 1:
@@ -75,10 +76,20 @@ func (a rankedMatch) compare(b rankedMatch) int {
 	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.micros, b.micros))
 }
 
-// locateLastByRank selects the n records that a merge delivers last. Append times decide between equal ranks.
+// recency returns the rank by which a match is selected. Routing lowers it only for a late write to the key's previous
+// shard. Otherwise one old record with another hash would outrank all later ones.
+func (r *Reader) recency(shard uint32, m Match) wire.Rank {
+	l, key := r.layout, r.keys[0]
+	rank := l.History.RankAt(shard, m.Offset, m.TimeMicros)
+	if rank != 0 && rank != wire.LastRank(rank.Shards()) && wire.ShardOf(key, true, rank.Shards(), l.Routing) != shard {
+		rank, _ = l.History.Rank(l.Routing, shard, m.Offset, &wire.Attributes{Key: key, TimeMicros: m.TimeMicros, HasProducerTime: m.HasProducerTime})
+	}
+	return rank
+}
+
+// locateLastByRank selects the n most recent records. Append times decide between equal ranks.
 func (r *Reader) locateLastByRank(n uint32, find FindLast) error {
 	var last []rankedMatch
-	merge := wire.NewMerge(r.layout.History, r.layout.Routing, r.layout.Shards)
 	for first := uint32(0); first < r.layout.Shards; first += maxSearches {
 		for _, s := range searchShards(first, min(first+maxSearches, r.layout.Shards), n, find) {
 			if s.err != nil {
@@ -86,11 +97,9 @@ func (r *Reader) locateLastByRank(n uint32, find FindLast) error {
 			}
 			var previous rankedMatch
 			for _, m := range s.matches {
-				rank := merge.Rank(m.Offset, &wire.Attributes{Key: r.keys[0], TimeMicros: m.TimeMicros, HasProducerTime: m.HasProducerTime})
-				previous = rankedMatch{max(rank, previous.rank), max(m.TimeMicros, previous.micros), s.shard, m.Offset}
+				previous = rankedMatch{max(r.recency(s.shard, m), previous.rank), max(m.TimeMicros, previous.micros), s.shard, m.Offset}
 				last, s.end = append(last, previous), max(s.end, m.Offset+1)
 			}
-			merge.Finish()
 			r.locate(s.shard, startAt(s.end))
 		}
 		slices.SortStableFunc(last, rankedMatch.compare)

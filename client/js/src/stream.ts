@@ -42,7 +42,7 @@ export interface SubscribeOptions extends KeyFilter, FollowOptions {
   from?: "earliest" | "latest" | bigint | undefined;
   /** Starts at the first record that was appended at or after this time. */
   since?: Date | undefined;
-  /** Starts at each shard's last matching records. */
+  /** Starts at the last records of a single key, or else at each shard's last matching records. */
   last?: number | undefined;
 }
 

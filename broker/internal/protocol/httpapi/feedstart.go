@@ -145,7 +145,7 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 	if f.since != nil {
 		err = r.LocateTime(f.startAtSince)
 	} else {
-		err = r.LocateLast(f.findLast)
+		err = r.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return f.findLast(r.Layout(), shard, n) })
 	}
 	for i := range f.from {
 		f.from[i] = r.Position(uint32(i))
@@ -167,12 +167,15 @@ func (f *follower) startAtSince(i uint32) (wire.Start, bool, error) {
 }
 
 // findLast implements shardplan.FindLast.
-func (f *follower) findLast(shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
+func (f *follower) findLast(l shardplan.Layout, shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
 	sub, err := f.subscribe(int(shard), wire.StartAtLast(n), false, startWait)
 	if err != nil {
 		return nil, 0, err
 	}
 	sub.Cancel()
+	if last := len(l.History) - 1; !l.Routed && last >= 0 && l.History[last].Sealed && sub.LagsBehind(l.History[last].Tail(shard)) {
+		return nil, 0, errOutdatedLayout // the mirror's end is not the shard's
+	}
 	end = sub.LiveOffset()
 	for next := sub.StartOffset(); next < end && len(matches) < int(n); {
 		from := next
