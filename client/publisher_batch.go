@@ -174,12 +174,22 @@ func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 			m.encoded = m.encoded.Append(index, wire.Attributes{})
 		}
 	}
-	reader := m.encoded[m.lastRunPos:].Reader(0)
-	if last := reader.Next(); last.Keyed != a.Keyed || !bytes.Equal(last.Key, a.Key) || !bytes.Equal(last.Headers, a.Headers) {
+	if !m.continuesRun(a) {
 		m.lastRunPos, m.lastRunCount = len(m.encoded), 0
 	}
 	m.lastRunCount++
 	m.encoded = m.encoded[:m.lastRunPos].Append(m.lastRunCount, *a)
+}
+
+// continuesRun reports whether a has the key and headers of the last run.
+func (m *batchMetadata) continuesRun(a *wire.Attributes) bool {
+	run := m.encoded[m.lastRunPos:]
+	if !bytes.Contains(run, a.Key) { // much cheaper than decoding the run
+		return false
+	}
+	reader := run.Reader(0)
+	last := reader.Next()
+	return last.Keyed == a.Keyed && bytes.Equal(last.Key, a.Key) && bytes.Equal(last.Headers, a.Headers)
 }
 
 // rejected reports whether a broker rejected every write of the batch, so that it is known not to be stored.

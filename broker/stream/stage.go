@@ -90,27 +90,13 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 		return j
 	}
 	a.staging = stagingCursor{end: a.next, position: a.staging.position.plus(1, size)}
-	keyless := countKeyless(meta, count)
+	keyless := uint64(count - meta.CountKeyed())
 	if n := len(g.frames); n > 0 && g.frames[n-1].chunk == target {
 		g.frames[n-1] = stagedRange{target, target.stagedBytes, g.frames[n-1].entries + 1, g.frames[n-1].keyless + keyless}
 	} else {
 		g.frames = append(g.frames, stagedRange{target, target.stagedBytes, 1, keyless})
 	}
 	return j
-}
-
-// countKeyless returns how many of a frame's records have no key.
-func countKeyless(meta wire.Metadata, records uint32) (n uint64) {
-	if len(meta) == 0 {
-		return uint64(records)
-	}
-	attributes := meta.Reader(0)
-	for range records {
-		if !attributes.Next().Keyed {
-			n++
-		}
-	}
-	return n
 }
 
 // maxJoinedBytes limits a frame that merges publishes with metadata, because merging can enlarge the metadata.

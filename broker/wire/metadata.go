@@ -331,6 +331,17 @@ func (r *AttributeReader) Next() Attributes {
 	return r.current
 }
 
+// CountKeyed returns the number of records that have a key.
+func (m Metadata) CountKeyed() (keyed uint32) {
+	var a Attributes
+	for c := m.runs(); c.more(); {
+		if n, _ := c.readRun(&a); a.Keyed {
+			keyed += n
+		}
+	}
+	return keyed
+}
+
 // slice returns the metadata of the records [from, to). It is never longer than m.
 func (m Metadata) slice(from, to uint32) Metadata {
 	var out Metadata
