@@ -114,6 +114,23 @@ func TestReroutingSplitsKeylessAndKeyedRecordsDuringClose(t *testing.T) {
 	}
 }
 
+func TestRetryingPublisherRetriesItsFirstShardLookup(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []PublisherConfig{{}, {Idempotent: true}, {AtLeastOnce: true}} {
+		var lookups atomic.Int32
+		b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Request: func(m wire.Message) wire.Message {
+			if _, ok := m.(*wire.StreamShards); ok && lookups.Add(1) <= 2 {
+				return &wire.ErrorMsg{Message: "starting", Code: "shard_unavailable", Retry: "retry"}
+			}
+			return nil
+		}}})
+		_, err := newPublisher(t, dial(t, configFor(b)), demo, cfg).Publish(testContext(t), Message{Key: movedKey})
+		if want := cfg.Idempotent || cfg.AtLeastOnce; (err == nil) != want {
+			t.Errorf("Publish with %+v: got error %v, want success: %t", cfg, err, want)
+		}
+	}
+}
+
 func TestHeldRecordsAreMergedInPublishOrder(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 0))

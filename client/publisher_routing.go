@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -90,7 +91,7 @@ func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*
 // findRouting looks up the stream's shards. The caller holds mu, which is released during the lookup.
 func (p *Publisher) findRouting(ctx context.Context) error {
 	p.mu.Unlock()
-	r, err := p.client.routing(ctx, p.stream, initialRoutingAge)
+	r, err := p.firstRouting(ctx)
 	p.mu.Lock()
 	switch {
 	case err != nil:
@@ -104,6 +105,18 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 		p.useRouting(r)
 	}
 	return nil
+}
+
+// firstRouting looks up the stream's shards. A publisher that retries its batches also retries during an outage.
+func (p *Publisher) firstRouting(ctx context.Context) (r *routing, err error) {
+	ended := p.client.retryFor(ctx, p.client.cfg.PublishTimeout, 0, func() error {
+		r, err = p.client.routing(ctx, p.stream, initialRoutingAge)
+		if err != nil && p.cfg.resends() && retryable(err) && codeOf(err) != wire.CodeNotFound && p.lifetime.Err() == nil {
+			return err
+		}
+		return nil
+	})
+	return r, cmp.Or(ended, err)
 }
 
 // useRouting sets the routing, or reroutes to it if the shards have changed. The caller holds mu.
