@@ -103,10 +103,14 @@ func (h *Cache) execute(ctx context.Context, c *client.Cache, op *cacheOp, id in
 // Watch records the puts of a single-shard cache until ctx ends. It returns an error if the watch fails earlier or
 // delivers a value twice.
 func (h *Cache) Watch(ctx context.Context, c *client.Cache) error {
+	resets := 0
 	err := c.Watch(ctx, client.WatchConfig{From: map[uint32]uint64{0: 0}, ResumeTimeout: time.Hour}, func(e client.CacheEvent) error {
+		if e.Kind == client.CacheReset {
+			resets++
+		}
 		if e.Kind == client.CachePut {
-			if _, repeated := h.watched.LoadOrStore(parseCacheValue(e.Value), e.Version); repeated {
-				return fmt.Errorf("value %s was delivered twice", e.Value)
+			if first, repeated := h.watched.LoadOrStore(parseCacheValue(e.Value), e.Version); repeated {
+				return fmt.Errorf("value %s was delivered twice: at versions %d and %d, after %d resets", e.Value, first, e.Version, resets)
 			}
 		}
 		return nil
