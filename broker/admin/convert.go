@@ -23,6 +23,7 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
 		Retention: s.Retention.toCatalog(), Queue: s.Queue.toCatalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.toCatalog(),
 		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression), Cache: catalog.CacheLimits(s.Cache),
+		StorageCompression: catalogCompression(s.StorageCompression), Compaction: s.Compaction.toCatalog(),
 	}
 	if s.Routing != "" {
 		var r wire.Routing
@@ -55,6 +56,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 		TailBytes: s.TailBytes,
 		Fsync:     Fsync{Mode: string(s.Fsync.Mode), Every: Duration(s.Fsync.Every)},
 		Database:  Database(s.Database), Compression: string(s.Compression), Cache: CacheLimits(s.Cache),
+		StorageCompression: string(s.StorageCompression), Compaction: compactionOf(s.Compaction),
 	}
 }
 
@@ -78,6 +80,12 @@ func (c StreamChange) CatalogChange() catalog.Change {
 	}
 	if c.Compression != nil {
 		out.Compression = new(catalogCompression(*c.Compression))
+	}
+	if c.StorageCompression != nil {
+		out.StorageCompression = new(catalogCompression(*c.StorageCompression))
+	}
+	if c.Compaction != nil {
+		out.Compaction = new(c.Compaction.toCatalog())
 	}
 	if c.Fsync != nil {
 		out.Fsync = new(c.Fsync.toCatalog())
@@ -104,6 +112,16 @@ func (r Retention) toCatalog() catalog.Retention {
 		out.OnFull = catalog.DropOldest
 	}
 	return out
+}
+
+func (c Compaction) toCatalog() catalog.Compaction {
+	return catalog.Compaction{
+		Enabled: c.Enabled, MinLag: time.Duration(c.MinLag), MaxLag: time.Duration(c.MaxLag), TombstoneLifetime: time.Duration(c.TombstoneLifetime),
+	}
+}
+
+func compactionOf(c catalog.Compaction) Compaction {
+	return Compaction{Enabled: c.Enabled, MinLag: Duration(c.MinLag), MaxLag: Duration(c.MaxLag), TombstoneLifetime: Duration(c.TombstoneLifetime)}
 }
 
 func (q Queue) toCatalog() catalog.Queue {

@@ -46,8 +46,20 @@ type Retention struct {
 	// Action at the size limit. Defaults to DropOldest.
 	// One of DropOldest, RejectNew.
 	OnFull string `json:"on_full,omitempty"`
-	// Whether the stream has Kafka's cleanup.policy=compact. It keeps all records and cannot have a size or age limit.
+	// Whether the stream has Kafka's cleanup.policy=compact. It cannot have a size or age limit, and keeps all records unless compaction is enabled.
 	Compact bool `json:"compact,omitempty"`
+}
+
+// Compaction configures the removal of records that a later record with the same key supersedes.
+type Compaction struct {
+	// Whether to remove superseded records. They cannot be recovered.
+	Enabled bool `json:"enabled,omitempty"`
+	// Age below which a record is not compacted.
+	MinLag Duration `json:"min_lag,omitzero"`
+	// Age at which a record is due for compaction. If unset, compaction waits until half of the log is new.
+	MaxLag Duration `json:"max_lag,omitzero"`
+	// Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
+	TombstoneLifetime Duration `json:"tombstone_lifetime,omitzero"`
 }
 
 // Queue limits how far each subscription may lag behind its shard. Unset fields use the broker's defaults.
@@ -113,6 +125,11 @@ type StreamSpec struct {
 	// Compression of delivered records. Defaults to none.
 	// One of none, zstd.
 	Compression string `json:"compression,omitempty"`
+	// Compression that brokers apply to uncompressed batches before storing them. Defaults to none. Durable and Quorum streams only.
+	// One of none, zstd.
+	StorageCompression string `json:"storage_compression,omitempty"`
+	// Key compaction. Durable and Quorum streams only.
+	Compaction Compaction `json:"compaction,omitzero"`
 	// Limits of a cache. Set only in backups and restores, which represent a cache as a stream named "cache~NAME".
 	Cache CacheLimits `json:"cache,omitzero"`
 	// Owning FelixStream. Setting it requires permission to change the cluster.
@@ -134,6 +151,11 @@ type StreamChange struct {
 	// New compression.
 	// One of none, zstd.
 	Compression *string `json:"compression,omitempty"`
+	// New storage compression. It applies to new records.
+	// One of none, zstd.
+	StorageCompression *string `json:"storage_compression,omitempty"`
+	// New compaction settings.
+	Compaction *Compaction `json:"compaction,omitempty"`
 	// Cache contains a cache's new size limits. It is set only by CacheChange.Entry.
 	Cache *CacheLimits `json:"-"`
 	// New owner. An empty value removes the owner.

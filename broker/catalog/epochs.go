@@ -153,6 +153,8 @@ func withoutSettings(ch, later *Change) *Change {
 	rest.Retention, rest.Queue = unlessSet(ch.Retention, later.Retention), unlessSet(ch.Queue, later.Queue)
 	rest.TailBytes, rest.Fsync = unlessSet(ch.TailBytes, later.TailBytes), unlessSet(ch.Fsync, later.Fsync)
 	rest.Owner, rest.Compression = unlessSet(ch.Owner, later.Owner), unlessSet(ch.Compression, later.Compression)
+	rest.StorageCompression = unlessSet(ch.StorageCompression, later.StorageCompression)
+	rest.Compaction = unlessSet(ch.Compaction, later.Compaction)
 	if rest == *ch {
 		return ch
 	}

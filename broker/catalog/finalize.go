@@ -73,6 +73,10 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesCompaction(cmd):
+		return capability.Compaction
+	case usesStorageCompression(cmd):
+		return capability.CompressedBatches
 	case usesEpochs(cmd):
 		return capability.SealedEpochs
 	case usesShardLimit(cmd):

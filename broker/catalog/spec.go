@@ -47,7 +47,7 @@ const (
 	FsyncInterval FsyncMode = "Interval"
 )
 
-// Compression is how a stream's records are compressed for delivery.
+// Compression is how a stream's records are compressed for delivery or storage.
 type Compression string
 
 // Compression settings.
@@ -78,7 +78,8 @@ type Retention struct {
 	MaxBytes int64         `json:"max_bytes,omitempty"`
 	MaxAge   time.Duration `json:"max_age_ns,omitempty"`
 	OnFull   WhenFull      `json:"on_full,omitempty"`
-	// Compact records Kafka's cleanup.policy=compact. Such a stream keeps all its records, so it can have no limit.
+	// Compact records Kafka's cleanup.policy=compact. Such a stream can have no limit. It keeps all its records, unless
+	// StreamSpec.Compaction is enabled.
 	Compact bool `json:"compact,omitempty"`
 }
 
@@ -123,6 +124,10 @@ type StreamSpec struct {
 	// ShardBytes, if set, replaces the equal share of Retention.MaxBytes as each shard's size limit. Brokers set it, so
 	// that a change to the stream does not discard records.
 	ShardBytes int64
+
+	// StorageCompression is the codec with which brokers compress plain batches before replicating and storing them.
+	StorageCompression Compression
+	Compaction         Compaction
 }
 
 // Normalized fills in the defaults that do not depend on the broker's configuration.
@@ -136,6 +141,7 @@ func (s StreamSpec) Normalized() StreamSpec {
 	if s.Name.IsCache() {
 		s.Cache = s.Cache.normalized()
 	}
+	s.Compaction = s.Compaction.normalized()
 	return s
 }
 
@@ -156,6 +162,7 @@ func (s StreamSpec) Validate() error {
 	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "unknown routing %v", s.Routing)
 	add(s.Compression != CompressionNone && s.Compression != CompressionZstd, "compression %q: must be none or %s", s.Compression, CompressionZstd)
 	errs = append(errs, s.validateCache()...)
+	errs = append(errs, s.validateStorage()...)
 
 	r := s.Retention
 	add(r.MaxBytes < 0, "retention of %d bytes is negative", r.MaxBytes)

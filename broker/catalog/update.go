@@ -21,9 +21,11 @@ type Change struct {
 	// Addition, if set, records an increase of Shards in Entry.ShardHistory. The increase fails with ErrConflict unless it
 	// has the addition's counts. It requires command version 7.
 	Addition *wire.ShardAddition `json:"addition,omitempty"`
-	// ShardLimit and Step require command version 8.
-	ShardLimit *ShardLimit `json:"shard_limit,omitempty"`
-	Step       *EpochStep  `json:"step,omitempty"`
+	// The remaining fields require command version 8.
+	ShardLimit         *ShardLimit  `json:"shard_limit,omitempty"`
+	Step               *EpochStep   `json:"step,omitempty"`
+	StorageCompression *Compression `json:"storage_compression,omitempty"`
+	Compaction         *Compaction  `json:"compaction,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,
@@ -54,6 +56,12 @@ func (ch Change) Apply(s StreamSpec) StreamSpec {
 	}
 	if ch.Cache != nil {
 		s.Cache = ch.Cache.normalized()
+	}
+	if ch.StorageCompression != nil {
+		s.StorageCompression = *ch.StorageCompression
+	}
+	if ch.Compaction != nil {
+		s.Compaction = ch.Compaction.normalized()
 	}
 	if ch.ShardLimit != nil {
 		s.ShardBytes = ch.ShardLimit.Bytes

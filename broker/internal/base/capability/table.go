@@ -49,6 +49,8 @@ const (
 	LargeSnapshots
 	SealedEpochs
 	GroupRuns
+	CompressedBatches
+	Compaction
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -57,33 +59,35 @@ var table = [...]struct {
 	name    string
 	version Version
 }{
-	Base:             {"streams", Baseline},
-	Proxy:            {"proxied subscriptions", 5},
-	PartialSegments:  {"freeing part of a segment", 5},
-	Restore:          {"restoring a backup", 5},
-	ForcedRecovery:   {"forced recovery", 5},
-	CatalogJournal:   {"the catalog journal", 5},
-	Caches:           {"caches", 6},
-	Compression:      {"stream compression", 6},
-	ShardState:       {"consumer groups, commits and trims", 6},
-	RecordMetadata:   {"record keys, headers and publishers", 6},
-	Rebalancing:      {"rebalancing, pins and added groups", 7},
-	KafkaOffsets:     {"offsets of Kafka groups", 7},
-	KafkaMembers:     {"stored members of Kafka groups", 7},
-	CommitConditions: {"commits with conditions on keys", 7},
-	CounterRemoval:   {"deleting and expiring counters", 7},
-	MessageIDs:       {"message IDs", 7},
-	EventTags:        {"incarnation tags in HTTP event ids", 7},
-	ShardHistory:     {"key order across added shards", 7},
-	GroupPolicies:    {"retry policies, ordering and stored dead letters of consumer groups", 7},
-	RecordFields:     {"null values, producer times and record sequences", 7},
-	CompactPolicy:    {"the compact cleanup policy", 7},
-	ShardLimits:      {"shards above their share of a size limit", 8},
-	ProducerExpiry:   {"expiry of idempotent producers", 8},
-	LargeSnapshots:   {"Raft snapshots above 64 MiB", 8},
-	GroupRuns:        {"runs of one key in ordered groups", 8},
-	SealedEpochs:     {"sealed additions of shards", 8},
-	Test:             {"the test capability", testVersion},
+	Base:              {"streams", Baseline},
+	Proxy:             {"proxied subscriptions", 5},
+	PartialSegments:   {"freeing part of a segment", 5},
+	Restore:           {"restoring a backup", 5},
+	ForcedRecovery:    {"forced recovery", 5},
+	CatalogJournal:    {"the catalog journal", 5},
+	Caches:            {"caches", 6},
+	Compression:       {"stream compression", 6},
+	ShardState:        {"consumer groups, commits and trims", 6},
+	RecordMetadata:    {"record keys, headers and publishers", 6},
+	Rebalancing:       {"rebalancing, pins and added groups", 7},
+	KafkaOffsets:      {"offsets of Kafka groups", 7},
+	KafkaMembers:      {"stored members of Kafka groups", 7},
+	CommitConditions:  {"commits with conditions on keys", 7},
+	CounterRemoval:    {"deleting and expiring counters", 7},
+	MessageIDs:        {"message IDs", 7},
+	EventTags:         {"incarnation tags in HTTP event ids", 7},
+	ShardHistory:      {"key order across added shards", 7},
+	GroupPolicies:     {"retry policies, ordering and stored dead letters of consumer groups", 7},
+	RecordFields:      {"null values, producer times and record sequences", 7},
+	CompactPolicy:     {"the compact cleanup policy", 7},
+	ShardLimits:       {"shards above their share of a size limit", 8},
+	ProducerExpiry:    {"expiry of idempotent producers", 8},
+	LargeSnapshots:    {"Raft snapshots above 64 MiB", 8},
+	GroupRuns:         {"runs of one key in ordered groups", 8},
+	SealedEpochs:      {"sealed additions of shards", 8},
+	CompressedBatches: {"storage compression", 8},
+	Compaction:        {"key compaction", 8},
+	Test:              {"the test capability", testVersion},
 }
 
 // Version returns the format version that enables the capability.
