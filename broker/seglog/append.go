@@ -42,11 +42,19 @@ func (l *Log) append(recs []Record, logged bool) error {
 				return err
 			}
 		}
+		if r.Kind == KindCompacted {
+			if err := l.requireCompacted(); err != nil {
+				return err
+			}
+		}
 		next = r.Next()
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
 			size += producerLen
 		}
+	}
+	if err := l.capCompactionMarks(next); err != nil {
+		return err
 	}
 	w, err := l.prepareAppend(size)
 	if err != nil {

@@ -30,7 +30,8 @@ func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) 
 		return in.report, err
 	}
 	in.noteLeftovers()
-	return in.report, nil
+	err = in.checkCompactionMarks()
+	return in.report, err
 }
 
 type inspector struct {

@@ -82,7 +82,8 @@ type Log struct {
 	features  [featureCount]atomic.Bool
 	loggedEnd atomic.Uint64 // offset after the last record passed to AppendLogged
 
-	keys keyIndex
+	keys       keyIndex
+	compaction compactionState
 
 	flusher    worker
 	maintainer worker
@@ -289,6 +290,7 @@ type Stats struct {
 	Skips                 Skips
 	NewestMicros          int64 // latest append time of a record in Unix microseconds; 0 if there is none
 	KeyIndexBytes         int64 // size of the entries of the key index, once it is loaded
+	Compaction            CompactionMarks
 }
 
 // Stats returns the log's statistics. The fields are not read atomically as a group.
@@ -308,6 +310,7 @@ func (l *Log) Stats() Stats {
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(), Skips: Skips{l},
 		NewestMicros: l.newestTime.Load(),
+		Compaction:   l.CompactionMarks(),
 	}
 }
 

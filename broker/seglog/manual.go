@@ -131,6 +131,8 @@ func (l *Log) clearSegments(base uint64) {
 		w.close()
 	}
 	l.expiredEnd.Store(0)
+	l.compaction.marks.Store(nil)
+	l.compaction.copyEnd = 0
 	l.lastSkipped.Store(nil)
 	l.unlinking, l.badTail, l.head, l.removedRun = nil, false, headRecord{}, skippedRun{}
 	l.pendingRepair = &repair{purge: true}
@@ -152,8 +154,15 @@ func (l *Log) purge() error {
 	if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 		return fmt.Errorf("sync directory: %w", err)
 	}
+	var names []string
 	for _, base := range slices.Backward(ls.segments) {
-		if err := l.removeFile(segmentName(base)); err != nil {
+		names = append(names, segmentName(base))
+	}
+	if ls.hasCompaction { // the compaction marks must outlast the records that they describe
+		names = append(names, compactionName)
+	}
+	for _, name := range names {
+		if err := l.removeFile(name); err != nil {
 			return err
 		}
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {

@@ -18,6 +18,7 @@ const (
 	indexSuffix    = ".idx"
 	stateSuffix    = ".state"
 	markName       = "durable.mark"
+	compactionName = "compaction.mark"
 	startName      = "start.mark"
 	skippedName    = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
 	newSegmentName = "segment" + vfs.TempSuffix     // a segment that a roll is creating
@@ -44,6 +45,7 @@ type dirListing struct {
 	hasDurableMark bool
 	hasStartMark   bool
 	hasSkipped     bool
+	hasCompaction  bool
 	other          []string
 }
 
@@ -96,6 +98,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasDurableMark = true
 		case name == skippedName:
 			ls.hasSkipped = true
+		case name == compactionName:
+			ls.hasCompaction = true
 		case name == startName:
 			ls.hasStartMark = true
 		case strings.HasSuffix(name, keyRunSuffix):

@@ -21,6 +21,8 @@ const (
 	KindGenerationStart Kind = 2
 	// KindGap skips offsets whose records may have been lost. See GapRecord.
 	KindGap Kind = 3
+	// KindCompacted skips offsets whose events compaction removed. It has no body.
+	KindCompacted Kind = 4
 )
 
 // Record is one entry of the log: a batch of events or a control record.
@@ -51,10 +53,13 @@ func (r *Record) HasMetadata() bool {
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 
 // RecordsFrom returns the suffix of records, which must be contiguous, that starts at offset. If offset is inside a
-// batch, RecordsFrom modifies that element of records so that it contains only the rest of the batch.
+// batch or a KindCompacted record, RecordsFrom modifies that element of records so that it contains only the rest.
 func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	for len(records) > 0 && records[0].Next() <= offset {
 		records = records[1:]
+	}
+	if len(records) > 0 && records[0].Base < offset && records[0].Kind == KindCompacted {
+		records[0] = CompactedRecord(offset, uint32(records[0].Next()-offset), records[0].TimeMicros)
 	}
 	if len(records) == 0 || records[0].Base >= offset || records[0].Kind != KindEvents {
 		return records, nil
@@ -175,7 +180,8 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	if bodyLen > maxBodyLen || h.count == 0 || h.base > math.MaxUint64-uint64(h.count) || h.stable > h.base {
 		return recordHeader{}, errBadHeader
 	}
-	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) {
+	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) &&
+		(kind != KindCompacted || bodyLen != 0 || flags != 0) {
 		return recordHeader{}, errBadHeader
 	}
 	h.bodyLen = int(bodyLen)
@@ -223,6 +229,10 @@ func checkRecord(r *Record, want uint64) error {
 	case KindGenerationStart:
 		if r.Count != 1 {
 			return fmt.Errorf("seglog: append: a generation-start record must span one offset, got %d", r.Count)
+		}
+	case KindCompacted:
+		if r.Count == 0 || len(r.Frame) > 0 || r.HasProducer {
+			return fmt.Errorf("seglog: append: the compacted record at offset %d must span an offset and have no body or producer", r.Base)
 		}
 	case KindGap:
 		if !validGap(r.Base, r.Count) {

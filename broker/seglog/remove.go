@@ -29,6 +29,9 @@ func Remove(fsys vfs.FS, dir string) error {
 	for _, base := range slices.Backward(ls.segments) {
 		steps = append(steps, []string{segmentName(base)})
 	}
+	if ls.hasCompaction { // the compaction marks must outlast the records that they describe
+		steps = append(steps, []string{compactionName})
+	}
 	for f, required := range ls.features {
 		if required {
 			steps = append(steps, []string{segmentName(Feature(f).base())})

@@ -39,6 +39,7 @@ type Report struct {
 	Records     uint64
 	Bytes       int64 // size of the records and headers, excluding preallocated space
 	Segments    []SegmentReport
+	Compaction  CompactionMarks
 	Problem     *Problem // the first corruption, otherwise a torn tail, otherwise nil
 	Notes       []string // harmless anomalies, such as leftover files
 }
