@@ -42,6 +42,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		for _, p := range rejected {
 			p.Done(Result{Err: closedError(reason)})
 		}
+		s.cleaning.Pause()
 		s.retention.stop()
 		s.cfg.RetentionChecked(nil)
 		s.idExpiry.stop()

@@ -199,6 +199,7 @@ func (s *Subscription) enterIdle(mark uint64) Status {
 		return s.finish(r, nil)
 	}
 	s.idleMark = mark
+	s.forgetRemovedLag()
 	s.state.Store(uint32(Waiting))
 	if s.overLimit { // the subscriber caught up before any record had to be dropped
 		s.overLimit = false

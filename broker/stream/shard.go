@@ -3,6 +3,7 @@ package stream
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/iolock"
@@ -32,6 +33,7 @@ type Shard struct {
 	fedSeal     atomic.Pointer[finishedEpoch] // see FeedSeal
 
 	producerExpiry producerExpiry
+	cleaning       cleaning
 
 	idExpiry      idExpiry
 	retention     retention
@@ -82,6 +84,7 @@ func newShard(cfg Config) *Shard {
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.progress = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue
+	s.cleaning.openedAt = time.Now()
 	return s
 }
 

@@ -62,6 +62,7 @@ type tail struct {
 
 	tracksArrivals bool          // whether chunks record arrival times; constant once the shard is open
 	removedBytes   atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
+	floor          atomic.Uint64 // offset below which the log may be compacted, so the ring is not searched; written under mu
 	budget         *memory.Budget
 	tier           memory.Tier // constant once the shard is open
 	retains        atomic.Bool // whether retainFrom is set
@@ -250,7 +251,7 @@ func (t *tail) oldest() (uint64, bool) {
 	if len(t.chunks) == 0 || t.chunks[0].visible.Load() == 0 {
 		return t.evictedEnd, t.evictedEnd != 0
 	}
-	return t.chunks[0].precedingEnd, true
+	return max(t.chunks[0].precedingEnd, t.floor.Load()), true
 }
 
 func (t *tail) bytes() int64 {
@@ -296,7 +297,7 @@ func (t *tail) find(offset uint64) *chunk {
 		c := t.chunks[i]
 		return c.visible.Load() == 0 || c.precedingEnd > offset
 	})
-	if n == 0 {
+	if n == 0 || offset < t.floor.Load() {
 		return nil
 	}
 	t.chunks[n-1].share()

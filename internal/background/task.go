@@ -13,6 +13,7 @@ const (
 	WALTruncation     Task = "wal_truncation"
 	StateCheckpoint   Task = "state_checkpoint"
 	Retention         Task = "retention"
+	Compaction        Task = "compaction"
 	KeyIndex          Task = "key_index"
 	CatalogCompaction Task = "catalog_compaction"
 	ShardRepair       Task = "shard_repair"
@@ -26,7 +27,7 @@ const (
 // Tasks returns all tasks.
 func Tasks() []Task {
 	return []Task{
-		RaftSnapshot, SnapshotInstall, CommitIndex, WALTruncation, StateCheckpoint, Retention, KeyIndex, CatalogCompaction,
+		RaftSnapshot, SnapshotInstall, CommitIndex, WALTruncation, StateCheckpoint, Retention, Compaction, KeyIndex, CatalogCompaction,
 		ShardRepair, ShardCleanup, Placement, ClockFile, KafkaMembers, KafkaOffsetExpiry,
 	}
 }

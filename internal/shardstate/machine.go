@@ -27,6 +27,7 @@ const (
 
 	MachineCutProducers MachineID = 48
 	MachineSealEpoch    MachineID = 49
+	MachineCompact      MachineID = 50
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

@@ -45,6 +45,8 @@ const (
 	KeyControlRun = "control_run"
 	// KeySeal describes the newest sealed epoch. Its value is the 4-byte epoch, and its version is the epoch's tail.
 	KeySeal = "seal"
+	// KeyCompaction stores a Compaction. Its version is Compaction.Before.
+	KeyCompaction = "compaction"
 )
 
 func (t Table) String() string {

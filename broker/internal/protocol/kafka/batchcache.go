@@ -20,8 +20,11 @@ const (
 	batchOverhead = 160
 )
 
-// shardKey identifies an open shard, without keeping a closed one in memory.
-type shardKey = weak.Pointer[stream.Shard]
+// shardKey identifies the records of an open shard between two compactions, without keeping a closed shard in memory.
+type shardKey struct {
+	shard   weak.Pointer[stream.Shard]
+	version uint64
+}
 
 // encodedBatch is an immutable record batch. It has all of the shard's records from offset from up to next.
 type encodedBatch struct {

@@ -60,7 +60,7 @@ func (r *partitionReader) setShard(shard *stream.Shard) {
 	if r.shard != nil {
 		r.shard.Unwatch(r)
 	}
-	if r.shard, r.key = shard, weak.Make(shard); shard != nil {
+	if r.shard, r.key.shard = shard, weak.Make(shard); shard != nil {
 		shard.Watch(r)
 	}
 }
@@ -181,6 +181,7 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 
 // readBatches returns the batches that start with the one containing offset. They have about maxBytes, or fewer.
 func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint64, b stream.Bounds, maxBytes int) ([]*encodedBatch, error) {
+	r.key.version = r.shard.HistoryVersion()
 	return c.srv.batches.get(ctx, position{r.key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
 		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
 		if end != 0 {

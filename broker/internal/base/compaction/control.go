@@ -1,0 +1,97 @@
+package compaction
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// ErrPaused is the result of a pass that Pause prevented or interrupted.
+var ErrPaused = errors.New("the shard is being repaired or closed")
+
+// Status is the progress of compaction on one broker's copy of a shard.
+type Status struct {
+	// Before and TombstonesBefore are the replicated offsets; see shardstate.Compaction.
+	Before, TombstonesBefore uint64
+	// Cleaned and Purged are the offsets below which this copy has removed superseded records and tombstones.
+	Cleaned, Purged uint64
+	// DirtyBytes is the size of the records from Cleaned on.
+	DirtyBytes int64
+	Running    bool
+	// Paused is the reason that the cleaner skips the shard, or "".
+	Paused string
+	// Stalled is set if attempts have failed for a minute. Error describes the last attempt, or is "" if it succeeded.
+	Stalled bool
+	Error   string
+	// LastPass, Passes and RemovedBytes cover the time since the shard was opened.
+	LastPass     time.Time
+	Passes       uint64
+	RemovedBytes int64
+}
+
+// Control lets a shard's owner exclude the cleaner, and holds the cleaner's status. The zero value is ready to use.
+type Control struct {
+	status atomic.Pointer[Status]
+
+	mu     sync.Mutex
+	pauses int
+	stop   func() // interrupts the last call of Run and waits for it; nil if there was none
+}
+
+// Status returns the argument of the last SetStatus, or the zero value.
+func (c *Control) Status() Status {
+	if s := c.status.Load(); s != nil {
+		return *s
+	}
+	return Status{}
+}
+
+// SetStatus replaces the status.
+func (c *Control) SetStatus(s Status) {
+	if s != c.Status() {
+		c.status.Store(new(s))
+	}
+}
+
+// Run calls pass, unless the shard is paused. Pause cancels its context. Calls must not overlap.
+func (c *Control) Run(ctx context.Context, pass func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	done := make(chan struct{})
+	defer close(done)
+	c.mu.Lock()
+	paused := c.pauses > 0
+	c.stop = func() {
+		cancel(ErrPaused)
+		<-done
+	}
+	c.mu.Unlock()
+	if paused {
+		return ErrPaused
+	}
+	err := pass(ctx)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// Pause interrupts a running pass and waits until it has returned. No pass starts until each Pause has had its Resume.
+func (c *Control) Pause() {
+	c.mu.Lock()
+	c.pauses++
+	stop := c.stop
+	c.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+}
+
+// Resume undoes one Pause.
+func (c *Control) Resume() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pauses--
+}

@@ -1,0 +1,44 @@
+package compaction
+
+import "felix.dev/felix/internal/shardstate"
+
+// quietDivisor lowers the dirty bytes that a shard without recent writes needs, so that it settles near its minimum size.
+const quietDivisor = 4
+
+// Dirty describes the records that the next decision could cover.
+type Dirty struct {
+	// End is the offset of the newest event, or of the first event within the minimum lag if that is lower. It is 0 if
+	// no event lies between the current decision and that offset.
+	End uint64
+	// Bytes is the size of the records from the current decision to End, and CleanBytes that of the earlier records.
+	Bytes, CleanBytes int64
+	// FirstMicros is the append time of the first of the records.
+	FirstMicros int64
+}
+
+// Policy is a stream's settings at one moment. The times are in Unix microseconds.
+type Policy struct {
+	// MinBytes is the least Dirty.Bytes for which the log of an active shard is rewritten before a deadline.
+	MinBytes int64
+	// Quiet is set if the shard has had no recent write.
+	Quiet bool
+	// OverdueMicros is the append time before which a record has exceeded the maximum lag, or 0 if there is no maximum.
+	OverdueMicros int64
+	// ExpiredMicros is the time before which a decision is known to be older than the tombstone lifetime.
+	ExpiredMicros int64
+}
+
+// Decide returns the offsets that a shard's leader should commit, and reports whether they differ from the current ones.
+func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
+	before, tombstonesBefore = current.Before, current.TombstonesBefore
+	for _, earlier := range current.Pending {
+		if earlier.Micros >= p.ExpiredMicros {
+			break
+		}
+		tombstonesBefore = max(tombstonesBefore, earlier.Before)
+	}
+	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros {
+		before = max(before, d.End)
+	}
+	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore
+}

@@ -1,0 +1,94 @@
+package stream
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/seglog"
+)
+
+// mirrorVersionPeriod is how often a mirror's HistoryVersion changes. A mirror does not learn of its source's compaction.
+const mirrorVersionPeriod = time.Minute
+
+// cleaning is a shard's part in key compaction.
+type cleaning struct {
+	compaction.Control
+
+	openedAt time.Time
+	version  atomic.Uint64
+}
+
+// Cleaning returns the link between the shard and the broker's cleaner.
+func (s *Shard) Cleaning() *compaction.Control { return &s.cleaning.Control }
+
+// Clean calls pass, which may remove records below the given offset from log, the shard's log. Afterwards no new read
+// returns those records from memory. Close and PauseCleaning cancel the pass and wait for it. Calls must not overlap.
+func (s *Shard) Clean(ctx context.Context, log *seglog.Log, before uint64, pass func(context.Context) error) error {
+	return s.cleaning.Run(ctx, func(ctx context.Context) error {
+		if err := s.checkpointLog(log); err != nil {
+			return err
+		}
+		defer s.dropCopiesBefore(before) // a failed pass may have replaced some segments
+		return pass(ctx)
+	})
+}
+
+// checkpointLog ensures that a restart neither rebuilds producer state from the existing records, nor restores any of
+// them from the write-ahead log.
+func (s *Shard) checkpointLog(log *seglog.Log) error {
+	if err := log.Sync(); err != nil { // shortens the sync for which appends wait
+		return err
+	}
+	if err := s.saveProducers(log); err != nil {
+		return err
+	}
+	return log.Checkpoint()
+}
+
+func (s *Shard) saveProducers(log *seglog.Log) error {
+	if d, ok := s.store.(*durableShard); ok {
+		d.appendMu.Lock()
+		defer d.appendMu.Unlock()
+	}
+	return log.SaveState()
+}
+
+// PauseCleaning interrupts Clean and makes it fail until resume is called. The caller may meanwhile replace the log's
+// records with those of a replica that was compacted further.
+func (s *Shard) PauseCleaning() (resume func()) {
+	s.cleaning.Pause()
+	return func() {
+		s.dropCopiesBefore(s.Mark())
+		s.cleaning.Resume()
+	}
+}
+
+// HistoryVersion returns a number that changes after compaction may have removed records. A cache must not serve records
+// that it read under another version, because a cached value could outlive its tombstone.
+func (s *Shard) HistoryVersion() uint64 {
+	if s.store.isRemote() {
+		return uint64(time.Since(s.cleaning.openedAt) / mirrorVersionPeriod)
+	}
+	return s.cleaning.version.Load()
+}
+
+// dropCopiesBefore makes reads below offset use the log.
+func (s *Shard) dropCopiesBefore(offset uint64) {
+	s.tail.evictBefore(offset)
+	s.tail.mu.Lock()
+	s.tail.floor.Store(max(s.tail.floor.Load(), offset))
+	s.tail.mu.Unlock()
+	s.shapes.clear()
+	s.cleaning.version.Add(1)
+}
+
+// forgetRemovedLag clears the lag of a subscription that has caught up through a compacted log. Its position lacks the
+// removed batches, which would otherwise block publishers.
+func (s *Subscription) forgetRemovedLag() {
+	if s.cursor.chunk == nil && s.keys == nil && s.tail().floor.Load() > 0 && s.hasPosition.Load() {
+		s.setPosition(s.tail().position())
+		s.shard.blockers.signal()
+	}
+}

@@ -1,0 +1,86 @@
+package shardstate
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// maxDecisions limits Compaction.Pending. It is part of the stored format.
+const maxDecisions = 8
+
+// Compaction specifies which records key compaction may remove from a shard. Its offsets never decrease.
+type Compaction struct {
+	// Before is the offset below which a keyed record supersedes the earlier records with its key.
+	Before uint64
+	// TombstonesBefore is the offset below which tombstones may be removed. It never exceeds Before.
+	TombstonesBefore uint64
+	// Pending lists values of Before that exceed TombstonesBefore, oldest first. The last is the current one.
+	Pending []Decision
+}
+
+// Decision is a value of Compaction.Before, and the Unix microseconds at which it was committed.
+type Decision struct {
+	Before uint64
+	Micros int64
+}
+
+// Compaction returns the shard's compaction offsets. They are 0 if the shard was never compacted.
+func (s *State) Compaction() Compaction {
+	e, _ := s.Get(TableShard, KeyCompaction)
+	c := Compaction{Before: e.Version}
+	if len(e.Value) < 8 {
+		return c
+	}
+	c.TombstonesBefore = min(binary.BigEndian.Uint64(e.Value), c.Before)
+	for b := e.Value[8:]; len(b) >= 16 && len(c.Pending) < maxDecisions; b = b[16:] {
+		c.Pending = append(c.Pending, Decision{min(binary.BigEndian.Uint64(b), c.Before), int64(binary.BigEndian.Uint64(b[8:]))})
+	}
+	return c
+}
+
+// CompactCommand returns the command that raises the compaction offsets. A lower offset than the stored one is ignored.
+func CompactCommand(before, tombstonesBefore uint64) Command {
+	return Command{Machine: compactMachine, Data: binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, before), tombstonesBefore)}
+}
+
+var compactMachine = Register(MachineCompact, func(tx *Tx, data []byte) (any, error) {
+	if len(data) != 16 {
+		return nil, fmt.Errorf("%w: a compaction command has %d bytes, want 16", ErrCorrupt, len(data))
+	}
+	c := tx.Compaction()
+	before := max(c.Before, binary.BigEndian.Uint64(data))
+	tombstones := max(c.TombstonesBefore, min(binary.BigEndian.Uint64(data[8:]), c.Before))
+	if before == c.Before && tombstones == c.TombstonesBefore {
+		return nil, nil
+	}
+	pending := slices.DeleteFunc(c.Pending, func(d Decision) bool { return d.Before <= tombstones })
+	if before > c.Before {
+		pending = appendDecision(pending, Decision{before, tx.TimeMicros()})
+	}
+	value := binary.BigEndian.AppendUint64(nil, tombstones)
+	for _, d := range pending {
+		value = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(value, d.Before), uint64(d.Micros))
+	}
+	tx.Put(TableShard, KeyCompaction, value, before)
+	return nil, nil
+})
+
+// appendDecision appends d. If the list is full, it forgets the decision whose neighbours are closest in time, which only
+// delays the removal of tombstones. It retains the oldest, so that frequent decisions cannot delay that indefinitely.
+func appendDecision(pending []Decision, d Decision) []Decision {
+	if len(pending) > 0 {
+		d.Micros = max(d.Micros, pending[len(pending)-1].Micros)
+	}
+	if pending = append(pending, d); len(pending) <= maxDecisions {
+		return pending
+	}
+	around := func(i int) int64 { return pending[i+1].Micros - pending[i-1].Micros }
+	closest := 1
+	for i := 2; i < len(pending)-1; i++ {
+		if around(i) < around(closest) {
+			closest = i
+		}
+	}
+	return slices.Delete(pending, closest, closest+1)
+}
