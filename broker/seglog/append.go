@@ -47,6 +47,11 @@ func (l *Log) append(recs []Record, logged bool) error {
 				return err
 			}
 		}
+		if r.Compressed {
+			if err := l.Require(FeatureCompressed); err != nil {
+				return err
+			}
+		}
 		next = r.Next()
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
@@ -114,7 +119,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 }
 
 // indexRecord adds the record written at pos to the active segment's index and returns the position after it. It locks
-// idxMu only to add an index entry, because readers use no other field of the active index.
+// idxMu only to add an entry or savings, because readers use no other field of the active index.
 func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	end = pos + recordHeaderLen + int64(len(r.Frame))
 	if r.HasProducer {
@@ -123,6 +128,11 @@ func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	if s.idx.needsEntry(pos, every) {
 		s.idxMu.Lock()
 		s.idx.entries = append(s.idx.entries, indexEntry{offset: r.Base, pos: pos})
+		s.idxMu.Unlock()
+	}
+	if r.Compressed {
+		s.idxMu.Lock()
+		s.idx.savings.add(pos, r.ExpandedSize()-len(r.Frame))
 		s.idxMu.Unlock()
 	}
 	s.idx.extend(r.Next(), r.TimeMicros, end)

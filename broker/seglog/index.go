@@ -15,6 +15,7 @@ type index struct {
 	next    uint64       // offset after the last record
 	newest  int64        // latest record time in Unix microseconds, or 0 if there are no records
 	records uint64
+	savings savings
 }
 
 type indexEntry struct {
@@ -51,6 +52,9 @@ func (x *index) add(h *recordHeader, pos, end int64, every int) {
 	if x.needsEntry(pos, every) {
 		x.entries = append(x.entries, indexEntry{offset: h.base, pos: pos})
 	}
+	if h.compressed {
+		x.savings.add(pos, h.saved)
+	}
 	x.extend(h.next(), h.time, end)
 }
 
@@ -67,11 +71,13 @@ func (x *index) add(h *recordHeader, pos, end int64, every int) {
 //	56  i64      newest: latest record time, microseconds
 //	64  u64      records
 //	72  entries, each u64 offset, u64 position
+//	    i64, u64 savings: bytes and position; only if the segment has a compressed record
 //	    u32      CRC-32C of all preceding bytes
 const (
 	indexMagic     = "FELIXIDX"
 	indexHeaderLen = 72
 	indexEntryLen  = 16
+	savingsLen     = 16
 )
 
 func appendIndex(dst []byte, base uint64, incarnation [16]byte, x *index) []byte {
@@ -90,6 +96,10 @@ func appendIndex(dst []byte, base uint64, incarnation [16]byte, x *index) []byte
 		dst = binary.BigEndian.AppendUint64(dst, e.offset)
 		dst = binary.BigEndian.AppendUint64(dst, uint64(e.pos))
 	}
+	if x.savings != (savings{}) {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(x.savings.bytes))
+		dst = binary.BigEndian.AppendUint64(dst, uint64(x.savings.from))
+	}
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
@@ -101,7 +111,8 @@ func parseIndex(b []byte, base uint64, incarnation [16]byte) (*index, error) {
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	n := binary.BigEndian.Uint32(b[12:])
-	if binary.BigEndian.Uint16(b[8:]) != formatVersion || uint64(len(body)) != indexHeaderLen+uint64(n)*indexEntryLen ||
+	extra := int64(len(body)) - indexHeaderLen - int64(n)*indexEntryLen
+	if binary.BigEndian.Uint16(b[8:]) != formatVersion || extra != 0 && extra != savingsLen ||
 		crc32.Checksum(body, castagnoli) != sum ||
 		binary.BigEndian.Uint64(b[16:]) != base || [16]byte(b[24:40]) != incarnation {
 		return nil, errBadIndex
@@ -112,6 +123,10 @@ func parseIndex(b []byte, base uint64, incarnation [16]byte) (*index, error) {
 		newest:  int64(binary.BigEndian.Uint64(b[56:])),
 		records: binary.BigEndian.Uint64(b[64:]),
 		entries: make([]indexEntry, n),
+	}
+	if extra > 0 {
+		v := body[len(body)-savingsLen:]
+		x.savings = savings{int64(binary.BigEndian.Uint64(v)), int64(binary.BigEndian.Uint64(v[8:]))}
 	}
 	last := indexEntry{offset: base, pos: segmentHeaderLen}
 	for i := range x.entries {

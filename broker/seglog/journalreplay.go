@@ -72,6 +72,7 @@ func forEachJournaledRecord(s *segment, from, next uint64, data []byte, f func(h
 		if err != nil {
 			return fmt.Errorf("%w: offset %d: %w", errJournalMismatch, from, err)
 		}
+		h.noteBody(data[h.headerLen():h.size()])
 		if err := f(&h, data[:h.size()]); err != nil {
 			return err
 		}

@@ -114,7 +114,7 @@ func (l *Log) finalizeClosed() bool {
 		w.seg.idxMu.Lock()
 		w.seg.newest.Store(w.seg.idx.newest)
 		if err := l.writeIndex(w.seg, w.seg.idx); err == nil {
-			w.seg.idx = nil // the index is reloaded from its file when a reader needs it
+			w.seg.unloadIndex()
 		}
 		w.seg.idxMu.Unlock()
 	}

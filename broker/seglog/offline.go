@@ -31,6 +31,17 @@ func Survey(fsys vfs.FS, dir string) (Extent, error) {
 // only during the call. After corruption, Scan continues with the next segment. If journal is not nil, Scan finally
 // visits the records that recovery would restore from it.
 func Scan(fsys vfs.FS, dir string, journal Journal, visit func(Record) error) (Report, error) {
+	return ScanStored(fsys, dir, journal, func(r Record) error {
+		plain, err := r.Expand()
+		if err != nil {
+			return err
+		}
+		return visit(plain)
+	})
+}
+
+// ScanStored is like Scan, but does not expand compressed batches.
+func ScanStored(fsys vfs.FS, dir string, journal Journal, visit func(Record) error) (Report, error) {
 	report, err := inspect(fsys, dir, visit)
 	if err != nil || journal == nil || len(report.Segments) == 0 {
 		return report, err

@@ -8,6 +8,8 @@ import (
 	"math"
 	"sort"
 
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
 )
@@ -192,6 +194,8 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 			return stop, nil // return these records first; if err is set, the next Read reports it
 		case err != nil:
 			return false, err
+		case page.Need > 0:
+			return true, nil
 		case stop && endOffset <= limit && c.next < endOffset:
 			return false, c.corruptionError(errNotContiguous) // a record extends into the next segment
 		case stop:
@@ -237,10 +241,12 @@ func (c *Cursor) fetch(f vfs.File, n int64, buf *[]byte) ([]byte, error) {
 // parse decodes the records in raw, which starts at the cursor's position, adds them to the page and advances
 // the cursor, up to limit. If raw ends inside the next record, need is the number of bytes to read for it.
 func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need int64, stop bool, err error) {
-	r, w := 0, 0
+	r, out := 0, raw[:0]
+	var input *bufpool.Buffer // a copy of raw, which expanded frames would overwrite
 	defer func() {
 		c.pos += int64(r)
-		page.Frames = raw[:w]
+		page.Frames = out
+		input.Give()
 	}()
 	for {
 		if c.next >= limit {
@@ -273,6 +279,18 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			c.posOffset = h.next()
 			continue
 		}
+		if h.compressed {
+			switch expanded := batchzip.FrameSize(raw[r+h.headerLen():]); {
+			case expanded == 0 && r > 0: // raw ends inside the batch's header
+				return 0, false, nil
+			case len(out) > 0 && len(out)+expanded > maxBytes:
+				c.readAhead = max(int64(r+size), minReadAhead)
+				return 0, false, nil
+			case c.AskAbove > 0 && expanded > max(maxBytes, c.AskAbove):
+				page.Need = max(expanded, size)
+				return 0, true, nil
+			}
+		}
 		if r+size > len(raw) {
 			return int64(size), false, nil
 		}
@@ -284,23 +302,35 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		}
 		switch {
 		case h.kind != KindEvents:
-			if w > 0 {
+			if len(out) > 0 {
 				c.readAhead = max(2*int64(r+size), minReadAhead)
 				return 0, false, nil
 			}
 			page.Skipped += h.next() - c.next
 			page.First = h.next()
-		case w > 0 && w+len(body) > maxBytes:
+		case len(out) > 0 && len(out)+len(body) > maxBytes:
 			return 0, false, nil
-		case c.next > h.base:
-			part, err := wire.AppendFrom(nil, body, c.next)
-			if err != nil {
-				return 0, false, fmt.Errorf("seglog: slice the frame at offset %d: %w", h.base, err)
-			}
-			w += copy(raw[w:], part)
-			page.Records++
 		default:
-			w += copy(raw[w:], body)
+			if !h.compressed {
+				out = append(out, body...)
+			} else {
+				if input == nil {
+					input = bufpool.Take(len(raw))
+					raw = append(input.B, raw...)
+				}
+				if out, err = batchzip.AppendFrame(out, h.base, raw[r+h.headerLen():r+size]); err != nil {
+					corruption := c.corruptionError(err)
+					corruption.Pos += int64(r)
+					return 0, false, corruption
+				}
+			}
+			if c.next > h.base { // only possible for the page's first frame
+				part, err := wire.AppendFrom(nil, out, c.next)
+				if err != nil {
+					return 0, false, fmt.Errorf("seglog: slice the frame at offset %d: %w", h.base, err)
+				}
+				out = append(out[:0], part...)
+			}
 			page.Records++
 		}
 		if c.WithTimes {

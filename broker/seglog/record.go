@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"math"
 
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -35,6 +36,9 @@ type Record struct {
 	Producer    uint64
 	Sequence    uint64
 	Frame       []byte
+	// Compressed means that Frame is a compressed batch instead of a wire frame. Only StoredRecords, ScanStored and
+	// Config.OnRecover yield such records.
+	Compressed bool
 }
 
 // Next returns the offset after the record.
@@ -45,12 +49,22 @@ func (r *Record) HasMetadata() bool {
 	if r.Kind != KindEvents {
 		return false
 	}
+	if r.Compressed {
+		b, err := batchzip.Parse(r.Frame)
+		return err == nil && b.HasMetadata()
+	}
 	info, err := wire.PeekOffsetFrame(r.Frame)
 	return err == nil && info.HasMetadata
 }
 
 // Validate returns the error with which a log that ends at r.Base would reject the record, or nil.
-func (r *Record) Validate() error { return checkRecord(r, r.Base) }
+// Unlike an append, it also decompresses a compressed batch.
+func (r *Record) Validate() error {
+	if err := checkRecord(r, r.Base); err != nil || !r.Compressed {
+		return err
+	}
+	return batchzip.Verify(r.Frame)
+}
 
 // RecordsFrom returns the suffix of records, which must be contiguous, that starts at offset. If offset is inside a
 // batch or a KindCompacted record, RecordsFrom modifies that element of records so that it contains only the rest.
@@ -65,12 +79,16 @@ func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 		return records, nil
 	}
 	r := &records[0]
-	rest, err := wire.AppendFrom(nil, r.Frame, offset)
+	plain, err := r.Expand()
+	if err != nil {
+		return nil, err
+	}
+	rest, err := wire.AppendFrom(nil, plain.Frame, offset)
 	if err != nil {
 		return nil, fmt.Errorf("slice the record at %d from offset %d: %w", r.Base, offset, err)
 	}
 	r.Count -= uint32(offset - r.Base)
-	r.Base, r.Frame, r.HasProducer = offset, rest, false
+	r.Base, r.Frame, r.HasProducer, r.Compressed = offset, rest, false, false
 	return records, nil
 }
 
@@ -82,7 +100,7 @@ func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 //	 8  u32  length of the body
 //	12  u32  count
 //	16  u8   kind
-//	17  u8   flags (1: a producer follows)
+//	17  u8   flags (1: a producer follows; 2: the body is a compressed batch)
 //	18  u16  zero
 //	20  u64  base offset
 //	28  i64  time, microseconds
@@ -95,7 +113,8 @@ const (
 	maxHeaderLen    = recordHeaderLen + producerLen
 	maxBodyLen      = wire.HeaderLen + wire.MaxPayload
 
-	flagProducer = 1
+	flagProducer   = 1
+	flagCompressed = 2
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -114,6 +133,8 @@ func seedOf(incarnation [16]byte, segment uint64) uint32 {
 type recordHeader struct {
 	kind        Kind
 	hasProducer bool
+	compressed  bool
+	saved       int // bytes that compression saves; set by noteBody
 	count       uint32
 	bodyLen     int
 	bodyCRC     uint32
@@ -137,7 +158,7 @@ func (h *recordHeader) next() uint64 { return nextOffset(h.kind, h.base, h.count
 func (h *recordHeader) record(body []byte) Record {
 	return Record{
 		Kind: h.kind, Base: h.base, Count: h.count, TimeMicros: h.time,
-		HasProducer: h.hasProducer, Producer: h.producer, Sequence: h.sequence, Frame: body,
+		HasProducer: h.hasProducer, Producer: h.producer, Sequence: h.sequence, Frame: body, Compressed: h.compressed,
 	}
 }
 
@@ -157,12 +178,13 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 		return recordHeader{}, errTruncatedRecord
 	}
 	kind, flags := Kind(b[16]), b[17]
-	if kind == 0 || flags&^flagProducer != 0 || b[18]|b[19] != 0 {
+	if kind == 0 || flags&^(flagProducer|flagCompressed) != 0 || b[18]|b[19] != 0 {
 		return recordHeader{}, errNotRecord
 	}
 	h := recordHeader{
 		kind:        kind,
 		hasProducer: flags&flagProducer != 0,
+		compressed:  flags&flagCompressed != 0,
 		bodyCRC:     binary.BigEndian.Uint32(b[4:]),
 		count:       binary.BigEndian.Uint32(b[12:]),
 		base:        binary.BigEndian.Uint64(b[20:]),
@@ -177,7 +199,7 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 		return recordHeader{}, errHeaderCRC
 	}
 	bodyLen := binary.BigEndian.Uint32(b[8:])
-	if bodyLen > maxBodyLen || h.count == 0 || h.base > math.MaxUint64-uint64(h.count) || h.stable > h.base {
+	if bodyLen > maxBodyLen || h.count == 0 || h.base > math.MaxUint64-uint64(h.count) || h.stable > h.base || h.compressed && kind != KindEvents {
 		return recordHeader{}, errBadHeader
 	}
 	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) &&
@@ -213,6 +235,9 @@ func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 		binary.BigEndian.PutUint64(h[44:], r.Producer)
 		binary.BigEndian.PutUint64(h[52:], r.Sequence)
 	}
+	if r.Compressed {
+		h[17] |= flagCompressed
+	}
 	binary.BigEndian.PutUint32(h, crc32.Update(seed, castagnoli, h[4:]))
 	return append(dst, r.Frame...)
 }
@@ -224,6 +249,11 @@ func checkRecord(r *Record, want uint64) error {
 	}
 	if len(r.Frame) > maxBodyLen {
 		return fmt.Errorf("seglog: append: body of %d bytes is over the limit of %d", len(r.Frame), maxBodyLen)
+	}
+	if r.Compressed {
+		if err := checkCompressed(r); err != nil {
+			return err
+		}
 	}
 	switch r.Kind {
 	case KindGenerationStart:
@@ -239,6 +269,9 @@ func checkRecord(r *Record, want uint64) error {
 			return fmt.Errorf("seglog: append: invalid gap from offset %d to %d", r.Base, r.Next())
 		}
 	case KindEvents:
+		if r.Compressed {
+			break
+		}
 		info, err := wire.PeekOffsetFrame(r.Frame)
 		if err != nil {
 			return fmt.Errorf("seglog: append: body is not an offset frame: %w", err)

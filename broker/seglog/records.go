@@ -3,6 +3,8 @@ package seglog
 import (
 	"errors"
 	"sort"
+
+	"felix.dev/felix/broker/internal/base/batchzip"
 )
 
 // Records reads whole records with their header fields, including control records. It starts with the record that
@@ -12,6 +14,15 @@ import (
 //
 // It returns a *TooOldError if retention has removed the record, and a *CorruptionError if it is corrupt.
 func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
+	return l.readRecords(from, maxBytes, buf, true)
+}
+
+// StoredRecords is like Records, but does not expand compressed batches. Their stored size counts towards maxBytes.
+func (l *Log) StoredRecords(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
+	return l.readRecords(from, maxBytes, buf, false)
+}
+
+func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, expand bool) ([]Record, []byte, error) {
 	out, buf := []Record(nil), buf[:0]
 	for len(out) == 0 && from < l.Next() {
 		segs := *l.segs.Load()
@@ -27,7 +38,7 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 		}
 		var retry bool
 		var err error
-		if out, buf, retry, err = l.segmentRecords(segs[i], from, maxBytes, buf); err != nil {
+		if out, buf, retry, err = l.segmentRecords(segs[i], from, maxBytes, buf, expand); err != nil {
 			return nil, buf, err
 		}
 		if len(out) == 0 && !retry {
@@ -38,7 +49,7 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 }
 
 // segmentRecords reads records from s. If retry is true, retention removed them and the caller must repeat the lookup.
-func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, retry bool, err error) {
+func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, expand bool) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
 		return nil, buf, false, err
@@ -79,11 +90,27 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) 
 		if h.next() <= from {
 			continue
 		}
-		if len(out) > 0 && len(buf)+len(body) > maxBytes {
+		size := len(body)
+		if expand {
+			size += h.saved
+		}
+		if len(out) > 0 && len(buf)+size > maxBytes {
 			break
 		}
 		at := len(buf)
-		buf = append(buf, body...)
+		if expand && h.compressed {
+			buf, err = batchzip.AppendFrame(buf, h.base, body)
+			h.compressed = false
+		} else {
+			buf = append(buf, body...)
+		}
+		if err != nil {
+			if len(out) > 0 {
+				break
+			}
+			l.corruptReads.Add(1)
+			return nil, buf, false, &CorruptionError{Segment: s.base, Offset: h.base, Pos: sc.pos - int64(h.size()), Reason: err.Error()}
+		}
 		out = append(out, h.record(buf[at:len(buf):len(buf)]))
 	}
 	return out, buf, false, nil

@@ -87,6 +87,7 @@ func (s *scanner) readRecord() (h recordHeader, body []byte, err error) {
 	if crc32.Checksum(body, castagnoli) != h.bodyCRC {
 		return h, nil, &recordError{errBodyCRC}
 	}
+	h.noteBody(body)
 	s.pos += int64(h.size())
 	s.next = h.next()
 	return h, body, nil

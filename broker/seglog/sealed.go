@@ -19,6 +19,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 		if err == nil && x.next == following && x.end <= s.end.Load() {
 			s.newest.Store(x.newest)
 			s.end.Store(x.end)
+			s.savings = x.savings
 			return nil
 		}
 		if err != nil && !needEnd {
@@ -39,6 +40,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	if sc.next == following {
 		s.newest.Store(x.newest)
 		s.end.Store(x.end)
+		s.savings = x.savings
 		return nil
 	}
 	reason := fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", sc.next, following)

@@ -53,10 +53,11 @@ type segment struct {
 	removed bool         // whether retention or Reset removed the segment; the last reader then closes the file
 	closed  bool         // whether the log is closed; the last reader then closes the file
 
-	// idxMu guards idx. In the active segment it guards only idx.entries, because only the appender uses the
+	// idxMu guards idx. In the active segment it guards only entries and savings, because only the appender uses the
 	// other fields. It may be held while a closed segment's index is read or rebuilt.
-	idxMu iolock.Mutex
-	idx   *index // the sparse index; nil if not loaded, but never nil for the active segment
+	idxMu   iolock.Mutex
+	idx     *index  // the sparse index; nil if not loaded, but never nil for the active segment
+	savings savings // idx.savings while idx is nil
 }
 
 // noTime is the value of segment.newest while that time is unknown.
@@ -166,7 +167,7 @@ func (s *segment) evict() {
 	s.mu.Unlock()
 	s.idxMu.Lock()
 	if s.newest.Load() != noTime { // the segment is closed and finalized
-		s.idx = nil
+		s.unloadIndex()
 	}
 	s.idxMu.Unlock()
 }

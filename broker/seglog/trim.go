@@ -71,7 +71,7 @@ func (l *Log) newestTimeOf(s *segment) (int64, error) {
 		return 0, err
 	}
 	t := s.newest.Load()
-	s.idx = nil // the index is reloaded from its file when a reader needs it
+	s.unloadIndex()
 	return t, nil
 }
 

@@ -4,8 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cespare/xxhash/v2"
-
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 )
@@ -29,12 +28,15 @@ func newProducers() *producers {
 	return &producers{producerTable: producerTable{byID: make(map[uint64]*producer)}}
 }
 
-func digestOf(r wire.Records) uint64 { return xxhash.Sum64(r.Bytes) ^ uint64(r.Count)<<32 }
-
 // identify sets the fields by which an idempotent publish is compared with earlier batches.
 func (p *Publish) identify() {
-	if p.sequencing = p.Records.Meta.Sequencing(); p.sequencing == wire.BatchSequence {
-		p.digest = digestOf(p.Records)
+	if p.Compressed != nil {
+		b, _ := batchzip.Parse(p.Compressed) // the header was validated on receipt
+		if p.sequencing = b.Meta.Sequencing(); p.sequencing == wire.BatchSequence {
+			p.digest = b.Digest
+		}
+	} else if p.sequencing = p.Records.Meta.Sequencing(); p.sequencing == wire.BatchSequence {
+		p.digest = batchzip.Digest(p.Records)
 	}
 }
 
@@ -131,15 +133,16 @@ func (ps *producers) replay(r seglog.Record) {
 	if !r.HasProducer {
 		return
 	}
-	records, err := wire.FrameRecords(r.Frame)
-	if err != nil {
+	var p Publish
+	if r.Compressed {
+		p.Compressed = r.Frame
+	} else if records, err := wire.FrameRecords(r.Frame); err == nil {
+		p.Records = records
+	} else {
 		return
 	}
-	b := pendingBatch{r.Producer, r.Sequence, batchInfo{offset: r.Base, count: r.Count}, records.Meta.Sequencing() != wire.BatchSequence}
-	if !b.byRecord {
-		b.info.digest = digestOf(records)
-	}
-	ps.add(b)
+	p.identify()
+	ps.add(pendingBatch{r.Producer, r.Sequence, batchInfo{r.Base, r.Count, p.digest}, p.sequencing != wire.BatchSequence})
 }
 
 func (ps *producers) knows(id uint64) bool {

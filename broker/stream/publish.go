@@ -11,6 +11,9 @@ import (
 type Publish struct {
 	// Records has at least one record. The caller must not modify or free it until Done is called.
 	Records wire.Records
+	// Compressed, if not nil, is the same batch in the encoding that a Durable or Quorum shard stores instead. Only the
+	// broker sets it, and Records may then have only its Count. It must stay valid until Done is called.
+	Compressed []byte
 	// Key is the routing key, if Keyed is set. It must stay valid until Done is called.
 	Keyed bool
 	Key   []byte

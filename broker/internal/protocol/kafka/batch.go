@@ -4,12 +4,11 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/broker/wire"
 )
 
 // Layout of a record batch in format 2.
@@ -42,7 +41,7 @@ func parseBatch(data []byte) (b kmsg.RecordBatch, err error) {
 		return b, errNoTransactions
 	case b.Attributes&attributeControl != 0:
 		return b, errorf(kerr.InvalidRecord, "a client cannot write a control batch")
-	case b.Attributes&attributeCodec > codecZstd:
+	case b.Attributes&attributeCodec > int16(batchzip.Zstd):
 		return b, errorf(kerr.UnsupportedCompressionType, "compression codec %d is unknown", b.Attributes&attributeCodec)
 	case b.NumRecords <= 0 || b.LastOffsetDelta != b.NumRecords-1:
 		return b, errorf(kerr.InvalidRecord, "the batch has %d records and a last offset delta of %d", b.NumRecords, b.LastOffsetDelta)
@@ -52,53 +51,12 @@ func parseBatch(data []byte) (b kmsg.RecordBatch, err error) {
 	return b, nil
 }
 
-// decodeRecords converts the uncompressed records of b. The result does not alias them. Its values are appended to the
-// empty slice values, for which a capacity of len(records) suffices.
-func decodeRecords(values []byte, b *kmsg.RecordBatch, records []byte, keepTimes bool) (wire.Records, error) {
-	var (
-		meta    wire.MetadataBuilder
-		headers wire.Headers
-		all     = kbin.Reader{Src: records}
-	)
-	for i := range b.NumRecords {
-		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
-		r.Int8() // attributes, which are unused
-		a := wire.Attributes{}
-		if delta := r.Varlong(); keepTimes {
-			a.HasProducerTime, a.ProducerTime = true, b.FirstTimestamp+delta
-		}
-		offsetDelta := r.Varint()
-		a.Key = r.VarintBytes()
-		value := r.VarintBytes()
-		a.Keyed, a.Null = a.Key != nil, value == nil
-		count := r.Varint()
-		if count > wire.MaxHeaders {
-			return wire.Records{}, errorf(kerr.InvalidRecord, "record %d has %d headers, and the limit is %d", i, count, wire.MaxHeaders)
-		}
-		headers = headers[:0]
-		for h := range count {
-			name, value := r.UnsafeVarintString(), r.VarintBytes()
-			if headers = headers.Append(name, value); value == nil {
-				a.NullHeaders |= 1 << h
-			}
-		}
-		if !all.Ok() || !r.Ok() || len(r.Src) > 0 || count < 0 || offsetDelta != i {
-			return wire.Records{}, errorf(kerr.InvalidRecord, "record %d is malformed", i)
-		}
-		if len(a.Key) > wire.MaxKey {
-			return wire.Records{}, errorf(kerr.InvalidRecord, "record %d has a key of %d bytes, and the limit is %d", i, len(a.Key), wire.MaxKey)
-		}
-		if err := headers.Check(); err != nil {
-			return wire.Records{}, errorf(kerr.InvalidRecord, "record %d: %v", i, err)
-		}
-		a.Headers = headers
-		meta.Add(&a)
-		values = wire.AppendRecord(values, value)
+// contentsOf returns the records of b, with the header fields that are needed to decode them.
+func contentsOf(b *kmsg.RecordBatch) batchzip.Batch {
+	return batchzip.Batch{
+		Codec: batchzip.Codec(b.Attributes & attributeCodec), Count: uint32(b.NumRecords), Data: b.Records,
+		ProducerTimes: true, FirstTime: b.FirstTimestamp,
 	}
-	if len(all.Src) > 0 {
-		return wire.Records{}, errorf(kerr.InvalidRecord, "the batch has data after its last record")
-	}
-	return wire.Records{Count: uint32(b.NumRecords), Bytes: values, Meta: meta.Metadata()}, nil
 }
 
 // timestamp returns a record's time in Unix milliseconds: the producer's, or else the append time.
@@ -121,39 +79,13 @@ func appendBatch(dst []byte, records []stream.Record) []byte {
 	}
 	start := len(dst)
 	dst = b.AppendTo(dst)
-	var before, after []byte // the fields on either side of the value
+	var encoder batchzip.RecordEncoder
 	for i := range records {
 		r := &records[i]
-		before = kbin.AppendVarint(kbin.AppendVarlong(append(before[:0], 0), timestamp(r)-b.FirstTimestamp), int32(i))
-		before = append(appendLength(before, r.Key, !r.Keyed), r.Key...)
-		before = appendLength(before, r.Payload, r.Null)
-		after = appendHeaders(after[:0], r.Headers, r.NullHeaders)
-		dst = kbin.AppendVarint(dst, int32(len(before)+len(r.Payload)+len(after)))
-		dst = append(append(append(dst, before...), r.Payload...), after...)
+		dst = encoder.Append(dst, i, timestamp(r)-b.FirstTimestamp, &r.Attributes, r.Payload)
 	}
 	batch := dst[start:]
 	binary.BigEndian.PutUint32(batch[batchLengthAt:], uint32(len(batch)-batchLengthEnd))
 	binary.BigEndian.PutUint32(batch[batchCRCAt:], crc32.Checksum(batch[batchCRCEnd:], castagnoli))
-	return dst
-}
-
-func appendLength(dst, field []byte, null bool) []byte {
-	if null {
-		return kbin.AppendVarint(dst, -1)
-	}
-	return kbin.AppendVarint(dst, int32(len(field)))
-}
-
-func appendHeaders(dst []byte, headers wire.Headers, nulls uint64) []byte {
-	var count int32
-	for range headers.All() {
-		count++
-	}
-	dst = kbin.AppendVarint(dst, count)
-	for name, value := range headers.All() {
-		dst = append(appendLength(dst, name, false), name...)
-		dst = append(appendLength(dst, value, nulls&1 != 0), value...)
-		nulls >>= 1
-	}
 	return dst
 }

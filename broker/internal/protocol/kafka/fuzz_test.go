@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -24,7 +25,7 @@ func FuzzBatch(f *testing.F) {
 	f.Add(sampleBatch())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, _ := parseBatch(data) // the header is returned despite a wrong checksum, which the fuzzer cannot repair
-		stored, err := decodeRecords(nil, &b, b.Records, true)
+		stored, err := new(contentsOf(&b)).Decode(nil, b.Records)
 		if err != nil || b.NumRecords <= 0 {
 			return
 		}
@@ -39,7 +40,7 @@ func FuzzBatch(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := decodeRecords(nil, &fetched, fetched.Records, true)
+		again, err := new(contentsOf(&fetched)).Decode(nil, fetched.Records)
 		if err != nil || !bytes.Equal(again.AppendRegion(nil), stored.AppendRegion(nil)) {
 			t.Fatalf("stored %+v, and after a fetch %+v, %v", stored, again, err)
 		}
@@ -54,11 +55,10 @@ func FuzzDecompress(f *testing.F) {
 			f.Add(uint8(kind-1), data)
 		}
 	}
-	f.Add(uint8(1), []byte(xerialMagic+"\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x03\x01\x00a"))
-	d := newDecompressor()
+	f.Add(uint8(1), []byte("\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x03\x01\x00a"))
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
 		const limit = 4096
-		if out, err := d.decompress(make([]byte, 0, limit), int(codec%codecZstd)+1, data); err == nil && len(out) > limit {
+		if out, err := batchzip.Decompress(make([]byte, 0, limit), batchzip.Codec(codec)%batchzip.Zstd+1, data); err == nil && len(out) > limit {
 			t.Fatalf("got %d bytes", len(out))
 		}
 	})

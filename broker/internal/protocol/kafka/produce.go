@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -244,13 +245,16 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 	if st.Durability == stream.Postgres { // it has no leader, and each producer would cost a row
 		b.wait = 0
 	}
-	keepTimes := st.Durability != stream.Postgres // its table has no column for them
+	contents := contentsOf(batch)
+	contents.ProducerTimes = st.Durability != stream.Postgres // its table has no column for them
 	decode := func(records []byte) (err error) {
 		b.values = bufpool.Take(len(records))
-		b.p.Records, err = decodeRecords(b.values.B, batch, records, keepTimes)
-		return err
+		if b.p.Records, err = contents.Decode(b.values.B, records); err != nil {
+			return errorf(kerr.InvalidRecord, "%v", err)
+		}
+		return nil
 	}
-	if batch.Attributes&attributeCodec != codecNone {
+	if contents.Codec != batchzip.None {
 		err = c.withDecompressed(batch, expanded, decode)
 	} else if len(batch.Records) > wire.MaxPayload {
 		err = errBatchTooLarge
@@ -279,17 +283,17 @@ func (c *conn) withDecompressed(batch *kmsg.RecordBatch, expanded *int, use func
 		defer c.session.ReleaseRequest(int64(size) * conversionFactor)
 		buf := bufpool.Take(size)
 		defer buf.Give()
-		records, err := c.srv.codecs.decompress(buf.B[:0:size], int(batch.Attributes&attributeCodec), batch.Records)
+		records, err := batchzip.Decompress(buf.B[:0:size], batchzip.Codec(batch.Attributes&attributeCodec), batch.Records)
 		switch {
 		case err == nil:
 			return use(records)
-		case errors.Is(err, errBufferFull):
+		case errors.Is(err, batchzip.ErrBufferFull):
 			return err
 		}
 		return errorf(kerr.InvalidRecord, "the batch cannot be decompressed: %v", err)
 	}
 	for size := max(32<<10, 8*len(batch.Records)); ; size *= 4 {
-		if err := attempt(min(size, wire.MaxPayload)); !errors.Is(err, errBufferFull) {
+		if err := attempt(min(size, wire.MaxPayload)); !errors.Is(err, batchzip.ErrBufferFull) {
 			return err
 		}
 		if size >= wire.MaxPayload {

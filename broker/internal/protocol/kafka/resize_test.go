@@ -12,7 +12,6 @@ func TestLimitsFollowAResize(t *testing.T) {
 	var svc service.Service
 	svc.Memory = memory.New(384<<20, slog.New(slog.DiscardHandler))
 	s := NewServer(&svc, nil, &Config{})
-	defer s.codecs.zstd.Close()
 	defer s.batches.close()
 	for size, want := range map[int64][3]int64{256 << 20: {32 << 20, 16 << 20, 4 << 20}, 1 << 30: {maxProduceBytes, batchCacheBytes, batchFilesBytes}} {
 		svc.Memory.Resize(size)

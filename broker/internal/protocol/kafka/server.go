@@ -52,14 +52,13 @@ type Server struct {
 	socket net.Listener
 
 	maxRequestBytes *memory.Share
-	codecs          *decompressor
 	batches         *batchCache
 }
 
 // NewServer returns a server that owns socket.
 func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
 	return &Server{
-		cfg: *cfg, svc: svc, socket: socket, codecs: newDecompressor(), batches: newBatchCache(svc.Memory),
+		cfg: *cfg, svc: svc, socket: socket, batches: newBatchCache(svc.Memory),
 		maxRequestBytes: svc.Memory.Share(maxProduceBytes, 8).AtLeast(wire.MaxPayload + maxRequestBytes),
 	}
 }
@@ -68,7 +67,6 @@ func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
 func (s *Server) Close() {
 	s.StopAccepting()
 	s.batches.close()
-	s.codecs.zstd.Close()
 }
 
 // Addr returns the bound address.

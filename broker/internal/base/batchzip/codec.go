@@ -1,4 +1,4 @@
-package kafka
+package batchzip
 
 import (
 	"bytes"
@@ -13,59 +13,62 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// Compression codecs, as numbered in a batch's attributes.
+// Codec is a compression codec, numbered as in the attributes of a Kafka batch.
+type Codec uint8
+
+// The codecs.
 const (
-	codecNone = iota
-	codecGzip
-	codecSnappy
-	codecLZ4
-	codecZstd
+	None Codec = iota
+	Gzip
+	Snappy
+	LZ4
+	Zstd
 )
 
-var errBufferFull = errors.New("the decompressed data does not fit the buffer")
+// ErrBufferFull is returned by Decompress.
+var ErrBufferFull = errors.New("the decompressed data does not fit the buffer")
 
-// decompressor decompresses into buffers of a fixed size. It is safe for concurrent use.
-type decompressor struct {
-	zstd      *zstd.Decoder
-	gzip, lz4 sync.Pool
-}
+var (
+	zstdDecoder             = newZstdDecoder() // has no goroutines, because only DecodeAll is used
+	gzipReaders, lz4Readers sync.Pool
+)
 
-func newDecompressor() *decompressor {
+func newZstdDecoder() *zstd.Decoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderConcurrency(0))
 	if err != nil {
-		panic("kafka: invariant: the zstd options are valid: " + err.Error())
+		panic("batchzip: invariant: the zstd options are valid: " + err.Error())
 	}
-	return &decompressor{zstd: d}
+	return d
 }
 
-// decompress returns the contents of src in buf, or errBufferFull if they exceed its capacity.
-func (d *decompressor) decompress(buf []byte, codec int, src []byte) ([]byte, error) {
+// Decompress returns the contents of src in buf, or ErrBufferFull if they exceed its capacity.
+func Decompress(buf []byte, codec Codec, src []byte) ([]byte, error) {
 	switch codec {
-	case codecGzip:
-		r, ok := d.gzip.Get().(*gzip.Reader)
+	case Gzip:
+		r, ok := gzipReaders.Get().(*gzip.Reader)
 		if !ok {
 			r = new(gzip.Reader)
 		}
-		defer d.gzip.Put(r)
+		defer gzipReaders.Put(r)
 		if err := r.Reset(bytes.NewReader(src)); err != nil {
 			return nil, err
 		}
 		return readAll(buf, r)
-	case codecSnappy:
+	case Snappy:
 		return decodeSnappy(buf[:0], src)
-	case codecLZ4:
-		r, ok := d.lz4.Get().(*lz4.Reader)
+	case LZ4:
+		r, ok := lz4Readers.Get().(*lz4.Reader)
 		if !ok {
 			r = lz4.NewReader(nil)
 		}
-		defer d.lz4.Put(r)
+		defer lz4Readers.Put(r)
 		defer r.Reset(nil) // releases the block buffers
 		r.Reset(bytes.NewReader(src))
 		return readAll(buf, r)
 	default:
-		out, err := d.zstd.DecodeAll(src, buf[:0])
+		out, err := zstdDecoder.DecodeAll(src, buf[:0])
 		if errors.Is(err, zstd.ErrDecoderSizeExceeded) {
-			err = errBufferFull
+			err = ErrBufferFull
 		}
 		return out, err
 	}
@@ -80,7 +83,7 @@ func readAll(buf []byte, r io.Reader) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return nil, errBufferFull
+	return nil, ErrBufferFull
 }
 
 // xerialMagic starts the framing that Java clients put around Snappy blocks. Two 4-byte versions follow it.
@@ -109,8 +112,8 @@ func appendSnappyBlock(dst, block []byte) ([]byte, error) {
 		return nil, err
 	}
 	if n > cap(dst)-len(dst) {
-		return nil, errBufferFull
+		return nil, ErrBufferFull
 	}
-	_, err = snappy.Decode(dst[len(dst):len(dst)+n], block)
+	_, err = snappy.DecodeStrict(dst[len(dst):len(dst)+n], block) // Decode accepts extensions that consumers cannot read
 	return dst[:len(dst)+n], err
 }

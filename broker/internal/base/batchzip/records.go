@@ -1,0 +1,100 @@
+package batchzip
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Decode validates and converts b.Count uncompressed Kafka records, and sets b.RawBytes and b.MaxTime. It appends the
+// payloads to the empty slice values, for which a capacity of len(records) suffices. Passing records[:0] converts them
+// in place. The metadata aliases neither slice, and its encoding is part of the stored format.
+func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
+	var (
+		meta    wire.MetadataBuilder
+		headers wire.Headers
+		all     = kbin.Reader{Src: records}
+	)
+	b.RawBytes = len(records)
+	for i := range int32(b.Count) {
+		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
+		r.Int8() // attributes, which are unused
+		a := wire.Attributes{}
+		if delta := r.Varlong(); b.ProducerTimes {
+			a.HasProducerTime, a.ProducerTime = true, b.FirstTime+delta
+			if i == 0 || a.ProducerTime > b.MaxTime {
+				b.MaxTime = a.ProducerTime
+			}
+		}
+		offsetDelta := r.Varint()
+		a.Key = r.VarintBytes()
+		value := r.VarintBytes()
+		a.Keyed, a.Null = a.Key != nil, value == nil
+		count := r.Varint()
+		if count > wire.MaxHeaders {
+			return wire.Records{}, fmt.Errorf("record %d has %d headers, and the limit is %d", i, count, wire.MaxHeaders)
+		}
+		headers = headers[:0]
+		for h := range count {
+			name, value := r.UnsafeVarintString(), r.VarintBytes()
+			if headers = headers.Append(name, value); value == nil {
+				a.NullHeaders |= 1 << h
+			}
+		}
+		if !all.Ok() || !r.Ok() || len(r.Src) > 0 || count < 0 || offsetDelta != i {
+			return wire.Records{}, fmt.Errorf("record %d is malformed", i)
+		}
+		if len(a.Key) > wire.MaxKey {
+			return wire.Records{}, fmt.Errorf("record %d has a key of %d bytes, and the limit is %d", i, len(a.Key), wire.MaxKey)
+		}
+		if err := headers.Check(); err != nil {
+			return wire.Records{}, fmt.Errorf("record %d: %w", i, err)
+		}
+		a.Headers = headers
+		meta.Add(&a)
+		values = wire.AppendRecord(values, value)
+	}
+	if len(all.Src) > 0 {
+		return wire.Records{}, errors.New("the batch has data after its last record")
+	}
+	return wire.Records{Count: b.Count, Bytes: values, Meta: meta.Metadata()}, nil
+}
+
+// RecordEncoder encodes Kafka's records. The zero value is ready for use.
+type RecordEncoder struct {
+	before, after []byte // the fields on either side of the value
+}
+
+// Append appends the record at an index of its batch. Its time is relative to the batch's, in milliseconds.
+func (e *RecordEncoder) Append(dst []byte, index int, timeDelta int64, a *wire.Attributes, payload []byte) []byte {
+	e.before = kbin.AppendVarint(kbin.AppendVarlong(append(e.before[:0], 0), timeDelta), int32(index))
+	e.before = append(appendLength(e.before, a.Key, !a.Keyed), a.Key...)
+	e.before = appendLength(e.before, payload, a.Null)
+	e.after = appendHeaders(e.after[:0], a.Headers, a.NullHeaders)
+	dst = kbin.AppendVarint(dst, int32(len(e.before)+len(payload)+len(e.after)))
+	return append(append(append(dst, e.before...), payload...), e.after...)
+}
+
+func appendLength(dst, field []byte, null bool) []byte {
+	if null {
+		return kbin.AppendVarint(dst, -1)
+	}
+	return kbin.AppendVarint(dst, int32(len(field)))
+}
+
+func appendHeaders(dst []byte, headers wire.Headers, nulls uint64) []byte {
+	var count int32
+	for range headers.All() {
+		count++
+	}
+	dst = kbin.AppendVarint(dst, count)
+	for name, value := range headers.All() {
+		dst = append(appendLength(dst, name, false), name...)
+		dst = append(appendLength(dst, value, nulls&1 != 0), value...)
+		nulls >>= 1
+	}
+	return dst
+}
