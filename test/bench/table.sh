@@ -19,7 +19,7 @@ go build -buildvcs=false -o dist/bench-table ./test/bench
 CGO_ENABLED=0 go build -C test/bench/peers -buildvcs=false -trimpath -o "$root/dist/peers" .
 
 commands=$(dist/bench-table -list "$@")
-if [[ $commands == *"peers kafka "* ]]; then
+if [[ $commands == *"peers kafka"* ]]; then
 	test/kafka/install.sh apache
 fi
 

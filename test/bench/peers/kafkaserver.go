@@ -125,23 +125,28 @@ func (s *kafkaServer) startFelix(ctx context.Context, felix, native, admin strin
 }
 
 func (s *kafkaServer) startApacheKafka(ctx context.Context, jars, controller string) error {
-	const config = "server.properties"
 	properties := fmt.Sprintf(kafkaProperties, s.addr, controller, "PLAINTEXT")
 	if s.secure {
 		properties = fmt.Sprintf(kafkaProperties, s.addr, controller, "SSL") + kafkaTLSProperties
 	}
+	return s.launchApacheKafka(ctx, jars, properties)
+}
+
+// launchApacheKafka formats a broker's storage and starts the broker.
+func (p *program) launchApacheKafka(ctx context.Context, jars, properties string) error {
+	const config = "server.properties"
 	jars, err := filepath.Abs(jars)
-	if err = errors.Join(err, s.writeFile(config, []byte(properties))); err != nil {
+	if err = errors.Join(err, p.writeFile(config, []byte(properties))); err != nil {
 		return err
 	}
 	java := func(flags string, args ...string) []string {
 		return append(append(strings.Fields(flags), "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", filepath.Join(jars, "*")), args...)
 	}
 	format := java("-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", "5L6g3nShT-eMCtK--X86sw", "-c", config)
-	if out, err := s.command(ctx, "java", format...).CombinedOutput(); err != nil {
+	if out, err := p.command(ctx, "java", format...).CombinedOutput(); err != nil {
 		return fmt.Errorf("format Kafka's storage with the jars from test/kafka/install.sh: %w: %q", err, out)
 	}
-	return s.launch(ctx, "java", java(stockJVMFlags, "kafka.Kafka", config)...)
+	return p.launch(ctx, "java", java(stockJVMFlags, "kafka.Kafka", config)...)
 }
 
 // createFelixStream uses the admin API, because no Kafka topic setting selects Felix's fsync policy.
@@ -155,8 +160,8 @@ func (s *kafkaServer) createFelixStream(ctx context.Context, name string, fsync 
 }
 
 // compilerTime returns the CPU time of a JVM's live compiler threads, and 0 for Felix.
-func (s *kafkaServer) compilerTime() (total time.Duration) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", s.pid())) // the pattern is valid
+func (p *program) compilerTime() (total time.Duration) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", p.pid())) // the pattern is valid
 	for _, dir := range threads {
 		// The reads fail if the thread has ended.
 		name, _ := os.ReadFile(filepath.Join(dir, "comm"))

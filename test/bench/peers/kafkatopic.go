@@ -14,7 +14,7 @@ import (
 // distinctValues is the number of records after which their values repeat.
 const distinctValues = 4099
 
-// kafkaTopic is a topic with one partition. It owns the clients that use it.
+// kafkaTopic is a topic and the clients that use it.
 type kafkaTopic struct {
 	server      *kafkaServer
 	name        string
@@ -26,28 +26,36 @@ type kafkaTopic struct {
 	consumers sync.WaitGroup
 }
 
-func (s *kafkaServer) createTopic(ctx context.Context, fsync bool, recordBytes int) (*kafkaTopic, error) {
+// newTopic chooses the name of a topic, without creating it.
+func (s *kafkaServer) newTopic() *kafkaTopic {
 	s.topics++
-	t := &kafkaTopic{
-		server: s, name: fmt.Sprint("topic", s.topics), recordBytes: recordBytes,
-		values: options{size: distinctValues * recordBytes}.payload(),
-	}
+	return &kafkaTopic{server: s, name: fmt.Sprint("topic", s.topics)}
+}
+
+// createTopic creates a topic with one partition, for random records.
+func (s *kafkaServer) createTopic(ctx context.Context, fsync bool, recordBytes int) (*kafkaTopic, error) {
+	t := s.newTopic()
+	t.recordBytes, t.values = recordBytes, options{size: distinctValues * recordBytes}.payload()
 	if s.felixAdmin != "" {
 		return t, s.createFelixStream(ctx, t.name, fsync)
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: t.name, NumPartitions: 1, ReplicationFactor: 1}}
-	if fsync {
-		req.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "flush.messages", Value: new("1")}}
-	}
-	resp, err := req.RequestWith(ctx, s.client)
-	if err != nil {
-		return nil, err
-	}
-	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
+	if err := t.create(ctx, 1, 1, fsync); err != nil {
 		return nil, err
 	}
 	return t, pollUntil("the topic to have a leader", func() bool { return t.checkEnd(ctx) == nil })
+}
+
+func (t *kafkaTopic) create(ctx context.Context, partitions, replicas int, fsync bool) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: t.name, NumPartitions: int32(partitions), ReplicationFactor: int16(replicas)}}
+	if fsync {
+		req.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "flush.messages", Value: new("1")}}
+	}
+	resp, err := req.RequestWith(ctx, t.server.client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
 func (t *kafkaTopic) value(record int64) []byte {
