@@ -1,6 +1,8 @@
 package broker_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -10,18 +12,58 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
+// startWithLongLease returns a cluster in which n3 leads the stream "s", and does not step down when it is cut off.
+func startWithLongLease(t *testing.T) *simcluster.Cluster {
+	t.Helper()
+	c := simcluster.Start(t, 3, simcluster.WithLongLease("n3"))
+	n1 := c.Node("n1")
+	createStream(t, n1, admin.StreamSpec{Name: named("s"), Shards: 1, Durability: "Quorum"})
+	c.AwaitInSync()
+	st, err := n1.Admin().Stream(bounded(t), named("s"))
+	testkit.Must(t, err)
+	testkit.Must(t, n1.Admin().TransferLeader(bounded(t), st.Shards[0].Group, "n3", ""))
+	c.AwaitInSync()
+	return c
+}
+
+func TestDeposedLeaderRejectsNoCommittedOffset(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, s := startWithLongLease(t), streamOf("s")
+		n3 := c.Node("n3")
+		clients := map[string]*client.Client{"n3": n3.Client(), "the relay": c.AddRelay("relay", []*simcluster.Node{n3}).Start().Client()}
+		expectInFuture := func(offset uint64, want bool) {
+			for name, conn := range clients {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				if _, err := conn.Subscribe(ctx, s, client.SubscribeConfig{Start: client.At(offset)}); errors.Is(err, client.ErrInFuture) != want {
+					t.Errorf("subscribe at %d through %s: got %v, want ErrInFuture %t", offset, name, err, want)
+				}
+				cancel()
+				ctx, cancel = context.WithTimeout(t.Context(), time.Second)
+				if _, _, err := conn.Read(ctx, s, client.ReadConfig{From: offset}); errors.Is(err, client.ErrInFuture) != want {
+					t.Errorf("read from %d through %s: got %v, want ErrInFuture %t", offset, name, err, want)
+				}
+				cancel()
+			}
+		}
+		publishNumbers(t, clients["n3"], "s", 0, 1)
+		expectInFuture(2, true)
+
+		c.Net.Cut("n3", "n1")
+		c.Net.Cut("n3", "n2")
+		time.Sleep(5 * time.Second)
+		receipt, err := c.Node("n1").Client().Publish(bounded(t), s, client.Message{Payload: []byte("new")})
+		testkit.Must(t, err)
+		expectInFuture(receipt.Offset+1, false)
+		c.Net.HealAll()
+	})
+}
+
 func TestDeposedLeaderHidesNoRecordFromASearchByTime(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3, simcluster.WithLongLease("n3"))
+		c, ctx := startWithLongLease(t), bounded(t)
 		n1, n3, s := c.Node("n1"), c.Node("n3"), streamOf("s")
-		createStream(t, n1, admin.StreamSpec{Name: named("s"), Shards: 1, Durability: "Quorum"})
-		c.AwaitInSync()
-		ctx := bounded(t)
-		st, err := n1.Admin().Stream(ctx, named("s"))
-		testkit.Must(t, err)
-		testkit.Must(t, n1.Admin().TransferLeader(ctx, st.Shards[0].Group, "n3", ""))
-		c.AwaitInSync()
 		relayed := c.AddRelay("relay", []*simcluster.Node{n3}).Start().Client()
 		direct, subscriber := n3.Client(), n1.Client()
 		publishNumbers(t, direct, "s", 0, 1)
@@ -36,7 +78,7 @@ func TestDeposedLeaderHidesNoRecordFromASearchByTime(t *testing.T) {
 		c.Net.Cut("n3", "n1")
 		c.Net.Cut("n3", "n2")
 		time.Sleep(5 * time.Second)
-		_, err = n1.Client().Publish(ctx, s, client.Message{Payload: []byte("new")})
+		_, err := n1.Client().Publish(ctx, s, client.Message{Payload: []byte("new")})
 		testkit.Must(t, err)
 		sub, err := subscriber.SubscribeSince(ctx, s, since, client.SubscribeConfig{})
 		testkit.Must(t, err)

@@ -11,10 +11,8 @@ import (
 var _ = handle(TypedHandler[*wire.ShardBounds]{FeaturesHi: wire.FeatureHiRecordFields, Action: auth.StreamRead, Serve: shardBounds})
 
 func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Message, error) {
-	if m.Offset > c.Shard.Mark() { // with a stale mark, a consumer would reset a valid offset and skip records
-		if err := c.Shard.ConfirmMark(ctx); err != nil {
-			return nil, err
-		}
+	if err := c.svc.confirmMarkBelow(ctx, c.Shard, m.Offset); err != nil {
+		return nil, err
 	}
 	b, err := c.Shard.Bounds(ctx)
 	if err != nil {
@@ -24,6 +22,17 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 		Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID,
 		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest),
 	}, nil
+}
+
+// confirmMarkBelow confirms a shard's committed mark if it is below a client's offset. A deposed leader would otherwise
+// reject a valid offset, and the client would stop, skip records or start over.
+func (s *Service) confirmMarkBelow(ctx context.Context, shard *stream.Shard, offset uint64) error {
+	if offset <= shard.Mark() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.PrepareWait)
+	defer cancel()
+	return shard.ConfirmMark(ctx)
 }
 
 // NewLeaderProbe returns a call that succeeds once a shard's leader is reachable. It needs the permission to read the

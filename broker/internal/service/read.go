@@ -46,6 +46,9 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 			return &wire.StreamRecords{NextOffset: o.From, RequestID: m.RequestID}, nil
 		}
 	}
+	if err := c.svc.confirmMarkBelow(ctx, c.Shard, o.From); err != nil {
+		return nil, err
+	}
 	records, next, err := c.Shard.Read(ctx, o)
 	if err != nil {
 		return nil, err

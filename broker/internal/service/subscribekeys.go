@@ -47,6 +47,11 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 	if err := c.prepareStart(at.Place, &o); err != nil {
 		return nil, err
 	}
+	if _, prepared := at.Place.(stream.Preparer); !prepared && o.Start.Kind == wire.StartOffset {
+		if err := c.svc.confirmMarkBelow(c.ctx, at.Shard, o.Start.Offset); err != nil {
+			return nil, err
+		}
+	}
 	return at.Shard.Subscribe(o)
 }
 
