@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -157,21 +156,9 @@ func (c *Cluster) View() placement.View {
 // Unresponsive returns the brokers that count as up, but do not exchange a status report within half of Timings.Call.
 // View learns of a frozen broker only from the next periodic exchange.
 func (c *Cluster) Unresponsive(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call/2)
-	defer cancel()
-	brokers := c.State().Brokers()
-	failed := make([]string, len(brokers))
-	var wg sync.WaitGroup
-	for i, b := range brokers {
-		if b.NodeID != c.cfg.Self.Node && c.peers.isUp(serverOf(b)) {
-			wg.Go(func() {
-				if c.exchangeReports(ctx, b.NodeID) != nil {
-					failed[i] = b.NodeID
-				}
-			})
-		}
-	}
-	wg.Wait()
+	up := slices.DeleteFunc(slices.Clone(c.State().Brokers()), func(b catalog.Broker) bool { return !c.peers.isUp(serverOf(b)) })
+	failed := make([]string, len(up))
+	c.exchangeWithEach(ctx, up, c.cfg.Timings.Call/2, func(i int, _ error) { failed[i] = up[i].NodeID })
 	return slices.DeleteFunc(failed, func(node string) bool { return node == "" })
 }
 

@@ -115,16 +115,22 @@ func (c *Cluster) LastStatus() Status {
 
 // exchangeAll exchanges status reports with every other registered broker, waiting up to Timings.Call.
 func (c *Cluster) exchangeAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
+	brokers := c.State().Brokers()
+	c.exchangeWithEach(ctx, brokers, c.cfg.Timings.Call, func(i int, err error) { c.peers.recordFailure(brokers[i].NodeID, err) })
+}
+
+// exchangeWithEach exchanges status reports with the given brokers, except this one. It calls failed concurrently.
+func (c *Cluster) exchangeWithEach(ctx context.Context, brokers []catalog.Broker, timeout time.Duration, failed func(i int, err error)) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, b := range c.State().Brokers() {
+	for i, b := range brokers {
 		if b.NodeID == c.cfg.Self.Node {
 			continue
 		}
 		wg.Go(func() {
 			if err := c.exchangeReports(ctx, b.NodeID); err != nil {
-				c.peers.recordFailure(b.NodeID, err)
+				failed(i, err)
 			}
 		})
 	}

@@ -26,7 +26,7 @@ type FindLast func(shard, n uint32) (matches []Match, end uint64, err error)
 // It does nothing for other requests. Call it before Open.
 func (r *Reader) LocateLast(find FindLast) error {
 	switch n := uint32(r.request.Start.Last()); {
-	case n == 0 || len(r.request.Positions) > 0 || len(r.keys) != 1 || r.layout.Shards == 1:
+	case n == 0 || len(r.request.Positions) > 0 || len(r.keys) != 1:
 	case len(r.layout.History) == 0: // no key has moved, so a search would only read the records twice
 	case !r.narrow():
 		return r.locateLastByRank(n, find)

@@ -105,10 +105,11 @@ func (c *Call) routeOwn(ctx context.Context) (wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.svc.ConfirmShard(ctx, st, c.Target.Shard); err != nil {
-		return nil, err
+	confirmed, err := c.svc.ConfirmShard(ctx, st, c.Target.Shard)
+	if err == nil && confirmed != st {
+		st, err = c.lookupStream() // checks the confirmed stream, which may be another incarnation
 	}
-	if st, err = c.lookupStream(); err != nil { // checks the confirmed stream, which may be another incarnation
+	if err != nil {
 		return nil, err
 	}
 	place, ok := st.Place(c.Target.Shard)
