@@ -44,5 +44,9 @@ func (l *Log) SaveState() error {
 	if err := l.writeState(w.seg.base); err != nil {
 		return l.wrapNonFatal("write state snapshot", err)
 	}
-	return l.fs.SyncDir(l.cfg.Dir)
+	if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
+		return err
+	}
+	l.stateFrom.Store(w.seg.base)
+	return nil
 }

@@ -26,7 +26,9 @@
 //   - A failed sync poisons the log: nothing is committed until it is reopened. Open then rewrites the data
 //     that was not known to be durable.
 //   - Readers never wait for an append or a sync. Apart from their own reads, they wait only for a segment
-//     file to open and for a closed segment's index to be loaded or rebuilt.
+//     file to be opened or replaced, and for a closed segment's index to be loaded or rebuilt.
+//   - [Log.Compact] changes only closed segments that a later state snapshot covers. The [CompactionMarks] allow
+//     a removal before it happens, and report it only once it is durable.
 //   - An idle log never syncs.
 //
 // # Concurrency

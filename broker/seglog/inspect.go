@@ -25,7 +25,14 @@ func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) 
 	if err != nil {
 		return Report{}, err
 	}
+	covered, err := ls.dropCovered(fsys, dir)
+	if err != nil {
+		return Report{}, fmt.Errorf("seglog: inspect: %w", err)
+	}
 	in := &inspector{fs: fsys, listing: ls, report: Report{Dir: dir}, visit: visit}
+	for _, base := range covered {
+		in.addNote("%s was merged into its predecessor, and is deleted when the log is opened", segmentName(base))
+	}
 	if err := in.checkSegments(); err != nil {
 		return in.report, err
 	}

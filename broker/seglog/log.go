@@ -21,8 +21,9 @@ const (
 
 // Log is an open segmented log. One goroutine at a time may append. Other methods are safe for concurrent use.
 //
-// The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
-// docs/internals/locks.md). listMu and mu are never held across disk I/O. Cursors never take appendMu or trimMu.
+// The lock order is appendMu, compactionState.running, maintainMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu,
+// prefillState.mu, mu (see docs/internals/locks.md). listMu and mu are never held across disk I/O.
+// Cursors never take appendMu or trimMu.
 type Log struct {
 	cfg Config // the configuration passed to Open; later changes are in the limits, policy and segmentBytes fields
 	fs  vfs.FS
@@ -97,6 +98,8 @@ type Log struct {
 	prefillRetryAt time.Time   // earliest next attempt to preallocate; owned by the maintainer
 	ageTimer       *time.Timer // wakes the maintainer to apply the age limit; owned by the maintainer
 	ageDue         atomic.Bool // set when ageTimer fires, and cleared by the maintainer
+
+	maintainMu iolock.Mutex // held while segments are finalized or preallocated, which must end before they are replaced
 
 	syncMu    iolock.Mutex // serializes Sync and Reset
 	trimMu    iolock.Mutex // serializes retention
@@ -232,6 +235,7 @@ func (l *Log) Close() error {
 	l.closed = true
 	l.mu.Unlock()
 
+	l.stopCompaction(ErrClosed)
 	close(l.stopping) // no further append can run, so finalFlush covers every record
 	l.flusher.stop()
 	l.finalFlush(&l.flushState)

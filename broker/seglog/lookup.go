@@ -14,9 +14,6 @@ func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) 
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()
 	if err := l.loadIndex(s, f); err != nil {
-		if s.isRemoved() {
-			err = &TooOldError{Requested: offset, Oldest: l.Oldest()}
-		}
 		return indexEntry{}, err
 	}
 	if offset < s.first().offset {
@@ -74,10 +71,13 @@ func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
 	}
 }
 
-// writeIndex writes an index file without syncing it. It does not modify a corrupt log.
+// writeIndex writes an index file without syncing it. It does not modify a corrupt log. The caller holds idxMu.
 func (l *Log) writeIndex(s *segment, x *index) error {
 	if l.corrupt != nil {
 		return l.corrupt
+	}
+	if s.replacing {
+		return errBadIndex
 	}
 	// Survey treats an index file as proof that the segment has a successor, so the successor's directory entry must be
 	// durable first.

@@ -99,6 +99,8 @@ func (l *Log) trimAndLog() {
 // finalizeClosed truncates the unused preallocated space of newly closed segments and writes their indexes.
 // Neither step has to survive a crash. It reports whether there were any such segments.
 func (l *Log) finalizeClosed() bool {
+	l.maintainMu.Lock()
+	defer l.maintainMu.Unlock()
 	l.mu.Lock()
 	closed := l.unfinalized
 	l.unfinalized = nil
@@ -146,6 +148,8 @@ func (l *Log) preallocate() error {
 // prefillSegment writes zeros up to limit. It opens its own file handle, so that its syncs do not consume a write-back
 // error that the flusher must receive.
 func (l *Log) prefillSegment(w *writer, limit int64) error {
+	l.maintainMu.Lock()
+	defer l.maintainMu.Unlock()
 	f, err := l.fs.OpenFile(w.seg.path, os.O_RDWR, 0)
 	if err != nil {
 		return err

@@ -83,6 +83,7 @@ func (l *Log) Reset(base uint64) error {
 	}
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
+	l.stopCompaction(ErrIncomplete)
 	l.syncMu.Lock() // syncMu blocks Sync during the reset, and trimMu blocks retention
 	defer l.syncMu.Unlock()
 	l.trimMu.Lock()
@@ -132,7 +133,7 @@ func (l *Log) clearSegments(base uint64) {
 	}
 	l.expiredEnd.Store(0)
 	l.compaction.marks.Store(nil)
-	l.compaction.copyEnd = 0
+	l.compaction.copyEnd, l.compaction.covered = 0, nil
 	l.lastSkipped.Store(nil)
 	l.unlinking, l.badTail, l.head, l.removedRun = nil, false, headRecord{}, skippedRun{}
 	l.pendingRepair = &repair{purge: true}

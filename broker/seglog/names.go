@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	segmentSuffix  = ".log"
-	indexSuffix    = ".idx"
-	stateSuffix    = ".state"
-	markName       = "durable.mark"
-	compactionName = "compaction.mark"
-	startName      = "start.mark"
-	skippedName    = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
-	newSegmentName = "segment" + vfs.TempSuffix     // a segment that a roll is creating
-	preparedName   = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
-	baseDigits     = 20
+	segmentSuffix   = ".log"
+	indexSuffix     = ".idx"
+	stateSuffix     = ".state"
+	markName        = "durable.mark"
+	compactionName  = "compaction.mark"
+	startName       = "start.mark"
+	skippedName     = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
+	newSegmentName  = "segment" + vfs.TempSuffix     // a segment that a roll is creating
+	replacementName = "compacted" + vfs.TempSuffix   // a segment that compaction is writing
+	preparedName    = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
+	baseDigits      = 20
 )
 
 func segmentName(base uint64) string { return fmt.Sprintf("%0*d%s", baseDigits, base, segmentSuffix) }

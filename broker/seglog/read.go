@@ -21,7 +21,7 @@ const (
 	minReadAhead = 512
 )
 
-// Page is a sequence of event frames with contiguous offsets.
+// Page is a sequence of event frames with contiguous offsets, unless Cursor.AcrossCompacted is set.
 type Page struct {
 	// Skipped is the number of offsets directly before First that belong to control records. It excludes offsets that
 	// an earlier page without frames has already reported.
@@ -49,6 +49,9 @@ type Cursor struct {
 	AskAbove int
 	// WithTimes makes Read fill Page.Times.
 	WithTimes bool
+	// AcrossCompacted lets a page continue after offsets that compaction removed. They can then lie between its frames,
+	// and between its last frame and Page.Next.
+	AcrossCompacted bool
 
 	l    *Log
 	next uint64 // offset to deliver next
@@ -151,13 +154,16 @@ func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (
 	if err != nil {
 		return false, err
 	}
-	if !ok { // retention removed s, so Read repeats the lookup in the remaining segments
+	if !ok { // s was trimmed or replaced, so Read repeats the lookup in the remaining segments
 		c.seg = nil
 		return false, nil
 	}
 	defer c.l.releaseSegment(s)
 	if c.seg == nil {
 		e, err := c.l.lookup(s, f, c.next)
+		if err != nil && s.isRemoved() {
+			return false, nil
+		}
 		if err != nil {
 			return false, err
 		}
@@ -269,6 +275,13 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			corruption := c.corruptionError(err)
 			corruption.Pos += int64(r)
 			return 0, false, corruption
+		}
+		if h.kind == KindCompacted && h.next() > c.next && (len(out) == 0 || c.AcrossCompacted) {
+			end := min(h.next(), limit) // a limit that was chosen before the compaction can lie inside the record
+			if len(out) == 0 {
+				page.Skipped, page.First = page.Skipped+end-c.next, end
+			}
+			c.next = end
 		}
 		if h.next() > limit {
 			return 0, true, nil

@@ -48,7 +48,7 @@ func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, expand bool) ([
 	return out, buf, nil
 }
 
-// segmentRecords reads records from s. If retry is true, retention removed them and the caller must repeat the lookup.
+// segmentRecords reads records from s. If retry is true, s was trimmed or replaced and the caller must repeat the lookup.
 func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, expand bool) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
@@ -59,6 +59,9 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 	}
 	defer l.releaseSegment(s)
 	e, err := l.lookup(s, f, from)
+	if err != nil && s.isRemoved() {
+		return nil, buf, true, nil
+	}
 	if err != nil {
 		return nil, buf, false, err
 	}

@@ -22,6 +22,9 @@ func (l *Log) recover() (Recovery, error) {
 	if ls.hasDurableMark {
 		floor = readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation)
 	}
+	if l.compaction.covered, err = ls.dropCovered(l.fs, l.cfg.Dir); err != nil {
+		return rec, l.wrapError("open segment", err)
+	}
 	segs, err := l.openSegments(&ls)
 	if err != nil {
 		return rec, err
@@ -65,6 +68,7 @@ func (l *Log) recover() (Recovery, error) {
 		if l.pendingRepair != nil {
 			rec.ReadOnly = l.runRepair()
 		}
+		_ = l.unlinkCovered() // retention and compaction retry before they depend on it
 		l.removeLeftovers(&ls, &rec)
 	}
 	rec.Oldest, rec.Next, rec.Segments = l.oldest.Load(), l.next.Load(), len(*l.segs.Load())

@@ -40,8 +40,8 @@ type segment struct {
 	// stored under idxMu before the hole is punched.
 	start      atomic.Pointer[indexEntry]
 	punchedPos int64 // end position of the last hole punched since Open; guarded by trimMu
-	// following is the next segment. It is set once, when the log rolls. From then on this segment contains exactly the
-	// offsets [base, following.base), all synced.
+	// following is the next segment. It is set when the log rolls. From then on this segment contains exactly the
+	// offsets [base, following.base), all synced. Compaction can replace it with a segment of the same base.
 	following atomic.Pointer[segment]
 	// newest is the latest record time in Unix microseconds. It is noTime until the segment is closed and its
 	// index has been finalized or loaded.
@@ -50,7 +50,7 @@ type segment struct {
 	mu      iolock.Mutex // guards the fields of this group; may be held while opening the file
 	file    vfs.File     // shared by readers; opened on demand
 	refs    int          // number of reads in progress
-	removed bool         // whether retention or Reset removed the segment; the last reader then closes the file
+	removed bool         // whether retention, compaction or Reset removed the segment; the last reader then closes the file
 	closed  bool         // whether the log is closed; the last reader then closes the file
 
 	// idxMu guards idx. In the active segment it guards only entries and savings, because only the appender uses the
@@ -58,6 +58,8 @@ type segment struct {
 	idxMu   iolock.Mutex
 	idx     *index  // the sparse index; nil if not loaded, but never nil for the active segment
 	savings savings // idx.savings while idx is nil
+	// replacing prevents writes of the index file, because path may name another file now or after a crash.
+	replacing bool
 }
 
 // noTime is the value of segment.newest while that time is unknown.
@@ -82,7 +84,7 @@ func (s *segment) seek(offset uint64) indexEntry {
 	return s.first()
 }
 
-// isDiscarded reports whether retention has removed the bytes at pos, which explains a failed read.
+// isDiscarded reports whether retention or compaction has removed the bytes at pos, which explains a failed read.
 func (s *segment) isDiscarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
 
 // writer is the appender's and flusher's view of the active segment. Only the flusher syncs the writer's file handle,

@@ -19,14 +19,15 @@ import (
 //	12  u32      length of this header
 //	16  u64      base offset
 //	24  16 bytes incarnation
-//	40  i64      created, microseconds since the Unix epoch
-//	48  u64      offset of the first record    } version 2, which has a hole
+//	40  i64      created, microseconds since the Unix epoch; in version 4, the offset at which the segment ends
+//	48  u64      offset of the first record    } versions 2 and 4, with a hole
 //	56  u32      position of the first record  } before that record; else zero
 //	60  u32      CRC-32C of all preceding bytes
 const (
 	segmentHeaderLen = 64
 	formatVersion    = 1
 	punchedVersion   = 2 // version of a segment that starts with a hole; other files never use it
+	compactedVersion = 4 // version of a segment that compaction wrote
 	segmentMagic     = "FELIXSEG"
 )
 
@@ -35,6 +36,7 @@ type segmentHeader struct {
 	incarnation [16]byte
 	created     int64
 	start       indexEntry // the first record of a punched segment; zero otherwise
+	covers      uint64     // the end of a segment that compaction wrote; zero otherwise
 }
 
 func (h *segmentHeader) first() indexEntry {
@@ -54,6 +56,10 @@ func encodeSegmentHeader(h segmentHeader) []byte {
 		binary.BigEndian.PutUint64(b[48:], h.start.offset)
 		binary.BigEndian.PutUint32(b[56:], uint32(h.start.pos))
 	}
+	if h.covers != 0 {
+		binary.BigEndian.PutUint16(b[8:], compactedVersion)
+		binary.BigEndian.PutUint64(b[40:], h.covers)
+	}
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
 	return b
 }
@@ -72,8 +78,8 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 		return segmentHeader{}, errHeaderCRC
 	}
 	v := binary.BigEndian.Uint16(b[8:])
-	if v != formatVersion && v != punchedVersion {
-		return segmentHeader{}, fmt.Errorf("%w: version %d, this release supports versions up to %d", ErrFormat, v, punchedVersion)
+	if v != formatVersion && v != punchedVersion && v != compactedVersion {
+		return segmentHeader{}, fmt.Errorf("%w: version %d, this release supports versions %d, %d and %d", ErrFormat, v, formatVersion, punchedVersion, compactedVersion)
 	}
 	if binary.BigEndian.Uint32(b[12:]) != segmentHeaderLen {
 		return segmentHeader{}, errBadHeader
@@ -83,7 +89,12 @@ func parseSegmentHeader(b []byte) (segmentHeader, error) {
 		created: int64(binary.BigEndian.Uint64(b[40:])),
 	}
 	copy(h.incarnation[:], b[24:40])
-	if v == punchedVersion {
+	if v == compactedVersion {
+		if h.covers, h.created = uint64(h.created), 0; h.covers <= h.base {
+			return segmentHeader{}, errBadHeader
+		}
+	}
+	if v == punchedVersion || v == compactedVersion && !isZero(b[48:60]) {
 		h.start = indexEntry{offset: binary.BigEndian.Uint64(b[48:]), pos: int64(binary.BigEndian.Uint32(b[56:]))}
 		if h.start.offset <= h.base || h.start.pos <= segmentHeaderLen {
 			return segmentHeader{}, errBadHeader

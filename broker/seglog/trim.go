@@ -94,6 +94,9 @@ func (l *Log) detachOldest() {
 // unlinkTrimmed deletes the files of the most recently detached segment. That deletion must be durable before
 // the next segment is deleted.
 func (l *Log) unlinkTrimmed() error {
+	if err := l.unlinkCovered(); err != nil {
+		return err
+	}
 	s := l.unlinking
 	if s == nil {
 		return nil

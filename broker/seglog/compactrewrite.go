@@ -1,0 +1,148 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"sort"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// eventRun is a range [from, to) of consecutive events.
+type eventRun struct{ from, to uint64 }
+
+// rewriteSegments compacts the segments that overlap [from, to), oldest first.
+func (c *compactor) rewriteSegments(ctx context.Context, from, to uint64) error {
+	for {
+		segs := *c.l.segs.Load()
+		first := max(sort.Search(len(segs), func(i int) bool { return segs[i].base > from })-1, 0)
+		end := sort.Search(len(segs), func(i int) bool { return segs[i].base >= to })
+		if first >= end {
+			return nil
+		}
+		start := segs[first].first().offset
+		n, err := c.rewriteFirst(ctx, segs[first:end])
+		if _, trimmed := errors.AsType[*TooOldError](err); trimmed && c.l.firstStored() > start {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		from = segs[first+n].base
+	}
+}
+
+// rewriteFirst compacts the first of segs and merges as many others into it as fit. It returns the number of segments
+// that it has handled, or a *TooOldError if retention removed records from them meanwhile.
+func (c *compactor) rewriteFirst(ctx context.Context, segs []*segment) (n int, err error) {
+	if segs[0].first().offset < c.l.Oldest() { // newer records would keep retention from deleting the segment
+		segs = segs[:1]
+	}
+	limit := c.l.segmentBytes.Load()
+	if size := segs[0].size(); len(segs) == 1 || size >= limit/2 || size+segs[1].size() > limit {
+		if dirty, err := c.isDirty(ctx, segs[0]); err != nil || !dirty {
+			return 1, err
+		}
+	}
+	w, err := c.newReplacement(segs[0])
+	if err != nil {
+		return 0, err
+	}
+	defer w.discard()
+	for _, s := range segs {
+		if n > 0 && w.size()+s.size() > limit { // s fits only if it shrinks
+			if w.size() >= limit/4 {
+				break
+			}
+			if dirty, err := c.isDirty(ctx, s); err != nil {
+				return 0, err
+			} else if !dirty {
+				break
+			}
+		}
+		err := c.eachRecord(ctx, w.next(), s.following.Load().base, func(r *Record) (bool, error) { return true, c.rewriteRecord(ctx, w, r) })
+		if err != nil {
+			return 0, err
+		}
+		n++
+	}
+	return n, w.commit(ctx, segs[:n])
+}
+
+// isDirty reports whether the pass changes a record of s.
+func (c *compactor) isDirty(ctx context.Context, s *segment) (dirty bool, err error) {
+	err = c.eachRecord(ctx, s.first().offset, min(s.following.Load().base, c.end), func(r *Record) (bool, error) {
+		_, removed, err := c.selectSurvivors(r)
+		dirty = removed > 0 || r.Kind == KindEvents && r.HasProducer
+		return !dirty, err
+	})
+	return dirty, err
+}
+
+// selectSurvivors counts the events that the pass removes from r. If there are any, c.kept lists the others.
+func (c *compactor) selectSurvivors(r *Record) (events wire.Records, removed uint64, err error) {
+	events, err = eventsWithMetadata(r)
+	c.kept = c.kept[:0]
+	attributes := events.Meta.Reader(0)
+	for offset := r.Base; offset < r.Base+uint64(events.Count); offset++ {
+		switch a, n := attributes.Next(), len(c.kept); {
+		case a.Keyed && (a.Null && offset < c.purged || c.latest.supersedes(a.Key, offset)):
+			removed++
+		case n > 0 && c.kept[n-1].to == offset:
+			c.kept[n-1].to++
+		default:
+			c.kept = append(c.kept, eventRun{offset, offset + 1})
+		}
+	}
+	return events, removed, err
+}
+
+// rewriteRecord writes what remains of r.
+func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record) error {
+	switch {
+	case r.Kind == KindCompacted:
+		w.skipTo(r.Next(), r.TimeMicros)
+		return nil
+	case r.Kind != KindEvents || r.Base >= c.end:
+		return w.add(ctx, r)
+	}
+	// A replay of only some of a producer's batches would rebuild a stale sequence.
+	r.HasProducer = false
+	events, removed, err := c.selectSurvivors(r)
+	if err != nil {
+		return err
+	}
+	if removed == 0 {
+		return w.add(ctx, r)
+	}
+	w.removed += removed
+	var frame []byte
+	err = sliceRuns(events, r.Base, c.kept, func(base uint64, run wire.Records) error {
+		frame = wire.AppendOffsetFrame(frame[:0], base, run)
+		part := Record{Kind: KindEvents, Base: base, Count: run.Count, TimeMicros: r.TimeMicros, Frame: frame}
+		if r.Compressed {
+			part = part.Compress()
+		}
+		w.skipTo(base, r.TimeMicros)
+		return w.add(ctx, &part)
+	})
+	w.skipTo(r.Next(), r.TimeMicros)
+	return err
+}
+
+// sliceRuns visits the given runs of a batch that starts at base. It halves the batch recursively, because slicing each
+// run out of the whole batch would take quadratic time.
+func sliceRuns(events wire.Records, base uint64, runs []eventRun, visit func(base uint64, run wire.Records) error) error {
+	if len(runs) == 0 {
+		return nil
+	}
+	from := runs[0].from
+	events = events.Slice(uint32(from-base), uint32(runs[len(runs)-1].to-base))
+	if len(runs) == 1 {
+		return visit(from, events)
+	}
+	if err := sliceRuns(events, from, runs[:len(runs)/2], visit); err != nil {
+		return err
+	}
+	return sliceRuns(events, from, runs[len(runs)/2:], visit)
+}
