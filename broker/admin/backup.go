@@ -33,6 +33,9 @@ type ShardRef struct {
 	Shard       uint32
 	// Privileged is set by the server for ImportState. See RestoreRequest.Privileged.
 	Privileged bool
+	// PageVersion selects the records that ReadLog returns. With StoredPages they can be compressed or compacted. By
+	// default batches are expanded, and reading a compacted log fails.
+	PageVersion int
 }
 
 // LogPage is a page of consecutive records from a shard's log.
@@ -43,6 +46,8 @@ type LogPage struct {
 	Records []byte
 	// HasState reports whether the shard also has key-value state, which is read through StateBackups.
 	HasState bool
+	// Compaction is set if Records were read from a compacted log.
+	Compaction LogCompaction
 }
 
 // RestoreRequest is a request to begin or resume the restore of a stream.
@@ -185,6 +190,9 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	if err != nil {
 		return invalidRequest("from %q: want an offset", text)
 	}
+	if shard.PageVersion, err = pageVersion(r); err != nil {
+		return err
+	}
 	page, err := s.cfg.Backups.ReadLog(r.Context(), shard, from)
 	if err != nil {
 		return err
@@ -193,6 +201,7 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	if page.HasState {
 		w.Header().Set(stateHeader, "true")
 	}
+	page.Compaction.setHeader(w.Header())
 	writePage(w, page.NextOffset, page.Records)
 	return nil
 }

@@ -22,16 +22,21 @@ func (s ShardRef) path(part string) string {
 // ReadLog returns a page of committed records. It starts at the given offset, or at the oldest retained offset if that
 // is higher.
 func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error) {
-	h, body, err := c.readPage(ctx, shard, "log", url.Values{"from": {strconv.FormatUint(from, 10)}})
+	q := url.Values{"from": {strconv.FormatUint(from, 10)}}
+	if shard.PageVersion != 0 { // earlier releases ignore the parameter, and have only plain records
+		q.Set(pageVersionParameter, strconv.Itoa(shard.PageVersion))
+	}
+	h, body, err := c.readPage(ctx, shard, "log", q)
 	if err != nil {
 		return LogPage{}, err
 	}
 	oldest, oldestErr := strconv.ParseUint(h.Get(oldestHeader), 10, 64)
 	next, nextErr := strconv.ParseUint(h.Get(nextHeader), 10, 64)
-	if err := errors.Join(oldestErr, nextErr); err != nil {
+	compaction, compactionErr := parseLogCompaction(h)
+	if err := errors.Join(oldestErr, nextErr, compactionErr); err != nil {
 		return LogPage{}, fmt.Errorf("admin: read log: %w", err)
 	}
-	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true"}, nil
+	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true", Compaction: compaction}, nil
 }
 
 // readPage reads one page from a shard. The part parameter is "log" or "state".

@@ -39,8 +39,8 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	switch kind := data[1]; kind {
 	case kindBatch:
 		return g.applyBatch(index, term, body)
-	case kindImport:
-		return g.applyImport(index, body)
+	case kindImport, kindAdopt:
+		return g.applyImport(index, kind, body)
 	case kindTrim:
 		trims, err := readTrims(body)
 		if err != nil {

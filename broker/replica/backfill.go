@@ -21,12 +21,12 @@ const (
 var errNoRecords = errors.New("replica: fetch: the peer does not have the records")
 
 // backfill fetches the records that a shard's log lacks, one page at a time. Committed records are identical
-// on every broker, so any peer can supply them. The caller must hold the shard's mu.
+// on every broker, apart from compaction, so any peer can supply them. The caller must hold the shard's mu.
 type backfill struct {
 	s       *shard
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
-	rebuild bool   // whether the log is corrupt and must be replaced
+	rebuild bool   // whether the log is corrupt or outdated and must be replaced
 	sender  string // see Group.sources
 	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
 	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If the field
@@ -49,6 +49,7 @@ func (f *backfill) run(ctx context.Context) error {
 	if !f.rebuild && f.done() {
 		return nil
 	}
+	defer f.s.PauseCleaning()()
 	err := errNoRecords
 	for _, node := range f.s.g.sources(f.sender) {
 		if err = f.fetchFrom(ctx, node); err == nil {
@@ -59,6 +60,9 @@ func (f *backfill) run(ctx context.Context) error {
 		if ctx.Err() != nil || f.s.dropped.Load() {
 			break
 		}
+	}
+	if f.resetCount > 0 && f.s.repairCause() == nil { // an install can leave the log shorter than it was
+		f.s.checkLog()
 	}
 	return err
 }
@@ -155,6 +159,17 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 			return err
 		}
 	}
+	switch restart, err := f.s.acceptCopy(&p); {
+	case err != nil:
+		return err
+	case restart:
+		f.s.g.cfg.Log.Info("fetching a shard from its start, because this replica missed tombstones that have been removed",
+			"shard", f.s.key, "offset", log.Next(), "purged", p.marks.Purged)
+		f.rebuild = true
+		return f.fetchPage(ctx, c) // recurses once, because an empty log accepts any page
+	}
+	// Also fetch the successors of removed records. If the peer lacks some, they arrive through the Raft log.
+	f.upTo = max(f.upTo, min(p.marks.Point, p.next))
 	return f.append(p.records)
 }
 

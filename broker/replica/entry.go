@@ -23,6 +23,7 @@ const (
 	kindDrop      = 5
 	kindTrim      = 6
 	kindImport    = 9
+	kindAdopt     = 10 // an import of compacted records that the leader already stores
 
 	entryHeaderLen    = 2
 	batchHeaderLen    = entryHeaderLen + 8 + 4

@@ -18,6 +18,8 @@ type Page struct {
 	Oldest, Next uint64
 	// Records is empty if the requested offset is outside [Oldest, Next).
 	Records []seglog.Record
+	// Compaction describes Records. Pass it to seglog.Log.AcceptCopy before appending them.
+	Compaction seglog.CompactionMarks
 }
 
 // ServeOwned makes f also serve the records of unreplicated shards, using the read function. Call it before Serve.
@@ -33,7 +35,7 @@ func (f *Fetches) readOwned(q *fetchRequest) *page {
 	case err != nil:
 		return &page{status: statusUnreadable}
 	}
-	return &page{status: statusOK, oldest: p.Oldest, next: p.Next, records: p.Records}
+	return &page{status: statusOK, oldest: p.Oldest, next: p.Next, records: p.Records, marks: p.Compaction}
 }
 
 // FetchOwned reads a page of an unreplicated shard over a connection of peer.KindFetch. It
@@ -52,7 +54,7 @@ func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxB
 	case p.status != statusOK:
 		return Page{}, fmt.Errorf("replica: fetch: the peer cannot read offset %d; see its log", from)
 	}
-	return Page{Oldest: p.oldest, Next: p.next, Records: p.records}, nil
+	return Page{Oldest: p.oldest, Next: p.next, Records: p.records, Compaction: p.marks}, nil
 }
 
 // fetchRoundTrip sends a fetch request and reads the response, using buf as readPage does.

@@ -103,13 +103,10 @@ func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 	default:
 		var err error
 		var old *seglog.TooOldError
-		if p.records, frames, err = s.log.Records(q.from, int(q.maxBytes), frames); errors.As(err, &old) {
+		if p.records, p.marks, frames, err = s.readStored(q.from, int(q.maxBytes), frames); errors.As(err, &old) {
 			p.status, p.oldest = statusTooOld, old.Oldest
 		} else if err != nil {
 			p.status = statusUnreadable
-			if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged {
-				s.onCorruption(err)
-			}
 			g.cfg.Log.Warn("failed to read records requested by another broker", "shard", s.key, "from", q.from, "err", err)
 		}
 	}

@@ -17,7 +17,8 @@ import (
 //
 //	request   u8 version, u32 group, 16 bytes incarnation, u32 shard, u64 from, u32 max bytes
 //	response  u8 status, u64 oldest, u64 next, u32 records, u32 bytes, u32 CRC-32C of the bytes
-//	          per record: u8 kind, u8 flags (1: producer), u32 count, u64 base, i64 time,
+//	          with statusStored: u64 point, u64 cleaned, u64 purged, u64 swept
+//	          per record: u8 kind, u8 flags (1: producer, 2: compressed), u32 count, u64 base, i64 time,
 //	          u32 length, with flag 1: u64 producer, u64 sequence; the frame
 const (
 	fetchVersion    = 1
@@ -34,6 +35,9 @@ const (
 	statusNoShard    = 2 // the shard is not open; the next field is the responder's applied index
 	statusTooOld     = 3 // the offset was trimmed; the oldest field is the responder's oldest offset
 	statusUnreadable = 4 // the responder cannot read the data; try another broker
+	// statusStored replaces statusOK on the wire if the page is not plain. Only a finalized cluster has such logs, so
+	// the request needs no new version.
+	statusStored = 5
 )
 
 var errFetchProtocol = errors.New("replica: fetch: protocol violation")
@@ -79,16 +83,31 @@ type page struct {
 	status       byte
 	oldest, next uint64
 	records      []seglog.Record
+	marks        seglog.CompactionMarks
+}
+
+// plain reports whether every release can read the page.
+func (p *page) plain() bool {
+	return p.marks == seglog.CompactionMarks{} && logpage.Plain(p.records...)
 }
 
 func (p *page) append(b []byte) []byte {
-	b = append(b, p.status)
+	status := p.status
+	if status == statusOK && !p.plain() {
+		status = statusStored
+	}
+	b = append(b, status)
 	b = binary.BigEndian.AppendUint64(b, p.oldest)
 	b = binary.BigEndian.AppendUint64(b, p.next)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(p.records)))
 	at := len(b)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0)
 	body := len(b)
+	if status == statusStored {
+		for _, v := range [...]uint64{p.marks.Point, p.marks.Cleaned, p.marks.Purged, p.marks.Swept} {
+			b = binary.BigEndian.AppendUint64(b, v)
+		}
+	}
 	b = logpage.Append(b, p.records...)
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-body))
 	binary.BigEndian.PutUint32(b[at+4:], crc32.Checksum(b[body:], castagnoli))
@@ -118,23 +137,16 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 		return page{}, buf, fmt.Errorf("%w: checksum does not match", errFetchProtocol)
 	}
 	r = newReader(buf)
-	for range n {
-		f := seglog.Record{Kind: seglog.Kind(r.Byte())}
-		flags := r.Byte()
-		f.Count, f.Base, f.TimeMicros = r.Fixed32(), r.Fixed64(), int64(r.Fixed64())
-		length := r.Fixed32()
-		if flags&flagProducer != 0 {
-			f.HasProducer, f.Producer, f.Sequence = true, r.Fixed64(), r.Fixed64()
-		}
-		if uint64(length) > uint64(len(r.Rest)) {
-			r.Fail()
-			break
-		}
-		f.Frame = r.Bytes(uint64(length))
-		p.records = append(p.records, f)
+	if p.status == statusStored {
+		p.status = statusOK
+		p.marks = seglog.CompactionMarks{Point: r.Fixed64(), Cleaned: r.Fixed64(), Purged: r.Fixed64(), Swept: r.Fixed64()}
 	}
-	if err := r.end("a page"); err != nil {
+	var err error
+	if p.records, err = logpage.Split(r.Rest); err != nil {
 		return page{}, buf, fmt.Errorf("%w: %w", errFetchProtocol, err)
+	}
+	if r.Failed || len(p.records) != int(n) {
+		return page{}, buf, fmt.Errorf("%w: the page does not contain %d records", errFetchProtocol, n)
 	}
 	return p, buf, nil
 }

@@ -13,6 +13,7 @@ func FuzzReading(f *testing.F) {
 	}
 	f.Add(m)
 	f.Add((&page{}).append(nil))
+	f.Add(storedPage().append(nil))
 	f.Add(append([]byte{entryVersion, kindTrim}, 0xff, 0xff, 0xff, 0xff))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := parseManifest(3, b); err == nil {

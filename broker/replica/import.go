@@ -31,6 +31,10 @@ func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (nex
 	if err == nil { // verify the encoding, because an undecodable entry would stop every replica
 		_, _, err = readImport(data[entryHeaderLen:])
 	}
+	if s := g.find(key); err == nil && s != nil && s.hasCompacted(in.Records) {
+		data[1] = kindAdopt
+		err = s.sync(s.log.Next())
+	}
 	if err != nil {
 		return 0, fmt.Errorf("replica: import into shard %s: %w", key, err)
 	}
@@ -50,7 +54,28 @@ func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Recor
 	return records, err
 }
 
-func (g *Group) applyImport(index uint64, body []byte) any {
+// hasCompacted reports whether the log already contains the records and may have been compacted there. A forced
+// recovery imports such records after an interrupted install.
+func (s *shard) hasCompacted(records []seglog.Record) bool {
+	log, ok := s.log.log().(copyableLog)
+	return ok && len(records) > 0 && records[0].Base < log.CompactionMarks().Point && records[len(records)-1].Next() <= s.log.Next()
+}
+
+// fetchAdopted fetches the records of an adopt entry, so that the copy rule applies. Appending the entry's records could
+// revive a value from an earlier entry. It returns false if interrupted.
+func (s *shard) fetchAdopted(records []seglog.Record) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.g.retryWrite(func() error {
+		if len(records) == 0 {
+			return nil
+		}
+		f := backfill{s: s, upTo: records[len(records)-1].Next(), oldest: s.Oldest()}
+		return f.run(s.g.ctx)
+	}, "shard", s.key)
+}
+
+func (g *Group) applyImport(index uint64, kind byte, body []byte) any {
 	key, in, err := readImport(body)
 	if err != nil {
 		return g.haltAt(index, err)
@@ -58,6 +83,9 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	s := g.find(key)
 	if s == nil {
 		return changeResult{err: ErrNoShard}
+	}
+	if kind == kindAdopt && !s.fetchAdopted(in.Records) {
+		return nil
 	}
 	if s.deferEntry(index) {
 		return changeResult{err: unknownOutcomeError(errDeferred)}

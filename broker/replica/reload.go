@@ -112,7 +112,7 @@ func (s *shard) replay(index, term uint64, data []byte) error {
 		return nil
 	}
 	switch body := data[entryHeaderLen:]; data[1] {
-	case kindImport:
+	case kindImport, kindAdopt:
 		key, in, err := readImport(body)
 		if err == nil && key == s.key {
 			_, err = s.applyImport(index, in)

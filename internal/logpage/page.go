@@ -10,13 +10,16 @@ import (
 )
 
 const (
-	headerLen    = 1 + 1 + 4 + 8 + 8 + 4
-	producerLen  = 8 + 8
-	flagProducer = 1
+	headerLen   = 1 + 1 + 4 + 8 + 8 + 4
+	producerLen = 8 + 8
+
+	flagProducer   = 1
+	flagCompressed = 2
 
 	// TargetBytes is the size at which Fit ends a page. A page exceeds it only if its first record does.
 	TargetBytes = 1 << 20
-	// MaxBytes is the size of a page that contains one record of the maximum size.
+	// MaxBytes is the size of a page that contains one record of the maximum size. It also limits the expanded size
+	// of an imported page.
 	MaxBytes = headerLen + producerLen + wire.HeaderLen + wire.MaxPayload
 )
 
@@ -24,9 +27,11 @@ var errTruncated = errors.New("truncated record")
 
 // Fit returns how many of the first records fit in one page. The first record always counts, however large.
 func Fit(records []seglog.Record) int {
-	size := 0
+	size, expanded := 0, 0
 	for i := range records {
-		if size += headerLen + producerLen + len(records[i].Frame); size > TargetBytes && i > 0 {
+		size += headerLen + producerLen + len(records[i].Frame)
+		expanded += records[i].ExpandedSize()
+		if i > 0 && (size > TargetBytes || expanded > MaxBytes) {
 			return i
 		}
 	}
@@ -40,6 +45,9 @@ func Append(b []byte, records ...seglog.Record) []byte {
 		flags := byte(0)
 		if r.HasProducer {
 			flags = flagProducer
+		}
+		if r.Compressed {
+			flags |= flagCompressed
 		}
 		b = append(b, byte(r.Kind), flags)
 		b = binary.BigEndian.AppendUint32(b, r.Count)
@@ -75,27 +83,43 @@ func Parse(b []byte) ([]seglog.Record, error) {
 	return records, nil
 }
 
-// Events returns the events of a record. A control record has none.
+// Split decodes records that the caller trusts, without validating or decompressing them. Their frames alias b.
+func Split(b []byte) (records []seglog.Record, _ error) {
+	for len(b) > 0 {
+		r, rest, err := cutRecord(b)
+		if err != nil {
+			return nil, err
+		}
+		records, b = append(records, r), rest
+	}
+	return records, nil
+}
+
+// Events returns the events of a record, and decompresses them if necessary. A control record has none.
 func Events(r *seglog.Record) (wire.Records, error) {
 	if r.Kind != seglog.KindEvents {
 		return wire.Records{}, nil
 	}
-	if len(r.Frame) < wire.OffsetFrameOverhead {
+	plain, err := r.Expand()
+	if err != nil {
+		return wire.Records{}, err
+	}
+	if len(plain.Frame) < wire.OffsetFrameOverhead {
 		return wire.Records{}, errTruncated
 	}
-	return wire.FrameRecords(r.Frame)
+	return wire.FrameRecords(plain.Frame)
 }
 
 func cutRecord(b []byte) (r seglog.Record, rest []byte, err error) {
 	if len(b) < headerLen {
 		return r, nil, errTruncated
 	}
-	if b[1]&^flagProducer != 0 {
+	if b[1]&^(flagProducer|flagCompressed) != 0 {
 		return r, nil, fmt.Errorf("unknown flags %#x", b[1])
 	}
 	r = seglog.Record{
-		Kind: seglog.Kind(b[0]), HasProducer: b[1] == flagProducer, Count: binary.BigEndian.Uint32(b[2:]),
-		Base: binary.BigEndian.Uint64(b[6:]), TimeMicros: int64(binary.BigEndian.Uint64(b[14:])),
+		Kind: seglog.Kind(b[0]), HasProducer: b[1]&flagProducer != 0, Compressed: b[1]&flagCompressed != 0,
+		Count: binary.BigEndian.Uint32(b[2:]), Base: binary.BigEndian.Uint64(b[6:]), TimeMicros: int64(binary.BigEndian.Uint64(b[14:])),
 	}
 	n := uint64(binary.BigEndian.Uint32(b[22:]))
 	b = b[headerLen:]
@@ -113,8 +137,8 @@ func cutRecord(b []byte) (r seglog.Record, rest []byte, err error) {
 }
 
 func validate(r *seglog.Record) error {
-	if r.Count == 0 || len(r.Frame) > wire.OffsetFrameOverhead+wire.MaxRecordsBytes {
-		return fmt.Errorf("invalid size: %d offsets in %d bytes", r.Count, len(r.Frame))
+	if r.Count == 0 || r.ExpandedSize() > wire.OffsetFrameOverhead+wire.MaxRecordsBytes {
+		return fmt.Errorf("invalid size: %d offsets in %d bytes", r.Count, r.ExpandedSize())
 	}
 	if err := r.Validate(); err != nil {
 		return err

@@ -48,10 +48,12 @@ func TestParseRejectsInvalidRecords(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	page := Append(nil, sample()...)
+	f.Add(Append(nil, storedSample(f, 1000)...))
 	for n := range len(page) + 1 {
 		f.Add(page[:n])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		Describe(b)
 		if records, err := Parse(b); err == nil && !bytes.Equal(Append(nil, records...), b) {
 			t.Errorf("page %x does not round-trip", b)
 		}

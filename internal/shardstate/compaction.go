@@ -39,6 +39,18 @@ func (s *State) Compaction() Compaction {
 	return c
 }
 
+// Change returns the change that stores c.
+func (c Compaction) Change() Change {
+	value := binary.BigEndian.AppendUint64(nil, c.TombstonesBefore)
+	for _, d := range c.Pending {
+		value = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(value, d.Before), uint64(d.Micros))
+	}
+	return Change{Table: TableShard, Key: KeyCompaction, Entry: Entry{Value: value, Version: c.Before}}
+}
+
+// IsCompaction reports whether c changes the shard's compaction offsets.
+func (c Change) IsCompaction() bool { return c.Table == TableShard && c.Key == KeyCompaction }
+
 // CompactCommand returns the command that raises the compaction offsets. A lower offset than the stored one is ignored.
 func CompactCommand(before, tombstonesBefore uint64) Command {
 	return Command{Machine: compactMachine, Data: binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, before), tombstonesBefore)}
@@ -58,11 +70,7 @@ var compactMachine = Register(MachineCompact, func(tx *Tx, data []byte) (any, er
 	if before > c.Before {
 		pending = appendDecision(pending, Decision{before, tx.TimeMicros()})
 	}
-	value := binary.BigEndian.AppendUint64(nil, tombstones)
-	for _, d := range pending {
-		value = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(value, d.Before), uint64(d.Micros))
-	}
-	tx.Put(TableShard, KeyCompaction, value, before)
+	tx.Put(TableShard, KeyCompaction, Compaction{before, tombstones, pending}.Change().Value, before)
 	return nil, nil
 })
 

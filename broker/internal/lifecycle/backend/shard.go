@@ -36,6 +36,8 @@ type Shard struct {
 type Archive interface {
 	// Records reads whole log records, which may extend beyond the committed mark.
 	Records(from uint64, maxBytes int) ([]seglog.Record, error)
+	// StoredRecords is like Records, but leaves batches compressed, and returns the marks that a copy needs.
+	StoredRecords(from uint64, maxBytes int) ([]seglog.Record, seglog.CompactionMarks, error)
 	// Import appends records or an offset gap durably, and returns the shard's next offset.
 	Import(ctx context.Context, in stream.Import) (uint64, error)
 }

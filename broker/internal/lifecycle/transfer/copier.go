@@ -61,6 +61,9 @@ type copier struct {
 	stateMemory   int64 // memory that the state left to copy will use
 	needProducers bool  // whether the next status must include the owner's producer state
 	tracking      bool  // whether the state is installed and the owner records its changes
+
+	// Compaction strips the producer fields below strippedBelow, so the owner's producer state must be at least that recent.
+	producersAt, strippedBelow uint64
 }
 
 // run copies the shard in rounds while the owner serves it, and then performs the handover.
@@ -109,13 +112,14 @@ func (c *copier) open(ctx context.Context) error {
 }
 
 // endsLikeOwner reports whether the last local record matches the owner's record at that offset. It can differ if the
-// owner lost unsynced records, or if this broker owned the shard and wrote records that were never acknowledged.
+// owner lost unsynced records, or if this broker owned the shard and wrote records that were never acknowledged. A record
+// that the owner has since compacted proves nothing, and counts as different.
 func (c *copier) endsLikeOwner(ctx context.Context) (bool, error) {
 	log := c.dst.Log()
 	if log.Next() == log.Oldest() {
 		return false, nil
 	}
-	have, _, err := log.Records(log.Next()-1, 1, nil)
+	have, _, err := log.StoredRecords(log.Next()-1, 1, nil)
 	if err != nil {
 		return false, err
 	}
@@ -179,6 +183,9 @@ func (c *copier) handOver(ctx context.Context) error {
 	if next := c.dst.Log().Next(); next != end {
 		return fmt.Errorf("the copy ends at offset %d, but the owner's log ends at %d", next, end)
 	}
+	if c.strippedBelow > c.producersAt {
+		return fmt.Errorf("the owner compacted its log up to offset %d, but sent no producer state from there", c.strippedBelow)
+	}
 	if !c.tracking {
 		if err := c.installState(ctx, c.src.hasState); err != nil {
 			return err
@@ -222,6 +229,8 @@ func (c *copier) copyRecords(ctx context.Context) error {
 		switch {
 		case log.Next() >= end:
 			return nil
+		case log.Next() <= from && c.needProducers: // the copy has restarted
+			backlog = backlogTrend{}
 		case log.Next() == from:
 			return fmt.Errorf("the owner returned no record for offset %d", from)
 		case backlog.stuck(time.Now(), c.throttledAt, end-log.Next()):
@@ -262,6 +271,19 @@ func (c *copier) appendPage(page replica.Page) error {
 	if err != nil {
 		return err
 	}
+	switch restart, err := c.dst.Accept(records, page.Compaction); {
+	case err != nil:
+		return err
+	case restart:
+		c.Env.Log.Info("restarting the copy of a shard, because it missed tombstones that have been removed", "from", c.src.move.From, "offset", next)
+		return c.restartAt(page.Oldest)
+	}
+	if point := page.Compaction.Point; point > max(next, c.producersAt) {
+		if c.phase != phaseBulk {
+			return fmt.Errorf("the owner compacted its log up to offset %d while the copy was finishing", point)
+		}
+		c.strippedBelow, c.needProducers = point, true
+	}
 	return c.dst.Append(records, page.Oldest)
 }
 
@@ -271,7 +293,7 @@ func (c *copier) restartAt(offset uint64) error {
 	if c.phase != phaseBulk {
 		return fmt.Errorf("the owner removed the records before offset %d while the copy was finishing", offset)
 	}
-	c.needProducers = true
+	c.needProducers, c.producersAt = true, 0
 	return c.dst.Reset(offset)
 }
 
@@ -389,6 +411,7 @@ func (c *copier) refreshStatus(ctx context.Context) error {
 	if st.Producers == nil {
 		return nil
 	}
+	c.producersAt = st.ProducersAt
 	return c.dst.SetProducers(st.Producers, st.ProducersAt)
 }
 

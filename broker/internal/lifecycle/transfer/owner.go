@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -78,6 +79,9 @@ func errNoStateSupport(node string) error {
 
 func (s *Service) onPage(_ context.Context, c *call) (any, error) {
 	page, err := s.read(replica.ShardKey(c.key()), c.From, pageBytes)
+	if page.Compaction.Point > 0 || !logpage.Plain(page.Records...) {
+		return nil, fmt.Errorf("broker: %s runs a release that cannot store compressed or compacted records", c.caller)
+	}
 	response := encodePage(page)
 	response.State = c.shard.Tables().Revision() > 0
 	if response.State && !c.State { // the first state was written just before the fence
@@ -136,7 +140,7 @@ func (s *Service) read(key replica.ShardKey, from uint64, maxBytes int) (replica
 	if from < page.Oldest || from >= page.Next {
 		return page, nil
 	}
-	records, _, err := k.Segments.Records(from, maxBytes, nil)
+	records, marks, _, err := logpage.Read(k.Segments, from, maxBytes, nil)
 	if _, removed := errors.AsType[*seglog.TooOldError](err); removed { // retention has just removed the offset
 		return replica.Page{Oldest: k.Oldest(), Next: k.Mark()}, nil
 	}
@@ -144,6 +148,7 @@ func (s *Service) read(key replica.ShardKey, from uint64, maxBytes int) (replica
 		k.Health.Log.Warn("failed to read records requested by another broker", slog.Uint64("from", from), slog.Any("error", err))
 		return page, err
 	}
+	page.Compaction = marks
 	page.Records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= page.Next })
 	return page, nil
 }

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
 )
 
 // Backups implements admin.Backups. It forwards each log operation to the broker that serves the shard.
@@ -24,9 +25,12 @@ func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64)
 	if err != nil {
 		return admin.LogPage{}, err
 	}
-	req.Offset = from
+	req.Offset, req.Stored = from, shard.PageVersion == admin.StoredPages
 	resp, err := a.dispatch(ctx, req)
-	return admin.LogPage{OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State}, err
+	return admin.LogPage{
+		OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State,
+		Compaction: admin.LogCompaction(resp.Compaction),
+	}, err
 }
 
 // ImportLog implements admin.Backups.
@@ -35,9 +39,25 @@ func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []
 	if err != nil {
 		return admin.ImportResult{}, err
 	}
+	if err := a.admitPage(records); err != nil {
+		return admin.ImportResult{}, adminError(err)
+	}
 	req.Records = records
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
+}
+
+// admitPage returns an error if a page needs a format that is not finalized, or expands too much.
+func (a Backups) admitPage(page []byte) error {
+	switch c := logpage.Describe(page); {
+	case c.ExpandedBytes > logpage.MaxBytes:
+		return fatalError(admin.CodeInvalidRequest, "the records expand to %d bytes, which exceeds the limit of %d", c.ExpandedBytes, logpage.MaxBytes)
+	case c.Compacted && !a.Capabilities.Enabled(capability.Compaction):
+		return a.Capabilities.Require(capability.Compaction)
+	case c.Compressed:
+		return a.Capabilities.Require(capability.CompressedBatches)
+	}
+	return nil
 }
 
 // BeginRestore implements admin.Backups.

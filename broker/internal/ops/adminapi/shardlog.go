@@ -53,6 +53,8 @@ type logRequest struct {
 	GroupPolicies bool `json:"group_policies,omitempty"`
 	// Privileged is admin.ShardRef.Privileged. Earlier releases ignore it.
 	Privileged bool `json:"privileged,omitempty"`
+	// Stored asks opRead for records as they are stored. Earlier releases ignore it.
+	Stored bool `json:"stored,omitempty"`
 }
 
 type logResponse struct {
@@ -62,6 +64,16 @@ type logResponse struct {
 	Cursor  string       `json:"cursor,omitempty"`
 	Records []byte       `json:"records,omitempty"`
 	Error   *admin.Error `json:"error,omitempty"`
+
+	Compaction logCompaction `json:"compaction,omitzero"`
+}
+
+// logCompaction is the encoding of admin.LogCompaction.
+type logCompaction struct {
+	Point    uint64 `json:"point"`
+	Cleaned  uint64 `json:"cleaned"`
+	Purged   uint64 `json:"purged"`
+	LogBytes int64  `json:"bytes"`
 }
 
 func (s *Peers) registerLogs(streams *registry.Registry) {
@@ -134,7 +146,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
 		err = unavailableError("the restore of the stream is incomplete")
 	case req.Op == opRead:
-		resp, err = readLog(st.Shard, req.Offset)
+		resp, err = readLog(st.Shard, req.Offset, req.Stored)
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)
 	case req.Op == opImportState:
@@ -182,15 +194,25 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now tim
 	return stream.Import{Records: records}, nil
 }
 
-func readLog(s *backend.Shard, from uint64) (logResponse, error) {
+func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
 	oldest, mark := s.Oldest(), s.Mark()
 	resp := logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
 	if from = max(from, oldest); from >= mark {
 		return resp, nil
 	}
-	records, err := s.Archive.Records(from, logpage.TargetBytes)
+	records, marks, err := s.Archive.StoredRecords(from, logpage.TargetBytes)
+	if err == nil && !stored && !logpage.Plain(records...) {
+		records, err = s.Archive.Records(from, logpage.TargetBytes)
+	}
 	if err != nil {
 		return resp, err
+	}
+	// A restored log has no marks until it is cleaned, so its compaction point is only in its state.
+	if point := max(marks.Point, s.Tables().Compaction().Before); point > 0 {
+		if !stored {
+			return resp, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
+		}
+		resp.Compaction = logCompaction{Point: point, Cleaned: marks.Cleaned, Purged: marks.Purged, LogBytes: s.Info().LogBytes}
 	}
 	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
 	if len(records) == 0 {

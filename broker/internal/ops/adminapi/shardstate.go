@@ -53,6 +53,7 @@ func (a Backups) requireStateFormats(entries []byte) error {
 		capability capability.Capability
 		uses       func(shardstate.Change) bool
 	}{
+		{capability.Compaction, shardstate.Change.IsCompaction},
 		{capability.MessageIDs, shardstate.Change.IsMessageID},
 		{capability.GroupPolicies, groups.UsesPolicies},
 		{capability.CounterRemoval, cache.ExpiresCounter},

@@ -70,6 +70,7 @@ func (c *backupRun) loadHistory(ctx context.Context, streams []admin.Stream, ful
 
 // confirmDeleted reports whether a stream is really deleted, as opposed to hidden from the caller's token.
 func confirmDeleted(ctx context.Context, b Broker, ref admin.ShardRef) (bool, error) {
+	ref.PageVersion = admin.StoredPages
 	_, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return b.ReadLog(ctx, ref, 0) })
 	if e, ok := errors.AsType[*admin.Error](err); err == nil || ok && e.Retry == admin.RetryFatal {
 		return isStreamDeleted(err), nil

@@ -81,6 +81,8 @@ type shardBackup struct {
 	Next   uint64  `json:"next_offset"`
 	Tail   string  `json:"tail,omitempty"` // tailDigest of the last record
 	Chunks []chunk `json:"chunks,omitempty"`
+	// Compaction describes the records in Chunks.
+	Compaction compactionMarks `json:"compaction,omitzero"`
 	// State contains the shard state that cannot be derived from the records, keyed by stateKind. Objects of an unknown
 	// kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
@@ -114,6 +116,16 @@ type chunk struct {
 	First   uint64 `json:"first_offset"`
 	Next    uint64 `json:"next_offset"`
 	Records uint64 `json:"records"`
+	// Stored is set if the chunk has compressed or compacted records. Earlier releases then reject the manifest.
+	Stored bool `json:"stored,omitempty"`
+}
+
+// header returns the prefix of the chunk's object.
+func (c chunk) header() string {
+	if c.Stored {
+		return storedChunkHeader
+	}
+	return chunkHeader
 }
 
 func digest(data []byte) string {

@@ -226,7 +226,7 @@ func (d bodyDecoder) decodeStream(s *streamBackup) error {
 
 func (d bodyDecoder) decodeShard(s *shardBackup) error {
 	var last chunk
-	err := d.decodeFields(map[json.Token]any{"first_offset": &s.First, "next_offset": &s.Next, "tail": &s.Tail, "state": &s.State, "chunks": func() error {
+	decodeChunk := func() error {
 		var c chunk
 		if err := d.Decode(&c); err != nil {
 			return err
@@ -238,12 +238,18 @@ func (d bodyDecoder) decodeShard(s *shardBackup) error {
 			s.Chunks = append(s.Chunks, c)
 		}
 		return d.visit(c)
-	}})
+	}
+	err := d.decodeFields(map[json.Token]any{
+		"first_offset": &s.First, "next_offset": &s.Next, "tail": &s.Tail, "state": &s.State, "compaction": &s.Compaction, "chunks": decodeChunk,
+	})
 	if err != nil {
 		return err
 	}
 	if at := max(s.First, last.Next); at != s.Next {
 		return fmt.Errorf("%w: the chunks end at offset %d instead of %d", ErrCorrupt, at, s.Next)
+	}
+	if !s.isComplete() {
+		return fmt.Errorf("%w: the chunks end at offset %d, but are compacted up to offset %d", ErrCorrupt, s.Next, s.Compaction.Point)
 	}
 	for _, o := range s.State {
 		if err := d.visit(chunk{object: o}); err != nil {

@@ -13,11 +13,14 @@ import (
 
 // explainRejectedRecords adds the remedy to the error of an import. Earlier releases reject newer formats as malformed.
 func explainRejectedRecords(err error, records []seglog.Record) error {
+	if isInvalidRequest(err) && slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind == seglog.KindCompacted }) {
+		return needsVersion(8, err, "compacted logs")
+	}
 	if isInvalidRequest(err) && slices.ContainsFunc(records, func(r seglog.Record) bool {
 		events, _ := logpage.Events(&r) // the chunk was validated when it was read
 		return events.Meta.HasFields()
 	}) {
-		return needsVersion7(err, "records of Kafka producers")
+		return needsVersion(7, err, "records of Kafka producers")
 	}
 	return err
 }
@@ -30,12 +33,14 @@ func explainRejectedState(err error, page []byte) error {
 	changes, _ := shardstate.ParseChanges(page) // the restore encoded the page
 	for _, c := range changes {
 		switch {
+		case c.IsCompaction():
+			return needsVersion(8, err, "compacted logs")
 		case c.IsKafkaOffset():
-			return needsVersion7(err, "offsets of Kafka groups")
+			return needsVersion(7, err, "offsets of Kafka groups")
 		case c.IsMessageID():
-			return needsVersion7(err, "message IDs")
+			return needsVersion(7, err, "message IDs")
 		case c.Table == shardstate.TableCounterExpiry:
-			return needsVersion7(err, "counters with a TTL")
+			return needsVersion(7, err, "counters with a TTL")
 		}
 	}
 	return err
@@ -46,6 +51,6 @@ func isInvalidRequest(err error) bool {
 	return ok && e.Code == admin.CodeInvalidRequest
 }
 
-func needsVersion7(err error, what string) error {
-	return fmt.Errorf("the backup has %s, which need upgraded brokers at format version 7 (see 'felix cluster finalize'): %w", what, err)
+func needsVersion(version int, err error, what string) error {
+	return fmt.Errorf("the backup has %s, which need upgraded brokers at format version %d (see 'felix cluster finalize'): %w", what, version, err)
 }

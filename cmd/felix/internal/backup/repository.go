@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	manifestFolder = "backups"
-	chunkFolder    = "chunks"
-	chunkSuffix    = ".felix"
-	chunkHeader    = "FELIXBAK\x00\x01"
-	idTimeLayout   = "20060102T150405.000Z"
+	manifestFolder    = "backups"
+	chunkFolder       = "chunks"
+	chunkSuffix       = ".felix"
+	chunkHeader       = "FELIXBAK\x00\x01"
+	storedChunkHeader = "FELIXBAK\x00\x02"
+	idTimeLayout      = "20060102T150405.000Z"
 
 	// chunkBytes is the size at which a backup uploads the chunk that it is filling and starts a new one.
 	chunkBytes    = 4 << 20
@@ -123,7 +124,7 @@ func (r *Repository) readChunk(ctx context.Context, c chunk) ([]seglog.Record, e
 	if err != nil {
 		return nil, err
 	}
-	page, ok := bytes.CutPrefix(data, []byte(chunkHeader))
+	page, ok := bytes.CutPrefix(data, []byte(c.header()))
 	if !ok {
 		return nil, fmt.Errorf("%w: %s has an unknown header", ErrCorrupt, c.key())
 	}

@@ -53,6 +53,7 @@ type streamRestorer struct {
 	records, expired atomic.Int64
 
 	hasGroups, rewoundGroups atomic.Bool
+	plainOnly                atomic.Bool // whether the broker has rejected compressed batches
 }
 
 // Restore creates streams from a backup. Repeating it continues an interrupted restore.
@@ -84,6 +85,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		return Restored{}, err
 	}
 	plan, err := planRestore(sel, existing, &o)
+	if err == nil {
+		err = r.checkCompactedUntil(ctx, plan, o.Until)
+	}
 	if err == nil {
 		err = r.checkRepeats(ctx, b, plan, o.SkipExisting)
 	}
@@ -221,15 +225,16 @@ func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shar
 		if err != nil {
 			return 0, err
 		}
+		stripProducers(records, shard.Compaction.Point)
 		all, settled := len(records), 0
-		for settled < all && records[settled].Base < shard.settled {
+		for settled < all && records[settled].Base < max(shard.settled, shard.Compaction.minEnd()) {
 			settled++
 		}
 		records = records[:settled+len(recordsUntil(records[settled:], w.until))]
 		late := len(records) < all
 		for len(records) > 0 {
 			n := logpage.Fit(records)
-			if next, err = w.importRecords(ctx, ref, records[:n]); err != nil {
+			if next, err = w.importPage(ctx, ref, records[:n]); err != nil {
 				return 0, err
 			}
 			records = records[n:]
@@ -239,6 +244,29 @@ func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shar
 		}
 	}
 	return next, nil
+}
+
+// importPage imports records that fit in one page. It expands them for a broker below format version 8.
+func (w *streamRestorer) importPage(ctx context.Context, ref admin.ShardRef, records []seglog.Record) (next uint64, err error) {
+	if !w.plainOnly.Load() {
+		next, err = w.importRecords(ctx, ref, records)
+		if rejected := isInvalidRequest(err) || errors.Is(err, &admin.Error{Code: admin.CodeRefused}); !rejected || logpage.Plain(records...) {
+			return next, err
+		}
+		w.plainOnly.Store(true)
+	}
+	plain := make([]seglog.Record, len(records))
+	for i := range records {
+		if plain[i], err = records[i].Expand(); err != nil {
+			return 0, err
+		}
+	}
+	for len(plain) > 0 && err == nil {
+		n := logpage.Fit(plain)
+		next, err = w.importRecords(ctx, ref, plain[:n])
+		plain = plain[n:]
+	}
+	return next, err
 }
 
 func (w *streamRestorer) importRecords(ctx context.Context, ref admin.ShardRef, records []seglog.Record) (next uint64, err error) {

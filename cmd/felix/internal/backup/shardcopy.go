@@ -19,7 +19,7 @@ const (
 	// Otherwise frequent backups would accumulate tiny chunks.
 	smallChunkBytes = 256 << 10
 	// maxRestarts is how many times the copy of a shard may restart before the backup fails. A copy restarts if
-	// retention overtakes it or a leader change invalidates its state snapshot.
+	// retention or compaction overtakes it, or a leader change invalidates its state snapshot.
 	maxRestarts = 8
 )
 
@@ -32,6 +32,7 @@ type shardCopy struct {
 	buf       []byte // the chunk being filled
 	hasState  bool
 	started   bool
+	purges    int // restarts caused by the copy rule
 
 	mark         uint64      // the newest committed mark that a confirmed leader has reported
 	newestMicros int64       // the latest time of the records that copyToMark added
@@ -45,13 +46,17 @@ func (w *shardCopy) notice(ctx context.Context, text string) {
 }
 
 type page struct {
-	oldest, next uint64
-	records      []seglog.Record
+	oldest, next   uint64
+	records        []seglog.Record
+	marks          compactionMarks // zero unless compaction can have changed the records
+	compactedBytes int64           // size of the log, or 0 if it is not compacted
 }
 
 func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
+	ref := w.ref
+	ref.PageVersion = admin.StoredPages
 	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) {
-		p, err := w.broker.ReadLog(ctx, w.ref, from)
+		p, err := w.broker.ReadLog(ctx, ref, from)
 		if err == nil && p.NextOffset < w.mark { // a deposed leader has responded
 			err = fmt.Errorf("%w: its log ends at offset %d, below the committed mark %d", errNotReady, p.NextOffset, w.mark)
 		}
@@ -68,10 +73,18 @@ func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 		rest.oldest = max(rest.oldest, end)
 		return rest, err
 	}
-	return page{oldest: p.OldestOffset, next: p.NextOffset, records: records}, err
+	result := page{oldest: p.OldestOffset, next: p.NextOffset, records: records, compactedBytes: p.Compaction.LogBytes}
+	switch c := p.Compaction; {
+	case max(from, p.OldestOffset) < c.Point:
+		result.marks = compactionMarks{Point: c.Point, Cleaned: c.Cleaned, Purged: c.Purged}
+	case slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind == seglog.KindCompacted }):
+		err = errors.New("the response has compacted records but no Felix-Compaction header for them; check that no proxy removes it")
+	}
+	return result, err
 }
 
-// copyRecords copies the shard up to the committed mark that its first read reports.
+// copyRecords copies the shard up to the committed mark that its first read reports, or further if compaction
+// passes that mark.
 func (w *shardCopy) copyRecords(ctx context.Context) error {
 	if !w.started && w.result.Next == 0 {
 		w.started = true
@@ -91,9 +104,9 @@ func (w *shardCopy) copyRecords(ctx context.Context) error {
 			}
 			w.result, w.buf, end = shardBackup{First: p.oldest, Next: p.oldest}, w.buf[:0], 0
 		}
-		end = cmp.Or(end, p.next)
+		end = max(cmp.Or(end, p.next), p.marks.minEnd(), w.result.Compaction.minEnd())
 		if w.result.Next < end {
-			if err := w.appendRecords(ctx, recordsBelow(p.records, end)); err != nil {
+			if err := w.appendPage(ctx, p, recordsBelow(p.records, end)); err != nil {
 				return err
 			}
 		}
@@ -117,7 +130,7 @@ func (w *shardCopy) copyTo(ctx context.Context, end uint64) error {
 		}
 		if first := min(p.oldest, end); first > w.result.Next { // the broker has since removed the records copied so far
 			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
-		} else if err := w.appendRecords(ctx, recordsBelow(p.records, end)); err != nil {
+		} else if err := w.appendPage(ctx, p, recordsBelow(p.records, end)); err != nil {
 			return err
 		}
 	}
@@ -147,12 +160,16 @@ func (w *shardCopy) copyToCut(ctx context.Context) error {
 			w.notice(ctx, "may end earlier than the other shards, because its next records were removed during the backup")
 			break
 		}
+		if p.marks.Point > 0 {
+			w.notice(ctx, "ends later than the other shards, because its next records were compacted during the backup")
+			return w.copyRecords(ctx)
+		}
 		end = min(end, p.next) // with a wrong clock, the cut can be far in the future
 		records := recordsUntil(p.records, time.UnixMicro(w.cutMicros))
 		if len(records) == 0 {
 			break
 		}
-		if err := w.appendRecords(ctx, records); err != nil {
+		if err := w.appendPage(ctx, p, records); err != nil {
 			return err
 		}
 	}
@@ -181,6 +198,9 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 		return false, nil
 	}
 	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })
+	if _, restart := old.Compaction.copy(p.marks, old.Next, false); restart || !worthReusing(chunks, p) {
+		return false, nil
+	}
 	if chunks, err = w.reusableChunks(ctx, chunks); err != nil {
 		return false, err
 	}
@@ -190,27 +210,36 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 	if len(chunks) == 0 {
 		return false, nil
 	}
-	w.result = shardBackup{First: first, Next: chunks[len(chunks)-1].Next, Tail: old.Tail, Chunks: chunks}
+	w.result = shardBackup{First: first, Next: chunks[len(chunks)-1].Next, Tail: old.Tail, Chunks: chunks, Compaction: old.Compaction}
 	return w.result.Next == p.next, nil
 }
 
 // tailDigest identifies the last offset of a record by its position, time and payload. It does not
 // depend on how a replica grouped events into records.
 func tailDigest(r seglog.Record) (string, error) {
+	r, err := r.Expand()
+	if err != nil {
+		return "", err
+	}
 	r.HasProducer = false
 	last, err := seglog.RecordsFrom([]seglog.Record{r}, r.Next()-1)
 	return digest(logpage.Append(nil, last...)), err
 }
 
-func (w *shardCopy) appendRecords(ctx context.Context, records []seglog.Record) (err error) {
+// appendPage appends the given leading records of p, unless the copy rule makes it empty the copy.
+func (w *shardCopy) appendPage(ctx context.Context, p page, records []seglog.Record) (err error) {
 	if len(records) == 0 || records[0].Base != w.result.Next {
 		return fmt.Errorf("the log changed during the backup and does not continue at offset %d", w.result.Next)
+	}
+	if accepted, err := w.acceptPage(p); !accepted {
+		return err
 	}
 	for _, r := range records {
 		if len(w.buf) == 0 {
 			w.buf, w.openChunk = append(w.buf, chunkHeader...), chunk{First: r.Base}
 		}
 		w.buf = logpage.Append(w.buf, r)
+		w.openChunk.Stored = w.openChunk.Stored || !logpage.Plain(r)
 		w.openChunk.Records += uint64(countEvents(r))
 		w.result.Next, w.newestMicros = r.Next(), max(w.newestMicros, r.TimeMicros)
 		if len(w.buf) >= chunkBytes {
@@ -228,6 +257,7 @@ func (w *shardCopy) flush(ctx context.Context) error {
 	if len(w.buf) == 0 {
 		return nil
 	}
+	copy(w.buf, w.openChunk.header())
 	o, err := w.upload(ctx, w.buf)
 	if err != nil {
 		return err

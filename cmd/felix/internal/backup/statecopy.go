@@ -105,14 +105,19 @@ func (w *shardCopy) copyGroups(ctx context.Context) error {
 
 // copyWithSnapshot stores the shard's current state, apart from its groups, and the records up to that state.
 func (w *shardCopy) copyWithSnapshot(ctx context.Context) error {
-	u, err := w.snapshot(ctx, isGroupEntry)
-	if err != nil {
-		return err
+	for range maxRestarts {
+		u, err := w.snapshot(ctx, isGroupEntry)
+		if err != nil {
+			return err
+		}
+		if err := w.copyTo(ctx, u.next); err != nil {
+			return err
+		}
+		if w.result.isComplete() {
+			return w.appendState(ctx, u)
+		}
 	}
-	if err := w.copyTo(ctx, u.next); err != nil {
-		return err
-	}
-	return w.appendState(ctx, u)
+	return errors.New("compaction removes records faster than the backup copies them; raise the minimum lag or use --exclude")
 }
 
 // appendState closes an upload, and adds its pages and those of the groups to the result.

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -226,6 +227,11 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
+	if errors.Is(err, errCompacted) { // as after retention, nothing suggests a volume rollback
+		if b.earlier, b.settled, err = a, a.settled, nil; b.First <= a.First {
+			return nil
+		}
+	}
 	if continues || a.Next < b.chunksStart() { // after a volume rollback, the earlier offsets belong to other records
 		b.earlier, b.settled = a, a.settled
 	}
@@ -245,10 +251,14 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	if err != nil {
 		return err
 	}
+	marks, revives := a.Compaction.copy(b.Compaction, b.First, false)
 	switch {
 	// The trim happened before the restore time, so the trimmed records are not restored.
 	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First:
+	case continues && revives:
+		after.warnf("shard %d lacks the records below offset %d, because backup %s may lack their tombstones", i, b.First, after.backup)
 	case continues:
+		b.Compaction = marks
 		after.undoesTrim = after.undoesTrim || trimmedTo > a.First
 		b.earlierTable, err = r.readShardTable(ctx, a)
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
@@ -278,7 +288,8 @@ func (r *Repository) isContinuation(ctx context.Context, a, b *shardBackup) (boo
 	}
 	want, wantErr := r.fingerprint(ctx, a.Chunks[len(a.Chunks)-1], a.Next-1)
 	got, err := r.fingerprint(ctx, b.Chunks[i], a.Next-1)
-	return got == want, cmp.Or(wantErr, err)
+	err = cmp.Or(wantErr, err)
+	return err == nil && got == want, err
 }
 
 // fingerprint identifies the content at an offset in a chunk, regardless of how a replica grouped events into records.
@@ -289,6 +300,9 @@ func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (s
 	}
 	if err != nil {
 		return "", err
+	}
+	if records[0].Kind == seglog.KindCompacted {
+		return "", errCompacted
 	}
 	id := fmt.Sprint(records[0].Kind, records[0].TimeMicros)
 	events, err := logpage.Events(&records[0])

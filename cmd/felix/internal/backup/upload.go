@@ -64,7 +64,7 @@ func (w *shardCopy) reusableChunks(ctx context.Context, chunks []chunk) ([]chunk
 // repair uploads a chunk again, which also repairs the earlier backups that use it. It returns false if the broker no
 // longer has exactly those records.
 func (w *shardCopy) repair(ctx context.Context, c chunk) (bool, error) {
-	data := []byte(chunkHeader)
+	data := []byte(c.header())
 	for next := c.First; next < c.Next && int64(len(data)) < c.Bytes; {
 		p, err := w.readPage(ctx, next)
 		if err != nil || len(p.records) == 0 || p.records[0].Base != next {

@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/cmd/felix/internal/offline"
 )
 
@@ -82,16 +83,20 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 		fmt.Fprintf(a.env.Stdout, "The cluster was already recovered and is now %s. Nothing was changed.\n", plan.Cluster)
 		return nil
 	default:
-		lost, corrupt, err := a.checkSurvivor(&cfg, plan.Survivor)
+		found, err := a.checkSurvivor(&cfg, plan.Survivor)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.Stdout, recoveryWarning, plan.Cluster, plan.Survivor, cmp.Or(strings.Join(plan.Fenced, ", "), "none"))
-		if len(lost) > 0 {
-			fmt.Fprintf(a.env.Stdout, "Streams that lose Durable shards: %s\n", strings.Join(lost, ", "))
+		if len(found.lost) > 0 {
+			fmt.Fprintf(a.env.Stdout, "Streams that lose Durable shards: %s\n", strings.Join(found.lost, ", "))
 		}
-		if len(corrupt) > 0 {
-			fmt.Fprintf(a.env.Stdout, "Durable shards on %s that are corrupt or incomplete, and remain so: %s\n", plan.Survivor, strings.Join(corrupt, ", "))
+		if len(found.corrupt) > 0 {
+			fmt.Fprintf(a.env.Stdout, "Durable shards on %s that are corrupt or incomplete, and remain so: %s\n", plan.Survivor, strings.Join(found.corrupt, ", "))
+		}
+		if len(found.partial) > 0 {
+			fmt.Fprintf(a.env.Stdout, "Compacted shards that %s had only partly copied, where keys of any age may be missing or outdated: %s\n",
+				plan.Survivor, strings.Join(found.partial, ", "))
 		}
 	}
 	if dryRun {
@@ -121,36 +126,50 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 	return nil
 }
 
-// checkSurvivor inspects the data of the surviving broker. It returns the streams that would lose Durable shards and
-// the Durable shards that are corrupt, or an error if the recovery could not finish.
-func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []string, _ error) {
+// survivorLosses lists the data that a forced recovery cannot preserve.
+type survivorLosses struct {
+	lost    []string // streams that lose Durable shards
+	corrupt []string // Durable shards that are corrupt
+	partial []string // Quorum shards that are incomplete copies of compacted logs
+}
+
+// checkSurvivor inspects the data of the surviving broker. It returns an error if the recovery could not finish.
+func (a *app) checkSurvivor(cfg *broker.Config, node string) (found survivorLosses, _ error) {
 	if dataDir, process := findRunningBroker(cfg.DataDir); dataDir != "" {
 		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, dataDir)
-		return nil, nil, nil
+		return found, nil
 	}
 	if err := broker.CheckSurvivor(*cfg); err != nil {
-		return nil, nil, err
+		return found, err
 	}
 	dir, err := offline.Open(cfg.DataDir)
 	if err != nil {
-		return nil, nil, err
+		return found, err
 	}
 	defer dir.Close()
 	if len(dir.Faults) > 0 {
-		return nil, nil, fmt.Errorf("cannot recover from broker %s: %s: %w; nothing was changed", node, dir.Faults[0].Path, dir.Faults[0].Err)
+		return found, fmt.Errorf("cannot recover from broker %s: %s: %w; nothing was changed", node, dir.Faults[0].Path, dir.Faults[0].Err)
 	}
 	for i := range dir.Shards {
-		if s := &dir.Shards[i]; !s.Replicated && dir.Scan(s, func(seglog.Record) error { return nil }) != nil {
-			corrupt = append(corrupt, fmt.Sprintf("%s shard %d", s.Name, s.Index))
+		s := &dir.Shards[i]
+		if compacted, _ := seglog.Requires(vfs.OS, s.Dir, seglog.FeatureCompacted); s.Replicated && !compacted {
+			continue // broker.CheckSurvivor has read the shard
+		}
+		name := fmt.Sprintf("%s shard %d", s.Name, s.Index)
+		switch err := dir.Scan(s, func(seglog.Record) error { return nil }); {
+		case !s.Replicated && err != nil:
+			found.corrupt = append(found.corrupt, name)
+		case errors.Is(err, offline.ErrIncompleteCopy):
+			found.partial = append(found.partial, name)
 		}
 	}
 	if log := dir.WAL(); log != nil {
 		// A failure here is only a warning, because the recovery checks the catalog itself.
-		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil {
+		if found.lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil {
 			fmt.Fprintf(a.env.Stderr, "cannot list the streams that lose Durable shards: %s\n", oneLine(err))
 		}
 	}
-	return lost, corrupt, nil
+	return found, nil
 }
 
 // prompt reads one line from standard input. It returns "" if the input ends or fails first.

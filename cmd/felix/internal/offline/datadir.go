@@ -23,6 +23,9 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
+// ErrIncompleteCopy reports a log that lacks the successors of records that compaction removed.
+var ErrIncompleteCopy = errors.New("the copy of a compacted log was interrupted, so keys may be missing or outdated")
+
 // DataDir is a broker's data directory, or a quarantined part of one.
 type DataDir struct {
 	// Shards are the logs that exist or should exist, ordered by stream and shard.
@@ -287,6 +290,8 @@ func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (uint64, er
 		err = s.Loss
 	case err == nil && report.Verdict == seglog.VerdictRefused:
 		err = errors.New(report.Problem.String())
+	case err == nil && !report.Compaction.Complete(report.Next):
+		err = fmt.Errorf("%w: it ends at offset %d, but is compacted up to offset %d", ErrIncompleteCopy, report.Next, report.Compaction.Point)
 	}
 	return report.Next, err
 }

@@ -5,6 +5,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/logpage"
 )
 
 // archive implements backend.Archive for a Durable shard.
@@ -13,6 +14,11 @@ type archive struct{ shard *Shard }
 func (a archive) Records(from uint64, maxBytes int) ([]seglog.Record, error) {
 	records, _, err := a.shard.Segments.Records(from, maxBytes, nil)
 	return records, err
+}
+
+func (a archive) StoredRecords(from uint64, maxBytes int) ([]seglog.Record, seglog.CompactionMarks, error) {
+	records, marks, _, err := logpage.Read(a.shard.Segments, from, maxBytes, nil)
+	return records, marks, err
 }
 
 func (a archive) Import(ctx context.Context, in stream.Import) (uint64, error) {

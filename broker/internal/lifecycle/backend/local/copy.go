@@ -173,6 +173,15 @@ func (c *Copy) adoptProducers(next uint64) error {
 	return c.producers.Restore(snapshot)
 }
 
+// Accept applies the copy rule to the records that are to be appended next. If restart is true, the caller must call
+// Reset instead.
+func (c *Copy) Accept(records []seglog.Record, marks seglog.CompactionMarks) (restart bool, _ error) {
+	if len(records) == 0 {
+		return false, nil
+	}
+	return c.log.AcceptCopy(marks, records[len(records)-1].Next())
+}
+
 // Append appends records, and removes the segments below oldest, the owner's oldest offset.
 func (c *Copy) Append(records []seglog.Record, oldest uint64) error {
 	if err := c.log.Append(records); err != nil {

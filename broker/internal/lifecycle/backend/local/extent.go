@@ -74,7 +74,7 @@ func (b *Backend) Verify(k *Shard, want datadir.Extent, from uint64, maxBytes in
 		if maxBytes <= 0 {
 			return next, nil
 		}
-		records, page, err := k.Segments.Records(next, min(maxBytes, verifyBufferBytes), buf)
+		records, page, err := k.Segments.StoredRecords(next, min(maxBytes, verifyBufferBytes), buf)
 		if removed, ok := errors.AsType[*seglog.TooOldError](err); ok && removed.Oldest > next {
 			next = removed.Oldest
 			continue
@@ -96,6 +96,20 @@ func (b *Backend) Verify(k *Shard, want datadir.Extent, from uint64, maxBytes in
 
 const verifyBufferBytes = 256 << 10
 
+// mayBeRewritten reports whether compaction can have changed a record, by removing it or the start of its batch.
+func (k *Shard) mayBeRewritten(r *seglog.Record) bool {
+	switch point := k.Segments.CompactionMarks().Point; {
+	case r.Kind == seglog.KindCompacted:
+		return true
+	case point == 0 || r.Base > point:
+		return false
+	case r.Base <= k.Oldest():
+		return true
+	}
+	before, _, _ := k.Segments.StoredRecords(r.Base-1, 1, nil) // after an error, the other copy is retained
+	return len(before) > 0 && before[0].Kind == seglog.KindCompacted
+}
+
 // contains returns an error unless the shard reaches as far as want. It also compares the last record, because a shard
 // that was restored from an old volume reuses offsets.
 func (k *Shard) contains(want datadir.Extent) error {
@@ -113,7 +127,7 @@ func (k *Shard) contains(want datadir.Extent) error {
 		k.Health.ReadFailed(err)
 		return err
 	}
-	if len(last) == 0 || Checksum(&last[0]) != want.Last {
+	if len(last) == 0 || Checksum(&last[0]) != want.Last && !k.mayBeRewritten(&last[0]) {
 		return fmt.Errorf("%w: it has a different record at offset %d", ErrBehind, want.End-1)
 	}
 	return nil

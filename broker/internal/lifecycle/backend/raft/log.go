@@ -149,4 +149,14 @@ func (l replicaLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Rec
 	return l.segments.Records(from, maxBytes, buf)
 }
 
+func (l replicaLog) StoredRecords(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
+	return l.segments.StoredRecords(from, maxBytes, buf)
+}
+
+func (l replicaLog) CompactionMarks() seglog.CompactionMarks { return l.segments.CompactionMarks() }
+
+func (l replicaLog) AcceptCopy(source seglog.CompactionMarks, pageEnd uint64) (restart bool, err error) {
+	return l.segments.AcceptCopy(source, pageEnd)
+}
+
 func (l replicaLog) Err() error { return l.segments.Err() }

@@ -31,6 +31,10 @@ func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, 
 		end, err = g.Import(ctx, key, ahead)
 	}
 	if err == nil {
+		if log := b.logState(key); log != nil && !log.segments.CompactionMarks().Complete(end) {
+			log.health.Log.Warn("recovering from an incomplete copy of a compacted shard; keys may be missing or outdated, so restore the stream from a backup",
+				"end", end, "compacted_to", log.segments.CompactionMarks().Point)
+		}
 		_, err = g.Import(ctx, key, gap(end))
 	}
 	if errors.Is(err, stream.ErrClosed) && slices.ContainsFunc(g.Shards(), func(s replica.ShardInfo) bool { return s.Key == key && s.Sealed }) {
