@@ -1,6 +1,7 @@
 package kafkatest
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"hash/crc32"
@@ -29,9 +30,12 @@ type Batch struct {
 	Producer int64
 	Sequence int32
 	Records  []Record
+	// Compressor compresses the records unless it is nil.
+	Compressor kgo.Compressor
 }
 
-func (b Batch) encode() []byte {
+// Message returns the batch as Produce sends it, without its length and checksum.
+func (b Batch) Message() *kmsg.RecordBatch {
 	n := int32(len(b.Records))
 	out := kmsg.RecordBatch{Magic: 2, ProducerID: b.Producer, FirstSequence: b.Sequence, NumRecords: n, LastOffsetDelta: n - 1}
 	out.FirstTimestamp = b.Records[0].TimeMillis
@@ -40,7 +44,11 @@ func (b Batch) encode() []byte {
 		encoded.Length = int32(len(encoded.AppendTo(nil)) - 1)
 		out.Records, out.MaxTimestamp = encoded.AppendTo(out.Records), max(out.MaxTimestamp, r.TimeMillis)
 	}
-	return EncodeBatch(&out)
+	if b.Compressor != nil {
+		data, codec := b.Compressor.Compress(new(bytes.Buffer), out.Records)
+		out.Records, out.Attributes = data, int16(codec)
+	}
+	return &out
 }
 
 // EncodeBatch encodes b with the length and checksum of its contents.
@@ -56,7 +64,7 @@ func (c *Client) Produce(ctx context.Context, p Partition, batches ...Batch) (of
 	var requests []kmsg.Request
 	for _, b := range batches {
 		requests = append(requests, &kmsg.ProduceRequest{Version: 9, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
-			{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: b.encode()}}},
+			{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: EncodeBatch(b.Message())}}},
 		}})
 	}
 	responses, err := Pipeline[*kmsg.ProduceResponse](ctx, c, requests...)
@@ -72,6 +80,19 @@ func (c *Client) Produce(ctx context.Context, p Partition, batches ...Batch) (of
 
 // Fetch returns the records of one response from an offset on, and the high watermark.
 func (c *Client) Fetch(ctx context.Context, p Partition, offset int64, wait time.Duration) (records []Record, end int64, _ error) {
+	response, err := c.FetchRaw(ctx, p, offset, wait)
+	if err != nil {
+		return nil, 0, err
+	}
+	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, response, kgo.DefaultDecompressor(), nil)
+	for _, r := range parsed.Records {
+		records = append(records, Record{Offset: r.Offset, Key: r.Key, Value: r.Value, TimeMillis: r.Timestamp.UnixMilli()})
+	}
+	return records, parsed.HighWatermark, parsed.Err
+}
+
+// FetchRaw is like Fetch, but returns the partition's response without decoding its batches or its error code.
+func (c *Client) FetchRaw(ctx context.Context, p Partition, offset int64, wait time.Duration) (*kmsg.FetchResponseTopicPartition, error) {
 	const maxBytes = 1 << 20
 	response, err := Call[*kmsg.FetchResponse](ctx, c, &kmsg.FetchRequest{
 		Version: 12, ReplicaID: -1, MaxWaitMillis: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: maxBytes,
@@ -80,13 +101,9 @@ func (c *Client) Fetch(ctx context.Context, p Partition, offset int64, wait time
 		},
 	})
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, &response.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	for _, r := range parsed.Records {
-		records = append(records, Record{Offset: r.Offset, Key: r.Key, Value: r.Value, TimeMillis: r.Timestamp.UnixMilli()})
-	}
-	return records, parsed.HighWatermark, parsed.Err
+	return &response.Topics[0].Partitions[0], nil
 }
 
 // The special times of ListOffset.
