@@ -376,3 +376,34 @@ func BenchmarkCompactedSize(b *testing.B) {
 		})
 	}
 }
+
+func TestJournalReplayAfterCompaction(t *testing.T) {
+	d, j, c, cfg := journaledDisk(t)
+	l, _ := mustOpen(t, cfg)
+	h := newKeyedHistory(1, 10)
+	h.extend(t, 30, l)
+	mustCompact(t, l, CompactOptions{Point: h.next - 1, Tombstones: h.next})
+	h.extend(t, 2, l)
+	if err := c.wait(h.next); err != nil {
+		t.Fatal(err)
+	}
+	left := j.crash(durableOnly)
+	defer left.stop()
+	cfg.FS, cfg.Journal, cfg.Committed = d.crash(faultfs.Drop, 1).fs, left, nil
+	l, rec := mustOpen(t, cfg)
+	defer mustClose(t, l)
+	if rec.Next != h.next || rec.Journaled != 2 {
+		t.Fatalf("recovery = %+v, want 2 journaled records up to %d", rec, h.next)
+	}
+	h.check(t, "after a power loss", l)
+}
+
+func TestCompactionStopsAtCorruption(t *testing.T) {
+	d, _, o := dirtyDisk(t, 1)
+	d.flip(d.path(d.bases(segmentSuffix)[1], segmentSuffix), 200, 0)
+	l, _ := mustOpen(t, d.compactConfig())
+	p, err := l.Compact(t.Context(), o)
+	if _, ok := isCorruption(err); !ok || p.Removed != 0 {
+		t.Fatalf("compact = %+v, %v; want no removal and a CorruptionError", p, err)
+	}
+}

@@ -65,7 +65,7 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 		return offset, err
 	}
 	offset := mark
-	// Each window has as many offsets as records are missing, and doubles only to cross offsets without records.
+	// Each window is sized for the missing records at the density of the previous one, and at most doubles.
 	for end, window := mark, uint64(n); n > 0 && end > s.searchFloor(); {
 		from := max(s.searchFloor(), end-min(window, end))
 		var found []uint64
@@ -81,10 +81,13 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 			}
 			at, found = next, found[max(len(found)-n, 0):]
 		}
-		if end, window = from, min(2*window, 1<<62); len(found) > 0 {
+		if window = min(2*window, 1<<62); len(found) > 0 {
 			offset, n = found[0], n-len(found)
-			window = uint64(n)
+			if spacing := (end - from) / uint64(len(found)); uint64(n) <= window/spacing {
+				window = uint64(n) * spacing
+			}
 		}
+		end = from
 	}
 	return offset, nil
 }

@@ -21,6 +21,7 @@ type Log interface {
 }
 
 // Reader reads a log sequentially. Each Read returns a page of whole frames whose offsets are below limit.
+// Any offsets between the frames have no event.
 type Reader interface {
 	Seek(offset uint64)
 	Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
@@ -33,7 +34,7 @@ type segments struct{ *seglog.Log }
 
 func (s segments) Reader(from uint64) Reader {
 	c := s.NewCursor(from)
-	c.AskAbove, c.WithTimes = largeFrameBytes, true
+	c.AskAbove, c.WithTimes, c.AcrossCompacted = largeFrameBytes, true, true
 	return c
 }
 

@@ -50,7 +50,7 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 	p := Piece{size: first.Size, entries: 1, Records: int(first.Count), Next: first.Base + uint64(first.Count)}
 	for p.size < len(b) && p.Next < mark {
 		f, err := wire.PeekOffsetFrame(b[p.size:])
-		if err != nil || f.HasMetadata || !s.canExtend(&p, f, maxBytes) {
+		if err != nil || f.HasMetadata || f.Base != p.Next || !s.canExtend(&p, f, maxBytes) {
 			break
 		}
 		p.size += f.Size
@@ -66,7 +66,7 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 }
 
 func (s *Subscription) canExtend(p *Piece, f wire.FrameInfo, maxBytes int) bool {
-	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.withinLimit(p.entries+1, p.size+f.Size)
+	return p.size+f.Size <= maxBytes && s.withinLimit(p.entries+1, p.size+f.Size)
 }
 
 // needsRewrite reports whether the next frame must be rewritten to start at the cursor or to report skipped offsets.

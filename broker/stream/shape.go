@@ -115,10 +115,13 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 		if p.size == len(b) || p.Next >= min(mark, split) {
 			break
 		}
-		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || !s.canExtend(&p, f, maxBytes) {
+		if f, err = wire.PeekOffsetFrame(b[p.size:]); err != nil || f.Base >= min(mark, split) || !s.canExtend(&p, f, maxBytes) {
 			break
 		}
 		key = span{from: f.Base}
+		if s.opts.Skips { // a page of a compacted log can skip offsets before every frame
+			key.skipped = f.Base - p.Next
+		}
 	}
 	p.Bytes, p.block = first.bytesThrough(last), first.block
 	return p, true
