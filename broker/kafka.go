@@ -30,11 +30,22 @@ func kafkaWithDefaults(k *Kafka, dev bool) *Kafka {
 // KafkaAddr returns the address of the Kafka listener, or nil if it is disabled.
 func (b *Broker) KafkaAddr() net.Addr { return b.server.KafkaAddr() }
 
+// compactsTopics returns the effective value of Kafka.Compaction.
+func (b *Broker) compactsTopics() bool {
+	if set := b.cfg.Kafka.Compaction; set != nil {
+		return *set
+	}
+	if s, ok := b.mode.(*standalone); ok {
+		return s.store.State().CompactsTopics()
+	}
+	return b.member != nil && b.member.cluster.State().CompactsTopics()
+}
+
 func (b *Broker) kafkaBackend() kafka.Backend {
 	if b.cfg.Kafka == nil {
 		return kafka.Backend{}
 	}
-	backend := kafka.Backend{Topics: adminapi.Topics{API: b.api, Relay: b.relay != nil}}
+	backend := kafka.Backend{Topics: adminapi.Topics{API: b.api, Relay: b.relay != nil}, CompactsTopics: b.compactsTopics}
 	if b.member != nil {
 		backend.Cluster = &kafkaCluster{member: b.member}
 	}

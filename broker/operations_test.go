@@ -34,7 +34,7 @@ func settings(v reflect.Value, prefix string, yield func(name string, v reflect.
 		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct:
 			settings(reflect.Zero(f.Type().Elem()), prefix+name+".", yield)
 		case f.Kind() == reflect.Pointer && f.Type().Elem().Kind() != reflect.Struct:
-			yield(prefix+name, f.Elem())
+			yield(prefix+name, f) // nil if the default depends on stored data
 		case f.Kind() == reflect.Pointer:
 			yield(prefix+name, f)
 			settings(f.Elem(), prefix+name+".", yield)

@@ -51,7 +51,11 @@ func (b *Broker) restoreVersion(store *metadata.File) (stored bool) {
 		}
 		return err
 	})
-	err := store.Finalize(cmp.Or(b.standaloneVersion, gate.Supported()))
+	finalize := store.Finalize
+	if b.standaloneVersion == 0 {
+		finalize = store.FinalizeNew
+	}
+	err := finalize(cmp.Or(b.standaloneVersion, gate.Supported()))
 	if err != nil {
 		b.log.Warn("failed to store the finalized format version; retrying at the next start", slog.Any("error", err))
 		gate.Advance(cmp.Or(b.standaloneVersion, capability.Implicit))

@@ -143,11 +143,14 @@ func (c *Client) PublishIf(ctx context.Context, s Stream, shard uint32, expected
 }
 
 // PublishMessagesIf is like PublishIf, but also stores each message's key and headers. The keys do not affect routing.
-// A broker that cannot store keys and headers rejects the call. A message with an ID is rejected too.
+// A broker that cannot store keys and headers rejects the call. A tombstone or a message with an ID is rejected too.
 func (c *Client) PublishMessagesIf(ctx context.Context, s Stream, shard uint32, expected uint64, messages ...Message) error {
 	records := wire.Records{Count: uint32(len(messages))}
-	hasMetadata := slices.ContainsFunc(messages, func(m Message) bool { return m.keyed() || len(m.Headers) > 0 || m.ID != "" })
+	hasMetadata := slices.ContainsFunc(messages, func(m Message) bool { return m.hasAttributes() })
 	for _, m := range messages {
+		if m.Tombstone {
+			return &UnsupportedError{What: "tombstones in a conditional publish"}
+		}
 		records.Bytes = wire.AppendRecord(records.Bytes, m.Payload)
 		if hasMetadata {
 			records.Meta = records.Meta.Append(1, wire.Attributes{Keyed: m.keyed(), Key: m.Key, Headers: encodeHeaders(m.Headers), ID: []byte(m.ID)})

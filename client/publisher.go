@@ -168,7 +168,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 		return nil, err
 	}
 	var attributes wire.Attributes
-	if m.keyed() || len(m.Headers) > 0 || m.ID != "" {
+	if m.hasAttributes() {
 		var err error
 		if attributes, err = p.encodeAttributes(&m); err != nil {
 			return nil, err

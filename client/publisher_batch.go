@@ -120,14 +120,20 @@ func (p *Publisher) recycle(b *batch) {
 	b.records, b.meta, b.serialSteps = nil, batchMetadata{}, nil
 }
 
-var errNoHeaders = &UnsupportedError{What: "record headers"}
+var (
+	errNoHeaders    = &UnsupportedError{What: "record headers"}
+	errNoTombstones = &UnsupportedError{What: "tombstones"}
+)
 
 // encodeAttributes validates and encodes m's key, headers and ID. It omits the key if that would make the record too large.
 func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) {
 	if err := checkMessageID(m.ID); err != nil {
 		return a, err
 	}
-	a.ID = []byte(m.ID)
+	if err := m.checkTombstone(); err != nil {
+		return a, err
+	}
+	a.ID, a.Null = []byte(m.ID), m.Tombstone
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
 	}
@@ -181,7 +187,7 @@ func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 	m.encoded = m.encoded[:m.lastRunPos].Append(m.lastRunCount, *a)
 }
 
-// continuesRun reports whether a has the key and headers of the last run.
+// continuesRun reports whether a has the attributes of the last run.
 func (m *batchMetadata) continuesRun(a *wire.Attributes) bool {
 	run := m.encoded[m.lastRunPos:]
 	if !bytes.Contains(run, a.Key) { // much cheaper than decoding the run
@@ -189,7 +195,7 @@ func (m *batchMetadata) continuesRun(a *wire.Attributes) bool {
 	}
 	reader := run.Reader(0)
 	last := reader.Next()
-	return last.Keyed == a.Keyed && bytes.Equal(last.Key, a.Key) && bytes.Equal(last.Headers, a.Headers)
+	return last.Keyed == a.Keyed && last.Null == a.Null && bytes.Equal(last.Key, a.Key) && bytes.Equal(last.Headers, a.Headers)
 }
 
 // rejected reports whether a broker rejected every write of the batch, so that it is known not to be stored.

@@ -34,6 +34,8 @@ func (st *publishStream) unsupported(meta wire.Metadata) error {
 		return errNoMessageIDs
 	case !st.hasMetadata && meta.HasHeaders():
 		return errNoHeaders
+	case !st.hasFields && meta.HasFields():
+		return errNoTombstones
 	}
 	return nil
 }

@@ -26,9 +26,23 @@ type Message struct {
 	// An ID has at most MaxMessageID bytes and is not delivered to subscribers. If the broker cannot deduplicate by ID,
 	// the publish fails.
 	ID string
+	// Tombstone publishes a null value, which deletes Key from a compacted stream. An empty Payload alone does not. A
+	// tombstone requires a key and no Payload. If the broker cannot store null values, the batch fails.
+	Tombstone bool
 }
 
 func (m *Message) keyed() bool { return m.Keyed || len(m.Key) > 0 }
+
+func (m *Message) hasAttributes() bool {
+	return m.keyed() || len(m.Headers) > 0 || m.ID != "" || m.Tombstone
+}
+
+func (m *Message) checkTombstone() error {
+	if m.Tombstone && (!m.keyed() || len(m.Payload) > 0) {
+		return &Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: "a tombstone requires a key and no payload"}
+	}
+	return nil
+}
 
 // Receipt is the broker's acknowledgement of a record.
 type Receipt struct {
@@ -79,9 +93,12 @@ type Metadata struct {
 	Headers []Header
 	// ProducerTime is the time that a Kafka producer gave the record. It is zero for other records.
 	ProducerTime time.Time
-	// Null reports that a Kafka producer sent a null value, which is delivered as an empty payload.
+	// Null reports that the value is null, which is delivered as an empty payload.
 	Null bool
 }
+
+// Tombstone reports whether the record deletes its key. It returns false if m is nil, so request metadata.
+func (m *Metadata) Tombstone() bool { return m != nil && m.Keyed && m.Null }
 
 // NewMetadata decodes the attributes of a record, such as those of a Frame. The result shares no memory with the input.
 func NewMetadata(a wire.Attributes) *Metadata {

@@ -56,6 +56,9 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull != 'RejectNew'",optionalOldSelf=true,message="retention.onFull: RejectNew is not supported with durability Postgres",fieldPath=.retention.onFull
 // +kubebuilder:validation:XValidation:rule="!has(self.groups) || size(self.groups) == 0 || self.durability != 'Memory'",message="groups are not allowed with durability Memory, which has no log to read from",fieldPath=.groups
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.compact) || !self.retention.compact || (self.durability != 'Memory' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))",message="retention.compact keeps all records, so it is not allowed with maxBytes, maxAge or durability Memory",fieldPath=.retention.compact
+// +kubebuilder:validation:XValidation:rule="self.durability in ['Durable', 'Quorum'] || !has(self.compaction)",message="compaction requires durability Durable or Quorum",fieldPath=.compaction
+// +kubebuilder:validation:XValidation:rule="self.durability in ['Durable', 'Quorum'] || !has(self.storageCompression) || self.storageCompression == 'None'",message="storageCompression requires durability Durable or Quorum",fieldPath=.storageCompression
+// +kubebuilder:validation:XValidation:rule="self.shards <= oldSelf.shards || !has(self.compaction) || !self.compaction.enabled",message="shards cannot be added to a compacted stream, because a tombstone would not delete the records in the former shard of its key",fieldPath=.shards
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
@@ -124,10 +127,22 @@ type FelixStreamSpec struct {
 	SubscriberQueue *StreamQueue `json:"subscriberQueue,omitempty"`
 
 	// Compression of deliveries. With Zstd, brokers and relays compress each batch once for all clients that support it,
-	// and other clients receive plain frames. Stored records are not compressed. Defaults to None. Can be changed.
+	// and other clients receive plain frames. Defaults to None. Can be changed.
 	// +optional
 	// +kubebuilder:validation:Enum=None;Zstd
 	Compression string `json:"compression,omitempty"`
+
+	// Compression of stored records. With Zstd, brokers compress new batches before replicating and storing them. That
+	// requires format version 8 and durability Durable or Quorum. If unset, the stream keeps its setting, which is
+	// initially None. Can be changed.
+	// +optional
+	// +kubebuilder:validation:Enum=None;Zstd
+	StorageCompression string `json:"storageCompression,omitempty"`
+
+	// Key compaction, which retains the latest record of each key and prevents adding shards. Requires format version 8
+	// and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
+	// +optional
+	Compaction *Compaction `json:"compaction,omitempty"`
 
 	// List of up to 64 consumer groups that the operator creates and configures, keyed by name. Removing an entry
 	// leaves the group, its settings and its position on the brokers. Groups that are not listed are not changed.
@@ -220,7 +235,7 @@ type Retention struct {
 	// +kubebuilder:default=DropOldest
 	OnFull RetentionPolicy `json:"onFull,omitempty"`
 
-	// Whether the stream reports cleanup.policy=compact to Kafka clients. Felix does not compact, so such a stream keeps
+	// Whether the stream reports cleanup.policy=compact to Kafka clients. Without spec.compaction, such a stream keeps
 	// all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
 	// unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
 	// changed.

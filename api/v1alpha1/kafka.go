@@ -60,4 +60,10 @@ type KafkaListener struct {
 	// FelixStream, and needs spec.storage. Relays ignore the setting. Defaults to false. Changing it restarts the brokers.
 	// +optional
 	AutoCreateTopics bool `json:"autoCreateTopics,omitempty"`
+
+	// Whether brokers compact a topic when a Kafka client gives it a compact cleanup.policy. Existing topics are not
+	// changed. Defaults to true, unless the cluster was created by a release without compaction. Changing it restarts the
+	// brokers.
+	// +optional
+	Compaction *bool `json:"compaction,omitempty"`
 }

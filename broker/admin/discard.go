@@ -35,6 +35,9 @@ func discardWarnings(before, updated *Stream) (warnings []string) {
 	if memory && shardLimit(updated) == 0 && !rejectsNew(after) && (shardLimit(before) > 0 || rejectsNew(&before.Spec)) && exceeds(0) {
 		warnings = append(warnings, "each shard now retains the broker's default tail size; its oldest records beyond that are discarded")
 	}
+	if after.Compaction.Enabled && !before.Spec.Compaction.Enabled && exceeds(0) {
+		warnings = append(warnings, "records that a later record with the same key supersedes are discarded")
+	}
 	return warnings
 }
 

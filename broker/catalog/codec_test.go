@@ -68,6 +68,7 @@ func TestCommandsGolden(t *testing.T) {
 func TestCommandsGoldenOfVersion2(t *testing.T) {
 	seen := golden(t, "testdata/commands-v2.jsonl", 2, everyLaterCommand())
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
+	maps.Copy(seen, golden(t, "testdata/commands-finalize-v8.jsonl", 8, []Command{Finalize{Version: 8, CompactTopics: true}}))
 	if len(seen) != len(latestVersions) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(latestVersions))
 	}

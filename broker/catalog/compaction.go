@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -46,6 +47,31 @@ func (s StreamSpec) validateStorage() (errs []error) {
 	return errs
 }
 
+const formerShardReason = "a tombstone would not delete the records in its key's former shard"
+
+// checkFormerShards rejects a change after which a compacted stream could have one key in several shards.
+func (e *Entry) checkFormerShards(ch *Change) error {
+	if ch.Step != nil && ch.Step.Adding != nil {
+		ch = ch.Step.Adding
+	}
+	after := ch.Apply(e.Spec)
+	enables := after.Compaction.Enabled && !e.Spec.Compaction.Enabled
+	switch {
+	case enables && e.Epochs.Adding != nil:
+		return errors.New("cannot enable compaction while shards are being added")
+	case ch.IgnoreFormerShards:
+	case after.Compaction.Enabled && after.Shards > e.Spec.Shards:
+		return errors.New("cannot add shards to a compacted stream: " + formerShardReason + "; copy the records to a stream with more shards")
+	case enables && e.hasShardHistory():
+		return errors.New("cannot enable compaction after shards were added: " + formerShardReason +
+			"; trim the records from before the addition, or copy the records to a new stream")
+	}
+	return nil
+}
+
+// CompactsTopics reports whether the deployment was created with Finalize.CompactTopics.
+func (s *State) CompactsTopics() bool { return s.compactTopics }
+
 // createsStream reports whether cmd creates or imports a stream whose settings match.
 func createsStream(cmd Command, matches func(*StreamSpec) bool) bool {
 	switch c := cmd.(type) {
@@ -59,7 +85,9 @@ func createsStream(cmd Command, matches func(*StreamSpec) bool) bool {
 
 func usesCompaction(cmd Command) bool {
 	update, _ := cmd.(UpdateStream)
-	return update.Change.Compaction != nil || createsStream(cmd, func(s *StreamSpec) bool { return s.Compaction != Compaction{} })
+	finalize, _ := cmd.(Finalize)
+	return update.Change.Compaction != nil || update.Change.IgnoreFormerShards || finalize.CompactTopics ||
+		createsStream(cmd, func(s *StreamSpec) bool { return s.Compaction != Compaction{} })
 }
 
 func usesStorageCompression(cmd Command) bool {

@@ -36,6 +36,8 @@ type fileBody struct {
 
 	Finalized   int          `json:"finalized,omitempty"`    // added in file version 8
 	KafkaGroups []KafkaGroup `json:"kafka_groups,omitempty"` // added in file version 8
+
+	CompactTopics bool `json:"compact_topics,omitempty"` // added in file version 9
 }
 
 // encode encodes a state deterministically. It uses the lowest file version that can represent the state (see
@@ -54,6 +56,7 @@ func encode(s *State) ([]byte, error) {
 
 func envelopeOf(s *State) (fileEnvelope, error) {
 	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Tombstones: make([]fileTombstone, 0, s.tombstones.len())}
+	body.CompactTopics = s.compactTopics
 	for e := range s.All() {
 		body.Streams = append(body.Streams, entryToFile(e))
 	}
@@ -156,7 +159,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 		return nil, corrupt("content", err)
 	}
 	st := New()
-	st.floor, st.finalized = body.Floor, body.Finalized
+	st.floor, st.finalized, st.compactTopics = body.Floor, body.Finalized, body.CompactTopics
 	st.kafkaGroups = st.kafkaGroups.with(body.KafkaGroups...)
 	for _, f := range body.Streams {
 		e, err := entryFromFile(f)

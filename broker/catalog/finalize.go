@@ -10,6 +10,9 @@ import (
 // supports only those versions can read neither this command nor the resulting file.
 type Finalize struct {
 	Version int `json:"version"`
+	// CompactTopics makes Kafka's cleanup.policy enable compaction by default. It is set only for a new deployment, where
+	// no application relies on compact topics that keep all records. It requires command version 8.
+	CompactTopics bool `json:"compact_topics,omitempty"`
 }
 
 func (Finalize) kind() Kind { return "finalize" }
@@ -20,6 +23,7 @@ func (c Finalize) apply(t *transition) error {
 	}
 	if c.Version > t.old.finalized {
 		t.next.finalized, t.result.Changed = c.Version, true
+		t.next.compactTopics = t.old.compactTopics || c.CompactTopics
 	}
 	return nil
 }
@@ -47,7 +51,14 @@ func (c *Catalog) FormatVersion() int {
 
 // Finalize raises the finalized format version. If necessary, it rewrites the file so that releases without support for
 // that version refuse to open it. Until Finalize is called, the file's version depends only on its content.
-func (c *Catalog) Finalize(version int) error {
+func (c *Catalog) Finalize(version int) error { return c.finalize(version, false) }
+
+// FinalizeNew is like Finalize, for a deployment that has no data yet.
+func (c *Catalog) FinalizeNew(version int) error {
+	return c.finalize(version, version >= int(capability.Compaction.Version()))
+}
+
+func (c *Catalog) finalize(version int, compactTopics bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.finalized
@@ -55,7 +66,7 @@ func (c *Catalog) Finalize(version int) error {
 	var err error
 	switch st := c.State(); {
 	case c.finalized > capability.Implicit:
-		_, err = c.applyAndCommit(Finalize{Version: int(c.finalized)})
+		_, err = c.applyAndCommit(Finalize{Version: int(c.finalized), CompactTopics: compactTopics})
 	case c.finalized >= capability.CatalogJournal.Version() && c.journal.end == 0:
 		err = c.commit(st, st)
 	}

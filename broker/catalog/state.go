@@ -15,7 +15,8 @@ type State struct {
 	tombstones fifo[tombstone]
 	// floor is the first offset of a new stream whose name has no tombstone. Evicting a tombstone raises floor to at
 	// least that tombstone's offsets, so they are never reused.
-	floor uint64
+	floor         uint64
+	compactTopics bool // set by Finalize.CompactTopics
 	// finalized is the format version set by the latest Finalize command.
 	finalized   int
 	kafkaGroups kafkaGroupIndex

@@ -26,6 +26,9 @@ type Change struct {
 	Step               *EpochStep   `json:"step,omitempty"`
 	StorageCompression *Compression `json:"storage_compression,omitempty"`
 	Compaction         *Compaction  `json:"compaction,omitempty"`
+	// IgnoreFormerShards permits compaction together with added shards, as Kafka does. A key's records in its former
+	// shard are then neither superseded nor deleted.
+	IgnoreFormerShards bool `json:"ignore_former_shards,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,

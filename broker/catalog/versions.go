@@ -26,7 +26,7 @@ var latestVersions = map[Kind]int{
 	CreateStream{}.kind(): 8, UpdateStream{}.kind(): 8, SealStream{}.kind(): 2,
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
-	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7,
+	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7, Finalize{}.kind(): 8,
 }
 
 // CommandVersion returns the version in which a command is encoded. See Requires for the capability that must be

@@ -210,7 +210,8 @@ func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 		return err
 	}
 	if v := c.cfg.Capabilities.Finalized(); v > capability.Implicit {
-		commands = slices.Insert(commands, 1, catalog.Command(catalog.Finalize{Version: int(v)}))
+		compact := c.cfg.Capabilities.Enabled(capability.Compaction) && (c.cfg.ImportVersion == 0 || standalone.CompactsTopics())
+		commands = slices.Insert(commands, 1, catalog.Command(catalog.Finalize{Version: int(v), CompactTopics: compact}))
 	}
 	for _, cmd := range commands {
 		r, err := c.proposeWithRetry(ctx, cmd)

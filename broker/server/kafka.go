@@ -24,6 +24,9 @@ type Kafka struct {
 	// AutoCreateTopics creates a missing topic when a client with the permission stream.manage asks for it. Defaults to
 	// true in development mode.
 	AutoCreateTopics *bool `json:"auto_create_topics,omitempty"`
+	// Compaction enables compaction on a topic when a client gives it a compact cleanup.policy. Defaults to true, unless
+	// the deployment was created by a release without compaction.
+	Compaction *bool `json:"compaction,omitempty"`
 }
 
 func (k *Kafka) validate() error {

@@ -70,6 +70,9 @@ func kafkaArgs(b *v1alpha1.FelixBroker) []string {
 	if k.AutoCreateTopics {
 		args = append(args, "--kafka-auto-create-topics")
 	}
+	if k.Compaction != nil {
+		args = append(args, "--kafka-compaction="+strconv.FormatBool(*k.Compaction))
+	}
 	return args
 }
 

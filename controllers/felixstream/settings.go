@@ -56,6 +56,10 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 	if c := strings.ToLower(s.Spec.Compression); c != admin.CompressionNone {
 		spec.Compression = c
 	}
+	if c := strings.ToLower(s.Spec.StorageCompression); c != admin.CompressionNone {
+		spec.StorageCompression = c
+	}
+	spec.Compaction = desiredCompaction(s.Spec.Compaction)
 	if q := s.Spec.SubscriberQueue; q != nil {
 		spec.Queue.OnFull = string(q.OnFull)
 		if q.Capacity != nil {
@@ -79,6 +83,16 @@ func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.Stre
 			unresolvable = cmp.Or(unresolvable, "the compact policy, which keeps all records (set retention.compact to false to apply the limits)")
 		}
 		want.Retention = have.Retention
+	}
+	if s.Spec.StorageCompression == "" {
+		want.StorageCompression = have.StorageCompression
+	}
+	if s.Spec.Compaction == nil {
+		want.Compaction = have.Compaction
+	}
+	if want.Compaction.Enabled && want.Shards > have.Shards { // the brokers would reject the other settings too
+		unresolvable = cmp.Or(unresolvable, fmt.Sprintf("%d shards instead of %d (a compacted stream cannot gain shards)", have.Shards, want.Shards))
+		want.Shards = have.Shards
 	}
 	return want, unresolvable
 }
@@ -126,6 +140,14 @@ func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []s
 		change.Compression = new(cmp.Or(want.Compression, admin.CompressionNone))
 		note("compression", *change.Compression, cmp.Or(have.Compression, admin.CompressionNone))
 	}
+	if want.StorageCompression != have.StorageCompression {
+		change.StorageCompression = new(cmp.Or(want.StorageCompression, admin.CompressionNone))
+		note("storageCompression", *change.StorageCompression, cmp.Or(have.StorageCompression, admin.CompressionNone))
+	}
+	if want.Compaction != have.Compaction {
+		change.Compaction = new(want.Compaction)
+		note("compaction", formatCompaction(want.Compaction), formatCompaction(have.Compaction))
+	}
 	return change, diffs
 }
 
@@ -170,6 +192,13 @@ func appliedHash(s *v1alpha1.FelixStream) string {
 	if c := s.Spec.Retention.Compact; c != nil && !*c {
 		hash += "-delete"
 	}
+	storage := s.Spec.StorageCompression
+	if c := s.Spec.Compaction; c != nil {
+		storage += formatCompaction(desiredCompaction(c))
+	}
+	if storage != "" {
+		hash = shortHash(hash + storage)
+	}
 	return hash
 }
 
@@ -180,7 +209,11 @@ func specHash(want admin.StreamSpec) string {
 	if want.IsCache() {
 		text = fmt.Sprint(want.Cache.MaxBytes, want.Cache.HistoryBytes)
 	}
-	sum := sha256.Sum256([]byte(text + want.Compression))
+	return shortHash(text + want.Compression)
+}
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:12])
 }
 

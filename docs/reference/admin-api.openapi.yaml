@@ -1100,6 +1100,13 @@ components:
         database:
           description: Database location. Postgres streams only. Immutable.
           $ref: '#/components/schemas/Database'
+        storage_compression:
+          description: Compression that brokers apply before storing a batch. Defaults to none. Durable and Quorum streams only.
+          type: string
+          enum: [none, zstd]
+        compaction:
+          description: Key compaction. Durable and Quorum streams only.
+          $ref: '#/components/schemas/Compaction'
         compression:
           description: Compression of delivered records. Defaults to none.
           type: string
@@ -1127,8 +1134,27 @@ components:
           type: string
           enum: [DropOldest, RejectNew]
         compact:
-          description: Whether the stream has Kafka's cleanup.policy=compact. It keeps all records and cannot have a size or age limit.
+          description: Whether the stream has Kafka's cleanup.policy=compact. It cannot have a size or age limit, and keeps all records unless compaction is enabled.
           type: boolean
+    Compaction:
+      description: The removal of records that a later record with the same key supersedes.
+      type: object
+      properties:
+        enabled:
+          description: Whether to remove superseded records. They cannot be recovered.
+          type: boolean
+        min_lag:
+          description: Age below which a record is not compacted.
+          type: string
+          format: go-duration
+        max_lag:
+          description: Age at which a record is due for compaction. Defaults to no deadline.
+          type: string
+          format: go-duration
+        tombstone_lifetime:
+          description: Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
+          type: string
+          format: go-duration
     Queue:
       description: The lag limit of each subscription. Unset fields use the broker's defaults.
       type: object
@@ -1294,6 +1320,13 @@ components:
         fsync:
           description: New sync policy.
           $ref: '#/components/schemas/Fsync'
+        storage_compression:
+          description: New storage compression. It applies to new records.
+          type: string
+          enum: [none, zstd]
+        compaction:
+          description: New compaction settings.
+          $ref: '#/components/schemas/Compaction'
         compression:
           description: New compression.
           type: string

@@ -28,6 +28,10 @@ paths:
           in: query
           description: With batch, each record in the body follows a JSON line with its size and, optionally, its id and headers.
           schema: {type: string, enum: [batch]}
+        - name: tombstone
+          in: query
+          description: Publishes one null value, which deletes the key from a compacted stream. Requires key and an empty body.
+          schema: {type: boolean}
         - name: Felix-Headers
           in: header
           description: Headers of all records in the body, as comma-separated NAME=VALUE pairs that are percent-encoded.
@@ -399,7 +403,7 @@ components:
         headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
         payload: {type: string}
         payload_base64: {type: string, format: byte}
-        "null": {type: boolean, description: Set if a Kafka producer sent a null value. The payload is then empty.}
+        "null": {type: boolean, description: Set for a tombstone or another null value. The payload is then empty.}
         producer_time_ms: {type: integer, format: int64, description: Unix time that a Kafka producer gave the record.}
     Header:
       type: object

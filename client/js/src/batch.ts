@@ -8,12 +8,16 @@ export interface OutgoingRecord {
   id: string | undefined;
   /** In the syntax of `Felix-Headers`. */
   headers: string | undefined;
+  tombstone: boolean;
 }
 
 type ReceiptBody = Omit<Receipt, "duplicate"> & Partial<Receipt>;
 
 /** @internal Reports whether a record can join the batch that starts with `first`. A record with an invalid ID is rejected alone. */
 export function canShareBatch(first: OutgoingRecord, record: OutgoingRecord): boolean {
+  if (first.tombstone || record.tombstone) {
+    return false;
+  }
   const ids = [first.id, record.id];
   return ids.every((id) => id === undefined) || ids.every((id) => id && toBytes(id).length <= 255);
 }
@@ -24,7 +28,8 @@ export function publishRequest(path: string, records: OutgoingRecord[]): Request
     const parts = records.flatMap(({ payload, id, headers }) => [toBytes(`${JSON.stringify({ size: payload.length, id, headers })}\n`), payload]);
     return { op: "POST", path: `${path}&format=batch`, body: concat(parts) };
   }
-  const { payload, id, headers } = records[0]!;
+  const { payload, id, headers, tombstone } = records[0]!;
+  path += tombstone ? "&tombstone=true" : "";
   // The broker removes one pair of quotes, so these preserve any that the ID has.
   return { op: "POST", path, headers: { "Idempotency-Key": id === undefined ? id : `"${id}"`, "Felix-Headers": headers }, body: payload };
 }

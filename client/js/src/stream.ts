@@ -15,6 +15,8 @@ export interface StreamRecord {
   keyBytes: Uint8Array | undefined;
   headers: [name: string, value: Content][];
   payload: Content;
+  /** Set if the record deletes its key. The payload is then empty. */
+  tombstone?: true;
 }
 
 /** The shard's records from offset `from` up to but excluding `to` are lost. With a key filter, none of them may have matched. */
@@ -52,6 +54,8 @@ export interface PublishOptions {
   headers?: Record<string, Bytes> | [name: string, value: Bytes][] | undefined;
   /** The message ID. Defaults to a random one. With null, the record has none and is not retried after an unknown outcome. */
   id?: string | null | undefined;
+  /** Deletes `key` from a compacted stream. The payload must be empty. */
+  tombstone?: boolean | undefined;
   /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
   signal?: AbortSignal | undefined;
 }
@@ -72,6 +76,7 @@ interface RecordBody {
   headers?: { name: string; value?: string; value_base64?: string }[];
   payload?: string;
   payload_base64?: string;
+  null?: boolean;
 }
 
 function decode(type: string, data: unknown): StreamEvent | undefined {
@@ -89,6 +94,7 @@ function decode(type: string, data: unknown): StreamEvent | undefined {
     keyBytes: key?.bytes(),
     headers: (body.headers ?? []).map((header) => [header.name, contentOf(header.value, header.value_base64)]),
     payload: contentOf(body.payload, body.payload_base64),
+    ...(key && body.null ? { tombstone: true } : {}),
   };
 }
 
@@ -115,13 +121,13 @@ export class Stream {
    * Retries store no duplicate.
    */
   async publish(payload: Bytes, options: PublishOptions = {}): Promise<Receipt> {
-    checkOptions(options, "key headers id signal");
-    const { key, headers = [], id = randomId(), signal } = options;
+    checkOptions(options, "key headers id tombstone signal");
+    const { key, headers = [], id = randomId(), tombstone = false, signal } = options;
     if (id !== null && typeof id !== "string") {
       throw new TypeError("id must be a string or null");
     }
     const pairs = (Array.isArray(headers) ? headers : Object.entries(headers)).map((pair) => pair.map(percentEncode).join("="));
-    return this.#publisher.publish(this.#path, key, { payload: toBytes(payload), id: id ?? undefined, headers: pairs.join(",") || undefined }, signal);
+    return this.#publisher.publish(this.#path, key, { payload: toBytes(payload), id: id ?? undefined, headers: pairs.join(",") || undefined, tombstone }, signal);
   }
 
   /** Starts a subscription that delivers each matching record once, or reports a gap. */

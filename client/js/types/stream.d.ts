@@ -11,6 +11,8 @@ export interface StreamRecord {
     keyBytes: Uint8Array | undefined;
     headers: [name: string, value: Content][];
     payload: Content;
+    /** Set if the record deletes its key. The payload is then empty. */
+    tombstone?: true;
 }
 /** The shard's records from offset `from` up to but excluding `to` are lost. With a key filter, none of them may have matched. */
 export interface Gap {
@@ -43,6 +45,8 @@ export interface PublishOptions {
     headers?: Record<string, Bytes> | [name: string, value: Bytes][] | undefined;
     /** The message ID. Defaults to a random one. With null, the record has none and is not retried after an unknown outcome. */
     id?: string | null | undefined;
+    /** Deletes `key` from a compacted stream. The payload must be empty. */
+    tombstone?: boolean | undefined;
     /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
     signal?: AbortSignal | undefined;
 }

@@ -888,6 +888,12 @@ spec:
                       If true, brokers create a missing topic when a client with the verb manage requests it. Such a topic has no
                       FelixStream, and needs spec.storage. Relays ignore the setting. Defaults to false. Changing it restarts the brokers.
                     type: boolean
+                  compaction:
+                    description: |-
+                      Whether brokers compact a topic when a Kafka client gives it a compact cleanup.policy. Existing topics are not
+                      changed. Defaults to true, unless the cluster was created by a release without compaction. Changing it restarts the
+                      brokers.
+                    type: boolean
                   externalTrafficPolicy:
                     default: Local
                     description: |-

@@ -113,6 +113,10 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 	if setIfPresent(&spec.Compression, change.Compression); spec.Compression == admin.CompressionNone {
 		spec.Compression = ""
 	}
+	if setIfPresent(&spec.StorageCompression, change.StorageCompression); spec.StorageCompression == admin.CompressionNone {
+		spec.StorageCompression = ""
+	}
+	setIfPresent(&spec.Compaction, change.Compaction)
 	setIfPresent(&spec.Fsync, change.Fsync)
 	setIfPresent(&spec.Owner, change.Owner)
 	if spec, err = normalizeSpec(spec); err != nil {

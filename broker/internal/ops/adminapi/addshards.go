@@ -36,7 +36,7 @@ const (
 // update changes a stream. It refuses to add shards if any shard stores commit state. Adding shards changes the routing
 // of entities, which would separate them from their state.
 func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.Change) (*registry.Stream, error) {
-	if change.Shards == nil && change.Retention == nil && change.TailBytes == nil {
+	if change.Shards == nil && change.Retention == nil && change.TailBytes == nil && change.Compaction == nil {
 		return a.Registry.Update(ctx, name, change)
 	}
 	ctx, cancel := context.WithTimeout(ctx, addShardsTimeout)
@@ -74,7 +74,7 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	if change.Shards != nil && *change.Shards > e.Spec.Shards {
 		return a.addShards(ctx, e, change)
 	}
-	return a.Registry.Update(ctx, e.Spec.Name, change)
+	return a.Registry.Update(ctx, e.Spec.Name, a.allowCompaction(ctx, e, change))
 }
 
 // addShards increases the shard count without seals, and records the addition if the format version allows it.

@@ -34,7 +34,7 @@ type operation struct {
 
 var routes = map[string]map[string]operation{
 	streamPath + "/records": {
-		http.MethodPost: {(*handler).publish, []string{"key", "shards", "format"}},
+		http.MethodPost: {(*handler).publish, []string{"key", "shards", "format", "tombstone"}},
 		http.MethodGet:  {(*handler).readPage, selectionParams("limit", tokenParam)},
 	},
 	streamPath + "/shards": {

@@ -30,6 +30,7 @@ type upload struct {
 	format    bodyFormat
 	headers   wire.Headers // the headers of every record
 	messageID []byte
+	tombstone bool
 	shards    uint32 // the shard count with which to route the key; 0 selects the current one
 }
 
@@ -87,7 +88,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 		return err
 	}
 	u := &upload{body: r.Body, length: r.ContentLength, format: format, headers: headers, messageID: id, shards: uint32(shards)}
-	if err := u.selectBatchFormat(query); err != nil {
+	if err := cmp.Or(u.selectBatchFormat(query), u.selectTombstone(query)); err != nil {
 		return err
 	}
 	ctx, abort := context.WithCancel(r.Context())
@@ -103,6 +104,20 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 		writeJSON(w, http.StatusOK, result)
 	}
 	return err
+}
+
+// selectTombstone applies the query parameter tombstone.
+func (u *upload) selectTombstone(query url.Values) error {
+	switch value := query.Get("tombstone"); {
+	case !query.Has("tombstone") || value == "false":
+		return nil
+	case value != "true":
+		return invalid("tombstone %.32q: must be true or false", value)
+	case !query.Has("key") || query.Has("format"):
+		return invalid("tombstone requires key, and cannot be combined with format")
+	}
+	u.tombstone = true
+	return nil
 }
 
 func (h *handler) commitUpload(req *request, u *upload, key []byte) (result receipt, err error) {
@@ -123,8 +138,8 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(key, limit); err == nil {
 			received = time.Now()
-			if len(u.headers)+len(u.messageID) > 0 && p.Records.Count > 0 {
-				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers, ID: u.messageID})
+			if (len(u.headers)+len(u.messageID) > 0 || u.tombstone) && p.Records.Count > 0 {
+				p.Records.Meta = p.Records.Meta.Append(p.Records.Count, wire.Attributes{Keyed: p.Keyed, Key: key, Headers: u.headers, ID: u.messageID, Null: u.tombstone})
 			}
 			place, err = h.admitPublish(req, p) // inside Receive, so the body's memory stays reserved meanwhile
 		}
@@ -197,6 +212,9 @@ func (u *upload) records(key []byte, limit int) (wire.Records, error) {
 	switch {
 	case err != nil:
 		return wire.Records{}, err
+	case u.tombstone && len(body) > 0:
+		return wire.Records{}, invalid("a tombstone must have an empty body; nothing was written")
+	case u.tombstone:
 	case u.format == recordPerLine:
 		return splitLines(body)
 	case u.format == describedRecords:

@@ -19,7 +19,7 @@ type record struct {
 	Headers       []header  `json:"headers,omitempty"`
 	Payload       *string   `json:"payload,omitempty"`
 	PayloadBase64 []byte    `json:"payload_base64,omitempty"`
-	// Null marks an empty payload that a Kafka producer sent as null. ProducerTime is in Unix milliseconds.
+	// Null marks an empty payload that was published as null. ProducerTime is in Unix milliseconds.
 	Null         bool   `json:"null,omitempty"`
 	ProducerTime *int64 `json:"producer_time_ms,omitempty"`
 }

@@ -29,8 +29,7 @@ const configMaxMessage, configTimestampType, configDurability = "max.message.byt
 
 // ignoredConfigs tune Kafka's storage and have no equivalent. They are accepted, because applications commonly set them.
 var ignoredConfigs = []string{
-	"compression.type", "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes",
-	"max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "min.insync.replicas",
+	"file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes", "min.cleanable.dirty.ratio", "min.insync.replicas",
 	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
 }
 
@@ -81,17 +80,12 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			if value != nil && *value != string(spec.Durability) {
 				return r, errorf(kerr.InvalidConfig, "%s %q: only %s is supported for this topic; create other streams with 'felix stream create'", name, *value, spec.Durability)
 			}
-		case !slices.Contains(ignoredConfigs, name):
+		case !slices.Contains(ignoredConfigs, name) && !slices.Contains(storageConfigNames, name):
 			return r, errorf(kerr.InvalidConfig, "the topic setting %q is unknown to Felix", name)
 		}
 	}
 	if r.Compact { // as in Kafka, the limits do not apply to a compacted topic
 		r = catalog.Retention{Compact: true}
-	}
-	changed := *spec
-	changed.Retention = r
-	if err := changed.Normalized().Validate(); err != nil {
-		return r, errorf(kerr.InvalidConfig, "%v", err)
 	}
 	return r, nil
 }
@@ -131,18 +125,15 @@ func formatLimit(n int64) string {
 }
 
 func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
-	r, policy := spec.Retention, "delete"
-	if r.Compact {
-		policy = "compact"
-	}
-	return []config{
-		topicConfig(configCleanup, policy, "delete", kmsg.ConfigTypeList),
+	r := spec.Retention
+	return append([]config{
+		topicConfig(configCleanup, cleanupPolicy(spec), "delete", kmsg.ConfigTypeList),
 		topicConfig(configRetentionTime, formatLimit(r.MaxAge.Milliseconds()), "-1", kmsg.ConfigTypeLong),
 		topicConfig(configRetentionBytes, formatLimit(r.MaxBytes/int64(spec.Shards)), "-1", kmsg.ConfigTypeLong),
 		fixedConfig(configMaxMessage, strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
 		fixedConfig(configTimestampType, "CreateTime", kmsg.ConfigTypeString),
 		fixedConfig(configDurability, string(spec.Durability), kmsg.ConfigTypeString),
-	}
+	}, storageConfigs(spec)...)
 }
 
 func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
@@ -225,16 +216,31 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 			return errorf(kerr.InvalidConfig, "%s can only be set or deleted", config.Name)
 		}
 	}
-	retention, err := applyConfigs(&e.Spec, settings)
+	after, err := c.configured(&e.Spec, settings)
 	if err == nil {
-		err = c.checkLimitsApply(retention, settings)
+		err = c.checkLimitsApply(after.Retention, settings)
 	}
-	if err != nil || retention == e.Spec.Retention {
+	if err != nil || after == e.Spec {
 		return err
 	}
-	change := catalog.Change{Retention: &retention, If: only}
-	if before := e.Spec.Retention.MaxBytes; before == 0 || retention.MaxBytes < before {
-		change.ShardLimit = &catalog.ShardLimit{} // retention.bytes limits each partition, whatever the others store
-	}
+	change := changeBetween(&e.Spec, &after)
+	change.If = only
 	return c.updateTopic(ctx, e, change, validateOnly)
+}
+
+// changeBetween returns the update for the topic settings that differ.
+func changeBetween(before, after *catalog.StreamSpec) (change catalog.Change) {
+	if after.Retention != before.Retention {
+		change.Retention = &after.Retention
+		if limit := before.Retention.MaxBytes; limit == 0 || after.Retention.MaxBytes < limit {
+			change.ShardLimit = &catalog.ShardLimit{} // retention.bytes limits each partition, whatever the others store
+		}
+	}
+	if after.StorageCompression != before.StorageCompression {
+		change.StorageCompression = &after.StorageCompression
+	}
+	if after.Compaction != before.Compaction {
+		change.Compaction, change.IgnoreFormerShards = &after.Compaction, true
+	}
+	return change
 }

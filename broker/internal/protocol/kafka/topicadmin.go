@@ -150,7 +150,7 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	for _, config := range t.Configs {
 		settings[config.Name] = config.Value
 	}
-	if spec.Retention, err = applyConfigs(&spec, settings); err != nil {
+	if spec, err = c.configured(&spec, settings); err != nil {
 		return spec, err
 	}
 	// Applications create their topics with fixed settings, and would not start after an error.
@@ -236,7 +236,7 @@ func (c *conn) addPartitions(ctx context.Context, t *kmsg.CreatePartitionsReques
 	case t.Count <= int32(e.Spec.Shards) || t.Count > catalog.MaxShards:
 		return errorf(kerr.InvalidPartitions, "the topic has %d partitions; the new count must be higher, and at most %d", e.Spec.Shards, catalog.MaxShards)
 	}
-	change := catalog.Change{Shards: new(uint32(t.Count)), If: only}
+	change := catalog.Change{Shards: new(uint32(t.Count)), If: only, IgnoreFormerShards: e.Spec.Compaction.Enabled}
 	if r := e.Spec.Retention; r.MaxBytes > 0 { // Kafka's limit is for each partition, and a stream's is for all its shards
 		r.MaxBytes = totalBytes(r.MaxBytes/int64(e.Spec.Shards), *change.Shards)
 		change.Retention = &r

@@ -100,10 +100,55 @@ spec:
                 x-kubernetes-validations:
                 - message: brokerRef cannot be changed
                   rule: self == oldSelf
+              compaction:
+                description: |-
+                  Key compaction, which retains the latest record of each key and prevents adding shards. Requires format version 8
+                  and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
+                properties:
+                  enabled:
+                    description: Whether brokers remove superseded records, which
+                      cannot be recovered. Can be changed.
+                    type: boolean
+                  maxLag:
+                    description: |-
+                      Age at which a record is due for compaction, as a duration such as 24h. If unset, compaction waits until enough of
+                      the log is new. Can be changed.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: compaction.maxLag must be a positive duration in h,
+                        m or s
+                      rule: duration(self) > duration('0s')
+                  minLag:
+                    description: Age below which a record is not compacted, as a duration
+                      such as 1h. Defaults to 0s. Can be changed.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: compaction.minLag must be a duration in h, m or s,
+                        and not negative
+                      rule: duration(self) >= duration('0s')
+                  tombstoneLifetime:
+                    description: |-
+                      Duration for which a tombstone remains after compaction has reached it. A subscriber that lags by more can miss the
+                      deletion. Defaults to 24h. Can be changed.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: compaction.tombstoneLifetime must be a positive duration
+                        in h, m or s
+                      rule: duration(self) > duration('0s')
+                required:
+                - enabled
+                type: object
+                x-kubernetes-validations:
+                - message: compaction.maxLag must be at least minLag
+                  rule: '!has(self.minLag) || !has(self.maxLag) || duration(self.minLag)
+                    <= duration(self.maxLag)'
               compression:
                 description: |-
                   Compression of deliveries. With Zstd, brokers and relays compress each batch once for all clients that support it,
-                  and other clients receive plain frames. Stored records are not compressed. Defaults to None. Can be changed.
+                  and other clients receive plain frames. Defaults to None. Can be changed.
                 enum:
                 - None
                 - Zstd
@@ -286,7 +331,7 @@ spec:
                 properties:
                   compact:
                     description: |-
-                      Whether the stream reports cleanup.policy=compact to Kafka clients. Felix does not compact, so such a stream keeps
+                      Whether the stream reports cleanup.policy=compact to Kafka clients. Without spec.compaction, such a stream keeps
                       all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
                       unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
                       changed.
@@ -338,6 +383,15 @@ spec:
                 x-kubernetes-validations:
                 - message: shards cannot be decreased
                   rule: self >= oldSelf
+              storageCompression:
+                description: |-
+                  Compression of stored records. With Zstd, brokers compress new batches before replicating and storing them. That
+                  requires format version 8 and durability Durable or Quorum. If unset, the stream keeps its setting, which is
+                  initially None. Can be changed.
+                enum:
+                - None
+                - Zstd
+                type: string
               streamName:
                 description: STREAM part of the name that clients use, TENANT/NAMESPACE/STREAM.
                   Defaults to metadata.name. Immutable.
@@ -446,6 +500,17 @@ spec:
                 maxBytes, maxAge or durability Memory
               rule: '!has(self.retention.compact) || !self.retention.compact || (self.durability
                 != ''Memory'' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))'
+            - fieldPath: .compaction
+              message: compaction requires durability Durable or Quorum
+              rule: self.durability in ['Durable', 'Quorum'] || !has(self.compaction)
+            - fieldPath: .storageCompression
+              message: storageCompression requires durability Durable or Quorum
+              rule: self.durability in ['Durable', 'Quorum'] || !has(self.storageCompression)
+                || self.storageCompression == 'None'
+            - fieldPath: .shards
+              message: shards cannot be added to a compacted stream, because a tombstone
+                would not delete the records in the former shard of its key
+              rule: self.shards <= oldSelf.shards || !has(self.compaction) || !self.compaction.enabled
           status:
             default:
               observedGeneration: 0

@@ -28,6 +28,7 @@ type input struct {
 	headers   []client.Header
 	separator string // if set, splits each record into key and payload at its first occurrence
 	id        string // if set, the message ID of the first record; see numberIDs
+	tombstone bool   // whether to publish tombstones: one for key if keyed is set, or else one for each input record as a key
 }
 
 // inputRecord is a record and its position in the input, for error messages.
@@ -41,6 +42,9 @@ type inputRecord struct {
 func (in *input) forEachRecord(yield func(inputRecord) error) error {
 	if in.id != "" {
 		yield = numberIDs(in.id, yield)
+	}
+	if in.tombstone && in.keyed {
+		return in.emit(in.key, "--key", yield)
 	}
 	for i, arg := range in.args {
 		if err := in.emit([]byte(arg), fmt.Sprintf("record argument %d", i+1), yield); err != nil {
@@ -137,6 +141,9 @@ func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) err
 
 func (in *input) emit(payload []byte, location string, yield func(inputRecord) error) error {
 	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}
+	if in.tombstone {
+		m.Key, m.Keyed, m.Payload, m.Tombstone = payload, true, nil, true
+	}
 	if in.separator != "" {
 		key, rest, found := bytes.Cut(payload, []byte(in.separator))
 		if !found {

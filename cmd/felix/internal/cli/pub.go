@@ -48,6 +48,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   felix pub orders --key customer-7 '{"n":1}'         # the key chooses the shard
   felix pub orders --header trace=4bf9 hello
   felix pub orders --id order-1042 '{"n":1}'          # safe to repeat
+  felix pub prices --tombstone --key sku-7            # delete a key from a compacted stream
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}
@@ -62,6 +63,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.StringVar(&o.id, "id", "", "message ID of up to 235 bytes; records that were recently published with it are not stored again; implies --idempotent")
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
+	f.BoolVar(&o.tombstone, "tombstone", false, "publish a null value for --key, or else for each input record as a key")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
 	f.BoolVar(&o.publisher.Unacked, "unacked", false, "disable acknowledgements after the first record; the broker may drop records under load")
@@ -99,6 +101,8 @@ func (o *pubOptions) validate() error {
 	switch {
 	case o.keyed && o.separator != "":
 		return usagef("--key and --key-separator are mutually exclusive")
+	case o.tombstone && (o.separator != "" || o.keyed && len(o.args)+len(o.files) > 0):
+		return usagef("a tombstone has no payload: pass either --key or the keys as input, without --key-separator")
 	case len(o.args) > 0 && len(o.files) > 0:
 		return usagef("RECORD arguments and --file are mutually exclusive")
 	case o.publisher.Unacked && o.publisher.Idempotent:
@@ -132,7 +136,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if o.id != "" && isMissing(ctx, c, stream) { // the publisher would retry until its timeout
 		return fmt.Errorf("publish to %s: %w", stream, &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "the stream does not exist"})
 	}
-	if !o.keyed && o.separator == "" {
+	if !o.keyed && o.separator == "" && !o.tombstone {
 		a.warnOfKeylessRecords(ctx, c, stream)
 	}
 	var probe *client.Publisher

@@ -9,12 +9,13 @@ import (
 	"felix.dev/felix/broker"
 )
 
-const autoCreateFlag = "kafka-auto-create-topics"
+const autoCreateFlag, kafkaCompactionFlag = "kafka-auto-create-topics", "kafka-compaction"
 
 type kafkaOptions struct {
 	broker.Kafka
 
 	autoCreate bool
+	compact    bool
 	flags      *pflag.FlagSet
 }
 
@@ -25,21 +26,26 @@ func (o *kafkaOptions) register(cmd *cobra.Command) {
 	f.StringVar(&o.Advertise, "kafka-advertise", "", "HOST:PORT that Kafka clients receive for this broker")
 	f.BoolVar(&o.Plaintext, "kafka-plaintext", false, "serve Kafka clients without TLS, behind a proxy that terminates it")
 	f.BoolVar(&o.autoCreate, autoCreateFlag, false, "create missing topics when Kafka clients ask for them; on with --dev")
+	f.BoolVar(&o.compact, kafkaCompactionFlag, false, "compact topics that are given cleanup.policy=compact; on unless the deployment predates compaction")
 }
 
 func (o *kafkaOptions) apply(cfg *broker.Config) error {
 	if o.flags.Changed(autoCreateFlag) {
 		o.AutoCreateTopics = &o.autoCreate
 	}
+	if o.flags.Changed(kafkaCompactionFlag) {
+		o.Compaction = &o.compact
+	}
 	if cfg.Kafka == nil && o.Listen == "" {
 		if o.Kafka != (broker.Kafka{}) {
-			return usagef("--kafka-advertise, --kafka-plaintext and --%s require --kafka", autoCreateFlag)
+			return usagef("--kafka-compaction, --kafka-advertise, --kafka-plaintext and --%s require --kafka", autoCreateFlag)
 		}
 		return nil
 	}
 	k := cmp.Or(cfg.Kafka, &broker.Kafka{})
 	k.Listen, k.Advertise, k.Plaintext = cmp.Or(o.Listen, k.Listen), cmp.Or(o.Advertise, k.Advertise), o.Plaintext || k.Plaintext
 	k.AutoCreateTopics = cmp.Or(o.AutoCreateTopics, k.AutoCreateTopics)
+	k.Compaction = cmp.Or(o.Compaction, k.Compaction)
 	cfg.Kafka = k
 	return nil
 }

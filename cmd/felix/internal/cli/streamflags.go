@@ -30,6 +30,7 @@ type streamFlags struct {
 	dsnFile    string
 	dsnStream  string
 	codec      enumFlag
+	storage    storageFlags
 }
 
 const (
@@ -51,7 +52,7 @@ const (
 
 var settableFlags = []string{
 	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
-	flagCompact,
+	flagCompact, flagStorageCodec, flagCompaction, flagMinLag, flagMaxLag, flagTombstoneLifetime,
 }
 
 func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
@@ -78,7 +79,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
 	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "delete records older than this duration; 0 means no limit")
 	s.whenFull.register(cmd, flagWhenFull, "", "action at the --retain-bytes limit: delete the oldest records or reject publishes")
-	s.set.BoolVar(&s.compact, flagCompact, false, "report cleanup.policy=compact to Kafka clients and keep all records; excludes retention limits")
+	s.set.BoolVar(&s.compact, flagCompact, false, "report cleanup.policy=compact to Kafka clients; excludes retention limits, and keeps all records without --compaction")
 	s.set.IntVar(&s.entries, flagEntries, 0, "maximum subscriber lag in batches; 0 uses the broker's setting (4096 by default)")
 	s.set.Var(&s.queueBytes, flagQueueBytes, "maximum subscriber lag in bytes; 0 uses the broker's setting (128 MiB by default)")
 	s.onFull.register(cmd, flagOnFull, "", "action when a subscriber exceeds the lag limit: disconnect it with a resume offset (DropNew), serve "+
@@ -87,7 +88,8 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.fsync.register(cmd, flagFsync, "", "whether a Durable stream acknowledges after fsync (Always) or before it (Interval); Interval can "+
 		"lose recent records on power loss")
 	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "fsync period for --fsync Interval; 0 uses the broker's setting (1s by default)")
-	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it; stored records are not compressed")
+	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it")
+	s.storage.register(cmd, create)
 	return s
 }
 
@@ -124,20 +126,20 @@ func (s *streamFlags) compression() string {
 }
 
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
-	return admin.StreamSpec{
+	return s.storage.apply(admin.StreamSpec{
 		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
 		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull(), Compact: s.compact},
 		Queue:     admin.Queue{Entries: s.entries, Bytes: s.queueBytes.bytes, OnFull: s.orDefault(flagOnFull, &s.onFull)},
 		TailBytes: s.tailBytes.bytes,
 		Fsync:     admin.Fsync{Mode: s.orDefault(flagFsync, &s.fsync), Every: admin.Duration(s.fsyncEvery)},
 		Database:  admin.Database{DSNFile: s.dsnFile, Stream: s.dsnStream},
-	}
+	})
 }
 
 // updateRequest returns the change to send. The API replaces whole groups of settings, such as retention, so a changed
 // group takes its omitted settings from the given spec, which is the stream's current one.
 func (s *streamFlags) updateRequest(before admin.StreamSpec) admin.StreamChange {
-	var c admin.StreamChange
+	c := s.storage.change(before)
 	if s.isSet(flagShards) {
 		c.Shards = &s.shards
 	}

@@ -1,0 +1,27 @@
+package adminapi
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+// allowCompaction lets a change enable compaction on a stream that has gained shards, if every record from before the
+// last addition has been removed. The change's ShardLimit makes it fail if shards are added meanwhile.
+func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change catalog.Change) catalog.Change {
+	after, s := change.Apply(e.Spec), a.Registry.Get(e.Spec.Name)
+	if e.Spec.Compaction.Enabled || !after.Compaction.Enabled || after.Shards != e.Spec.Shards || len(e.ShardHistory) == 0 || s == nil {
+		return change
+	}
+	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.view(ctx, s)
+	if len(tails) == 0 || len(tails) > len(st.Shards) || st.Incarnation != e.Incarnation {
+		return change
+	}
+	for i, tail := range tails {
+		if st.Shards[i].OldestOffset < tail {
+			return change
+		}
+	}
+	change.IgnoreFormerShards = true
+	return change
+}

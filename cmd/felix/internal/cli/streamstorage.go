@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+)
+
+const (
+	flagStorageCodec      = "storage-compression"
+	flagCompaction        = "compaction"
+	flagMinLag            = "compaction-min-lag"
+	flagMaxLag            = "compaction-max-lag"
+	flagTombstoneLifetime = "tombstone-lifetime"
+)
+
+// storageFlags contains the flags for storage compression and compaction.
+type storageFlags struct {
+	set        *pflag.FlagSet
+	codec      enumFlag
+	compaction admin.Compaction
+}
+
+func (s *storageFlags) register(cmd *cobra.Command, create bool) {
+	s.set, s.codec = cmd.Flags(), newEnumFlag(admin.CompressionNone, string(catalog.CompressionZstd))
+	if !create {
+		s.codec.value = ""
+	}
+	c := &s.compaction
+	s.codec.register(cmd, flagStorageCodec, "", "compression of new batches for replication and storage")
+	s.set.BoolVar(&c.Enabled, flagCompaction, false, "permanently remove records that a later record with the same key supersedes")
+	s.set.DurationVar((*time.Duration)(&c.MinLag), flagMinLag, 0, "age below which a record is not compacted")
+	s.set.DurationVar((*time.Duration)(&c.MaxLag), flagMaxLag, 0, "age at which a record is due for compaction; 0 waits until enough of the log is new")
+	s.set.DurationVar((*time.Duration)(&c.TombstoneLifetime), flagTombstoneLifetime, 0, "time that a tombstone remains after compaction reaches it; 0 means 24h")
+}
+
+// apply returns spec with the settings of the flags that were given.
+func (s *storageFlags) apply(spec admin.StreamSpec) admin.StreamSpec {
+	if s.set.Changed(flagStorageCodec) {
+		if spec.StorageCompression = s.codec.value; s.codec.value == admin.CompressionNone {
+			spec.StorageCompression = "" // older brokers reject the field
+		}
+	}
+	if s.set.Changed(flagCompaction) {
+		spec.Compaction.Enabled = s.compaction.Enabled
+	}
+	if s.set.Changed(flagMinLag) {
+		spec.Compaction.MinLag = s.compaction.MinLag
+	}
+	if s.set.Changed(flagMaxLag) {
+		spec.Compaction.MaxLag = s.compaction.MaxLag
+	}
+	if s.set.Changed(flagTombstoneLifetime) {
+		spec.Compaction.TombstoneLifetime = s.compaction.TombstoneLifetime
+	}
+	return spec
+}
+
+// change returns the update that applies the flags to a stream.
+func (s *storageFlags) change(before admin.StreamSpec) (c admin.StreamChange) {
+	after := s.apply(before)
+	if after.StorageCompression != before.StorageCompression {
+		c.StorageCompression = new(cmp.Or(after.StorageCompression, admin.CompressionNone))
+	}
+	if after.Compaction != before.Compaction {
+		c.Compaction = &after.Compaction
+	}
+	return c
+}

@@ -1,0 +1,38 @@
+package felixstream
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+)
+
+func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
+	have := desiredSpec(&v1alpha1.FelixStream{})
+	have.StorageCompression, have.Compaction = "zstd", admin.Compaction{Enabled: true, TombstoneLifetime: defaultTombstoneLifetime}
+	hashes := map[string]string{}
+	for name, tt := range map[string]struct {
+		spec    v1alpha1.FelixStreamSpec
+		want    admin.StreamChange
+		refused bool
+	}{
+		"unset":          {},
+		"equal":          {spec: v1alpha1.FelixStreamSpec{StorageCompression: "Zstd", Compaction: &v1alpha1.Compaction{Enabled: true}}},
+		"no compression": {spec: v1alpha1.FelixStreamSpec{StorageCompression: "None"}, want: admin.StreamChange{StorageCompression: new("none")}},
+		"no compaction":  {spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}, want: admin.StreamChange{Compaction: &admin.Compaction{}}},
+		"more shards":    {spec: v1alpha1.FelixStreamSpec{Shards: 2}, refused: true},
+	} {
+		s := &v1alpha1.FelixStream{Spec: tt.spec}
+		want, unresolvable := targetSpec(s, have)
+		got, _ := diffSpec(want, have)
+		if diff := cmp.Diff(got, tt.want); diff != "" || (unresolvable != "") != tt.refused {
+			t.Errorf("%s: got problem %q, want one: %t; change (-got +want):\n%s", name, unresolvable, tt.refused, diff)
+		}
+		if other, ok := hashes[appliedHash(s)]; ok {
+			t.Errorf("%s: got the applied hash of %q, want its own", name, other)
+		}
+		hashes[appliedHash(s)] = name
+	}
+}
