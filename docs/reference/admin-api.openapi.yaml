@@ -210,6 +210,10 @@ paths:
           in: query
           description: First offset to return. Raised to the oldest retained offset.
           schema: {type: integer, format: uint64}
+        - name: page_version
+          in: query
+          description: 2 returns records as they are stored. 1, the default, expands batches and fails for a compacted log.
+          schema: {type: integer}
       responses:
         '200':
           description: About 1 MiB of records, or one larger record, in the backup format. Empty at the end of the log.
@@ -217,6 +221,9 @@ paths:
             Felix-Oldest-Offset:
               description: Oldest retained offset.
               schema: {type: integer, format: uint64}
+            Felix-Compaction:
+              description: Marks and size of a compacted log, as in `point=9, cleaned=9, purged=4, bytes=512`.
+              schema: {type: string}
             Felix-Has-State:
               description: Present if the shard also has state.
               schema: {type: boolean}
@@ -230,7 +237,7 @@ paths:
       operationId: importLog
       summary: Append log records to a stream that is being restored
       requestBody:
-        description: Up to 16 MiB of records in the backup format. Records that the shard already has are ignored.
+        description: Records in the backup format that expand to at most 16 MiB. Records that the shard already has are ignored.
         content:
           application/vnd.felix.log.v1: {}
       responses:
