@@ -54,6 +54,10 @@ func BenchmarkShardMove(b *testing.B) {
 
 // startRealBrokers starts a cluster with real sockets and disks. It uses simcluster only for their credentials.
 func startRealBrokers(b *testing.B, names ...string) (map[string]*broker.Broker, *client.Client) {
+	return startRealBrokersWith(b, func(*broker.Config) {}, names...)
+}
+
+func startRealBrokersWith(b *testing.B, change func(*broker.Config), names ...string) (map[string]*broker.Broker, *client.Client) {
 	credentials, brokers := simcluster.New(b, 1), map[string]*broker.Broker{}
 	dial := credentials.ClientConfig()
 	dial.Network, dial.Transport = nil, client.TransportTCP
@@ -64,6 +68,7 @@ func startRealBrokers(b *testing.B, names ...string) (map[string]*broker.Broker,
 		cfg.Advertise, cfg.Streams, cfg.Log = cfg.Listen, broker.StreamDefaults{}, slog.New(slog.DiscardHandler)
 		cfg.Cluster = new(*cfg.Cluster)
 		cfg.Cluster.Listen, cfg.Cluster.Join, cfg.Cluster.Groups, cfg.Cluster.MoveBytesPerSecond = testkit.FreeAddr(b), join, 1, -1
+		change(&cfg)
 		started, err := broker.Start(b.Context(), cfg)
 		testkit.Must(b, err)
 		b.Cleanup(func() {

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/cleaner"
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/sleep"
@@ -19,8 +20,8 @@ const (
 	sizeCheckSubject      = "the size limits of streams"
 )
 
-// startUpkeep starts the goroutines that complete additions of shards, and keep streams with a raised shard limit within
-// their size limits.
+// startUpkeep starts the goroutines that complete additions of shards, compact logs, and keep streams with a raised shard
+// limit within their size limits.
 func (b *Broker) startUpkeep(ctx context.Context) error {
 	if b.relay != nil {
 		return nil
@@ -39,6 +40,9 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 	}}
 	every(additionCheckInterval, func() { additions.Check(ctx, b.leadsMetadata()) })
 	every(sizeCheckInterval, func() { b.checkSizes(ctx) })
+	tasks.Go(func() {
+		cleaner.Run(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes})
+	})
 	b.stopUpkeep = func() {
 		cancel()
 		tasks.Wait()

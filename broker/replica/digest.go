@@ -19,6 +19,8 @@ type Digest struct {
 	Records  uint64 `json:"records"`
 	Sum      uint64 `json:"sum"` // hash of the records' offsets, payloads, publishers, keys and headers
 	HasState bool   `json:"has_state,omitempty"`
+	// Compaction describes which records were missing while the range was read.
+	Compaction seglog.CompactionMarks `json:"compaction,omitzero"`
 }
 
 // Digest hashes the local records in the offset range [from, to). It stops early after the record that reaches
@@ -33,6 +35,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 		return d, err
 	}
 	h := digester{Digest: d, to: to, budget: maxBytes, hash: xxhash.New()}
+	marks := s.log.Stats().Compaction
 	var buf []byte
 	for !h.done() && ctx.Err() == nil {
 		records, used, err := s.log.Records(h.Next, g.cfg.FetchBytes, buf)
@@ -54,7 +57,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 		}
 		buf = used
 	}
-	h.Sum = h.hash.Sum64()
+	h.Sum, h.Compaction = h.hash.Sum64(), marks.Through(s.log.Stats().Compaction)
 	return h.Digest, ctx.Err()
 }
 

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -27,27 +28,27 @@ func (s *Shard) Cleaning() *compaction.Control { return &s.cleaning.Control }
 // returns those records from memory. Close and PauseCleaning cancel the pass and wait for it. Calls must not overlap.
 func (s *Shard) Clean(ctx context.Context, log *seglog.Log, before uint64, pass func(context.Context) error) error {
 	return s.cleaning.Run(ctx, func(ctx context.Context) error {
-		if err := s.checkpointLog(log); err != nil {
+		if err := s.saveProducers(log, before); err != nil {
 			return err
 		}
 		defer s.dropCopiesBefore(before) // a failed pass may have replaced some segments
-		return pass(ctx)
+		err := pass(ctx)
+		if corrupt, ok := errors.AsType[*seglog.CorruptionError](err); ok {
+			s.noteCorruption(corrupt.Offset, err)
+		}
+		return err
 	})
 }
 
-// checkpointLog ensures that a restart neither rebuilds producer state from the existing records, nor restores any of
-// them from the write-ahead log.
-func (s *Shard) checkpointLog(log *seglog.Log) error {
+// saveProducers rolls the log unless that has happened after the given offset. A restart then does not rebuild producer
+// state from earlier records. A replica restores its producers from Raft instead, and needs only the roll.
+func (s *Shard) saveProducers(log *seglog.Log, before uint64) error {
+	if log.SealedEnd() >= before {
+		return nil
+	}
 	if err := log.Sync(); err != nil { // shortens the sync for which appends wait
 		return err
 	}
-	if err := s.saveProducers(log); err != nil {
-		return err
-	}
-	return log.Checkpoint()
-}
-
-func (s *Shard) saveProducers(log *seglog.Log) error {
 	if d, ok := s.store.(*durableShard); ok {
 		d.appendMu.Lock()
 		defer d.appendMu.Unlock()

@@ -13,6 +13,9 @@ type Overrides struct {
 	LargeSnapshotBytes int
 	// RedialCost is what each subscriber adds to the redial spread, whatever its transport and the number of cores.
 	RedialCost time.Duration
+	// CompactionInterval and CompactionMapBytes override Interval and MapBytes in cleaner.Config.
+	CompactionInterval time.Duration
+	CompactionMapBytes int64
 	// HostClock replaces time.Now as the host's clock. The broker checks it for jumps, unlike broker.Config.Now.
 	HostClock func() time.Time
 }

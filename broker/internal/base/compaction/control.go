@@ -9,7 +9,10 @@ import (
 )
 
 // ErrPaused is the result of a pass that Pause prevented or interrupted.
-var ErrPaused = errors.New("the shard is being repaired or closed")
+var ErrPaused = errors.New("compaction is paused")
+
+// StallAfter is the time without progress after which a shard counts as stalled.
+const StallAfter = time.Minute
 
 // Status is the progress of compaction on one broker's copy of a shard.
 type Status struct {
@@ -22,7 +25,7 @@ type Status struct {
 	Running    bool
 	// Paused is the reason that the cleaner skips the shard, or "".
 	Paused string
-	// Stalled is set if attempts have failed for a minute. Error describes the last attempt, or is "" if it succeeded.
+	// Stalled is set if attempts have failed or a pass has hung for StallAfter. Error is that of the last attempt, or "".
 	Stalled bool
 	Error   string
 	// LastPass, Passes and RemovedBytes cover the time since the shard was opened.
@@ -33,20 +36,27 @@ type Status struct {
 
 // Control lets a shard's owner exclude the cleaner, and holds the cleaner's status. The zero value is ready to use.
 type Control struct {
-	status atomic.Pointer[Status]
+	status     atomic.Pointer[Status]
+	progressAt atomic.Pointer[time.Time] // nil unless a pass is running
 
 	mu     sync.Mutex
 	pauses int
 	stop   func() // interrupts the last call of Run and waits for it; nil if there was none
 }
 
-// Status returns the argument of the last SetStatus, or the zero value.
-func (c *Control) Status() Status {
-	if s := c.status.Load(); s != nil {
-		return *s
+// Status returns the argument of the last SetStatus, updated for a running pass.
+func (c *Control) Status() (s Status) {
+	if stored := c.status.Load(); stored != nil {
+		s = *stored
 	}
-	return Status{}
+	if at := c.progressAt.Load(); at != nil {
+		s.Running, s.Paused, s.Stalled = true, "", s.Stalled || time.Since(*at) >= StallAfter
+	}
+	return s
 }
+
+// NoteProgress records that the running pass does not hang.
+func (c *Control) NoteProgress() { c.progressAt.Store(new(time.Now())) }
 
 // SetStatus replaces the status.
 func (c *Control) SetStatus(s Status) {
@@ -71,6 +81,8 @@ func (c *Control) Run(ctx context.Context, pass func(context.Context) error) err
 	if paused {
 		return ErrPaused
 	}
+	c.NoteProgress()
+	defer c.progressAt.Store(nil)
 	err := pass(ctx)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -16,6 +16,8 @@ const subscriberPollInterval = 5 * time.Millisecond
 type Shard struct {
 	*stream.Shard
 
+	// Segments is the shard's log on disk. It is nil unless the shard is Durable or Quorum.
+	Segments *seglog.Log
 	// Health tracks the shard's disk I/O. It is nil if the shard does none.
 	Health *Health
 	// Remote is the database that stores the records, if any.

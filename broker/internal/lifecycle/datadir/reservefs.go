@@ -17,6 +17,23 @@ func (r *Reserve) FS(fsys vfs.FS) vfs.FS {
 	return reserveFS{FS: fsys, r: r, streamsPrefix: filepath.Join(r.dir, StreamsDir) + string(filepath.Separator)}
 }
 
+// Outside returns a file system whose writes cannot use the reserve, or nil if there is no reserve.
+func (r *Reserve) Outside() vfs.FS {
+	if r == nil {
+		return nil
+	}
+	return r.fs
+}
+
+// Fits reports whether n bytes are free outside the reserve. It returns true if the free space is unknown.
+func (r *Reserve) Fits(n int64) bool {
+	if r == nil {
+		return true
+	}
+	_, free, err := r.usage(r.dir)
+	return err != nil || free >= n
+}
+
 type reserveFS struct {
 	vfs.FS
 

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/replica"
 )
 
-// Names of the peer methods. A change to a method's messages or to the digest requires a new name.
+// Names of the peer methods. An incompatible change to a method's messages or to the digest requires a new name.
 const (
 	methodHistory = "consistency.history"
 	methodDigest  = "consistency.digest"

@@ -95,6 +95,12 @@ type verification struct {
 	result admin.Verification
 }
 
+func (v *verification) skip(text string) {
+	if !slices.Contains(v.result.Skipped, text) {
+		v.result.Skipped = append(v.result.Skipped, text)
+	}
+}
+
 // callReplicas calls all replicas in parallel. It returns the nodes that responded, and their responses.
 func callReplicas[Q, R any](ctx context.Context, v *verification, subject string, call method[Q, R], request Q) (nodes []string, responses []R) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -108,8 +114,8 @@ func callReplicas[Q, R any](ctx context.Context, v *verification, subject string
 	for i, node := range v.nodes {
 		if errs[i] == nil {
 			nodes, responses = append(nodes, node), append(responses, all[i])
-		} else if text := fmt.Sprintf("%s on %s: %v", subject, node, errs[i]); !slices.Contains(v.result.Skipped, text) {
-			v.result.Skipped = append(v.result.Skipped, text)
+		} else {
+			v.skip(fmt.Sprintf("%s on %s: %v", subject, node, errs[i]))
 		}
 	}
 	return nodes, responses
@@ -156,8 +162,8 @@ func (v *verification) compareNextRange(ctx context.Context, r *shardRange) (fin
 	for _, d := range digests {
 		oldest, end = max(oldest, d.Oldest), min(end, d.End)
 	}
-	switch sets := groupByDigest(nodes, digests); {
-	case len(sets) == 0:
+	switch {
+	case len(nodes) == 0:
 		return true
 	case r.To == 0:
 		r.From, r.To = oldest, end
@@ -166,15 +172,25 @@ func (v *verification) compareNextRange(ctx context.Context, r *shardRange) (fin
 		}
 	case oldest > r.From: // retention has removed the start of the range
 		r.From = oldest
+	default:
+		r.From = v.compareDigests(name, r, nodes, digests)
+	}
+	return r.From >= r.To
+}
+
+// compareDigests compares the digests that start at r.From, and returns the offset at which to continue.
+func (v *verification) compareDigests(name string, r *shardRange, nodes []string, digests []replica.Digest) uint64 {
+	nodes, digests, resume := v.equallyCompacted(name, r.From, nodes, digests)
+	switch sets := groupByDigest(nodes, digests); {
 	case len(sets) > 1:
 		v.result.Differences = append(v.result.Differences,
 			fmt.Sprintf("%s, offsets %d to %d: records differ between %s", name, r.From, digests[0].Next-1, strings.Join(sets, " and ")))
-		return true
-	default:
-		v.result.Records += digests[0].Records
-		r.From = digests[0].Next
+		return r.To
+	case len(sets) == 0 || resume != 0 && digests[0].Next > resume:
+		return resume
 	}
-	return r.From >= r.To
+	v.result.Records += digests[0].Records
+	return digests[0].Next
 }
 
 func (v *verification) compareState(ctx context.Context, name string, shard digestRequest) {

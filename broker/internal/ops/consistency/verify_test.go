@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/replica"
+	"felix.dev/felix/broker/seglog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -37,6 +38,18 @@ func TestCompareRecords(t *testing.T) {
 			}
 			return nil
 		}, admin.Verification{Records: 120, Differences: []string{"s shard 0, offsets 20 to 29: records differ between [a b] and [c]"}}},
+		"compacted further": {func(q digestRequest, d *replica.Digest) error {
+			if d.Compaction.Point = 25; q.From < 25 || q.Shard == 1 && q.From == 25 {
+				d.Sum++
+			}
+			return nil
+		}, admin.Verification{
+			Records: 115, Differences: []string{"s shard 1, offsets 25 to 34: records differ between [a b] and [c]"},
+			Skipped: []string{
+				"s shard 0 on c: offsets below 25 are at another stage of compaction",
+				"s shard 1 on c: offsets below 25 are at another stage of compaction",
+			},
+		}},
 		"missing": {
 			func(digestRequest, *replica.Digest) error { return errors.New("missing") },
 			admin.Verification{Records: 200, Skipped: []string{"s shard 0 on c: missing", "s shard 1 on c: missing"}},
@@ -64,6 +77,19 @@ func TestCompareRecords(t *testing.T) {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestCompactedReplicasAreComparedOnlyAfterAPass(t *testing.T) {
+	for marks, differences := range map[seglog.CompactionMarks]int{
+		{Point: 50, Cleaned: 50, Purged: 20, Swept: 20}: 1, {Point: 50, Cleaned: 50, Purged: 20}: 0, {Point: 50, Cleaned: 20}: 0,
+	} {
+		var v verification
+		digests := []replica.Digest{{Next: 10, Sum: 1, Compaction: marks}, {Next: 10, Sum: 2, Compaction: marks}}
+		v.compareDigests("s", &shardRange{}, []string{"a", "b"}, digests)
+		if len(v.result.Differences) != differences || len(v.result.Skipped) != 2*(1-differences) {
+			t.Errorf("compare at %+v: got %+v, want %d differences and otherwise two skipped replicas", marks, v.result, differences)
+		}
 	}
 }
 

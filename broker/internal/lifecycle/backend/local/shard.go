@@ -22,9 +22,6 @@ import (
 type Shard struct {
 	backend.Shard
 
-	// Segments is the shard's log on disk. It is nil for a memory shard.
-	Segments *seglog.Log
-
 	dir    string             // the directory of Segments
 	spec   catalog.StreamSpec // the settings in effect
 	fenced atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close

@@ -48,7 +48,7 @@ func (b *Backend) replicaOf(g *group, key replica.ShardKey) *backend.Shard {
 	}
 	k := state.shard.Load()
 	if k == nil || k.Shard != s {
-		k = &backend.Shard{Shard: s, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key, state.health}}
+		k = &backend.Shard{Shard: s, Segments: state.segments, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key, state.health}}
 		state.shard.Store(k)
 	}
 	return k

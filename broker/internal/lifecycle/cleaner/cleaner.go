@@ -1,0 +1,218 @@
+package cleaner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/sleep"
+)
+
+const (
+	defaultInterval = 5 * time.Second
+	// maxRetryIntervals limits the delay after failures, each of which may have read the whole log.
+	maxRetryIntervals = 12
+)
+
+// pause is a reason to skip a shard that is not a failure.
+type pause string
+
+func (p pause) Error() string { return string(p) }
+
+const (
+	pauseDisabled   pause = "compaction is disabled"
+	pauseRestoring  pause = "the stream is being restored"
+	pauseMoving     pause = "the shard is moving"
+	pauseIncomplete pause = "the shard is being repaired or closed"
+)
+
+// Config connects the cleaner to its broker.
+type Config struct {
+	*backend.Env
+	Streams *registry.Registry
+	// Interval is the time between checks of the shards. Defaults to 5s.
+	Interval time.Duration
+	// MapBytes limits the key map of a pass. Defaults to a share of the memory budget.
+	MapBytes int64
+}
+
+type cleaner struct {
+	Config
+
+	shards map[*backend.Shard]*shard
+	round  uint64
+}
+
+// shard is what the cleaner remembers of a local shard.
+type shard struct {
+	*backend.Shard
+
+	name        catalog.Name
+	incarnation string
+	index       int
+	round       uint64 // the last round that found the shard
+
+	extent    extent
+	changedAt time.Time // when the committed mark was last seen to change
+	measured  measurement
+
+	status                compaction.Status
+	failingSince, retryAt time.Time
+}
+
+// extent identifies the contents of a log, so that the cleaner need not read an unchanged one.
+type extent struct {
+	oldest, mark uint64
+	marks        seglog.CompactionMarks
+}
+
+func (s *shard) subject() string { return fmt.Sprintf("%s shard %d", s.name, s.index) }
+
+// Run compacts the shards of the streams that enable it, until ctx ends.
+func Run(ctx context.Context, cfg Config) {
+	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
+	c := &cleaner{Config: cfg, shards: map[*backend.Shard]*shard{}}
+	for sleep.For(ctx, c.Interval) == nil {
+		for unfinished := true; unfinished; {
+			unfinished = false
+			for _, s := range c.findShards() { // one pass each, so that a large shard cannot starve the others
+				unfinished = ctx.Err() == nil && c.visit(ctx, s) || unfinished
+			}
+		}
+	}
+}
+
+// findShards returns the local shards that enable compaction, and forgets all others.
+func (c *cleaner) findShards() (found []*shard) {
+	c.round++
+	for st := range c.Streams.All() {
+		if !st.Entry.Spec.Compaction.Enabled {
+			continue
+		}
+		for i, k := range st.LocalShards() {
+			if k.Segments == nil {
+				continue
+			}
+			s := c.shards[k]
+			if s == nil {
+				s = &shard{Shard: k, name: st.Entry.Spec.Name, incarnation: st.Entry.Incarnation, index: i, status: k.Cleaning().Status()}
+				c.shards[k] = s
+			}
+			s.round, found = c.round, append(found, s)
+		}
+	}
+	for k, s := range c.shards {
+		if s.round != c.round {
+			c.report(s, pauseDisabled)
+			delete(c.shards, k)
+		}
+	}
+	slices.SortFunc(found, func(a, b *shard) int {
+		return cmp.Or(cmp.Compare(a.incarnation, b.incarnation), cmp.Compare(a.index, b.index))
+	})
+	return found
+}
+
+// visit runs at most one decision and one pass. It reports whether another pass should follow immediately.
+func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
+	if s.observe(); time.Now().Before(s.retryAt) {
+		return false
+	}
+	before := s.extent.marks
+	settings, err := c.settings(s)
+	if err == nil && s.settled() { // an unfinished pass postpones the decision, which starts the tombstones' lifetime
+		err = c.decide(ctx, s, settings)
+	}
+	if err == nil && !s.settled() {
+		err = c.clean(ctx, s)
+		s.observe()
+	}
+	if ctx.Err() == nil {
+		c.report(s, err)
+	}
+	return err == nil && s.extent.marks != before && !s.settled()
+}
+
+// observe updates the shard's extent and the offsets in its status.
+func (s *shard) observe() {
+	now, decided := extent{s.Oldest(), s.Mark(), s.Segments.CompactionMarks()}, s.Tables().Compaction()
+	if now.mark != s.extent.mark {
+		s.changedAt = time.Now()
+	}
+	if now != s.extent {
+		s.extent, s.status.DirtyBytes = now, s.Segments.BytesAfter(max(now.oldest, now.marks.Cleaned))
+	}
+	s.status.Before, s.status.TombstonesBefore = decided.Before, decided.TombstonesBefore
+	s.status.Cleaned, s.status.Purged = now.marks.Cleaned, now.marks.Swept
+}
+
+func (s *shard) settled() bool {
+	return s.extent.marks.Settled(s.status.Before, s.status.TombstonesBefore)
+}
+
+// settings returns the stream's settings from the local catalog, or a pause.
+func (c *cleaner) settings(s *shard) (catalog.Compaction, error) {
+	switch e := c.Streams.Stored(s.name); {
+	case e == nil || e.Incarnation != s.incarnation || e.Deleting || !e.Spec.Compaction.Enabled || !c.Capabilities.Enabled(capability.Compaction):
+		return catalog.Compaction{}, pauseDisabled
+	case e.Restore.Pending:
+		return catalog.Compaction{}, pauseRestoring
+	case s.index < len(e.Places) && e.Places[s.index].Moving != "":
+		return catalog.Compaction{}, pauseMoving
+	case s.Segments.Next() < max(s.extent.mark, s.extent.marks.Point, s.status.Before):
+		return catalog.Compaction{}, pauseIncomplete
+	default:
+		return e.Spec.Compaction, nil
+	}
+}
+
+// confirmSettings is like settings, but waits for a current catalog. A broker that was down or partitioned would
+// otherwise remove records after compaction was disabled. It also fails if the disk is full.
+func (c *cleaner) confirmSettings(ctx context.Context, s *shard) (catalog.Compaction, error) {
+	if c.Reserve.Full() {
+		return catalog.Compaction{}, datadir.ErrFull
+	}
+	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancel()
+	if err := c.Streams.SyncCatalog(ctx); err != nil {
+		return catalog.Compaction{}, fmt.Errorf("confirm the stream's settings: %w", err)
+	}
+	return c.settings(s)
+}
+
+// report publishes the shard's status after an attempt, and schedules the retry of a failure.
+func (c *cleaner) report(s *shard, err error) {
+	reason, _ := errors.AsType[pause](err)
+	if errors.Is(err, compaction.ErrPaused) || errors.Is(err, seglog.ErrClosed) || errors.Is(err, stream.ErrClosed) {
+		reason = pauseIncomplete
+	}
+	s.status.Paused = string(reason)
+	switch now := time.Now(); {
+	case err != nil && reason == "":
+		if s.failingSince.IsZero() {
+			s.failingSince = now
+			s.Health.Log.Warn("failed to compact the shard; retrying", slog.Any("error", err))
+		}
+		failing := now.Sub(s.failingSince)
+		s.retryAt = now.Add(min(failing/2, maxRetryIntervals*c.Interval))
+		s.status.Error, s.status.Stalled = err.Error(), failing >= compaction.StallAfter
+		background.Report(c.Log, background.Compaction, s.subject(), err)
+	case !s.failingSince.IsZero():
+		s.failingSince, s.status.Error, s.status.Stalled = time.Time{}, "", false
+		background.Report(c.Log, background.Compaction, s.subject(), nil)
+	}
+	s.Cleaning().SetStatus(s.status)
+}

@@ -1,0 +1,119 @@
+package cleaner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
+)
+
+const (
+	// minDirtyBytes is compaction.Policy.MinBytes, unless segments are smaller.
+	minDirtyBytes = 1 << 20
+	// quietIntervals is the time without writes after which compaction.Policy.Quiet is set.
+	quietIntervals = 6
+)
+
+// measurement is the dirty part of a log. It is valid until the extent changes or the cutoff leaves the given range.
+type measurement struct {
+	compaction.Dirty
+
+	extent             extent
+	cutoff, lastCutoff int64
+}
+
+// decide commits new compaction offsets if this broker leads the shard and they are due.
+func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compaction) error {
+	if !s.Leads() {
+		return nil
+	}
+	err := s.measure(ctx, settings.MinLag)
+	if _, trimmed := errors.AsType[*stream.CursorError](err); trimmed {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("measure the uncompacted records: %w", err)
+	}
+	before, tombstones, changed := compaction.Decide(s.Tables().Compaction(), s.measured.Dirty, c.policy(s, settings))
+	if !changed {
+		return nil
+	}
+	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancel()
+	if _, err := s.Execute(ctx, shardstate.CompactCommand(before, tombstones)); err != nil && !errors.Is(err, stream.ErrNotLeader) {
+		return fmt.Errorf("commit the compaction offsets: %w", err)
+	}
+	s.observe()
+	return nil
+}
+
+func (c *cleaner) policy(s *shard, settings catalog.Compaction) compaction.Policy {
+	p := compaction.Policy{
+		MinBytes:      min(minDirtyBytes, c.segmentBytes()),
+		Quiet:         time.Since(s.changedAt) >= quietIntervals*c.Interval,
+		ExpiredMicros: s.Cutoff(settings.TombstoneLifetime).UnixMicro(),
+	}
+	if settings.MaxLag > 0 { // needs no guarded clock, because an early pass still respects the minimum lag
+		p.OverdueMicros = s.Now().Add(-settings.MaxLag).UnixMicro()
+	}
+	return p
+}
+
+// measure updates s.measured. It reads nothing unless the log has changed or a record has passed the minimum lag.
+func (s *shard) measure(ctx context.Context, minLag time.Duration) (err error) {
+	m := measurement{extent: s.extent, cutoff: math.MaxInt64}
+	if minLag > 0 {
+		m.cutoff = s.Cutoff(minLag).UnixMicro()
+	}
+	if old := &s.measured; old.extent == m.extent && old.cutoff <= m.cutoff && m.cutoff <= old.lastCutoff {
+		return nil
+	}
+	if m.Dirty, m.lastCutoff, err = s.dirtyBefore(ctx, m.cutoff); err == nil {
+		s.measured = m
+	}
+	return err
+}
+
+// dirtyBefore describes the uncompacted records that were appended before cutoff. It also returns the last cutoff that
+// has the same result.
+func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dirty, lastCutoff int64, _ error) {
+	b, err := s.Bounds(ctx)
+	from := max(b.Oldest, s.status.Before)
+	if err != nil || from+1 >= b.End {
+		return d, math.MaxInt64, err
+	}
+	if d.FirstMicros, err = s.timeAt(ctx, from); err != nil || d.FirstMicros >= cutoff {
+		return d, d.FirstMicros, err
+	}
+	d.End, d.Bytes = b.End-1, s.Segments.BytesAfter(from)
+	d.CleanBytes = s.Segments.BytesAfter(b.Oldest) - d.Bytes
+	if cutoff == math.MaxInt64 {
+		return d, cutoff, nil
+	}
+	young, found, err := s.OffsetForTime(ctx, cutoff)
+	if err != nil || !found || young > d.End {
+		return d, math.MaxInt64, err
+	}
+	d.End, d.Bytes = young, d.Bytes-s.Segments.BytesAfter(young)
+	lastCutoff, err = s.timeAt(ctx, young)
+	return d, lastCutoff, err
+}
+
+// timeAt returns the append time of the first event from offset on, or math.MaxInt64 if there is none.
+func (s *shard) timeAt(ctx context.Context, offset uint64) (int64, error) {
+	records, _, err := s.Read(ctx, stream.ReadOptions{From: offset, MaxRecords: 1, MaxBytes: 1})
+	if len(records) == 0 {
+		return math.MaxInt64, err
+	}
+	return records[0].TimeMicros, nil
+}
