@@ -282,3 +282,27 @@ func TestCleanerLeavesNoLagForABlockingSubscriber(t *testing.T) {
 		}
 	})
 }
+
+func TestCleanerRemovalsReachARelay(t *testing.T) {
+	simulateCleaner(t, "Durable", eagerCompaction(), func(t *testing.T, f cleanerFixture) {
+		c := f.AddRelay("relay", f.Nodes()).Start().Client()
+		subscribe := func() *client.Subscription {
+			sub, err := c.Subscribe(t.Context(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+			testkit.Must(t, err)
+			t.Cleanup(func() { _ = sub.Close() })
+			return sub
+		}
+		live := subscribe()
+		f.publish("a1 a2 b3")
+		time.Sleep(75 * time.Second)
+		late := subscribe()
+		f.publish("c4")
+		for sub, payloads := range map[*client.Subscription]string{live: "1234", late: "234"} {
+			for _, want := range payloads {
+				if e, err := sub.Next(bounded(t)); err != nil || string(e.Payload) != string(want) || e.Gap != 0 {
+					t.Fatalf("read %s through the relay: got %+v, %v; want %c", payloads, e, err, want)
+				}
+			}
+		}
+	})
+}

@@ -118,7 +118,7 @@ func (s *Stream) Refresh() {
 	if err != nil || s.predatesGrowth(d.Count, d.Routing, time.Now()) {
 		return
 	}
-	s.details.Store(d.Details)
+	s.dropCompacted(s.details.Swap(d.Details), d.Details)
 	switch err := s.reconfigure(); {
 	case int(d.Count) < existing || d.Routing != s.Routing:
 		s.retire(stream.EndShutdown, "the shard count changed")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 // confirmationTTL is how long the relay assumes that upstream retains an offset after accepting a subscription at it.
@@ -40,6 +41,22 @@ func (s *Stream) reconfigure() error {
 		}
 	}
 	return nil
+}
+
+// dropCompacted stops serving records from memory that upstream may have compacted. While compaction stays enabled, it
+// spares the records since the previous refresh, which live subscribers may still need.
+func (s *Stream) dropCompacted(before, after *wire.StreamDetails) {
+	enabled := after != nil && after.Compacted
+	if !enabled && (before == nil || !before.Compacted) {
+		return
+	}
+	for _, sh := range s.shards() {
+		end := sh.mirror.Mark()
+		if previous := sh.refreshedMark.Swap(end); enabled {
+			end = min(end, previous)
+		}
+		sh.mirror.DropCopiesBefore(max(end, 1) - 1) // the newest record is never removed
+	}
 }
 
 // confirmation records an offset that upstream still retained, and when upstream confirmed it.

@@ -11,6 +11,8 @@ import (
 
 // shard is one relayed shard. It is a stream.Place for package service, and the Proposer and History of its mirror.
 type shard struct {
+	refreshedMark atomic.Uint64 // the committed mark at the last refresh of a compacted stream
+
 	largestFrame atomic.Int64 // size of the largest frame above largeFrameBytes that upstream has sent, or 0
 
 	stream    *Stream

@@ -4,21 +4,16 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/seglog"
 )
 
-// mirrorVersionPeriod is how often a mirror's HistoryVersion changes. A mirror does not learn of its source's compaction.
-const mirrorVersionPeriod = time.Minute
-
 // cleaning is a shard's part in key compaction.
 type cleaning struct {
 	compaction.Control
 
-	openedAt time.Time
-	version  atomic.Uint64
+	version atomic.Uint64
 }
 
 // Cleaning returns the link between the shard and the broker's cleaner.
@@ -31,7 +26,7 @@ func (s *Shard) Clean(ctx context.Context, log *seglog.Log, before uint64, pass 
 		if err := s.saveProducers(log, before); err != nil {
 			return err
 		}
-		defer s.dropCopiesBefore(before) // a failed pass may have replaced some segments
+		defer s.DropCopiesBefore(before) // a failed pass may have replaced some segments
 		err := pass(ctx)
 		if corrupt, ok := errors.AsType[*seglog.CorruptionError](err); ok {
 			s.noteCorruption(corrupt.Offset, err)
@@ -61,22 +56,17 @@ func (s *Shard) saveProducers(log *seglog.Log, before uint64) error {
 func (s *Shard) PauseCleaning() (resume func()) {
 	s.cleaning.Pause()
 	return func() {
-		s.dropCopiesBefore(s.Mark())
+		s.DropCopiesBefore(s.Mark())
 		s.cleaning.Resume()
 	}
 }
 
 // HistoryVersion returns a number that changes after compaction may have removed records. A cache must not serve records
 // that it read under another version, because a cached value could outlive its tombstone.
-func (s *Shard) HistoryVersion() uint64 {
-	if s.store.isRemote() {
-		return uint64(time.Since(s.cleaning.openedAt) / mirrorVersionPeriod)
-	}
-	return s.cleaning.version.Load()
-}
+func (s *Shard) HistoryVersion() uint64 { return s.cleaning.version.Load() }
 
-// dropCopiesBefore makes reads below offset use the log.
-func (s *Shard) dropCopiesBefore(offset uint64) {
+// DropCopiesBefore makes reads below offset use the history instead of memory, because compaction may have changed it.
+func (s *Shard) DropCopiesBefore(offset uint64) {
 	s.tail.evictBefore(offset)
 	s.tail.mu.Lock()
 	s.tail.floor.Store(max(s.tail.floor.Load(), offset))

@@ -3,7 +3,6 @@ package stream
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/iolock"
@@ -84,7 +83,6 @@ func newShard(cfg Config) *Shard {
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.progress = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue
-	s.cleaning.openedAt = time.Now()
 	return s
 }
 

@@ -240,6 +240,7 @@ func (t *tail) clear() {
 		t.drop(c)
 	}
 	t.chunks, t.evictedEnd = nil, 0
+	t.floor.Store(0)
 	t.updateRetained()
 }
 
