@@ -4,6 +4,8 @@ import (
 	"context"
 	"hash/maphash"
 	"strings"
+
+	"felix.dev/felix/broker/wire"
 )
 
 // Prefixes of the incarnations of restored streams and of Postgres streams.
@@ -48,8 +50,11 @@ func (s *Subscription) historyDiffers(ctx context.Context, a *attachment) (bool,
 		return false, nil
 	case err != nil:
 		return false, err
-	case len(events) == 0: // expected only if the position was lost too
-		return a.startOffset == s.Position(), nil
+	case len(events) == 0 && a.startOffset != s.Position(): // the position was lost too
+		return false, nil
+	case len(events) == 0: // otherwise only compaction explains the missing record
+		d, err := s.client.describe(ctx, &wire.StreamShards{Namespace: s.target.stream.Namespace, Stream: s.target.stream.Name, Details: true})
+		return d.Details == nil || !d.Details.Compacted, err
 	}
 	return fingerprintOf(events[0].Offset, events[0].Payload) != want, nil
 }

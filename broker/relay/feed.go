@@ -115,6 +115,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		run = nil
 		return err
 	}
+	restart := sh.lastCompactedSkip(frames)
 	for i := range frames {
 		f := &frames[i]
 		m.Records.Add(float64(f.Records.Count))
@@ -122,6 +123,14 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		if f.Base < sh.backfill.to {
 			if sh.backfill.left -= int64(f.Records.Size()); sh.backfill.left < 0 {
 				return errBackfillLimit
+			}
+		}
+		if i < restart {
+			continue
+		}
+		if i == restart {
+			if err := sh.restartRing(f.Base - f.Skipped); err != nil {
+				return err
 			}
 		}
 		if len(run) == 0 || f.Base != next {

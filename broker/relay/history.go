@@ -130,8 +130,7 @@ func (r *historyReader) readError(err error) error {
 // errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
 var errHistoryGap = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
-// nextPage moves received records with offsets below limit into a page of about maxBytes. Without a key filter, the
-// records are contiguous.
+// nextPage moves received records with offsets below limit into a page of about maxBytes.
 func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	out := seglog.Page{Frames: buf[:0], Next: h.next}
 	for len(h.frames) > 0 {
@@ -161,7 +160,7 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 				return seglog.Page{Next: f.Base, Need: size}, nil
 			}
 			out.First = f.Base
-		} else if len(out.Frames)+size > maxBytes || f.Base != out.Next && h.keys.IsZero() {
+		} else if len(out.Frames)+size > maxBytes {
 			break
 		}
 		out.Frames = wire.AppendOffsetFrame(out.Frames, f.Base, records)
