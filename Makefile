@@ -171,9 +171,9 @@ test-kafka-compare: bin/felix ## Compare the Kafka listener's responses with Apa
 	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 9m -run TestResponsesMatchApacheKafka ./test/kafka
 
 .PHONY: test-kafka-clients
-test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, JavaScript and Go clients, and with Kafka Connect
+test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, JavaScript and Go clients, and with Kafka Connect and Streams
 	test/kafka/install.sh clients
-	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestFranzGoSuite|TestConnect' ./test/kafka
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestFranzGoSuite|TestConnect|TestStreams' ./test/kafka
 
 .PHONY: test-kafka-faults
 test-kafka-faults: bin/felix ## Run idempotent librdkafka and Java producers through 50 pauses, kills and leader changes

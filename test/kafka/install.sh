@@ -2,10 +2,11 @@
 # Installs the peers of the Kafka tests into bin/kafka, from their package registries.
 #
 #   test/kafka/install.sh apache     Apache Kafka
+#   test/kafka/install.sh streams    also Kafka Streams
 #   test/kafka/install.sh clients    also Kafka Connect, and the client libraries with the programs in test/kafka/clients
 set -euo pipefail
 cd "$(dirname "$0")"
-what=${1:?usage: test/kafka/install.sh apache|clients}
+what=${1:?usage: test/kafka/install.sh apache|streams|clients}
 root=$(cd ../.. && pwd)
 out=$root/bin/kafka
 
@@ -19,6 +20,10 @@ jars() { # PROFILE
 "$root/hack/need.sh" java
 jars kafka-4
 [ "$what" = apache ] && exit
+
+jars streams
+javac -cp "$out/streams/*" -d "$out/classes" clients/streams/*.java
+[ "$what" = streams ] && exit
 
 "$root/hack/need.sh" postgres
 jars connect

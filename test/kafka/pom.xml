@@ -1,4 +1,4 @@
-<!-- The jars that test/kafka/install.sh copies: Apache Kafka with its Java client, an older client, and Connect with Debezium. -->
+<!-- The jars that test/kafka/install.sh copies: Apache Kafka with its Java client, an older client, Streams, and Connect with Debezium. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.felix</groupId>
@@ -18,6 +18,12 @@
       <id>kafka-3</id>
       <dependencies>
         <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>3.9.2</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>streams</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>4.4.0</version></dependency>
       </dependencies>
     </profile>
     <profile>
