@@ -20,6 +20,7 @@ func kafkaWithDefaults(k *Kafka, dev bool) *Kafka {
 	}
 	out := *k
 	out.AutoCreateTopics = cmp.Or(k.AutoCreateTopics, &dev)
+	out.FetchCompression = cmp.Or(k.FetchCompression, kafka.FetchCompressionAuto)
 	if dev {
 		listener := devHTTP(&HTTP{Listen: k.Listen, Plaintext: k.Plaintext})
 		out.Listen, out.Plaintext = listener.Listen, listener.Plaintext

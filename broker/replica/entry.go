@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
@@ -40,8 +41,9 @@ const (
 	// flagCommandAppends is set if a command may append records. It shares the count field with the state machine's ID.
 	flagCommandAppends = 0x100
 
-	flagMetadata = 4
-	flagEpoch    = 8
+	flagMetadata   = 4
+	flagEpoch      = 8
+	flagCompressed = 0x10
 )
 
 var errBadEntry = errors.New("replica: entry cannot be read")
@@ -78,7 +80,7 @@ func (r *reader) end(name string) error {
 }
 
 func itemSize(p *stream.Publish) int {
-	n := itemHeaderLen + p.Records.Size()
+	n := itemHeaderLen + p.Stored().Size()
 	if p.HasProducer {
 		n += producerFieldsLen
 	}
@@ -104,7 +106,10 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	if full {
 		flags |= flagFull
 	}
-	if len(p.Records.Meta) > 0 {
+	records := p.Stored()
+	if p.Compressed != nil {
+		flags |= flagCompressed
+	} else if len(records.Meta) > 0 {
 		flags |= flagMetadata
 	}
 	if p.Epoch != 0 {
@@ -119,7 +124,7 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	}
 	b = append(b, flags)
 	b = binary.BigEndian.AppendUint32(b, count)
-	b = binary.BigEndian.AppendUint32(b, uint32(p.Records.Size()))
+	b = binary.BigEndian.AppendUint32(b, uint32(records.Size()))
 	if p.HasProducer {
 		b = binary.BigEndian.AppendUint64(b, p.Producer)
 		b = binary.BigEndian.AppendUint64(b, p.Sequence)
@@ -127,7 +132,7 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	if p.Epoch != 0 {
 		b = binary.BigEndian.AppendUint32(b, p.Epoch)
 	}
-	return p.Records.AppendRegion(b)
+	return records.AppendRegion(b)
 }
 
 // readItem decodes one batch and its shard's slot from a batch entry. The batch aliases the entry's bytes.
@@ -148,6 +153,13 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Epoch: b.Epoch, Data: r.Bytes(uint64(n))}
 		if r.Failed || count >= 2*flagCommandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
+		}
+		return slot, b, nil
+	}
+	if flags&^(flagProducer|flagFull) == flagCompressed {
+		b.Compressed = r.Bytes(uint64(n))
+		if b.Records, err = batchzip.ParseCounted(count, b.Compressed); r.Failed || err != nil {
+			return 0, b, fmt.Errorf("%w: a compressed batch of %d records: %w", errBadEntry, count, err)
 		}
 		return slot, b, nil
 	}

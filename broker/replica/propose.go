@@ -64,7 +64,7 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	switch {
 	case w.closeErr != nil:
 		err = w.closeErr
-	case len(w.waiting) > 0 && w.bytes+p.Records.Size() > w.g.cfg.QueueBytes:
+	case len(w.waiting) > 0 && w.bytes+p.Stored().Size() > w.g.cfg.QueueBytes:
 		err = overloadedError("too many publishes are waiting for replication; nothing was written", nil)
 	}
 	if err != nil {

@@ -17,6 +17,7 @@ const (
 
 	flagIdempotent = 1
 	flagEpoch      = 2 // the epoch follows the fixed header
+	flagCompressed = 4 // the records are a compressed batch
 	flagMetadata   = 0x80
 
 	// headerBytes is the size of a frame's fixed header. A ping consists of the header only. In a publish, the stream's
@@ -32,6 +33,7 @@ type frameHeader struct {
 	kind           byte
 	idempotent     bool
 	hasMetadata    bool
+	compressed     bool
 	incarnationLen int          // length of the incarnation, in bytes
 	records        wire.Records // only Count is set until the records are read
 	length         int          // length of the records, in bytes
@@ -50,14 +52,17 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	if pub.HasProducer {
 		flags = flagIdempotent
 	}
-	if len(pub.Records.Meta) > 0 {
+	records := pub.Stored()
+	if pub.Compressed != nil {
+		flags |= flagCompressed
+	} else if len(records.Meta) > 0 {
 		flags |= flagMetadata
 	}
 	if pub.Epoch != 0 {
 		flags |= flagEpoch
 	}
 	dst = append(dst, kindPublish, flags, byte(len(inc)), 0)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(pub.Records.Size()))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(records.Size()))
 	dst = binary.BigEndian.AppendUint32(dst, pub.Records.Count)
 	dst = binary.BigEndian.AppendUint32(dst, round)
 	dst = binary.BigEndian.AppendUint64(dst, e.id)
@@ -67,7 +72,7 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	if pub.Epoch != 0 {
 		dst = binary.BigEndian.AppendUint32(dst, pub.Epoch)
 	}
-	return wire.Records{Meta: pub.Records.Meta}.AppendRegion(append(dst, inc...))
+	return wire.Records{Meta: records.Meta}.AppendRegion(append(dst, inc...))
 }
 
 func appendPing(dst []byte) []byte {
@@ -85,12 +90,12 @@ func readHeader(r io.Reader, b *[headerBytes]byte) (frameHeader, error) {
 		records: wire.Records{Count: binary.BigEndian.Uint32(b[8:])},
 		round:   binary.BigEndian.Uint32(b[12:]), id: binary.BigEndian.Uint64(b[16:]),
 		producer: binary.BigEndian.Uint64(b[24:]), sequence: binary.BigEndian.Uint64(b[32:]),
-		shard: binary.BigEndian.Uint32(b[40:]),
+		shard: binary.BigEndian.Uint32(b[40:]), compressed: b[1]&flagCompressed != 0,
 	}
 	switch {
 	case h.kind != kindPublish && h.kind != kindPing:
 		return h, fmt.Errorf("%w: kind %d", errMalformedFrame, h.kind)
-	case b[1]&^(flagIdempotent|flagEpoch|flagMetadata) != 0 || b[3] != 0:
+	case b[1]&^(flagIdempotent|flagEpoch|flagCompressed|flagMetadata) != 0 || h.compressed && h.hasMetadata || b[3] != 0:
 		return h, fmt.Errorf("%w: unknown flags", errMalformedFrame)
 	case h.length > wire.MaxRecordsBytes:
 		return h, fmt.Errorf("%w: %d bytes of records", errMalformedFrame, h.length)

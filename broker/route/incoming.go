@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/sleep"
@@ -99,6 +100,10 @@ func (in *incomingConn) publish(h *frameHeader) error {
 	}
 	const overhead = 512
 	bytes := int64(h.length) + overhead
+	if h.compressed { // the shard may expand the batch
+		header, _ := in.in.Peek(min(h.length, batchzip.HeaderLen)) // the next read fails too
+		bytes = int64(max(h.length, batchzip.FrameSize(header))) + overhead
+	}
 	if !in.r.byteBudget.tryAcquire(to.key, bytes) {
 		in.respond(h.id, stream.Result{Err: overloadedError("too many publishes are queued for the shard")}, nil)
 		_, err := in.in.Discard(h.length)
@@ -106,7 +111,11 @@ func (in *incomingConn) publish(h *frameHeader) error {
 	}
 	buf := bufpool.Take(h.length)
 	buf.B = buf.B[:h.length]
-	if _, err = io.ReadFull(in.in, buf.B); err == nil {
+	var compressed []byte
+	if _, err = io.ReadFull(in.in, buf.B); err == nil && h.compressed {
+		compressed = buf.B
+		h.records, err = batchzip.ParseCounted(h.records.Count, compressed)
+	} else if err == nil {
 		h.records, err = wire.ParseRegion(h.records.Count, buf.B, h.hasMetadata)
 	}
 	if err == nil && h.records.Count == 0 {
@@ -123,7 +132,7 @@ func (in *incomingConn) publish(h *frameHeader) error {
 		t.pub.Done = t.handleResult
 	}
 	t.in, t.target, t.id, t.round, t.buf, t.bytes = in, to, h.id, h.round, buf, bytes
-	t.pub.Records, t.pub.Epoch = h.records, h.epoch
+	t.pub.Records, t.pub.Compressed, t.pub.Epoch = h.records, compressed, h.epoch
 	t.pub.HasProducer, t.pub.Producer, t.pub.Sequence = h.idempotent, h.producer, h.sequence
 	s, cause := in.r.cfg.Table.Lookup(to.key), to.roundError(h.round)
 	switch {

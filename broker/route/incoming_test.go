@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "write the golden files")
 // frameOf is a publish as a Forwarder sends it.
 func frameOf(k Key, id uint64, round uint32, p *stream.Publish) []byte {
 	e := &entry{place: &Place{key: k}, pub: p, id: id}
-	return append(appendPublish(nil, e, round), p.Records.Bytes...)
+	return append(appendPublish(nil, e, round), p.Stored().Bytes...)
 }
 
 // The bytes of docs/internals/formats/forward.md. Brokers of two versions meet during an upgrade.
@@ -44,6 +44,7 @@ func TestGoldenFrames(t *testing.T) {
 		"publish":    frameOf(key, 7, 2, plain),
 		"idempotent": frameOf(key, 8, 2, once),
 		"epoch":      frameOf(key, 9, 2, &stream.Publish{Records: plain.Records, Epoch: 5}),
+		"compressed": frameOf(key, 10, 2, &stream.Publish{Records: plain.Records, Compressed: []byte("batch")}),
 		"ping":       appendPing(nil),
 		"pong":       wire.AppendHeader(nil, 0, 0),
 		"written":    ack(stream.Result{Offset: 42}),

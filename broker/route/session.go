@@ -148,7 +148,7 @@ func (s *session) nextBatch() (ping, more bool) {
 		e.id = l.lastID
 		l.sent[e.id] = e
 		s.batch = append(s.batch, e)
-		bytes += headerBytes + e.pub.Records.Size()
+		bytes += headerBytes + e.pub.Stored().Size()
 		n++
 	}
 	rest := copy(l.queued, l.queued[n:])
@@ -164,14 +164,15 @@ func (s *session) send(ping bool) error {
 	for _, e := range s.batch {
 		s.buf = appendPublish(s.buf, e, e.round)
 		last = e.id
-		if e.pub.Records.Size() < maxCopiedBytes {
-			s.buf = append(s.buf, e.pub.Records.Bytes...)
+		records := e.pub.Stored()
+		if records.Size() < maxCopiedBytes {
+			s.buf = append(s.buf, records.Bytes...)
 			continue
 		}
 		if err := s.flush(last, s.buf); err != nil {
 			return err
 		}
-		for rest := e.pub.Records.Bytes; len(rest) > 0; {
+		for rest := records.Bytes; len(rest) > 0; {
 			step := rest[:min(len(rest), writeBytes)]
 			if err := s.flush(last, step); err != nil {
 				return err

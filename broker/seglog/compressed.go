@@ -97,6 +97,9 @@ func (s *segment) unloadIndex() {
 	}
 }
 
+// Log returns the log that c reads.
+func (c *Cursor) Log() *Log { return c.l }
+
 // ExpandedBytes returns what Stats.Bytes would be without compression. A partly trimmed segment is estimated, and a
 // segment that has lost its index file counts as uncompressed until it is read.
 func (l *Log) ExpandedBytes() int64 {

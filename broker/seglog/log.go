@@ -294,6 +294,7 @@ type Stats struct {
 	Skips                 Skips
 	NewestMicros          int64 // latest append time of a record in Unix microseconds; 0 if there is none
 	KeyIndexBytes         int64 // size of the entries of the key index, once it is loaded
+	Compressed            bool  // whether the log has ever stored a compressed batch
 	Compaction            CompactionMarks
 }
 
@@ -313,8 +314,8 @@ func (l *Log) Stats() Stats {
 		DamagedReads:    l.corruptReads.Load(),
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(), Skips: Skips{l},
-		NewestMicros: l.newestTime.Load(),
-		Compaction:   l.CompactionMarks(),
+		NewestMicros: l.newestTime.Load(), Compressed: l.Requires(FeatureCompressed),
+		Compaction: l.CompactionMarks(),
 	}
 }
 

@@ -24,6 +24,9 @@ type Kafka struct {
 	// AutoCreateTopics creates a missing topic when a client with the permission stream.manage asks for it. Defaults to
 	// true in development mode.
 	AutoCreateTopics *bool `json:"auto_create_topics,omitempty"`
+	// FetchCompression selects the consumers that receive compressed batches as they are stored: "auto" for client
+	// libraries that are known to have the codec, "always" or "never". Defaults to "auto".
+	FetchCompression string `json:"fetch_compression,omitempty"`
 	// Compaction enables compaction on a topic when a client gives it a compact cleanup.policy. Defaults to true, unless
 	// the deployment was created by a release without compaction.
 	Compaction *bool `json:"compaction,omitempty"`
@@ -42,6 +45,11 @@ func (k *Kafka) validate() error {
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() {
 			errs = append(errs, fmt.Errorf("server: kafka.advertise %q: must be a HOST:PORT that clients can connect to", k.Advertise))
 		}
+	}
+	switch k.FetchCompression {
+	case "", kafka.FetchCompressionAuto, kafka.FetchCompressionAlways, kafka.FetchCompressionNever:
+	default:
+		errs = append(errs, fmt.Errorf("server: kafka.fetch_compression %q: must be auto, always or never", k.FetchCompression))
 	}
 	return errors.Join(errs...)
 }
@@ -89,7 +97,7 @@ func (s *Server) listenKafka(ctx context.Context) error {
 	}
 	cfg := &kafka.Config{
 		Backend: s.cfg.KafkaBackend, Advertise: s.kafkaAdvertise(socket.Addr()), AutoCreateTopics: k.AutoCreateTopics != nil && *k.AutoCreateTopics,
-		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout,
+		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout, FetchCompression: k.FetchCompression,
 	}
 	if !k.Plaintext {
 		cfg.TLS = httpTLS(&s.cfg)

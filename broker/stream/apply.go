@@ -41,12 +41,17 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		s.tail.clear()
 		r.staging = stagingCursor{end: r.next, position: s.tail.position()}
 	}
-	to := toLog
-	if ring {
-		to |= toRing
-	}
 	from, before := r.next, r.staging
-	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also append, so the log may have a later time
+	at = max(at, r.log.Stats().NewestMicros) // repair and catch-up also append, so the log may have a later time
+	switch {
+	case !ring:
+		r.stage(g, at, toLog)
+	case s.needsRing(g) && g.expand():
+		r.stage(g, at, toLog|toRing)
+	default:
+		r.stageBypassingRing(g, at)
+		ring = false
+	}
 	if err := r.appendNew(g.records); err != nil {
 		r.producers.discardPending()
 		if ring {
@@ -57,6 +62,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	}
 	r.producers.commitPending()
 	r.producers.applyCutoffs(cutoffs...)
+	if g.bypassesRing {
+		s.noteBypass(g)
+	}
 	clear(r.publishes) // lets the garbage collector free the batches' records
 	if r.startsGeneration(term) {
 		r.addGenerationStart(from)
@@ -89,7 +97,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 	controls, sealed := len(g.publishes), r.shard.SealedEpoch()
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
-		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence, Epoch: b.Epoch}
+		*p = Publish{Records: b.Records, Compressed: b.Compressed, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence, Epoch: b.Epoch}
 		if c, ok := cutoffOf(&b.Command); ok {
 			cutoffs, results[i] = append(cutoffs, c), Result{}
 			continue

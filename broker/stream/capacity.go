@@ -12,7 +12,7 @@ import (
 const fullRetryAfter = 5 * time.Second
 
 // Room returns the number of bytes that the batch counts against Config.MaxBytes. The stored batch can be a bit larger.
-func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFrameOverhead) }
+func (p *Publish) Room() int64 { return int64(p.Stored().Size() + wire.OffsetFrameOverhead) }
 
 // NoRoom returns the error for a publish to a shard that has reached maxBytes.
 func NoRoom(maxBytes int64) *Error {

@@ -200,7 +200,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	}
 	now = w.appendTime(now)
 	from, before := w.next, w.staging
-	w.stage(g, now, w.stageTo)
+	w.stage(g, now, w.stageTo|uncompressed) // the state log may also store the records
 	clear(g.publishes)
 	g.end, g.publishes = w.next, append(g.publishes[:0], &Publish{Done: done})
 	if err := w.store.reserveOffsets(g.end); err != nil {

@@ -1,10 +1,6 @@
 package stream
 
-import (
-	"sync/atomic"
-
-	"felix.dev/felix/broker/wire"
-)
+import "sync/atomic"
 
 // externalWriter is the writer of a shard whose records are ordered elsewhere: by a Raft group for a replica, or by a
 // database or an upstream broker for a mirror.
@@ -92,12 +88,13 @@ func (e *externalWriter) drain() {
 
 // trackInFlight counts p toward the lag of blocking subscribers until p completes, because p is not in the ring yet.
 func (e *externalWriter) trackInFlight(p *Publish) *Publish {
-	done, bytes := p.Done, int64(p.Records.Size()+wire.OffsetFrameOverhead)
+	done, bytes := p.Done, int64(p.frameSize())
 	e.inFlight.entries.Add(1)
 	e.inFlight.bytes.Add(bytes)
 	p.Done = func(res Result) {
 		e.inFlight.entries.Add(-1)
 		e.inFlight.bytes.Add(-bytes)
+		p.Done = done // the caller may reuse p with its callback
 		done(res)
 	}
 	return p

@@ -49,6 +49,8 @@ type Batch struct {
 	// NoRoom means that the leader found the shard full. The batch fails with ErrNoRoom unless it is a duplicate.
 	NoRoom  bool
 	Command shardstate.Command
+	// Compressed is as in Publish. If it is set, Records has only its Count.
+	Compressed []byte
 }
 
 // IsCommand reports whether Command is executed instead of appending Records.

@@ -47,14 +47,22 @@ func (s *Subscription) unreservedBytes() int {
 
 // askAbove sets seglog.Cursor.AskAbove if r is a cursor or wraps one, and reports whether it did.
 func askAbove(r Reader, bytes int) bool {
+	c := cursorOf(r)
+	if c != nil {
+		c.AskAbove = bytes
+	}
+	return c != nil
+}
+
+// cursorOf returns the log cursor whose pages r returns unchanged, or nil if there is none.
+func cursorOf(r Reader) *seglog.Cursor {
 	switch r := r.(type) {
 	case *seglog.Cursor:
-		r.AskAbove = bytes
-		return true
+		return r
 	case interface{ Unwrap() Reader }:
-		return askAbove(r.Unwrap(), bytes)
+		return cursorOf(r.Unwrap())
 	}
-	return false
+	return nil
 }
 
 // setBlock moves the subscription's reference to another block of encodings, which may be nil.

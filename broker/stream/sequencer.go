@@ -57,6 +57,10 @@ func (w *sequencer) pendingEnd() position                { return w.staging.posi
 func (w *sequencer) confirmLeader(context.Context) error { return nil }
 
 func (w *sequencer) publish(p *Publish) {
+	if p.Compressed != nil && p.Records.Bytes == nil {
+		w.publishExpanded(p)
+		return
+	}
 	if p.HasProducer {
 		p.identify()
 	}
@@ -144,7 +148,12 @@ func (w *sequencer) appendGroup(g *writeGroup) {
 		g.fail(err)
 		return
 	}
-	w.stage(g, w.appendTime(w.shard.Now().UnixMicro()), w.stageTo)
+	now := w.appendTime(w.shard.Now().UnixMicro())
+	if w.stageTo&toLog == 0 || w.shard.needsRing(g) || w.staging.position != w.shard.tail.position() { // uncommitted frames must stay in the ring
+		w.stage(g, now, w.stageTo)
+	} else {
+		w.stageBypassingRing(g, now)
+	}
 	g.end = w.next
 	w.store.write(g, from, before)
 }
@@ -232,13 +241,16 @@ func (w *sequencer) commit(groups ...*writeGroup) {
 	if len(groups) == 0 {
 		return
 	}
-	imported := false
+	jumped := false
 	for _, g := range groups {
 		w.shard.makeVisible(g.frames)
-		imported = imported || len(g.frames) == 0 && w.stageTo&toLog != 0 && g.appendedAt.IsZero()
+		if g.bypassesRing {
+			w.shard.noteBypass(g)
+		}
+		jumped = jumped || g.bypassesRing || len(g.frames) == 0 && w.stageTo&toLog != 0 && g.appendedAt.IsZero()
 	}
 	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].stateBatch) // a group with commands is always first
-	if imported {
+	if jumped {
 		w.shard.announceJump()
 	} else {
 		w.shard.announce()

@@ -26,6 +26,7 @@ type destination uint8
 const (
 	toRing destination = 1 << iota
 	toLog
+	uncompressed // the log receives plain frames, even for compressed publishes
 )
 
 // stage encodes the publishes of g as frames for the given destinations. now is the append time in Unix microseconds.
@@ -36,8 +37,8 @@ func (a *appender) stage(g *writeGroup, now int64, to destination) {
 }
 
 // stageFrame encodes one frame that starts with publish i, and returns the index of the first publish left over. It
-// merges small publishes up to Config.BatchEvents and Config.BatchBytes. An idempotent publish needs its own log
-// record, so it is never merged.
+// merges small publishes up to Config.BatchEvents and Config.BatchBytes. An idempotent or compressed publish needs its
+// own log record, so it is never merged.
 func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (after int) {
 	first := g.publishes[i]
 	if first.isControl {
@@ -48,11 +49,23 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 		return i + 1
 	}
 	count, bytes := first.Records.Count, len(first.Records.Bytes)
+	record := seglog.Record{
+		Kind: seglog.KindEvents, Base: a.next, Count: count, TimeMicros: now,
+		HasProducer: first.HasProducer, Producer: first.Producer, Sequence: first.Sequence,
+	}
+	if first.Compressed != nil && to&(toLog|uncompressed) == toLog {
+		// Copy the batch, because a poisoned log can fail the publish, which frees its bytes, during the append.
+		record.Compressed, record.Frame = true, append(g.alloc(len(first.Compressed)), first.Compressed...)
+		if g.records, to = append(g.records, record), to&^toLog; to == 0 {
+			a.next += uint64(count)
+			return i + 1
+		}
+	}
 	metaBytes := len(first.Records.Meta)
 	j := i + 1
-	for ; j < len(g.publishes) && !first.HasProducer; j++ {
+	for ; j < len(g.publishes) && !first.HasProducer && first.Compressed == nil; j++ {
 		p := g.publishes[j]
-		if p.HasProducer || p.isControl || int(count+p.Records.Count) > a.shard.cfg.BatchEvents || bytes+len(p.Records.Bytes) > a.shard.cfg.BatchBytes {
+		if p.HasProducer || p.isControl || p.Compressed != nil || int(count+p.Records.Count) > a.shard.cfg.BatchEvents || bytes+len(p.Records.Bytes) > a.shard.cfg.BatchBytes {
 			break
 		}
 		if n := metaBytes + len(p.Records.Meta); n > 0 && n+bytes+len(p.Records.Bytes) > min(a.shard.cfg.BatchBytes, maxJoinedBytes) {
@@ -80,10 +93,8 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 		b = append(b, p.Records.Bytes...)
 	}
 	if to&toLog != 0 {
-		g.records = append(g.records, seglog.Record{
-			Kind: seglog.KindEvents, Base: a.next, Count: count, TimeMicros: now,
-			HasProducer: first.HasProducer, Producer: first.Producer, Sequence: first.Sequence, Frame: b,
-		})
+		record.Count, record.Frame = count, b
+		g.records = append(g.records, record)
 	}
 	a.next += uint64(count)
 	if to&toRing == 0 {

@@ -51,7 +51,10 @@ type Stream struct {
 	Epoch       uint32
 	Routed      bool
 	RoutedTails *[]uint64
-	places      []Place
+	// CompressesStorage makes the broker that receives a plain batch compress it.
+	CompressesStorage bool
+
+	places []Place
 }
 
 // Layout returns the stream's shards and their history.

@@ -14,6 +14,8 @@ type Waker interface{ Wake() }
 // watchers is the copy-on-write list of a shard's Wakers. Reading it costs one atomic load.
 type watchers struct {
 	list atomic.Pointer[[]Waker]
+	// ringWrites counts down from ringWritesPerRead. Callers of Shard.Read have no subscription that fills the ring.
+	ringWrites atomic.Int64
 
 	mu         sync.Mutex // guards timer, polledMark and writes to list
 	timer      *time.Timer

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -22,6 +23,9 @@ type writeGroup struct {
 	records    []seglog.Record
 	buf        []byte        // storage for frames that are written only to the log, not to the ring
 	meta       wire.Metadata // buffer that joinMetadata reuses
+
+	expanded     []*bufpool.Buffer // the records of compressed publishes
+	bypassesRing bool              // whether stageBypassingRing staged the group
 }
 
 // stagedRange is the part of a chunk that becomes visible when a write group commits.
@@ -62,6 +66,11 @@ func (g *writeGroup) release() {
 		return
 	}
 	g.stateBatch, g.appendedAt = nil, time.Time{}
+	for _, buf := range g.expanded {
+		buf.Give()
+	}
+	clear(g.expanded)
+	g.expanded, g.bypassesRing = g.expanded[:0], false
 	clear(g.publishes)
 	clear(g.duplicates)
 	clear(g.frames)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -33,8 +34,11 @@ type Publish struct {
 	StoredShard uint32
 	// Locate is set by Session.Commit. It returns the position of the record at index, or of its original.
 	Locate func(index uint32) (shard uint32, offset uint64, duplicate bool)
+	// Original, if not nil, is the source of Records. It is used only during Session.Admit.
+	Original *OriginalBatch
 
-	cost int64 // bytes charged to each budget below that is not nil
+	compressed *bufpool.Buffer // contains Compressed, if that came from Original
+	cost       int64           // bytes charged to each budget below that is not nil
 
 	upload, conn, connShard, shard, broker *Budget
 }
@@ -112,6 +116,9 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e := s.acquireBudgets(p, r.limiters[i]); e != nil {
 		return nil, e
 	}
+	if p.Original != nil || r.stream.CompressesStorage {
+		s.svc.compress(p, r.stream)
+	}
 	return place, nil
 }
 
@@ -162,8 +169,9 @@ func (s *Session) acquireBudgets(p *Publish, l *shardLimiter) *stream.Error {
 	return nil
 }
 
-// Release releases the budgets that p occupies. It does not block.
+// Release releases the budgets and buffers that p occupies. It does not block.
 func (p *Publish) Release() {
+	p.compressed.Give()
 	for _, b := range [...]*Budget{p.broker, p.shard, p.connShard, p.conn, p.upload} {
 		if b != nil {
 			b.Release(p.cost)

@@ -84,7 +84,7 @@ func (c *Client) Fetch(ctx context.Context, p Partition, offset int64, wait time
 	if err != nil {
 		return nil, 0, err
 	}
-	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, response, kgo.DefaultDecompressor(), nil)
+	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, response, Decompressor{}, nil)
 	for _, r := range parsed.Records {
 		records = append(records, Record{Offset: r.Offset, Key: r.Key, Value: r.Value, TimeMillis: r.Timestamp.UnixMilli()})
 	}

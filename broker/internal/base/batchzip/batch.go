@@ -15,7 +15,7 @@ import (
 
 const (
 	// HeaderLen is the size of the fixed part of a batch.
-	HeaderLen = 44
+	HeaderLen = 48
 
 	version = 1
 
@@ -33,8 +33,9 @@ var ErrMalformed = errors.New("the compressed batch is malformed")
 
 // Batch is a parsed compressed batch. Its slices alias the encoding.
 type Batch struct {
-	Codec Codec
-	Count uint32
+	Codec   Codec
+	Count   uint32
+	Keyless uint32 // number of records without a key
 	// Data contains Kafka's records, which decompress to RawBytes.
 	Data     []byte
 	RawBytes int
@@ -82,6 +83,7 @@ func (b *Batch) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(b.FirstTime))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(b.MaxTime))
 	dst = binary.BigEndian.AppendUint64(dst, b.Digest)
+	dst = binary.BigEndian.AppendUint32(dst, b.Keyless)
 	return append(wire.AppendRecord(dst, b.Meta), b.Data...)
 }
 
@@ -103,7 +105,7 @@ func Parse(data []byte) (Batch, error) {
 		return Batch{}, fmt.Errorf("%w: unknown version, codec or flags %x", ErrMalformed, data[:4])
 	}
 	count, size, raw := binary.BigEndian.Uint32(data[4:]), binary.BigEndian.Uint32(data[8:]), binary.BigEndian.Uint32(data[12:])
-	metaLen := binary.BigEndian.Uint32(data[40:])
+	metaLen := binary.BigEndian.Uint32(data[44:])
 	if count == 0 || count > size/4 || size > maxRegionBytes || raw > wire.MaxPayload || uint64(metaLen) >= uint64(len(rest)) {
 		return Batch{}, fmt.Errorf("%w: the header has invalid sizes", ErrMalformed)
 	}
@@ -111,13 +113,26 @@ func Parse(data []byte) (Batch, error) {
 		Codec: codec, Count: count, Data: rest[metaLen:], RawBytes: int(raw),
 		ProducerTimes: flags&flagProducerTimes != 0,
 		FirstTime:     int64(binary.BigEndian.Uint64(data[16:])), MaxTime: int64(binary.BigEndian.Uint64(data[24:])),
-		Size: int(size), Digest: binary.BigEndian.Uint64(data[32:]),
+		Size: int(size), Digest: binary.BigEndian.Uint64(data[32:]), Keyless: binary.BigEndian.Uint32(data[40:]),
 		Meta: rest[:metaLen:metaLen], wholeMeta: flags&flagWholeMetadata != 0,
 	}, nil
 }
 
-// Expand returns the records of b. They alias b.Meta and the buffer, which the caller should give back.
-func (b Batch) Expand() (wire.Records, *bufpool.Buffer, error) {
+// ParseCounted is like Parse for a batch whose container also has the record count. It returns only that count.
+func ParseCounted(count uint32, encoded []byte) (wire.Records, error) {
+	b, err := Parse(encoded)
+	if err == nil && b.Count != count {
+		err = fmt.Errorf("%w: it has %d records instead of %d", ErrMalformed, b.Count, count)
+	}
+	return wire.Records{Count: count}, err
+}
+
+// Expand returns the records of an encoded batch. They alias the batch and the buffer, which the caller should give back.
+func Expand(encoded []byte) (wire.Records, *bufpool.Buffer, error) {
+	b, err := Parse(encoded)
+	if err != nil {
+		return wire.Records{}, nil, err
+	}
 	buf := bufpool.Take(b.RawBytes + spareBytes)
 	r, err := b.expandInto(buf.B)
 	if err != nil {
@@ -149,16 +164,12 @@ func (b *Batch) expandInto(buf []byte) (wire.Records, error) {
 
 // AppendFrame appends the offset frame to which an encoded batch expands. After an error it returns dst.
 func AppendFrame(dst []byte, base uint64, encoded []byte) ([]byte, error) {
-	b, err := Parse(encoded)
-	if err != nil {
-		return dst, err
-	}
-	r, buf, err := b.Expand()
+	r, buf, err := Expand(encoded)
 	if err != nil {
 		return dst, err
 	}
 	defer buf.Give()
-	return wire.AppendOffsetFrame(slices.Grow(dst, wire.OffsetFrameOverhead+b.Size), base, r), nil
+	return wire.AppendOffsetFrame(slices.Grow(dst, FrameSize(encoded)), base, r), nil
 }
 
 // Verify checks that an encoded batch from outside the cluster expands to a valid frame with the stated digest.

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Decode validates and converts b.Count uncompressed Kafka records, and sets b.RawBytes and b.MaxTime. It appends the
+// Decode validates and converts b.Count uncompressed Kafka records, and sets RawBytes, Keyless and MaxTime. It appends the
 // payloads to the empty slice values, for which a capacity of len(records) suffices. Passing records[:0] converts them
 // in place. The metadata aliases neither slice, and its encoding is part of the stored format.
 func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
@@ -18,7 +18,7 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		headers wire.Headers
 		all     = kbin.Reader{Src: records}
 	)
-	b.RawBytes = len(records)
+	b.RawBytes, b.Keyless = len(records), 0
 	for i := range int32(b.Count) {
 		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
 		r.Int8() // attributes, which are unused
@@ -32,7 +32,9 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		offsetDelta := r.Varint()
 		a.Key = r.VarintBytes()
 		value := r.VarintBytes()
-		a.Keyed, a.Null = a.Key != nil, value == nil
+		if a.Keyed, a.Null = a.Key != nil, value == nil; !a.Keyed {
+			b.Keyless++
+		}
 		count := r.Varint()
 		if count > wire.MaxHeaders {
 			return wire.Records{}, fmt.Errorf("record %d has %d headers, and the limit is %d", i, count, wire.MaxHeaders)

@@ -57,10 +57,12 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	if s.Entry.Spec.CanSeal() {
 		epoch = s.Entry.Epochs.Current()
 	}
-	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
+	compresses := s.Entry.Spec.StorageCompression == catalog.CompressionZstd
+	if s.serving == nil || s.serving.CompressesStorage != compresses ||
+		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
-		s.serving.FirstOffsets, s.serving.History = s.Entry.FirstOffsets, s.Entry.ShardHistory
+		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)

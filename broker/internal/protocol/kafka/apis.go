@@ -57,6 +57,7 @@ var _ = handle(0, 3, (*conn).apiVersions).allowBeforeAuth(4 << 10)
 
 func (c *conn) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	c.requeriesStale = requeriesStalePartitions(req.ClientSoftwareName, req.ClientSoftwareVersion)
+	c.codecs = codecsOf(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	c.pipeline.Overlapping = req.ClientSoftwareName == "apache-kafka-java"
 	return supportedVersions()
 }

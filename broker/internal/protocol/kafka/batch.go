@@ -69,21 +69,32 @@ func timestamp(r *stream.Record) int64 {
 
 // appendBatch appends records with consecutive offsets as one uncompressed batch.
 func appendBatch(dst []byte, records []stream.Record) []byte {
-	b := kmsg.RecordBatch{
-		FirstOffset: int64(records[0].Offset), PartitionLeaderEpoch: -1, Magic: batchMagic, LastOffsetDelta: int32(len(records) - 1),
-		FirstTimestamp: timestamp(&records[0]), ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(len(records)),
-	}
-	b.MaxTimestamp = b.FirstTimestamp
+	b := batchzip.Batch{Count: uint32(len(records)), FirstTime: timestamp(&records[0]), MaxTime: timestamp(&records[0])}
 	for i := range records {
-		b.MaxTimestamp = max(b.MaxTimestamp, timestamp(&records[i]))
+		b.MaxTime = max(b.MaxTime, timestamp(&records[i]))
 	}
 	start := len(dst)
-	dst = b.AppendTo(dst)
+	dst = beginBatch(dst, records[0].Offset, &b)
 	var encoder batchzip.RecordEncoder
 	for i := range records {
 		r := &records[i]
-		dst = encoder.Append(dst, i, timestamp(r)-b.FirstTimestamp, &r.Attributes, r.Payload)
+		dst = encoder.Append(dst, i, timestamp(r)-b.FirstTime, &r.Attributes, r.Payload)
 	}
+	return finishBatch(dst, start)
+}
+
+// beginBatch appends the header of a batch without a producer ID, and b.Data.
+func beginBatch(dst []byte, offset uint64, b *batchzip.Batch) []byte {
+	batch := kmsg.RecordBatch{
+		FirstOffset: int64(offset), PartitionLeaderEpoch: -1, Magic: batchMagic, Attributes: int16(b.Codec), LastOffsetDelta: int32(b.Count - 1),
+		FirstTimestamp: b.FirstTime, MaxTimestamp: b.MaxTime, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
+		NumRecords: int32(b.Count), Records: b.Data,
+	}
+	return batch.AppendTo(dst)
+}
+
+// finishBatch sets the length and checksum of the batch at dst[start:], and returns dst.
+func finishBatch(dst []byte, start int) []byte {
 	batch := dst[start:]
 	binary.BigEndian.PutUint32(batch[batchLengthAt:], uint32(len(batch)-batchLengthEnd))
 	binary.BigEndian.PutUint32(batch[batchCRCAt:], crc32.Checksum(batch[batchCRCEnd:], castagnoli))

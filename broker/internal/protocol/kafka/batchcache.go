@@ -24,6 +24,7 @@ const (
 type shardKey struct {
 	shard   weak.Pointer[stream.Shard]
 	version uint64
+	codecs  codecSet // the codecs that the batches may have
 }
 
 // encodedBatch is an immutable record batch. It has all of the shard's records from offset from up to next.

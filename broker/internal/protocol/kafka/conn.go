@@ -68,8 +68,9 @@ type conn struct {
 
 	loggedRejections sync.Map // the groupRejections that were logged; safe for concurrent use
 
-	warnedOfList   bool // whether an incomplete list of topics was logged
-	requeriesStale bool // the result of requeriesStalePartitions
+	warnedOfList   bool     // whether an incomplete list of topics was logged
+	requeriesStale bool     // the result of requeriesStalePartitions
+	codecs         codecSet // the result of codecsOf
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 	longPoll          *longPoll     // nil until the first fetch

@@ -63,6 +63,7 @@ type fetch struct {
 	c          *conn
 	partitions []fetchedPartition // in the order of the request
 	began      time.Time
+	codecs     codecSet // the codecs that the response may contain
 
 	bytes, maxBytes int
 	vectoredBytes   int   // part of bytes that is not copied into the response buffer
@@ -75,7 +76,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp
 	}
-	f := &fetch{c: c, began: time.Now(), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	f := &fetch{c: c, began: time.Now(), codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
 	defer func() {
 		if f.reserved > 0 {
 			c.session.ReleaseResponse(f.reserved)
@@ -185,7 +186,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		if p.full = room <= 0 && f.bytes > 0; p.full {
 			return nil
 		}
-		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room)
+		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room, f.codecs)
 		if len(batches) == 0 {
 			return err
 		}

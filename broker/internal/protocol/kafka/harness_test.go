@@ -111,7 +111,7 @@ func (f *fixture) client(opts ...kgo.Opt) *kgo.Client {
 	if len(f.Members()) == 0 { // a standalone broker advertises the TLS server name, which the simulation cannot resolve
 		dialer = f.through("n1")
 	}
-	opts = append([]kgo.Opt{kgo.SeedBrokers(seeds...), dialer}, opts...)
+	opts = append([]kgo.Opt{kgo.SeedBrokers(seeds...), dialer, kgo.WithDecompressor(kafkatest.Decompressor{})}, opts...)
 	cl, err := kgo.NewClient(append(opts, asUser(simcluster.Tenant, f.Token))...) // the first SASL option is used
 	testkit.Must(f.t, err)
 	f.t.Cleanup(cl.Close)

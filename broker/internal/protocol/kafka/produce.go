@@ -185,7 +185,9 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 		b.oldest = c.pipeline.Begin(p, b.id)
 	}
 	p.Done = b.finish
-	switch place, e := c.session.Admit(p, []byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream)); {
+	place, e := c.session.Admit(p, []byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream))
+	p.Original = nil // it would keep the request in memory
+	switch {
 	case e != nil:
 		b.finish(stream.Result{Err: e})
 	case b.wait > 0:
@@ -256,6 +258,7 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 	}
 	if contents.Codec != batchzip.None {
 		err = c.withDecompressed(batch, expanded, decode)
+		b.p.Original = &service.OriginalBatch{Batch: contents, Derived: b.p.Records.Meta}
 	} else if len(batch.Records) > wire.MaxPayload {
 		err = errBatchTooLarge
 	} else {

@@ -180,9 +180,13 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 }
 
 // readBatches returns the batches that start with the one containing offset. They have about maxBytes, or fewer.
-func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint64, b stream.Bounds, maxBytes int) ([]*encodedBatch, error) {
-	r.key.version = r.shard.HistoryVersion()
-	return c.srv.batches.get(ctx, position{r.key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
+func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint64, b stream.Bounds, maxBytes int, codecs codecSet) ([]*encodedBatch, error) {
+	key := r.key
+	key.version = r.shard.HistoryVersion()
+	if r.shard.HasCompressed() { // otherwise all clients share one encoding
+		key.codecs = codecs
+	}
+	return c.srv.batches.get(ctx, position{key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
 		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
 		if end != 0 {
 			o.End = min(o.End, end)
@@ -193,6 +197,11 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 			return nil, e
 		}
 		defer c.session.ReleaseRequest(cost)
+		if key.codecs != 0 {
+			if batches := readStored(r.shard.CompressedLog(), key, o, b); len(batches) > 0 {
+				return c.countEncoded(batches), nil
+			}
+		}
 		records, next, err := r.shard.Read(ctx, o)
 		if err == nil && len(records) == 0 && next > offset && next < b.End { // only skipped offsets precede the cached batch
 			o.End, o.MaxRecords = b.End, 1
@@ -201,12 +210,15 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 		if e, ok := errors.AsType[*stream.CursorError](err); ok && r.mirrored && e.Reason == stream.InFuture {
 			return nil, nil
 		}
-		batches := encodeBatches(r.key, offset, records)
-		for _, b := range batches {
-			c.svc.Metrics.Kafka.EncodedBytes.Add(float64(len(b.data)))
-		}
-		return batches, err
+		return c.countEncoded(encodeBatches(key, offset, records)), err
 	})
+}
+
+func (c *conn) countEncoded(batches []*encodedBatch) []*encodedBatch {
+	for _, b := range batches {
+		c.svc.Metrics.Kafka.EncodedBytes.Add(float64(len(b.data)))
+	}
+	return batches
 }
 
 // encodeBatches encodes the records that a read from an offset returned. A batch ends where offsets are skipped.

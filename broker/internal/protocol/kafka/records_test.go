@@ -89,7 +89,7 @@ func (c *rawConn) fetch(topic string, offset int64) kmsg.FetchResponseTopicParti
 // valuesOf returns the values of all records in the response, separated by spaces.
 func valuesOf(t *testing.T, p kmsg.FetchResponseTopicPartition) string {
 	t.Helper()
-	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &p, kgo.DefaultDecompressor(), nil)
+	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &p, kafkatest.Decompressor{}, nil)
 	testkit.Must(t, parsed.Err)
 	var values []string
 	for _, r := range parsed.Records {

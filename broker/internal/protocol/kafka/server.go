@@ -37,6 +37,8 @@ type Config struct {
 	Advertise string
 	// AutoCreateTopics lets Metadata requests create missing topics.
 	AutoCreateTopics bool
+	// FetchCompression selects the clients that receive stored batches compressed. Defaults to FetchCompressionAuto.
+	FetchCompression string
 	// TLS is nil for plaintext.
 	TLS *tls.Config
 	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.

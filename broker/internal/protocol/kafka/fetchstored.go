@@ -1,0 +1,97 @@
+package kafka
+
+import (
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/batchzip"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// storedRead converts log records into batches. It keeps a batch compressed if the client has its codec and none of its
+// records is deleted.
+type storedRead struct {
+	key    shardKey
+	oldest uint64
+
+	next      uint64 // offset after batches
+	batches   []*encodedBatch
+	plain     []stream.Record // the records that follow batches
+	bytesLeft int
+}
+
+// readStored returns the batches from o.From on, of which the first may start earlier. It stops at o.End once it has
+// any record. It returns nil if the log cannot be read, because Shard.Read reports errors and requests repairs.
+func readStored(log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) []*encodedBatch {
+	if log == nil {
+		return nil
+	}
+	buf := bufpool.Take(o.MaxBytes)
+	defer buf.Give()
+	r := storedRead{key: key, oldest: bounds.Oldest, next: o.From, bytesLeft: o.MaxBytes}
+	for at := o.From; at < bounds.End && r.isEmpty(); {
+		records, _, err := log.StoredRecords(at, o.MaxBytes, buf.B)
+		if err != nil || len(records) == 0 {
+			return nil
+		}
+		for i := range records {
+			record := &records[i]
+			if at = record.Next(); at > bounds.End || r.isFull() || record.Base >= o.End && !r.isEmpty() {
+				break
+			}
+			if record.Kind == seglog.KindEvents && r.add(record) != nil {
+				return r.batches
+			}
+		}
+	}
+	r.flushPlain()
+	return r.batches
+}
+
+func (r *storedRead) isEmpty() bool { return len(r.batches)+len(r.plain) == 0 }
+func (r *storedRead) isFull() bool  { return r.bytesLeft <= 0 || len(r.plain) >= maxReadRecords }
+
+func (r *storedRead) add(record *seglog.Record) error {
+	if !record.Compressed || record.Base < r.oldest {
+		return r.addPlain(record)
+	}
+	b, err := batchzip.Parse(record.Frame)
+	if err != nil || !r.key.codecs.has(b.Codec) {
+		return r.addPlain(record)
+	}
+	if !b.ProducerTimes {
+		b.FirstTime, b.MaxTime = record.TimeMicros/1000, record.TimeMicros/1000
+	}
+	r.flushPlain()
+	data := finishBatch(beginBatch(make([]byte, 0, batchHeaderBytes+len(b.Data)), record.Base, &b), 0)
+	r.batches = append(r.batches, &encodedBatch{shard: r.key, from: min(r.next, record.Base), next: record.Next(), records: int(b.Count), data: data})
+	r.next, r.bytesLeft = record.Next(), r.bytesLeft-len(data)
+	return nil
+}
+
+func (r *storedRead) addPlain(stored *seglog.Record) error {
+	plain, err := stored.Expand()
+	if err != nil {
+		return err
+	}
+	f := stream.Frame{Base: plain.Base, TimeMicros: plain.TimeMicros}
+	if f.Records, err = wire.FrameRecords(plain.Frame); err != nil {
+		return err
+	}
+	for record := range f.All() {
+		if r.isFull() {
+			break
+		}
+		if record.Offset >= r.next {
+			r.plain, r.bytesLeft = append(r.plain, record), r.bytesLeft-record.Size()
+		}
+	}
+	return nil
+}
+
+func (r *storedRead) flushPlain() {
+	if n := len(r.plain); n > 0 {
+		r.batches = append(r.batches, encodeBatches(r.key, r.next, r.plain)...)
+		r.next, r.plain = r.plain[n-1].Offset+1, r.plain[:0]
+	}
+}

@@ -1,0 +1,117 @@
+package stream
+
+import (
+	"slices"
+
+	"felix.dev/felix/broker/internal/base/batchzip"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+// ringWritesPerRead is the number of compressed write groups that enter the ring after a call of Shard.Read.
+const ringWritesPerRead = 64
+
+// Stored returns the batch as brokers send and store it. If p is compressed, the result's Bytes are p.Compressed.
+func (p *Publish) Stored() wire.Records {
+	if p.Compressed != nil {
+		return wire.Records{Count: p.Records.Count, Bytes: p.Compressed}
+	}
+	return p.Records
+}
+
+func (p *Publish) isCompressed() bool { return p.Compressed != nil }
+
+// frameSize returns the size of the batch in the ring.
+func (p *Publish) frameSize() int {
+	if p.Compressed != nil {
+		return batchzip.FrameSize(p.Compressed)
+	}
+	return p.Records.Size() + wire.OffsetFrameOverhead
+}
+
+// publishExpanded publishes a forwarded batch that has only its compressed form.
+func (w *sequencer) publishExpanded(p *Publish) {
+	records, buf, err := batchzip.Expand(p.Compressed)
+	if err != nil {
+		p.Done(Result{Err: invalidRequest("", err.Error())})
+		return
+	}
+	expanded := *p
+	expanded.Records, expanded.Done = records, func(r Result) {
+		buf.Give()
+		p.Done(r)
+	}
+	w.publish(&expanded)
+}
+
+// expand sets the records of a replica's compressed publishes, until g is released. If it fails, g must bypass the ring,
+// so that readers find the corruption in the log.
+func (g *writeGroup) expand() bool {
+	for _, p := range g.publishes {
+		if p.Compressed != nil {
+			records, buf, err := batchzip.Expand(p.Compressed)
+			if err != nil {
+				return false
+			}
+			p.Records, g.expanded = records, append(g.expanded, buf)
+		}
+	}
+	return true
+}
+
+// needsRing reports whether g should enter the ring. Compressed batches do so only for readers that need plain frames.
+// The result affects only speed: a subscription that starts meanwhile reads g from the log.
+func (s *Shard) needsRing(g *writeGroup) bool {
+	if !slices.ContainsFunc(g.publishes, (*Publish).isCompressed) || s.watchers.ringWrites.Add(-1) >= 0 {
+		return true
+	}
+	s.subs.mu.Lock()
+	defer s.subs.mu.Unlock()
+	return len(s.subs.byID) > 0
+}
+
+// stageBypassingRing stages g only for the log. It empties the ring, whose readers would take g for skipped offsets.
+func (a *appender) stageBypassingRing(g *writeGroup, now int64) {
+	a.shard.tail.clear()
+	a.stage(g, now, toLog)
+	a.staging.end, g.bypassesRing = a.next, true
+}
+
+// noteBypass updates the statistics and bounds that are otherwise derived from the ring, when g commits.
+func (s *Shard) noteBypass(g *writeGroup) {
+	for _, p := range g.publishes {
+		if p.Compressed != nil {
+			b, _ := batchzip.Parse(p.Compressed) // the log has validated the header
+			s.keylessRecords.Add(uint64(b.Keyless))
+		} else if !p.isControl {
+			s.keylessRecords.Add(uint64(p.Records.Count - p.Records.Meta.CountKeyed()))
+		}
+	}
+	if last := &g.records[len(g.records)-1]; last.Kind == seglog.KindEvents {
+		s.markAfterEvent.Store(last.Next())
+	}
+}
+
+// CompressedLog returns the shard's log if HasCompressed is true, and otherwise nil.
+// The caller may only read the log, and only within the shard's Bounds.
+func (s *Shard) CompressedLog() *seglog.Log {
+	history, ok := s.store.history()
+	if !ok || !s.HasCompressed() {
+		return nil
+	}
+	if c := cursorOf(history.Reader(0)); c != nil {
+		return c.Log()
+	}
+	return nil
+}
+
+// HasCompressed reports whether the local log has ever stored a compressed batch.
+func (s *Shard) HasCompressed() bool { return s.store.logStats().Compressed }
+
+// ExpandedBytes returns what ShardInfo.LogBytes would be without compression. See seglog.Log.ExpandedBytes.
+func (s *Shard) ExpandedBytes() int64 {
+	if l := s.CompressedLog(); l != nil {
+		return l.ExpandedBytes()
+	}
+	return s.store.logStats().Bytes
+}
