@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-var compactionRecords = flag.Int("compaction-records", 200_000, "records in the largest case of each compaction benchmark")
+var compactionRecords = flag.Int("compaction-records", 0, "records in the largest case of each compaction benchmark")
 
 // cleanerBench is a cluster of one broker with the stream s. Each benchmark runs once, whatever b.N is.
 type cleanerBench struct {
@@ -33,6 +33,9 @@ type cleanerBench struct {
 
 func newCleanerBench(b *testing.B, durability string, change func(*broker.Config)) cleanerBench {
 	b.Helper()
+	if *compactionRecords < 100 {
+		b.Skip("takes minutes; run it with -compaction-records 10000000")
+	}
 	brokers, c := startRealBrokersWith(b, change, "a")
 	_, _, err := brokers["a"].Admin().CreateStream(b.Context(), admin.StreamSpec{Name: named("s"), Durability: durability}, "")
 	testkit.Must(b, err)
