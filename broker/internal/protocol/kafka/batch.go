@@ -67,26 +67,26 @@ func timestamp(r *stream.Record) int64 {
 	return r.TimeMicros / 1000
 }
 
-// appendBatch appends records with consecutive offsets as one uncompressed batch.
+// appendBatch appends records with ascending offsets as one uncompressed batch.
 func appendBatch(dst []byte, records []stream.Record) []byte {
 	b := batchzip.Batch{Count: uint32(len(records)), FirstTime: timestamp(&records[0]), MaxTime: timestamp(&records[0])}
 	for i := range records {
 		b.MaxTime = max(b.MaxTime, timestamp(&records[i]))
 	}
 	start := len(dst)
-	dst = beginBatch(dst, records[0].Offset, &b)
+	dst = beginBatch(dst, records[0].Offset, records[len(records)-1].Offset, &b)
 	var encoder batchzip.RecordEncoder
 	for i := range records {
 		r := &records[i]
-		dst = encoder.Append(dst, i, timestamp(r)-b.FirstTime, &r.Attributes, r.Payload)
+		dst = encoder.Append(dst, int(r.Offset-records[0].Offset), timestamp(r)-b.FirstTime, &r.Attributes, r.Payload)
 	}
 	return finishBatch(dst, start)
 }
 
 // beginBatch appends the header of a batch without a producer ID, and b.Data.
-func beginBatch(dst []byte, offset uint64, b *batchzip.Batch) []byte {
+func beginBatch(dst []byte, first, last uint64, b *batchzip.Batch) []byte {
 	batch := kmsg.RecordBatch{
-		FirstOffset: int64(offset), PartitionLeaderEpoch: -1, Magic: batchMagic, Attributes: int16(b.Codec), LastOffsetDelta: int32(b.Count - 1),
+		FirstOffset: int64(first), PartitionLeaderEpoch: -1, Magic: batchMagic, Attributes: int16(b.Codec), LastOffsetDelta: int32(last - first),
 		FirstTimestamp: b.FirstTime, MaxTimestamp: b.MaxTime, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 		NumRecords: int32(b.Count), Records: b.Data,
 	}

@@ -63,7 +63,7 @@ func (r *storedRead) add(record *seglog.Record) error {
 		b.FirstTime, b.MaxTime = record.TimeMicros/1000, record.TimeMicros/1000
 	}
 	r.flushPlain()
-	data := finishBatch(beginBatch(make([]byte, 0, batchHeaderBytes+len(b.Data)), record.Base, &b), 0)
+	data := finishBatch(beginBatch(make([]byte, 0, batchHeaderBytes+len(b.Data)), record.Base, record.Next()-1, &b), 0)
 	r.batches = append(r.batches, &encodedBatch{shard: r.key, from: min(r.next, record.Base), next: record.Next(), records: int(b.Count), data: data})
 	r.next, r.bytesLeft = record.Next(), r.bytesLeft-len(data)
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -221,12 +222,13 @@ func (c *conn) countEncoded(batches []*encodedBatch) []*encodedBatch {
 	return batches
 }
 
-// encodeBatches encodes the records that a read from an offset returned. A batch ends where offsets are skipped.
+// encodeBatches encodes the records that a read from an offset returned. A batch continues across skipped offsets, as
+// in a compacted Kafka topic, but never across an offset gap.
 func encodeBatches(shard shardKey, from uint64, records []stream.Record) (batches []*encodedBatch) {
 	const framingBytes = 16
 	for len(records) > 0 {
 		n, size := 0, batchHeaderBytes
-		for n < len(records) && size < encodedBatchBytes && records[n].Offset == records[0].Offset+uint64(n) {
+		for n < len(records) && size < encodedBatchBytes && records[n].Offset-records[0].Offset < seglog.MinGap {
 			size += records[n].Size() + framingBytes
 			n++
 		}
