@@ -102,6 +102,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_oidc_failing_issuers",
 		// TestFailingBackgroundWorkIsReportedUntilItSucceeds checks this one.
 		"felix_background_failing",
+		// TestStorageMetricsMatchTheShardStatus checks this one.
+		"felix_compaction_pending_bytes",
 		// The tests of wrong clocks move these.
 		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.

@@ -84,6 +84,7 @@ func streamExamples() []example {
 		{name: "compaction and added shards", from: least, to: least + "shards: 2\ncompaction: {enabled: true}", want: "former shard"},
 		{name: "reversed lags", to: least + "compaction: {enabled: true, minLag: 2h, maxLag: 1h}", want: "at least minLag"},
 		{name: "negative lag", to: least + "compaction: {enabled: true, minLag: -1h}", want: "not negative"},
+		{name: "no maximum lag", to: least + "compaction: {enabled: true, maxLag: 0s}", want: "positive duration"},
 		{name: "lag in days", to: least + "compaction: {enabled: true, maxLag: 1d}", want: "in h, m or s"},
 		{name: "no tombstone lifetime", to: least + "compaction: {enabled: true, tombstoneLifetime: 0s}", want: "positive duration"},
 		{name: "compact in memory", to: least + "durability: Memory\nretention: {compact: true}", want: "keeps all records"},

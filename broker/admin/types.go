@@ -56,7 +56,7 @@ type Compaction struct {
 	Enabled bool `json:"enabled,omitempty"`
 	// Age below which a record is not compacted.
 	MinLag Duration `json:"min_lag,omitzero"`
-	// Age at which a record is due for compaction. If unset, compaction waits until half of the log is new.
+	// Age at which a record is due for compaction. If unset, compaction waits until enough of the log is new.
 	MaxLag Duration `json:"max_lag,omitzero"`
 	// Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
 	TombstoneLifetime Duration `json:"tombstone_lifetime,omitzero"`
@@ -214,6 +214,10 @@ type Shard struct {
 	KeylessRecords uint64 `json:"keyless_records,omitempty"`
 	// Size of the log in bytes.
 	LogBytes int64 `json:"log_bytes"`
+	// Size that the log would have without compression. Omitted if nothing is compressed.
+	ExpandedBytes int64 `json:"expanded_bytes,omitempty"`
+	// Progress of compaction. Omitted until the cleaner has examined the shard.
+	Compaction ShardCompaction `json:"compaction,omitzero"`
 	// Bytes in the tail ring.
 	TailBytes int64 `json:"tail_bytes"`
 	// Part of the tail ring that records occupy, without free space and the encodings cached for subscribers.

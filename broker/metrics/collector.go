@@ -57,6 +57,8 @@ var (
 	keylessDesc     = newDesc("felix_stream_keyless_records_total", "Records committed to a stream without a key, which subscriptions by key cannot receive.", "stream")
 	droppedDesc     = newDesc("felix_subscription_dropped_records_total", "Records not delivered to a stream's subscriptions because they exceeded their lag limit.", "stream")
 	logBytesDesc    = newDesc("felix_log_bytes", "Bytes of a stream's log on disk.", "stream")
+	expandedDesc    = newDesc("felix_log_expanded_bytes", "Bytes that a stream's log would have without compression.", "stream")
+	uncompactedDesc = newDesc("felix_compaction_pending_bytes", "Bytes of a compacted stream's log that compaction has not reached.", "stream")
 	walBytesDesc    = newDesc("felix_wal_bytes", "Bytes of the write-ahead log that have not been released.")
 	walCommitsDesc  = newDesc("felix_wal_commits_total", "Group commits to the write-ahead log, each with one data sync.")
 	walAppendsDesc  = newDesc("felix_wal_appends_total", "Appends to the write-ahead log by shard logs and Raft groups. Appends per commit measures batching.")
@@ -89,7 +91,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc,
 		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, downtimeDesc, clockDesc, problemsDesc,
-		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, keylessDesc, droppedDesc, logBytesDesc,
+		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, keylessDesc, droppedDesc, logBytesDesc, expandedDesc, uncompactedDesc,
 		walBytesDesc, walCommitsDesc, walAppendsDesc, walPoisonedDesc,
 	} {
 		ch <- d
@@ -161,6 +163,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(lagSumDesc, float64(s.lagSum), label)
 		gauge(lagMaxDesc, float64(s.lagMax), label)
 		gauge(logBytesDesc, float64(s.logBytes), label)
+		gauge(expandedDesc, float64(s.expandedBytes), label)
+		gauge(uncompactedDesc, float64(s.uncompactedBytes), label)
 		counter(recordsDesc, s.records, label)
 		counter(keylessDesc, s.keyless, label)
 		counter(droppedDesc, s.dropped, label)

@@ -48,6 +48,9 @@ type StreamState struct {
 	DroppedRecords uint64    // records dropped for lagging subscriptions since the broker started
 	KeylessRecords uint64    // records committed without a key since the broker started
 	Problems       []Problem // one entry for each affected shard
+
+	ExpandedBytes    int64 // LogBytes without compression
+	UncompactedBytes int64 // part of LogBytes that compaction has not reached; 0 if compaction is disabled
 }
 
 // Problem identifies why a shard cannot serve normally.

@@ -30,6 +30,8 @@ type streamSeries struct {
 	logBytes, tailBytes int64
 	subscriptions       int
 	lagSum, lagMax      uint64
+
+	expandedBytes, uncompactedBytes int64
 }
 
 // scrape returns the series to export, by label. A stream keeps its own series until the stream is deleted, which frees
@@ -56,6 +58,8 @@ func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 			out[label] = series
 		}
 		series.logBytes += s.LogBytes
+		series.expandedBytes += s.ExpandedBytes
+		series.uncompactedBytes += s.UncompactedBytes
 		series.tailBytes += s.TailBytes
 		if label == OtherStreams {
 			b.otherSeries = b.otherSeries.plus(gained)

@@ -1162,6 +1162,33 @@ components:
           description: Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
           type: string
           format: go-duration
+    ShardCompaction:
+      description: The progress of compaction on the broker that serves a shard.
+      type: object
+      properties:
+        state:
+          description: Activity of the cleaner.
+          type: string
+          enum: [idle, running, paused, stalled]
+        detail:
+          description: Why the cleaner is paused, or the error of its last attempt.
+          type: string
+        target_offset:
+          description: Offset below which superseded records are due for removal.
+          type: integer
+          format: uint64
+        cleaned_offset:
+          description: Offset below which they have been removed.
+          type: integer
+          format: uint64
+        pending_bytes:
+          description: Stored size of the records from the cleaned offset on.
+          type: integer
+          format: int64
+        removed_bytes:
+          description: Bytes freed since the broker opened the shard.
+          type: integer
+          format: int64
     Queue:
       description: The lag limit of each subscription. Unset fields use the broker's defaults.
       type: object
@@ -1525,6 +1552,13 @@ components:
           description: Offsets between the oldest and the next that a restore or recovery skipped.
           type: integer
           format: uint64
+        expanded_bytes:
+          description: Size that the log would have without compression. Omitted if nothing is compressed.
+          type: integer
+          format: int64
+        compaction:
+          description: Progress of compaction. Omitted until the cleaner has examined the shard.
+          $ref: '#/components/schemas/ShardCompaction'
         log_bytes:
           description: Size of the log.
           type: integer

@@ -152,3 +152,21 @@ test("a batch without a response blocks later ones only until its timeout", asyn
   assert.equal((await run(client.stream("s").publish("next"))).offset, 0n);
   assert.equal(await lost, "timeout outcome_unknown");
 });
+
+test("a tombstone is sent alone, in its key's order", async (t) => {
+  const posts = [];
+  const respond = (request, socket) => {
+    if (request.op === "POST") {
+      posts.push(request);
+      return;
+    }
+    socket.data(request.id, '{"shards":1}');
+    socket.end(request.id);
+  };
+  const { client, run } = setUp(t, respond, { auth });
+  for (const tombstone of [false, false, true, false]) {
+    outcome(client.stream("s").publish("", { key: "k", tombstone }));
+  }
+  await run(sleep(100));
+  assert.deepEqual(posts.map((post) => [recordsOf(post).length, post.path.includes("&tombstone=true")]), [[2, false], [1, true], [1, false]]);
+});

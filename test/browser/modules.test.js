@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { EventParser } from "../../broker/internal/ops/console/ui/events.js";
 import { layOut } from "../../broker/internal/ops/console/ui/layout.js";
 import { rateHistory, sample } from "../../broker/internal/ops/console/ui/rates.js";
+import { storageFigures } from "../../broker/internal/ops/console/ui/summary.js";
 
 test("fuzz: events survive arbitrary text and chunk boundaries", () => {
   let seed = 1;
@@ -41,4 +42,13 @@ test("layouts change only the white space of JSON", () => {
   assert.equal(layOut(JSON.stringify(value, null, 4), "compact"), JSON.stringify(value));
   assert.equal(layOut('{ "n": 12345678901234567890, "n": 1.0 }', "compact"), '{"n":12345678901234567890,"n":1.0}');
   assert.equal(layOut("{ not: json }", "pretty"), "{ not: json }");
+});
+
+test("storage figures sum the shards and show the worst state of compaction", () => {
+  assert.deepEqual(storageFigures([{ log_bytes: 10 }]), {});
+  const shards = [
+    { log_bytes: 10, expanded_bytes: 50, compaction: { state: "idle", pending_bytes: 1 } },
+    { log_bytes: 10, compaction: { state: "stalled", pending_bytes: 2 } },
+  ];
+  assert.deepEqual(storageFigures(shards), { "Expanded size": "60 B", Compaction: "stalled", "Not yet compacted": "3 B" });
 });

@@ -58,5 +58,10 @@ func TestRecordFieldsAfterAnUpgrade(t *testing.T) {
 			t.Errorf("described as %s", out)
 		}
 		d.felix(t, d.released, "stream", "describe", p.Stream)
+		d.felix(t, current, "stream", "update", p.Stream, "--compaction", "--storage-compression", "zstd")
+		d.felix(t, d.released, "stream", "update", p.Stream, "--retain-age", "1h")
+		if out := d.felix(t, current, "stream", "describe", p.Stream); !strings.Contains(out, "tombstone lifetime") || !strings.Contains(out, "zstd") {
+			t.Errorf("update with a released command: got %s, want compaction and storage compression unchanged", out)
+		}
 	}
 }

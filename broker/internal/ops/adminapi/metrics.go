@@ -43,6 +43,10 @@ func (m Metrics) Streams(yield func(metrics.StreamState) bool) {
 				out.KeylessRecords += counts.Keyless
 			}
 			out.LogBytes += info.LogBytes
+			out.ExpandedBytes += st.Shard.ExpandedBytes()
+			if s.Entry.Spec.Compaction.Enabled {
+				out.UncompactedBytes += st.Shard.Cleaning().Status().DirtyBytes
+			}
 			out.TailBytes += info.TailBytes
 		}
 		delete(unopened, out.Stream)

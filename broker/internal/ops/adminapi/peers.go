@@ -105,6 +105,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
 				k.KeylessRecords = got.KeylessRecords
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
+				k.ExpandedBytes, k.Compaction = got.ExpandedBytes, got.Compaction
 				k.StateBytes = got.StateBytes
 				continue
 			}

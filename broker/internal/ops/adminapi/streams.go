@@ -190,6 +190,10 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 		k.GapOffsets = info.Mark - min(info.Oldest, info.Mark) - s.Between(info.Oldest, info.Mark)
 		k.LogBytes, k.TailBytes, k.Subscriptions = info.LogBytes, info.TailBytes, info.Subscriptions
 		k.TailRecordBytes = info.TailRecordBytes
+		if s.HasCompressed() {
+			k.ExpandedBytes = s.ExpandedBytes()
+		}
+		k.Compaction = compactionView(s.Cleaning().Status())
 		k.KeylessRecords = info.Keyless
 		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
 		k.StateBytes = s.StateMemory().Kinds()

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/term"
 )
 
 const (
@@ -71,4 +73,40 @@ func (s *storageFlags) change(before admin.StreamSpec) (c admin.StreamChange) {
 		c.Compaction = &after.Compaction
 	}
 	return c
+}
+
+// describeStorage adds the rows about storage compression and compaction that apply to a stream.
+func describeStorage(about *term.Table, s *admin.Stream) {
+	var stored, expanded int64
+	for i := range s.Shards {
+		stored += s.Shards[i].LogBytes
+		expanded += cmp.Or(s.Shards[i].ExpandedBytes, s.Shards[i].LogBytes)
+	}
+	if s.Spec.StorageCompression != "" || expanded != stored {
+		about.Row("storage compression", fmt.Sprintf("%s; %s stored, %s expanded",
+			cmp.Or(s.Spec.StorageCompression, "as published"), term.Bytes(uint64(stored)), term.Bytes(uint64(expanded))))
+	}
+	switch c := s.Spec.Compaction; {
+	case c.Enabled:
+		maxLag := "none"
+		if c.MaxLag > 0 {
+			maxLag = time.Duration(c.MaxLag).String()
+		}
+		about.Row("compaction", fmt.Sprintf("minimum lag %s, maximum lag %s, tombstone lifetime %s; RECORDS includes removed records",
+			time.Duration(c.MinLag), maxLag, time.Duration(c.TombstoneLifetime)))
+	case s.Spec.Retention.Compact || c != admin.Compaction{}:
+		about.Row("compaction", "off; to remove superseded records, update with --compaction")
+	}
+}
+
+// describeCleaning returns a shard's progress, or "" if the broker reports none.
+func describeCleaning(c admin.ShardCompaction) string {
+	if c.State == "" {
+		return ""
+	}
+	text := fmt.Sprintf("%s at %d, %s pending, %s freed", c.State, c.CleanedOffset, term.Bytes(uint64(c.PendingBytes)), term.Bytes(uint64(max(c.RemovedBytes, 0))))
+	if c.Detail != "" {
+		text += " (" + c.Detail + ")"
+	}
+	return text
 }

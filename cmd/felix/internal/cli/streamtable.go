@@ -48,6 +48,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 		about.Row("adding shards", fmt.Sprintf("from %d to %d, once every shard accepts writes; to cancel, update with --shards %[1]d", len(s.Shards), s.PendingShards))
 	}
 	about.Row("retention", describeRetention(s.Spec.Retention))
+	describeStorage(about, &s)
 	if s.ShardMaxBytes > 0 {
 		about.Row("shard limit", term.Bytes(uint64(s.ShardMaxBytes))+", falling to an equal share as the stream fills")
 	}
@@ -77,10 +78,10 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	if err := about.Write(w); err != nil {
 		return err
 	}
-	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?PROBLEM")
+	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?COMPACTION", "?PROBLEM")
 	for _, sh := range s.Shards {
 		shards.Row(sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh), sh.OldestOffset, sh.NextOffset, sh.NextOffset-min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset),
-			term.Bytes(uint64(max(sh.LogBytes, 0))), term.Bytes(uint64(max(sh.TailBytes, 0))), sh.Subscriptions, problemOf(&sh))
+			term.Bytes(uint64(max(sh.LogBytes, 0))), term.Bytes(uint64(max(sh.TailBytes, 0))), sh.Subscriptions, describeCleaning(sh.Compaction), problemOf(&sh))
 	}
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err
@@ -119,7 +120,7 @@ const brokerDefaultText = "the broker's default"
 
 func describeRetention(r admin.Retention) string {
 	if r.Compact {
-		return "all records (cleanup.policy=compact; Felix does not compact)"
+		return "any size, any age (cleanup.policy=compact)"
 	}
 	bytes, age := "any size", "any age"
 	if r.MaxBytes > 0 {

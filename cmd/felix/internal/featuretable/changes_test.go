@@ -72,6 +72,10 @@ func (w *world) limitSize() {
 	const shardBytes = 64 << 10
 	limit := fmt.Sprint(initialShards * shardBytes)
 	for _, s := range w.sets {
+		if w.compacted { // the limit counts stored bytes
+			w.administer("stream", "update", s.stream.Name, "--storage-compression", "none")
+			time.Sleep(time.Second)
+		}
 		w.publishBatches(s, shardBytes/4)
 		s.removeAll()
 		w.publishBatches(s, shardBytes/4)
@@ -88,6 +92,10 @@ func (w *world) limitSize() {
 func (w *world) addShards() {
 	for _, s := range w.sets {
 		s.shards = append(s.shards, nil)
+		if w.compacted {
+			w.refused("former shard", "stream", "update", s.stream.Name, "--shards", fmt.Sprint(len(s.shards)))
+			w.administer("stream", "update", s.stream.Name, "--compaction=false")
+		}
 		w.administer("stream", "update", s.stream.Name, "--shards", fmt.Sprint(len(s.shards)))
 		w.refused("commit state", "stream", "update", s.ledger.Name, "--shards", fmt.Sprint(len(s.shards)))
 		w.awaitShards(s)

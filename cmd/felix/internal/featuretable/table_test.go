@@ -87,6 +87,7 @@ var features = []feature{
 	{"Kafka clients", online, kafkaClients},
 	{"felix sub --to-end", online, subToEnd},
 	{"felix stream describe", administrative, describe},
+	{"storage compression and compaction", administrative, storageSettings},
 	{"felix cluster verify", administrative, clusterVerify},
 	{"felix backup", administrative, backups},
 	{"felix inspect", offline, inspect},
@@ -129,12 +130,16 @@ func TestIncompleteRowsFail(t *testing.T) {
 	}
 }
 
-func TestFeaturesAgainstChanges(t *testing.T) {
+func TestFeaturesAgainstChanges(t *testing.T) { runTable(t, false) }
+
+func TestFeaturesAgainstChangesWithCompressionAndCompaction(t *testing.T) { runTable(t, true) }
+
+func runTable(t *testing.T, compacted bool) {
 	for column, apply := range changes {
 		t.Run(string(column), func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := newWorld(t, compacted)
 				checks := openRows(w, column)
 				run := func(s stage, when string) {
 					w.when = when

@@ -34,6 +34,7 @@ type world struct {
 	sets    []*dataSet
 	entries []*entry // a broker, then the relay
 
+	compacted bool   // whether each stream of records starts with compressed batches and removed offsets
 	when      string // for failure messages
 	serial    int    // makes every payload and value unique
 	clusterID string
@@ -111,12 +112,13 @@ func memberConfig(cfg *broker.Config) {
 	withHTTP(cfg)
 	simcluster.WithKafka(cfg)
 	cfg.Cluster.Groups = 2
+	cfg.Tuning.CompactionInterval = compactionInterval
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T, compacted bool) *world {
 	c := simcluster.Start(t, 3, memberConfig)
 	relay := c.AddRelay("relay", c.Members(), withHTTP, simcluster.WithKafka).Start()
-	w := &world{t: t, cluster: c, when: "before the change"}
+	w := &world{t: t, cluster: c, compacted: compacted, when: "before the change"}
 	w.entries = []*entry{
 		{"broker", func() *simcluster.Node { return w.running()[0] }, c.Dial(c.Members())},
 		{"relay", func() *simcluster.Node { return relay }, relay.Client()},
@@ -129,7 +131,16 @@ func newWorld(t *testing.T) *world {
 		}
 		w.sets = append(w.sets, s)
 		w.create(s, initialShards)
-		w.publishBatches(s, 0)
+		padding := 0
+		if compacted {
+			w.administer("stream", "update", name, "--storage-compression", "zstd")
+			time.Sleep(time.Second) // every broker learns of the setting
+			padding = compressiblePadding
+		}
+		w.publishBatches(s, padding)
+	}
+	if compacted {
+		w.compact()
 	}
 	w.write()
 	return w

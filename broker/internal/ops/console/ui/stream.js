@@ -9,7 +9,7 @@ import { publishForm } from "./publish.js";
 import { rateHistory, sample } from "./rates.js";
 import { RecordView } from "./records.js";
 import { settings } from "./settings.js";
-import { health, summarize } from "./summary.js";
+import { health, storageFigures, summarize } from "./summary.js";
 import { hint, stats, table } from "./widgets.js";
 
 /** @import { Name, Shard, Stream } from "./types.js" */
@@ -44,14 +44,14 @@ export function streamPage(signal, name) {
 function overview(stream) {
   const { rate, records, size, subscriptions } = summarize(stream);
   const figures = { "Records/s": rate, Records: records, Size: size, Subscriptions: subscriptions, Durability: stream.spec.durability };
-  return h("div", { class: "card stack" }, stats(figures), chart(rateHistory(stream)));
+  return h("div", { class: "card stack" }, stats({ ...figures, ...storageFigures(stream.shards) }), chart(rateHistory(stream)));
 }
 
 /** @param {Shard[]} shards */
 function shardTable(shards) {
   return table("Shards", shards, [
     { title: "Shard", cell: (s) => String(s.shard) },
-    { title: "Status", cell: (s) => h("div", {}, health([s]), hint(s.error ?? s.note ?? "")) },
+    { title: "Status", cell: (s) => h("div", {}, health([s]), hint(s.error ?? s.note ?? s.compaction?.detail ?? "")) },
     { title: "Leader", cell: (s) => s.leader ?? s.owner ?? "–" },
     { title: "In-sync replicas", cell: (s) => s.in_sync?.join(", ") ?? "–" },
     { title: "Oldest offset", numeric: true, cell: (s) => String(s.oldest_offset) },

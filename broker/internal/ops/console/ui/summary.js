@@ -19,6 +19,24 @@ export function summarize(stream) {
   };
 }
 
+/**
+ * Returns the figures of compression and compaction that apply to a stream, by label.
+ * @param {Shard[]} shards
+ */
+export function storageFigures(shards) {
+  /** @type {Record<string, string>} */
+  const figures = {};
+  if (shards.some((s) => s.expanded_bytes)) {
+    figures["Expanded size"] = bytes(shards.reduce((total, s) => total + (s.expanded_bytes ?? s.log_bytes), 0));
+  }
+  const state = ["stalled", "paused", "running", "idle"].find((worst) => shards.some((s) => s.compaction?.state === worst));
+  if (state) {
+    figures["Compaction"] = state;
+    figures["Not yet compacted"] = bytes(shards.reduce((total, s) => total + (s.compaction?.pending_bytes ?? 0), 0));
+  }
+  return figures;
+}
+
 /** @param {Shard[]} shards */
 export function health(shards) {
   if (shards.some((s) => s.error)) {

@@ -32,6 +32,8 @@ export interface Shard {
   next_offset: bigint;
   gap_offsets?: bigint;
   log_bytes: number;
+  expanded_bytes?: number;
+  compaction?: { state: string; detail?: string; pending_bytes: number };
   tail_bytes: number;
   subscriptions: number;
   keys?: number;

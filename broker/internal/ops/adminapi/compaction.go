@@ -1,10 +1,30 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/compaction"
 )
+
+func compactionView(s compaction.Status) admin.ShardCompaction {
+	state := "idle"
+	switch {
+	case s == compaction.Status{}:
+		return admin.ShardCompaction{}
+	case s.Stalled:
+		state = "stalled"
+	case s.Paused != "":
+		state = "paused"
+	case s.Running:
+		state = "running"
+	}
+	return admin.ShardCompaction{
+		State: state, Detail: cmp.Or(s.Paused, s.Error), TargetOffset: s.Before, CleanedOffset: s.Cleaned, PendingBytes: s.DirtyBytes, RemovedBytes: s.RemovedBytes,
+	}
+}
 
 // allowCompaction lets a change enable compaction on a stream that has gained shards, if every record from before the
 // last addition has been removed. The change's ShardLimit makes it fail if shards are added meanwhile.
