@@ -15,11 +15,11 @@ type Compaction struct {
 	Before uint64
 	// TombstonesBefore is the offset below which tombstones may be removed. It never exceeds Before.
 	TombstonesBefore uint64
-	// Pending lists values of Before that exceed TombstonesBefore, oldest first. The last is the current one.
+	// Pending lists values of Before above TombstonesBefore that a leader has finished cleaning, oldest first.
 	Pending []Decision
 }
 
-// Decision is a value of Compaction.Before, and the Unix microseconds at which it was committed.
+// Decision is a value of Compaction.Before, and the Unix microseconds at which its tombstones' lifetime began.
 type Decision struct {
 	Before uint64
 	Micros int64
@@ -52,23 +52,35 @@ func (c Compaction) Change() Change {
 func (c Change) IsCompaction() bool { return c.Table == TableShard && c.Key == KeyCompaction }
 
 // CompactCommand returns the command that raises the compaction offsets. A lower offset than the stored one is ignored.
-func CompactCommand(before, tombstonesBefore uint64) Command {
-	return Command{Machine: compactMachine, Data: binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, before), tombstonesBefore)}
+// It starts the lifetime of the tombstones below cleaned, whose values the leader has removed.
+func CompactCommand(before, tombstonesBefore, cleaned uint64) Command {
+	u64 := binary.BigEndian.AppendUint64
+	return Command{Machine: compactMachine, Data: u64(u64(u64(nil, before), tombstonesBefore), cleaned)}
+}
+
+// Cleaned returns the offset below which the lifetime of tombstones has begun.
+func (c Compaction) Cleaned() uint64 {
+	if len(c.Pending) == 0 {
+		return c.TombstonesBefore
+	}
+	return c.Pending[len(c.Pending)-1].Before
 }
 
 var compactMachine = Register(MachineCompact, func(tx *Tx, data []byte) (any, error) {
-	if len(data) != 16 {
-		return nil, fmt.Errorf("%w: a compaction command has %d bytes, want 16", ErrCorrupt, len(data))
+	if len(data) != 24 {
+		return nil, fmt.Errorf("%w: a compaction command has %d bytes, want 24", ErrCorrupt, len(data))
 	}
 	c := tx.Compaction()
 	before := max(c.Before, binary.BigEndian.Uint64(data))
 	tombstones := max(c.TombstonesBefore, min(binary.BigEndian.Uint64(data[8:]), c.Before))
-	if before == c.Before && tombstones == c.TombstonesBefore {
+	cleaned := min(binary.BigEndian.Uint64(data[16:]), c.Before)
+	begins := cleaned > max(c.Cleaned(), tombstones)
+	if before == c.Before && tombstones == c.TombstonesBefore && !begins {
 		return nil, nil
 	}
 	pending := slices.DeleteFunc(c.Pending, func(d Decision) bool { return d.Before <= tombstones })
-	if before > c.Before {
-		pending = appendDecision(pending, Decision{before, tx.TimeMicros()})
+	if begins {
+		pending = appendDecision(pending, Decision{cleaned, tx.TimeMicros()})
 	}
 	tx.Put(TableShard, KeyCompaction, Compaction{before, tombstones, pending}.Change().Value, before)
 	return nil, nil

@@ -28,7 +28,8 @@ type Policy struct {
 	ExpiredMicros int64
 }
 
-// Decide returns the offsets that a shard's leader should commit, and reports whether they differ from the current ones.
+// Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It
+// reports whether a command is needed, which may only start the lifetime of tombstones.
 func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
 	before, tombstonesBefore = current.Before, current.TombstonesBefore
 	for _, earlier := range current.Pending {
@@ -40,5 +41,5 @@ func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstone
 	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros {
 		before = max(before, d.End)
 	}
-	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore
+	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < current.Before
 }

@@ -45,7 +45,7 @@ func TestTombstonesRemainForOneToTwoLifetimes(t *testing.T) {
 			}
 			before, tombstones, _ := Decide(state.Compaction(), Dirty{End: uint64(len(decidedAt))}, Policy{ExpiredMicros: now - lifetime})
 			b := state.Begin()
-			testkit.Must(t, b.Run(shardstate.CompactCommand(before, tombstones), shardstate.Input{TimeMicros: now}).Err)
+			testkit.Must(t, b.Run(shardstate.CompactCommand(before, tombstones, state.Compaction().Before), shardstate.Input{TimeMicros: now}).Err)
 			state = b.Finish()
 			n := state.Compaction().TombstonesBefore
 			if n > 0 && now-decidedAt[n-1] < lifetime || n < before && now-decidedAt[n] > 2*lifetime {

@@ -69,6 +69,11 @@ type shard struct {
 	changedAt time.Time // when the committed mark was last seen to change
 	measured  measurement
 
+	// A replica that became the leader before it had caught up with cleaning may have served values whose tombstones are
+	// already due. It retains the tombstones from heldFrom on for a lifetime after heldAt, which is otherwise zero.
+	heldFrom uint64
+	heldAt   time.Time
+
 	status                compaction.Status
 	failingSince, retryAt time.Time
 }
@@ -133,11 +138,18 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 	}
 	before := s.extent.marks
 	settings, err := c.settings(s)
-	if err == nil && s.settled() { // an unfinished pass postpones the decision, which starts the tombstones' lifetime
+	if err == nil && time.Since(s.heldAt) >= settings.TombstoneLifetime {
+		s.heldAt = time.Time{}
+	}
+	if err == nil && s.settled() {
 		err = c.decide(ctx, s, settings)
 	}
 	if err == nil && !s.settled() {
+		led := s.Leads()
 		err = c.clean(ctx, s)
+		if before.Cleaned < s.status.TombstonesBefore && (led || s.Leads()) {
+			s.heldFrom, s.heldAt = min(s.tombstonesBefore(), before.Cleaned), time.Now()
+		}
 		s.observe()
 	}
 	if ctx.Err() == nil {
@@ -160,7 +172,15 @@ func (s *shard) observe() {
 }
 
 func (s *shard) settled() bool {
-	return s.extent.marks.Settled(s.status.Before, s.status.TombstonesBefore)
+	return s.extent.marks.Settled(s.status.Before, s.tombstonesBefore())
+}
+
+// tombstonesBefore returns the offset below which this copy may remove tombstones.
+func (s *shard) tombstonesBefore() uint64 {
+	if s.heldAt.IsZero() {
+		return s.status.TombstonesBefore
+	}
+	return s.heldFrom
 }
 
 // settings returns the stream's settings from the local catalog, or a pause.

@@ -50,7 +50,7 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	}
 	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
-	if _, err := s.Execute(ctx, shardstate.CompactCommand(before, tombstones)); err != nil && !errors.Is(err, stream.ErrNotLeader) {
+	if _, err := s.Execute(ctx, shardstate.CompactCommand(before, tombstones, s.extent.marks.Cleaned)); err != nil && !errors.Is(err, stream.ErrNotLeader) {
 		return fmt.Errorf("commit the compaction offsets: %w", err)
 	}
 	s.observe()

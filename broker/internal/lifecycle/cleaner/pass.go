@@ -42,7 +42,7 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 		return fmt.Errorf("a pass needs %d free bytes: %w", need, datadir.ErrFull)
 	}
 	o := seglog.CompactOptions{
-		Point: max(s.status.Before, s.extent.marks.Point), Tombstones: s.status.TombstonesBefore, MaxPasses: 1, FS: c.Reserve.Outside(),
+		Point: max(s.status.Before, s.extent.marks.Point), Tombstones: s.tombstonesBefore(), MaxPasses: 1, FS: c.Reserve.Outside(),
 	}
 	o.MapBytes = cmp.Or(c.MapBytes, mapBytes(c.Memory, o.Point-min(s.extent.marks.Cleaned, o.Point)))
 	reserved := o.MapBytes + min(logBytes, bufferBytes)
