@@ -23,7 +23,8 @@ var (
 	// ErrNotSealed reports that the owner must call SaveState before the log can be compacted.
 	ErrNotSealed = errors.New("seglog: compact: no state snapshot covers the compaction point")
 
-	errCompacting = errors.New("seglog: compact: another compaction is in progress")
+	errOutgrowsLimit = errors.New("seglog: compact: splitting the batches would exceed the size limit")
+	errCompacting    = errors.New("seglog: compact: another compaction is in progress")
 )
 
 // compactionState is the part of a Log that belongs to key compaction.

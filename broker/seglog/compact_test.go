@@ -407,3 +407,38 @@ func TestCompactionStopsAtCorruption(t *testing.T) {
 		t.Fatalf("compact = %+v, %v; want no removal and a CorruptionError", p, err)
 	}
 }
+
+func TestCompactionDoesNotOutgrowSizeLimit(t *testing.T) {
+	l, _ := mustOpen(t, newDisk(t).compactConfig())
+	events := wire.Records{Count: 100}
+	for i := range events.Count { // every other event is superseded
+		events.Bytes = wire.AppendRecord(events.Bytes, []byte("v"))
+		events.Meta = events.Meta.Append(1, wire.Attributes{Keyed: true, Key: fmt.Append(nil, i%2*i)})
+	}
+	mustAppend(t, l, Record{Kind: KindEvents, Count: events.Count, Frame: wire.AppendOffsetFrame(nil, 0, events)})
+	mustSeal(t, l)
+	size, o := l.size(), CompactOptions{Point: 99}
+	l.SetRetention(Retention{MaxBytes: 2 * size})
+	if _, err := l.Compact(t.Context(), o); !errors.Is(err, errOutgrowsLimit) || l.size() != size {
+		t.Fatalf("compact = %d bytes, %v; want %d bytes and %v", l.size(), err, size, errOutgrowsLimit)
+	}
+	l.SetRetention(Retention{MaxBytes: 10 * size})
+	mustCompact(t, l, o)
+	t.Logf("%d bytes became %d", size, l.size())
+}
+
+func TestCompactedRecordsCannotReplaceStateSnapshot(t *testing.T) {
+	d, h, o := dirtyDisk(t, 1)
+	l, _ := mustOpen(t, d.compactConfig())
+	mustCompact(t, l, o)
+	mustClose(t, l)
+	newest, ioErr := d.path(h.next, stateSuffix), errors.New("transient")
+	d.fs.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: faultfs.HasSuffix(newest), Err: ioErr})
+	if _, _, err := Open(d.compactConfig()); !errors.Is(err, ioErr) {
+		t.Fatalf("open with an unreadable snapshot = %v, want %v", err, ioErr)
+	}
+	d.flip(newest, stateHeaderLen, 0)
+	if _, rec := mustOpen(t, d.compactConfig()); !rec.StateLost {
+		t.Fatalf("open with a corrupt snapshot = %+v, want StateLost", rec)
+	}
+}

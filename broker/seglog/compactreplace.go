@@ -3,6 +3,7 @@ package seglog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -122,6 +123,9 @@ func (w *replacement) commit(ctx context.Context, old []*segment) error {
 	freed := -w.seg.size()
 	for _, s := range old {
 		freed += s.size()
+	}
+	if limit := c.l.retention().MaxBytes; freed < 0 && limit > 0 && c.l.size()-freed > limit { // retention would delete live keys
+		return fmt.Errorf("%w: it would add %d bytes to %s, whose limit is %d; raise the limit", errOutgrowsLimit, -freed, c.l.cfg.Dir, limit)
 	}
 	replaced, err := c.l.replaceSegments(old, w.seg, w.path)
 	if replaced {

@@ -8,7 +8,7 @@ type Recovery struct {
 	Cut          *Cut     // the torn tail, or nil if there was none
 	Journaled    uint64   // number of records restored from the journal
 	Removed      []string // names of the deleted leftover files, which contained no records
-	// StateFrom is the offset of the restored state snapshot. StateLost reports that retention has removed
+	// StateFrom is the offset of the restored state snapshot. StateLost reports that retention or compaction removed
 	// records that no usable snapshot covers, so the owner's rebuilt state is incomplete.
 	StateFrom uint64
 	StateLost bool

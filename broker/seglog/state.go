@@ -84,6 +84,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 		return len(segs) - 1, nil
 	}
 	var unreadable error
+	skipped := false // whether a newer snapshot exists but is unusable
 	for i, s := range slices.Backward(segs) {
 		base := s.base
 		b, err := readState(l.fs, l.cfg.Dir, base, l.cfg.Incarnation)
@@ -95,8 +96,9 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 		}
 		if err == nil {
 			rec.StateFrom = base
-			return i, nil
+			return i, l.checkReplay(rec, skipped, unreadable)
 		}
+		skipped = skipped || !errors.Is(err, fs.ErrNotExist)
 		// A log's first segment has no snapshot, nor does a segment that was copied from another broker. Replay rebuilds
 		// the state, so a missing snapshot matters only if earlier records were removed.
 		if i > 0 && !errors.Is(err, fs.ErrNotExist) || i == 0 && !l.startsLog(base) {
@@ -105,10 +107,20 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 	}
 	rec.StateFrom = segs[0].base
 	rec.StateLost = !l.startsLog(segs[0].base)
-	if rec.StateLost && unreadable != nil {
-		return 0, l.wrapError("read state snapshot", unreadable)
+	return 0, l.checkReplay(rec, skipped, unreadable)
+}
+
+// checkReplay sets rec.StateLost if compacted records must stand in for a skipped snapshot, because they lack their
+// producer fields. If state is lost, it returns the error of an unreadable snapshot.
+func (l *Log) checkReplay(rec *Recovery, skipped bool, unreadable error) error {
+	if skipped && l.Requires(FeatureCompacted) {
+		m, err := readCompactionMarks(l.fs, l.cfg.Dir, l.cfg.Incarnation)
+		rec.StateLost = rec.StateLost || rec.StateFrom < m.Point || err != nil && !errors.Is(err, fs.ErrNotExist)
 	}
-	return 0, nil
+	if rec.StateLost && unreadable != nil {
+		return l.wrapError("read state snapshot", unreadable)
+	}
+	return nil
 }
 
 // startsLog reports whether base may be the log's original first offset, at which no snapshot exists.

@@ -74,3 +74,11 @@ func TestReadsOfCompactedLogAreBatched(t *testing.T) {
 		t.Errorf("%d pieces had %d events, want all %d in order", maxOperations, len(got), count)
 	}
 }
+
+func TestJumpInvalidatesCachedHistory(t *testing.T) {
+	s := openMirror(t, Config{}, newReplicaLog(5), nil)
+	before := s.HistoryVersion()
+	if err := s.Jump(s.Mark()); err != nil || s.HistoryVersion() == before {
+		t.Errorf("Jump = history version %d, %v; want a new version", s.HistoryVersion(), err)
+	}
+}
