@@ -31,15 +31,14 @@ func kafkaWithDefaults(k *Kafka, dev bool) *Kafka {
 // KafkaAddr returns the address of the Kafka listener, or nil if it is disabled.
 func (b *Broker) KafkaAddr() net.Addr { return b.server.KafkaAddr() }
 
-// compactsTopics returns the effective value of Kafka.Compaction.
-func (b *Broker) compactsTopics() bool {
-	if set := b.cfg.Kafka.Compaction; set != nil {
-		return *set
-	}
+// compactsTopics returns the effective value of Kafka.Compaction. It never applies to the existing topics of an upgraded
+// deployment: earlier releases stored compact,delete as delete, so tools set that policy again without intending a change.
+func (b *Broker) compactsTopics(existing bool) bool {
+	isNew := b.member != nil && b.member.cluster.State().CompactsTopics()
 	if s, ok := b.mode.(*standalone); ok {
-		return s.store.State().CompactsTopics()
+		isNew = s.store.State().CompactsTopics()
 	}
-	return b.member != nil && b.member.cluster.State().CompactsTopics()
+	return *cmp.Or(b.cfg.Kafka.Compaction, &isNew) && (isNew || !existing)
 }
 
 func (b *Broker) kafkaBackend() kafka.Backend {

@@ -36,7 +36,8 @@ func discardWarnings(before, updated *Stream) (warnings []string) {
 		warnings = append(warnings, "each shard now retains the broker's default tail size; its oldest records beyond that are discarded")
 	}
 	if after.Compaction.Enabled && !before.Spec.Compaction.Enabled && exceeds(0) {
-		warnings = append(warnings, "records that a later record with the same key supersedes are discarded")
+		warnings = append(warnings, fmt.Sprintf("records that a later record with the same key supersedes are discarded (minimum lag %s, tombstone lifetime %s)",
+			time.Duration(after.Compaction.MinLag), time.Duration(after.Compaction.TombstoneLifetime)))
 	}
 	return warnings
 }

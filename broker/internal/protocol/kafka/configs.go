@@ -216,7 +216,7 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 			return errorf(kerr.InvalidConfig, "%s can only be set or deleted", config.Name)
 		}
 	}
-	after, err := c.configured(&e.Spec, settings)
+	after, err := c.configured(&e.Spec, settings, true)
 	if err == nil {
 		err = c.checkLimitsApply(after.Retention, settings)
 	}
@@ -240,7 +240,7 @@ func changeBetween(before, after *catalog.StreamSpec) (change catalog.Change) {
 		change.StorageCompression = &after.StorageCompression
 	}
 	if after.Compaction != before.Compaction {
-		change.Compaction, change.IgnoreFormerShards = &after.Compaction, true
+		change.Compaction, change.IgnoreFormerShards = &after.Compaction, !before.Compaction.Enabled
 	}
 	return change
 }

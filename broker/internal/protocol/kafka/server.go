@@ -24,8 +24,8 @@ type Backend struct {
 	Topics Topics
 	// Cluster is nil on a standalone broker and on a relay.
 	Cluster Cluster
-	// CompactsTopics reports whether a compact cleanup.policy enables compaction. Nil means that it does not.
-	CompactsTopics func() bool
+	// CompactsTopics reports whether a compact cleanup.policy enables compaction on a new or an existing topic. It may be nil.
+	CompactsTopics func(existing bool) bool
 }
 
 // Config configures a Server.

@@ -63,7 +63,7 @@ func storageConfigs(spec *catalog.StreamSpec) []config {
 }
 
 // configured returns a topic's settings with Kafka's settings applied. A nil value restores the default.
-func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*string) (spec catalog.StreamSpec, err error) {
+func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*string, existing bool) (spec catalog.StreamSpec, err error) {
 	spec = *before
 	if spec.Retention, err = applyConfigs(before, settings); err != nil {
 		return spec, err
@@ -74,8 +74,8 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 			return spec, err
 		}
 	}
-	byDefault := supported && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics()
-	if spec.Compaction.Enabled, err = compacts(before, &spec, settings, byDefault); err != nil {
+	byDefault := supported && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics(existing)
+	if spec.Compaction.Enabled, err = compacts(before, settings, byDefault); err != nil {
 		return spec, err
 	}
 	if err := spec.Validate(); err != nil {
@@ -84,9 +84,9 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 	return spec.Normalized(), nil
 }
 
-// compacts reports whether compaction is enabled after a change. Writing back the current policy never enables it,
-// because a compact topic of an earlier release was promised to keep its records.
-func compacts(before, after *catalog.StreamSpec, settings map[string]*string, byDefault bool) (bool, error) {
+// compacts reports whether compaction is enabled after a change. Only configCompaction enables it on a topic that is
+// already compact, because that topic was promised to keep its records.
+func compacts(before *catalog.StreamSpec, settings map[string]*string, byDefault bool) (bool, error) {
 	policy := cleanupPolicy(before)
 	if value, ok := settings[configCleanup]; ok {
 		policy = orEmpty(value)
@@ -94,8 +94,7 @@ func compacts(before, after *catalog.StreamSpec, settings map[string]*string, by
 	allowed, enabled := strings.Contains(policy, "compact"), before.Compaction.Enabled
 	switch value := settings[configCompaction]; {
 	case value == nil:
-		unchanged := before.Retention.Compact && after.Retention.Compact
-		return allowed && (enabled || byDefault && !unchanged), nil
+		return allowed && (enabled || byDefault && !before.Retention.Compact), nil
 	case strings.EqualFold(*value, "false"):
 		return false, nil
 	case !strings.EqualFold(*value, "true"):

@@ -10,6 +10,9 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // wantConfigs checks a topic's settings against NAME=VALUE pairs.
@@ -65,6 +68,31 @@ func TestStorageSettingsReadBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUpgradedDeploymentCompactsOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		f := &fixture{t: t, Cluster: simcluster.New(t, testkit.Seed(t))}
+		n := f.AddStandalone("n1", withKafka)
+		testkit.Must(t, vfs.MkdirAllSync(n.Disk(), simcluster.DataDir, 0o750))
+		testkit.Must(t, vfs.WriteFileAtomic(n.Disk(), simcluster.DataDir+"/unfinalized", nil, 0o640))
+		n.Start()
+		c := f.login("n1", f.Token)
+		wantCode(t, c.createTopic(topicWith("old", "cleanup.policy=compact,delete", "compression.type=zstd", "delete.retention.ms=1")), nil)
+		_, err := n.Admin().Finalize(t.Context(), "")
+		testkit.Must(t, err)
+		for topic, setting := range map[string]*bool{"default": nil, "enabled": new(true)} {
+			n.Stop()
+			n.Config.Kafka.Compaction = setting
+			n.Start()
+			c = f.login("n1", f.Token)
+			wantCode(t, c.createTopic(topicWith(topic, "cleanup.policy=compact")), nil)
+			c.wantConfigs(topic, fmt.Sprint("felix.compaction=", setting != nil))
+			wantCode(t, c.setConfig("old", "cleanup.policy", "compact,delete"), nil)
+			c.wantConfigs("old", "felix.compaction=false")
+		}
+	})
 }
 
 func TestCompactTopicsKeepAllRecordsUntilTheyOptIn(t *testing.T) {

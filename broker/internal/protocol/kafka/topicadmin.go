@@ -150,7 +150,7 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	for _, config := range t.Configs {
 		settings[config.Name] = config.Value
 	}
-	if spec, err = c.configured(&spec, settings); err != nil {
+	if spec, err = c.configured(&spec, settings, false); err != nil {
 		return spec, err
 	}
 	// Applications create their topics with fixed settings, and would not start after an error.
