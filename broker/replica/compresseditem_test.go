@@ -9,6 +9,18 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
+func TestEntryLimitsExpandedBytes(t *testing.T) {
+	batch := batchzip.Batch{Size: maxExpandedEntryBytes * 2 / 5}
+	w := proposer{g: new(Group)}
+	w.g.cfg.EntryBytes = 1 << 20
+	for range 5 {
+		w.waiting = append(w.waiting, pendingPublish{p: &stream.Publish{Compressed: batch.Append(nil)}})
+	}
+	if got := len(w.takeLocked().items); got != 2 {
+		t.Errorf("takeLocked: got %d batches, want 2", got)
+	}
+}
+
 func TestGoldenCompressedItem(t *testing.T) {
 	batch := batchzip.Batch{Codec: batchzip.Zstd, Count: 1, Size: 5, Data: []byte("not read")}
 	p := &stream.Publish{Records: region("x"), Compressed: batch.Append(nil), HasProducer: true, Producer: 1, Sequence: 2, Epoch: 5}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/internal/base/commitdelay"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
@@ -16,6 +17,8 @@ const (
 	minBatchBytes = 256 << 10
 	// maxPooledItems is the capacity of inflightEntry.items above which an entry is discarded instead of reused.
 	maxPooledItems = 4096
+	// maxExpandedEntryBytes limits the memory with which the leader expands an entry, unless a single batch is larger.
+	maxExpandedEntryBytes = 4 << 20
 )
 
 type inflightEntry struct {
@@ -142,10 +145,11 @@ func (w *proposer) send() {
 
 // takeLocked removes the next entry's publishes from the queue. The caller must hold mu.
 func (w *proposer) takeLocked() *inflightEntry {
-	n, size := 0, batchHeaderLen
+	n, size, expanded := 0, batchHeaderLen, 0
 	for n < len(w.waiting) {
 		more := itemSize(w.waiting[n].p)
-		if n > 0 && size+more > w.g.cfg.EntryBytes {
+		expanded += batchzip.FrameSize(w.waiting[n].p.Compressed)
+		if n > 0 && (size+more > w.g.cfg.EntryBytes || expanded > maxExpandedEntryBytes) {
 			break
 		}
 		size += more

@@ -328,6 +328,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 				out = append(out, body...)
 			} else {
 				if input == nil {
+					raw = raw[:min(len(raw), max(r+size, scanBufLen))]
 					input = bufpool.Take(len(raw))
 					raw = append(input.B, raw...)
 				}

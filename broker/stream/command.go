@@ -231,7 +231,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			results[i].Err = blocked
 			continue
 		}
-		fits := p.Room() <= free
+		fits := int64(p.frameSize()) <= free // not Room, because the batch is stored uncompressed
 		in.Full = !fits || noMemory != nil && (p.Command == nil || p.hasMessageIDs())
 		var stores bool
 		if p.Command == nil {
@@ -249,7 +249,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			results[i].Err = NoRoom(maxBytes)
 		}
 		if stores {
-			free -= p.Room()
+			free -= int64(p.frameSize())
 			in.Next += uint64(p.Records.Count)
 			g.publishes = append(g.publishes, p)
 		}

@@ -205,5 +205,5 @@ func (s *Shard) SlowestSubscription() uint64 {
 	return lowest
 }
 
-// AppendedBytes returns the total size of the batches committed to the tail ring since the shard was opened.
-func (s *Shard) AppendedBytes() uint64 { return s.tail.position().bytes }
+// AppendedBytes returns the expanded size of the batches committed while this broker served the shard.
+func (s *Shard) AppendedBytes() uint64 { return s.tail.position().bytes + s.bypassedBytes.Load() }

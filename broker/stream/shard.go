@@ -44,6 +44,7 @@ type Shard struct {
 	blockers         blockers
 	blockedPublishes atomic.Uint64 // publishes rejected because a subscriber blocked them
 	keylessRecords   atomic.Uint64 // records committed without a key
+	bypassedBytes    atomic.Uint64 // expanded size of the batches that stageBypassingRing staged
 	droppedRecords   atomic.Uint64 // records dropped for all subscriptions, including ended ones
 
 	subs struct {

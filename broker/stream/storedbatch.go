@@ -80,6 +80,7 @@ func (a *appender) stageBypassingRing(g *writeGroup, now int64) {
 // noteBypass updates the statistics and bounds that are otherwise derived from the ring, when g commits.
 func (s *Shard) noteBypass(g *writeGroup) {
 	for _, p := range g.publishes {
+		s.bypassedBytes.Add(uint64(p.frameSize()))
 		if p.Compressed != nil {
 			b, _ := batchzip.Parse(p.Compressed) // the log has validated the header
 			s.keylessRecords.Add(uint64(b.Keyless))

@@ -74,6 +74,9 @@ func TestCompressedBatchesEnterTheRingOnlyForReaders(t *testing.T) {
 		_, _, err := s.Read(t.Context(), ReadOptions{})
 		testkit.Must(t, err)
 		step("after a read", true)
+		if got := s.AppendedBytes(); got < 4000 {
+			t.Errorf("AppendedBytes: got %d, want at least 4000", got)
+		}
 		if stored, expanded := s.Info().LogBytes, s.ExpandedBytes(); stored > 1000 || expanded < 4000 {
 			t.Errorf("got %d stored and %d expanded bytes, want at most 1000 and at least 4000", stored, expanded)
 		}

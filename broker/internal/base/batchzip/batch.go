@@ -26,6 +26,9 @@ const (
 	maxRegionBytes = wire.HeaderLen + wire.MaxPayload - wire.OffsetFrameOverhead
 	// spareBytes follow the output of a decoder, which lets it detect the end of its input and use wide copies.
 	spareBytes = 64
+	// maxScratchBytes limits the temporary buffer of AppendFrame. A larger batch expands in place, because readers reserve
+	// memory only for its frame.
+	maxScratchBytes = 256 << 10
 )
 
 // ErrMalformed is wrapped by errors about a batch that cannot be parsed or expanded.
@@ -50,6 +53,8 @@ type Batch struct {
 	// Meta contains at least the metadata runs that precede the first record, such as the publisher and the sequence rule.
 	Meta      wire.Metadata
 	wholeMeta bool // if false, the metadata that Decode derives from Data follows Meta
+
+	irregular bool // whether Decode found a null whose length is not -1
 }
 
 // Digest returns the hash by which idempotent batches are compared. It covers only the payloads.
@@ -164,12 +169,28 @@ func (b *Batch) expandInto(buf []byte) (wire.Records, error) {
 
 // AppendFrame appends the offset frame to which an encoded batch expands. After an error it returns dst.
 func AppendFrame(dst []byte, base uint64, encoded []byte) ([]byte, error) {
-	r, buf, err := Expand(encoded)
+	b, err := Parse(encoded)
 	if err != nil {
 		return dst, err
 	}
-	defer buf.Give()
-	return wire.AppendOffsetFrame(slices.Grow(dst, FrameSize(encoded)), base, r), nil
+	size, rawSize := FrameSize(encoded), b.RawBytes+spareBytes
+	var scratch []byte
+	if rawSize <= maxScratchBytes {
+		buf := bufpool.Take(rawSize)
+		defer buf.Give()
+		dst, scratch = slices.Grow(dst, size), buf.B
+	} else {
+		dst = slices.Grow(dst, max(size, rawSize))
+		scratch = dst[len(dst):]
+	}
+	r, err := b.expandInto(scratch)
+	if err != nil {
+		return dst, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	out := dst[:len(dst)+size]
+	copy(out[len(out)-len(r.Bytes):], r.Bytes) // first, because the frame's header may overwrite scratch
+	wire.BeginMetadataFrame(dst, base, r.Count, r.Meta, len(r.Bytes))
+	return out, nil
 }
 
 // Verify checks that an encoded batch from outside the cluster expands to a valid frame with the stated digest.

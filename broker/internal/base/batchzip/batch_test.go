@@ -88,6 +88,25 @@ func TestCompressLeavesUnsuitableBatchesPlain(t *testing.T) {
 	}
 }
 
+func TestLargeBatchExpandsInPlace(t *testing.T) {
+	r := wire.RecordsOf(bytes.Repeat([]byte("abc"), maxScratchBytes), nil, []byte("last"))
+	r.Meta = r.Meta.Append(r.Count, wire.Attributes{Keyed: true, Key: []byte("key")})
+	want := wire.AppendOffsetFrame([]byte("prefix"), 7, r)
+	if got, err := AppendFrame([]byte("prefix"), 7, Compress(r)); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("AppendFrame returned %d bytes and %v, want the original %d", len(got), err, len(want))
+	}
+}
+
+func TestOnlyMinusOneIsAPortableNull(t *testing.T) {
+	for zigzagLength, want := range map[byte]bool{1: true, 3: false} {
+		b := Batch{Codec: Snappy, Count: 1}
+		_, err := b.Decode(nil, []byte{12, 0, 0, 0, zigzagLength, 0, 0})
+		if got := b.Portable(); err != nil || got != want {
+			t.Errorf("Portable with the encoded key length %d: got %t, %v, want %t", zigzagLength, got, err, want)
+		}
+	}
+}
+
 func TestGoldenBatches(t *testing.T) {
 	for seed, name := range []string{"testdata/derived", "testdata/whole"} {
 		if r := randomRecords(uint64(seed)); *update {

@@ -13,6 +13,9 @@ const maxPortableWindow = 128 << 20
 // Portable reports whether a decoded batch uses its codec as Kafka's clients do. Decompress accepts more, such as
 // concatenated frames, at which some consumers would fail or lose records.
 func (b *Batch) Portable() bool {
+	if b.irregular {
+		return false
+	}
 	switch b.Codec {
 	case Gzip: // each member ends with its size
 		return len(b.Data) >= 4 && int64(binary.LittleEndian.Uint32(b.Data[len(b.Data)-4:])) == int64(b.RawBytes)

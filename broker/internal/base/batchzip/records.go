@@ -30,8 +30,8 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 			}
 		}
 		offsetDelta := r.Varint()
-		a.Key = r.VarintBytes()
-		value := r.VarintBytes()
+		a.Key = b.readNullable(&r)
+		value := b.readNullable(&r)
 		if a.Keyed, a.Null = a.Key != nil, value == nil; !a.Keyed {
 			b.Keyless++
 		}
@@ -41,7 +41,7 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		}
 		headers = headers[:0]
 		for h := range count {
-			name, value := r.UnsafeVarintString(), r.VarintBytes()
+			name, value := r.UnsafeVarintString(), b.readNullable(&r)
 			if headers = headers.Append(name, value); value == nil {
 				a.NullHeaders |= 1 << h
 			}
@@ -63,6 +63,15 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		return wire.Records{}, errors.New("the batch has data after its last record")
 	}
 	return wire.Records{Count: b.Count, Bytes: values, Meta: meta.Metadata()}, nil
+}
+
+func (b *Batch) readNullable(r *kbin.Reader) []byte {
+	n := r.Varint()
+	if n >= 0 {
+		return r.Span(int(n))
+	}
+	b.irregular = b.irregular || n != -1
+	return nil
 }
 
 // RecordEncoder encodes Kafka's records. The zero value is ready for use.

@@ -146,6 +146,21 @@ func TestFetchUsesOnlyCodecsOfTheClient(t *testing.T) {
 	}
 }
 
+func TestLargeBatchReachesPlainReaders(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		c, want := f.login("n1", f.Token), orders(0, 10_000)
+		c.produce("orders", newBatch(want[:1]), nil)
+		c.produce("orders", newBatch(want[1:], withZstd), nil)
+		var got []string
+		for range 4 {
+			got = append(got, strings.Fields(valuesOf(t, c.fetch("orders", int64(len(got)))))...)
+		}
+		equal(t, "fetched values", got, want)
+		f.wantNativeValues(9000, want[9000:])
+	})
+}
+
 func TestTrimInsideCompressedBatchHidesDeletedRecords(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)

@@ -18,45 +18,64 @@ type storedRead struct {
 	batches   []*encodedBatch
 	plain     []stream.Record // the records that follow batches
 	bytesLeft int
+	need      int // expanded size of the batch that did not fit bytesLeft, or 0
 }
 
 // readStored returns the batches from o.From on, of which the first may start earlier. It stops at o.End once it has
-// any record. It returns nil if the log cannot be read, because Shard.Read reports errors and requests repairs.
-func readStored(log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) []*encodedBatch {
-	if log == nil {
-		return nil
+// any record. It returns none if the log cannot be read, because Shard.Read reports errors and requests repairs.
+func (c *conn) readStored(log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) ([]*encodedBatch, error) {
+	for {
+		cost, err := c.reserveRead(o)
+		if err != nil {
+			return nil, err
+		}
+		r := storedRead{key: key, oldest: bounds.Oldest, next: o.From, bytesLeft: o.MaxBytes}
+		r.read(log, o, bounds.End)
+		c.session.ReleaseRequest(cost)
+		if len(r.batches) > 0 || r.need == 0 {
+			return r.batches, nil
+		}
+		o.MaxBytes = r.need
 	}
-	buf := bufpool.Take(o.MaxBytes)
+}
+
+func (r *storedRead) read(log *seglog.Log, o stream.ReadOptions, end uint64) {
+	buf := bufpool.Take(min(o.MaxBytes, maxReadBytes))
 	defer buf.Give()
-	r := storedRead{key: key, oldest: bounds.Oldest, next: o.From, bytesLeft: o.MaxBytes}
-	for at := o.From; at < bounds.End && r.isEmpty(); {
-		records, _, err := log.StoredRecords(at, o.MaxBytes, buf.B)
+	for at := o.From; at < end && r.isEmpty() && !r.isFull(); {
+		records, _, err := log.StoredRecords(at, min(o.MaxBytes, maxReadBytes), buf.B)
 		if err != nil || len(records) == 0 {
-			return nil
+			return
 		}
 		for i := range records {
 			record := &records[i]
-			if at = record.Next(); at > bounds.End || r.isFull() || record.Base >= o.End && !r.isEmpty() {
+			if at = record.Next(); at > end || r.isFull() || record.Base >= o.End && !r.isEmpty() {
 				break
 			}
 			if record.Kind == seglog.KindEvents && r.add(record) != nil {
-				return r.batches
+				return
 			}
 		}
 	}
 	r.flushPlain()
-	return r.batches
 }
 
 func (r *storedRead) isEmpty() bool { return len(r.batches)+len(r.plain) == 0 }
-func (r *storedRead) isFull() bool  { return r.bytesLeft <= 0 || len(r.plain) >= maxReadRecords }
+func (r *storedRead) isFull() bool  { return r.bytesLeft <= 0 || r.need > 0 }
 
 func (r *storedRead) add(record *seglog.Record) error {
-	if !record.Compressed || record.Base < r.oldest {
+	if !record.Compressed {
 		return r.addPlain(record)
 	}
 	b, err := batchzip.Parse(record.Frame)
-	if err != nil || !r.key.codecs.has(b.Codec) {
+	if err != nil {
+		return err
+	}
+	if !r.key.codecs.has(b.Codec) || record.Base < r.oldest {
+		if size := max(b.Size, b.RawBytes); size > r.bytesLeft {
+			r.need = size
+			return nil
+		}
 		return r.addPlain(record)
 	}
 	if !b.ProducerTimes {
@@ -79,11 +98,14 @@ func (r *storedRead) addPlain(stored *seglog.Record) error {
 		return err
 	}
 	for record := range f.All() {
-		if r.isFull() {
+		if r.isFull() && !stored.Compressed { // the rest of an expanded batch is cached, so that it is expanded once
 			break
 		}
+		if len(r.plain) == maxReadRecords {
+			r.flushPlain()
+		}
 		if record.Offset >= r.next {
-			r.plain, r.bytesLeft = append(r.plain, record), r.bytesLeft-record.Size()
+			r.plain, r.bytesLeft = append(r.plain, record), r.bytesLeft-record.Size()-framingBytes
 		}
 	}
 	return nil

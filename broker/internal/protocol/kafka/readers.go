@@ -22,6 +22,8 @@ const (
 	minReadBytes, maxReadBytes, maxReadRecords = 16 << 10, 1 << 20, 4096
 	// recordBytes estimates the memory of a stream.Record and of its framing.
 	recordBytes = 256
+	// framingBytes estimates the size of an encoded record without its key, value and headers.
+	framingBytes = 16
 	// encodedBatchBytes is the size at which a fetched batch ends.
 	encodedBatchBytes = 64 << 10
 )
@@ -192,17 +194,16 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 		if end != 0 {
 			o.End = min(o.End, end)
 		}
-		cost := int64(2*o.MaxBytes) + int64(min(o.End-offset, maxReadRecords))*recordBytes
-		c.session.Wait.Reset()
-		if e := c.session.ReserveRequest(cost); e != nil {
-			return nil, e
-		}
-		defer c.session.ReleaseRequest(cost)
-		if key.codecs != 0 {
-			if batches := readStored(r.shard.CompressedLog(), key, o, b); len(batches) > 0 {
-				return c.countEncoded(batches), nil
+		if log := r.shard.CompressedLog(); log != nil {
+			if batches, err := c.readStored(log, key, o, b); len(batches) > 0 || err != nil {
+				return c.countEncoded(batches), err
 			}
 		}
+		cost, err := c.reserveRead(o)
+		if err != nil {
+			return nil, err
+		}
+		defer c.session.ReleaseRequest(cost)
 		records, next, err := r.shard.Read(ctx, o)
 		if err == nil && len(records) == 0 && next > offset && next < b.End { // only skipped offsets precede the cached batch
 			o.End, o.MaxRecords = b.End, 1
@@ -215,6 +216,16 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 	})
 }
 
+// reserveRead charges the memory of a read to the request budgets. The caller must release the cost.
+func (c *conn) reserveRead(o stream.ReadOptions) (cost int64, _ error) {
+	cost = int64(2*o.MaxBytes) + int64(min(o.End-o.From, maxReadRecords))*recordBytes
+	c.session.Wait.Reset()
+	if e := c.session.ReserveRequest(cost); e != nil {
+		return 0, e
+	}
+	return cost, nil
+}
+
 func (c *conn) countEncoded(batches []*encodedBatch) []*encodedBatch {
 	for _, b := range batches {
 		c.svc.Metrics.Kafka.EncodedBytes.Add(float64(len(b.data)))
@@ -225,7 +236,6 @@ func (c *conn) countEncoded(batches []*encodedBatch) []*encodedBatch {
 // encodeBatches encodes the records that a read from an offset returned. A batch continues across skipped offsets, as
 // in a compacted Kafka topic, but never across an offset gap.
 func encodeBatches(shard shardKey, from uint64, records []stream.Record) (batches []*encodedBatch) {
-	const framingBytes = 16
 	for len(records) > 0 {
 		n, size := 0, batchHeaderBytes
 		for n < len(records) && size < encodedBatchBytes && records[n].Offset-records[0].Offset < seglog.MinGap {
