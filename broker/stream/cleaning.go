@@ -3,10 +3,13 @@ package stream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 )
 
 // cleaning is a shard's part in key compaction.
@@ -58,6 +61,23 @@ func (s *Shard) PauseCleaning() (resume func()) {
 	return func() {
 		s.DropCopiesBefore(s.Mark())
 		s.cleaning.Resume()
+	}
+}
+
+// CheckCleaned returns a retryable error if a read from offset could return a value whose tombstone other replicas
+// remove within half its lifetime. The reader would keep the deleted key after a change of leader. That needs a leader
+// that has missed passes, and lasts until its cleaner has caught up or stalled.
+func (s *Shard) CheckCleaned(st *Stream, offset uint64) error {
+	if st.TombstoneLifetime == 0 {
+		return nil
+	}
+	due := s.Tables().Compaction().DueBefore(s.cfg.Now().Add(-st.TombstoneLifetime / 2).UnixMicro())
+	if max(offset, s.Oldest()) >= due || s.store.logStats().Compaction.Cleaned >= due || s.cleaning.Status().Stalled {
+		return nil
+	}
+	return &Error{
+		Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: ReasonNotReady,
+		Message: fmt.Sprintf("the shard's new leader must compact its log before it serves offsets below %d", due),
 	}
 }
 

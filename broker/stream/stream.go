@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"time"
+
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardplan"
 )
@@ -53,6 +55,8 @@ type Stream struct {
 	RoutedTails *[]uint64
 	// CompressesStorage makes the broker that receives a plain batch compress it.
 	CompressesStorage bool
+	// TombstoneLifetime is 0 unless this broker compacts the stream.
+	TombstoneLifetime time.Duration
 
 	places []Place
 }

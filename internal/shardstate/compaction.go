@@ -66,6 +66,17 @@ func (c Compaction) Cleaned() uint64 {
 	return c.Pending[len(c.Pending)-1].Before
 }
 
+// DueBefore returns the offset below which the lifetime of tombstones has ended, or began before the Unix microseconds.
+func (c Compaction) DueBefore(micros int64) uint64 {
+	due := c.TombstonesBefore
+	for _, d := range c.Pending {
+		if d.Micros < micros {
+			due = max(due, d.Before)
+		}
+	}
+	return due
+}
+
 var compactMachine = Register(MachineCompact, func(tx *Tx, data []byte) (any, error) {
 	if len(data) != 24 {
 		return nil, fmt.Errorf("%w: a compaction command has %d bytes, want 24", ErrCorrupt, len(data))

@@ -49,6 +49,9 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 	if err := c.svc.confirmMarkBelow(ctx, c.Shard, o.From); err != nil {
 		return nil, err
 	}
+	if err := c.Shard.CheckCleaned(c.Stream, o.From); err != nil {
+		return nil, err
+	}
 	records, next, err := c.Shard.Read(ctx, o)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ const MaxReaderWait = 10 * time.Second
 type Reader struct {
 	src   Source
 	index uint32
-	place stream.Place // of the last call to Shard
+	at    Location // of the last call to Shard
 }
 
 // OpenReader returns a Reader if the session may read every key of the stream. The caller must close it.
@@ -70,7 +70,7 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	case !at.Shard.Leads():
 		return nil, false, notServedError(at.NewLeader())
 	}
-	r.place = at.Place
+	r.at = at
 	conn.notePoll(st.Name, r.index, "", MaxReaderWait)
 	p, mirrored := at.Place.(stream.Preparer)
 	if mirrored {
@@ -79,10 +79,15 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	return at.Shard, mirrored, err
 }
 
+// CheckCleaned calls stream.Shard.CheckCleaned on the last result of Shard.
+func (r *Reader) CheckCleaned(offset uint64) error {
+	return r.at.Shard.CheckCleaned(r.at.Stream, offset)
+}
+
 // CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. Call
 // it after reading them.
 func (r *Reader) CheckFields(ctx context.Context) error {
-	if p, ok := r.place.(stream.FieldChecker); ok {
+	if p, ok := r.at.Place.(stream.FieldChecker); ok {
 		return p.CheckFields(ctx)
 	}
 	return nil

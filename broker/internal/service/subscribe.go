@@ -202,7 +202,10 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 	}
 	o.Keys = a.keys
 	var err error
-	if sub.Subscription, err = c.subscribeAt(at, o); err != nil {
+	if sub.Subscription, err = c.subscribeAt(at, o); err == nil {
+		err = at.Shard.CheckCleaned(at.Stream, sub.StartOffset())
+	}
+	if err != nil {
 		sub.Cancel()
 		return nil, err
 	}

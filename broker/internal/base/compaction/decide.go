@@ -31,13 +31,7 @@ type Policy struct {
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It
 // reports whether a command is needed, which may only start the lifetime of tombstones.
 func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
-	before, tombstonesBefore = current.Before, current.TombstonesBefore
-	for _, earlier := range current.Pending {
-		if earlier.Micros >= p.ExpiredMicros {
-			break
-		}
-		tombstonesBefore = max(tombstonesBefore, earlier.Before)
-	}
+	before, tombstonesBefore = current.Before, current.DueBefore(p.ExpiredMicros)
 	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros {
 		before = max(before, d.End)
 	}

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
@@ -58,11 +59,16 @@ func (s *Stream) setHandles(handles []stream.Place) {
 		epoch = s.Entry.Epochs.Current()
 	}
 	compresses := s.Entry.Spec.StorageCompression == catalog.CompressionZstd
-	if s.serving == nil || s.serving.CompressesStorage != compresses ||
+	var tombstones time.Duration
+	if s.Entry.Spec.Compaction.Enabled {
+		tombstones = s.Entry.Spec.Compaction.TombstoneLifetime
+	}
+	if s.serving == nil || s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
 		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
+		s.serving.TombstoneLifetime = tombstones
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
