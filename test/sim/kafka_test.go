@@ -59,6 +59,7 @@ func drawKafka(r *run, seed uint64) *kafkaClients {
 func (k *kafkaClients) configure(cfg *broker.Config) {
 	if k != nil {
 		simcluster.WithKafka(cfg)
+		cfg.Kafka.FetchCompression = "always" // the test client does not name its software
 	}
 }
 

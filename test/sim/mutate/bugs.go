@@ -49,6 +49,11 @@ var bugs = []bug{
 		"return r.producers.snapshot()",
 		"if BUG { return nil }; ${0}",
 	},
+	{
+		"copy-misses-tombstone", "broker/seglog/compactmarks.go",
+		"source.Purged > max(end, m.Cleaned)",
+		"${0} && !BUG",
+	},
 
 	// Clients' guarantees.
 	{

@@ -93,7 +93,7 @@ func (s *search) pass(seed uint64) (string, error) {
 
 // explore runs a seed in a process of its own, because a bug may cause a panic.
 func explore(ctx context.Context, binary, bug string, seed uint64) (result, error) {
-	cmd := exec.CommandContext(ctx, binary, "-test.run=^TestExplore$", "-test.timeout=10m")
+	cmd := exec.CommandContext(ctx, binary, "-test.run=^TestExplore(Storage)?$", "-test.timeout=10m")
 	cmd.Env = append(cmd.Environ(), bugVariable+"="+bug, fmt.Sprint("FELIX_SEED=", seed), "SIM_SEEDS=1", "TMPDIR="+filepath.Dir(binary))
 	output, err := cmd.CombinedOutput()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {

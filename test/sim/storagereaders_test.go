@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func (s *storage) startClients() {
+	if s.oneIn(2) { // without a subscriber, compressed batches bypass the tail ring
+		s.startSubscriber("the live subscriber", s.load.edge)
+	}
+	s.startFetcher()
+	s.startPublisher()
+	s.startProducer()
+	rng := s.fork()
+	s.load.readers.repeat(rng, 4*time.Second, func(ctx context.Context) {
+		_, _ = s.replay(ctx, "a read", s.load.client, rng.Uint64N(2)*rng.Uint64N(s.acknowledgedEnd()+1)) // faults may fail it
+	})
+	time.Sleep(2 * time.Second) // for the first records
+}
+
+func (s *storage) updateOf(e *client.Event) update {
+	if e.Gap > 0 || e.Metadata.Tombstone() != (len(e.Payload) == 0) {
+		s.t.Errorf("record %d: got a gap of %d, tombstone %t and %d bytes, want no gap and either a tombstone or a value",
+			e.Offset, e.Gap, e.Metadata.Tombstone(), len(e.Payload))
+	}
+	return update{e.Offset, string(e.Metadata.Key), string(e.Payload)}
+}
+
+// replay reads from an offset or the oldest one to the end, and keeps the result for checkReplays.
+func (s *storage) replay(ctx context.Context, reader string, c *client.Client, from uint64) (*replay, error) {
+	r, began := &replay{reader: reader + " at " + timestamp(), from: from, end: from}, time.Now()
+	for {
+		events, next, err := c.Read(ctx, clientName(tableStream), client.ReadConfig{From: r.end, MaxRecords: 50})
+		if removed, ok := errors.AsType[*client.CursorError](err); ok && removed.Available > r.end {
+			r.from, r.end, r.updates = removed.Available, removed.Available, nil
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if next == r.end {
+			break
+		}
+		for i := range events {
+			r.updates = append(r.updates, s.updateOf(&events[i]))
+		}
+		r.end = next
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.from > max(from, s.trimmed) {
+		s.t.Errorf("oldest offset of %s: got %d, want at most %d", r.reader, r.from, s.trimmed)
+	}
+	r.atOnce, s.replays = time.Since(began) < shortTombstones/2, append(s.replays, r)
+	return r, nil
+}
+
+// follow adds a follower, and returns the function that records its updates.
+func (s *storage) follow(reader string, from uint64) func(update) {
+	r := &replay{reader: reader, from: from, end: from}
+	s.follows = append(s.follows, r)
+	return func(u update) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.updates, r.end = append(r.updates, u), u.offset+1
+	}
+}
+
+func (s *storage) startSubscriber(name string, c *client.Client) {
+	ctx := s.load.readers.ctx
+	var sub *client.Subscription
+	s.within(syncLimit, "start "+name, func(context.Context) (err error) {
+		sub, err = c.Subscribe(ctx, clientName(tableStream), client.SubscribeConfig{Start: client.At(s.trimmed), Metadata: true, ResumeTimeout: time.Hour})
+		return err
+	})
+	received := s.follow(name, s.trimmed)
+	s.load.readers.Go(func() {
+		for {
+			e, err := sub.Next(ctx)
+			if err != nil {
+				if ctx.Err() == nil {
+					s.t.Errorf("%s: %v", name, err)
+				}
+				return
+			}
+			received(s.updateOf(&e))
+		}
+	})
+}
+
+func (s *storage) startFetcher() {
+	next, received := int64(s.trimmed), s.follow("the Kafka fetcher of "+timestamp(), s.trimmed)
+	s.kafka.repeat(&s.load.readers, "fetcher", func(ctx context.Context, c *kafkatest.Client, _ *rand.Rand) error {
+		records, _, err := c.Fetch(ctx, tablePartition, next, time.Second)
+		for _, r := range records {
+			received(update{uint64(r.Offset), string(r.Key), string(r.Value)})
+			next = r.Offset + 1
+		}
+		return err
+	})
+}
+
+// awaitFollowers starts readers of the history, and stops all readers once they have the newest record.
+func (s *storage) awaitFollowers() {
+	s.startSubscriber("the late subscriber", s.load.edge)
+	s.startFetcher()
+	end := s.acknowledgedEnd()
+	s.within(syncLimit, "the readers reach the end", func(context.Context) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if i := slices.IndexFunc(s.follows, func(r *replay) bool { return r.end < end }); i >= 0 {
+			return fmt.Errorf("position of %s: got %d, want %d", s.follows[i].reader, s.follows[i].end, end)
+		}
+		return nil
+	})
+	s.load.readers.stop()
+}
+
+// compressedForm returns a batch's compressed records, or "" if it is plain.
+func compressedForm(b *kmsg.RecordBatch) string {
+	if b.Attributes&7 == 0 {
+		return ""
+	}
+	return string(b.Records)
+}
+
+// checkStoredBatches requires a restored broker to return the producer's compressed bytes. They have then survived
+// replication, the run's moves and the backup.
+func (s *storage) checkStoredBatches(n *simcluster.Node) {
+	if s.model.compacts || s.load.edge != s.load.client { // compaction rewrites batches, and a relay expands them
+		return
+	}
+	c := &kafkatest.Client{User: simcluster.Tenant, Token: s.c.Token, Dial: func(ctx context.Context) (net.Conn, error) {
+		return s.c.Net.Host(simcluster.ClientHost).DialContext(ctx, "tcp", n.Config.Kafka.Listen)
+	}}
+	defer c.Close()
+	for offset, forms := range s.produced {
+		if offset < s.trimmed || offset >= s.backedUp || slices.Contains(forms, "") {
+			continue
+		}
+		response, err := c.FetchRaw(s.t.Context(), tablePartition, int64(offset), 0)
+		testkit.Must(s.t, err)
+		var b kmsg.RecordBatch
+		testkit.Must(s.t, b.ReadFrom(response.RecordBatches))
+		if !slices.Contains(forms, compressedForm(&b)) {
+			s.t.Fatalf("fetch the batch at %d: got codec %d and %.40x, want one of %.40x", offset, b.Attributes&7, b.Records, forms)
+		}
+	}
+}
