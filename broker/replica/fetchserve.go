@@ -101,6 +101,7 @@ func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 	case q.from < p.oldest:
 		p.status = statusTooOld
 	default:
+		s.Cleaning().NoteCopy()
 		var err error
 		var old *seglog.TooOldError
 		if p.records, p.marks, frames, err = s.readStored(q.from, int(q.maxBytes), frames); errors.As(err, &old) {

@@ -177,6 +177,9 @@ func TestReplicaRepairsItselfAfterAnInterruptedRestart(t *testing.T) {
 		if err := absent.install(leader); err == nil || absent.g.Status().Repairing != 1 {
 			t.Fatalf("interrupted install: got %v and %d shards in repair, want an error and 1", err, absent.g.Status().Repairing)
 		}
+		if !leader.shard(s.key).Cleaning().IsBeingCopied() {
+			t.Error("IsBeingCopied on the source: got false, want true")
+		}
 		s.cutAfter.Store(0)
 		absent.pause(false)
 		s.checkTable(absent)

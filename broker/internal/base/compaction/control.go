@@ -38,6 +38,7 @@ type Status struct {
 type Control struct {
 	status     atomic.Pointer[Status]
 	progressAt atomic.Pointer[time.Time] // nil unless a pass is running
+	copiedAt   atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	pauses int
@@ -57,6 +58,18 @@ func (c *Control) Status() (s Status) {
 
 // NoteProgress records that the running pass does not hang.
 func (c *Control) NoteProgress() { c.progressAt.Store(new(time.Now())) }
+
+// copyIdleTime is the time after its last page at which a copy counts as finished.
+const copyIdleTime = 10 * time.Second
+
+// NoteCopy records that another replica has fetched a page of the log.
+func (c *Control) NoteCopy() { c.copiedAt.Store(new(time.Now())) }
+
+// IsBeingCopied reports whether NoteCopy was called recently.
+func (c *Control) IsBeingCopied() bool {
+	at := c.copiedAt.Load()
+	return at != nil && time.Since(*at) < copyIdleTime
+}
 
 // SetStatus replaces the status.
 func (c *Control) SetStatus(s Status) {

@@ -177,6 +177,9 @@ func (s *shard) settled() bool {
 
 // tombstonesBefore returns the offset below which this copy may remove tombstones.
 func (s *shard) tombstonesBefore() uint64 {
+	if s.Cleaning().IsBeingCopied() { // a purge could make the other replica start again, indefinitely
+		return s.extent.marks.Purged
+	}
 	if s.heldAt.IsZero() {
 		return s.status.TombstonesBefore
 	}

@@ -95,6 +95,16 @@ func (r *Repository) checkCompactedUntil(ctx context.Context, plan []streamResto
 	return nil
 }
 
+// mergeCompaction is like mergeRetention for the compaction settings.
+func (s *restoreSource) mergeCompaction(before *restoreSource) {
+	a, b := &s.Spec.Compaction, before.Spec.Compaction
+	if a.Enabled && (!b.Enabled || a.MinLag < b.MinLag || a.TombstoneLifetime < b.TombstoneLifetime) {
+		a.Enabled, a.MinLag, a.MaxLag = b.Enabled, max(a.MinLag, b.MinLag), higherLimit(a.MaxLag, b.MaxLag)
+		a.TombstoneLifetime = max(a.TombstoneLifetime, b.TombstoneLifetime)
+		s.warnf("its compaction differs between backups %s and %s, so the settings that retain more were restored", before.backup, s.backup)
+	}
+}
+
 // stripProducers removes the producer fields below the compaction point, as the broker does. A reused chunk still has
 // them, and would restore a sequence that the producer has since passed.
 func stripProducers(records []seglog.Record, point uint64) {

@@ -219,6 +219,7 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 		}
 	}
 	after.mergeRetention(before)
+	after.mergeCompaction(before)
 	return after, nil
 }
 

@@ -1,0 +1,122 @@
+package broker_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
+	"felix.dev/felix/internal/testkit/keytable"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// fillCompacted enables compression and compaction, and writes the keys 0 to 31.
+func (f *moveFixture) fillCompacted() *keytable.Table {
+	table := keytable.New(f.t, named("s"))
+	spec := table.Spec("Durable", time.Second)
+	_, err := f.owner().Admin().UpdateStream(f.t.Context(), table.Name, admin.StreamChange{StorageCompression: &spec.StorageCompression, Compaction: &spec.Compaction})
+	testkit.Must(f.t, err)
+	time.Sleep(time.Second) // every broker applies the settings
+	for i := range 32 {
+		table.Write(f.client, 16<<10, fmt.Sprint(i))
+	}
+	return table
+}
+
+// purge deletes a key and waits until its tombstone is gone.
+func (f *moveFixture) purge(table *keytable.Table, key string) {
+	table.Write(f.owner().Client(), 1000, "-"+key, "after "+key)
+	table.AwaitCompacted(f.owner().Admin(), 0)
+}
+
+func TestResumedMoveRevivesNoKey(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		table := f.fillCompacted()
+		failCalls(f.owner(), "shard.verify", "shard.page") // the destination retains its partial copy
+		m := f.begin()
+		f.await("the copy has a sealed segment", func() bool { return f.progress(m.to).Copied > 200<<10 })
+		m.to.Stop()
+		f.cancel(m)
+		f.purge(table, "0")
+		m.to.Start()
+		if !f.has(m.to, "/00000000000000000000.log") {
+			t.Fatal("the partial copy is gone")
+		}
+		f.beginTo(m.to)
+		f.settle()
+		if got := table.Verify(m.to.Admin()).PlainValues; got != 0 || f.owner() != m.to {
+			t.Errorf("after the move: got %d plain values on %s, want 0 on %s", got, f.owner().Name, m.to.Name)
+		}
+		f.purge(table, "1")
+	})
+}
+
+func TestOldCopyIsDeletedAfterItsLastRecordWasCompacted(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(_ *testing.T, f *moveFixture) {
+		table := f.fillCompacted()
+		m := f.moveAndStopFormerOwner(func(testMove) {})
+		f.purge(table, "31")
+		m.to.Stop() // the restart restores the handler of shard.verify
+		m.to.Launch()
+		m.from.Start()
+		f.AwaitInSync()
+		f.settle()
+		table.Verify(m.to.Admin())
+	})
+}
+
+func TestMoveRetainsProducersOfCompactedBatches(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		p := fieldtest.Producer{Stream: "s"}
+		p.Extend(t, f.client)
+		table := f.fillCompacted()
+		f.await("compaction", func() bool { return f.shard(f.owner()).Segments.CompactionMarks().Purged >= table.Last })
+		m := f.begin()
+		f.settle()
+		if got, err := p.Send(m.to.Client(), 1, 0, 2); err != nil || !slices.Equal(got, p.Offsets) {
+			t.Errorf("repeated batches: got offsets %v and %v, want %v", got, err, p.Offsets)
+		}
+	})
+}
+
+func TestSourceOfACopyRetainsTombstones(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		stop := repeat(time.Second, f.shard(f.owner()).Cleaning().NoteCopy)
+		table := f.fillCompacted()
+		table.Write(f.client, 1000, "-0", "last")
+		time.Sleep(30 * time.Second)
+		stop()
+		if got := table.Verify(f.owner().Admin()); got.Tombstones != 1 || got.Removals != 1 {
+			t.Errorf("log during a copy: got %d tombstones and %d removals, want 1 and 1", got.Tombstones, got.Removals)
+		}
+		table.AwaitCompacted(f.owner().Admin(), 0)
+	})
+}
+
+func TestReplicaAbsentBeyondTheTombstoneLifetime(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, func(cfg *broker.Config) {
+			cfg.Cluster.Groups, cfg.Tuning.SnapshotEntries, cfg.Tuning.TrailingBytes = 1, 8, 1
+		})
+		first, absent, table := c.Members()[0], c.Members()[2], keytable.New(t, named("s"))
+		createStream(t, first, table.Spec("Quorum", time.Second))
+		table.Write(first.Client(), 1000, "deleted", "kept")
+		c.AwaitInSync()
+		absent.Stop()
+		table.Write(first.Client(), 1000, slices.Concat([]string{"-deleted"}, slices.Repeat([]string{"busy"}, 30), []string{"last"})...)
+		table.AwaitCompacted(first.Admin(), 0)
+		absent.Start()
+		c.AwaitInSync()
+		group := first.Broker().Cluster().State().List()[0].Places[0].Group
+		testkit.Must(t, first.Admin().TransferLeader(t.Context(), group, absent.Name, ""))
+		time.Sleep(time.Second)
+		if got := table.Verify(absent.Admin()).PlainValues; got != 0 {
+			t.Errorf("fetched log: got %d plain values, want 0", got)
+		}
+	})
+}
