@@ -13,6 +13,7 @@ const maxRetainedBuf = 8 << 20
 // batch accumulates the records that one commit writes.
 type batch struct {
 	buf        []byte         // the encoded records, preceded by space for the batch header
+	aligned    []byte         // page-aligned memory that contains buf, once a direct write has needed it
 	account    memory.Account // capacity of buf
 	records    uint32
 	waiters    []waiter // appends to notify after the commit, in record order
@@ -46,6 +47,9 @@ func (b *batch) reset() {
 		b.buf = make([]byte, batchHeaderLen, 4<<10)
 	}
 	b.buf = b.buf[:batchHeaderLen]
+	if !b.inAligned() {
+		b.aligned = nil
+	}
 	b.account.Set(int64(cap(b.buf)))
 	clear(b.buf)
 	clear(b.waiters)

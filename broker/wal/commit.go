@@ -46,6 +46,9 @@ func (l *Log) takeBatch(last bool) *batch {
 		l.plannedEnd += int64(len(b.buf)) + batchTrailerLen
 	}
 	l.pending, l.freeBatch = l.freeBatch, nil
+	if l.pending.aligned != nil {
+		l.pending.alignTo(l.plannedEnd) // while it is empty, so that its records need no copy
+	}
 	l.batchTaken.Broadcast()
 	return b
 }
@@ -105,11 +108,8 @@ func (l *Log) write(b *batch) (pos int64, err error) {
 	f := l.active
 	pos = f.end.Load()
 	b.buf = sealBatch(b.buf, f.seed, l.nextBatch, b.records)
-	if _, err := f.writer.WriteAt(b.buf, pos); err != nil {
+	if err := l.writeBatch(b, pos); err != nil {
 		return 0, l.failOrPoison("write "+f.path+" in", err)
-	}
-	if err := f.preallocate(pos+int64(len(b.buf)), l.cfg.FileBytes); err != nil {
-		l.log.Debug("failed to preallocate write-ahead log file", "file", f.path, "err", err)
 	}
 	if err := l.sync(f); err != nil {
 		err = fmt.Errorf("%w: flush %s: %w", ErrPoisoned, f.path, err)

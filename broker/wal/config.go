@@ -17,6 +17,7 @@ const (
 	defaultFileBytes    = 64 << 20
 	defaultMaxBytes     = 512 << 20
 	defaultBatchBytes   = 4 << 20
+	defaultBulkBytes    = 32 << 10
 	defaultCacheBytes   = 32 << 20
 	defaultAloneTimeout = 200 * time.Millisecond
 
@@ -64,6 +65,10 @@ type Config struct {
 	Log *slog.Logger     // if nil, nothing is logged
 
 	random io.Reader // source of log ids and file salts; only tests override it
+	// bulkBytes is the mean batch size from which the log neither preallocates nor uses the page cache, because both then
+	// cost more than they save. Only tests override it.
+	bulkBytes   int64
+	forceDirect bool // whether to try direct I/O on any file system; only tests set it
 }
 
 // Validate reports all problems in the configuration.
@@ -99,6 +104,7 @@ func (c *Config) setDefaults() {
 	c.MaxBytes = cmp.Or(c.MaxBytes, defaultMaxBytes)
 	c.BatchBytes = cmp.Or(c.BatchBytes, defaultBatchBytes)
 	c.CacheBytes = cmp.Or(c.CacheBytes, c.Memory.Scale(defaultCacheBytes, 16))
+	c.bulkBytes = cmp.Or(c.bulkBytes, defaultBulkBytes)
 	c.Alone = cmp.Or(c.Alone, defaultAloneTimeout)
 	if c.Now == nil {
 		c.Now = time.Now

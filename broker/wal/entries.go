@@ -94,6 +94,7 @@ func (e *Entries) refLocked(index uint64) (entryRef, bool) {
 }
 
 func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
+	e.l.direct.missedBytes.Add(int64(ref.size))
 	b := make([]byte, ref.size)
 	if n, err := ref.file.reader.ReadAt(b, int64(ref.pos)); n < len(b) {
 		return Entry{}, e.l.wrapError(fmt.Sprintf("read entry %d of %s", index, e.key), err)

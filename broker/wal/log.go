@@ -49,6 +49,9 @@ type Log struct {
 	pendingRepair *repair // repair to complete before the next write; nil if there is none
 	dirSyncNeeded bool    // whether the directory has file names that may not be durable yet
 
+	meanBatchBytes int64 // moving average; owned by the committer
+	direct         directWriter
+
 	lastAppender       atomic.Pointer[ownerBase] // the owner of the latest append
 	lastAppenderChange atomic.Int64              // when lastAppender last changed, in nanoseconds since start; 0 if never
 
@@ -93,6 +96,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		l.closeFiles()
 		return nil, rec, err
 	}
+	l.direct.unsupported = !cfg.forceDirect && !supportsDirect(cfg.Dir)
 	l.wg.Add(3)
 	go l.runCommitter()
 	go l.runCleaner()
@@ -120,6 +124,7 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) closeFiles() {
+	l.direct.close()
 	for _, f := range l.files {
 		f.close()
 	}

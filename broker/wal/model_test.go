@@ -163,6 +163,9 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 	}
 	cfg := testConfig(disk)
 	cfg.FileBytes, cfg.BatchBytes = 2<<10, 700
+	if seed%3 == 2 { // alternate between direct and buffered writes, in files of several blocks
+		cfg.FileBytes, cfg.bulkBytes, cfg.forceDirect = 9<<10, 220, true
+	}
 	cfg.FS = hookFS{FS: disk, before: func(op string) {
 		mu.Lock()
 		defer mu.Unlock()

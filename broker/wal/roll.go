@@ -62,6 +62,7 @@ func (l *Log) roll() error {
 	l.files = append(l.files, f)
 	l.mu.Unlock()
 	l.active = f
+	l.direct.close()
 	sleep.Wake(l.wakeCleaner)
 	return l.syncDirIfNeeded()
 }
