@@ -25,7 +25,10 @@ const (
 	Zstd
 )
 
-// ErrBufferFull is returned by Decompress.
+// maxZstdBlock is the largest decompressed size of a Zstandard block.
+const maxZstdBlock = 128 << 10
+
+// ErrBufferFull is returned by Decompress. A larger buffer may still show that the data is corrupt.
 var ErrBufferFull = errors.New("the decompressed data does not fit the buffer")
 
 var (
@@ -67,7 +70,8 @@ func Decompress(buf []byte, codec Codec, src []byte) ([]byte, error) {
 		return readAll(buf, r)
 	default:
 		out, err := zstdDecoder.DecodeAll(src, buf[:0])
-		if errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+		// Without a content size, the decoder can report a block that overflows buf as corrupt.
+		if errors.Is(err, zstd.ErrDecoderSizeExceeded) || err != nil && cap(buf)-len(out) < maxZstdBlock {
 			err = ErrBufferFull
 		}
 		return out, err
