@@ -17,8 +17,9 @@ func TestLeaderThatMissedPassesServesNoDeletedValue(t *testing.T) {
 		st, err := f.Node("a").Admin().Stream(bounded(t), named("s"))
 		testkit.Must(t, err)
 		f.AwaitInSync()
+		time.Sleep(time.Second) // for the followers to open the shard
 		late := f.Node("z")
-		if cleanedShard(late.Broker()).Leads() {
+		if cleanedShard(late.Broker()) == f.leader() {
 			late = f.Node("b")
 		}
 		resume := cleanedShard(late.Broker()).PauseCleaning()

@@ -20,6 +20,8 @@ type Dirty struct {
 type Policy struct {
 	// MinBytes is the least Dirty.Bytes for which the log of an active shard is rewritten before a deadline.
 	MinBytes int64
+	// LimitBytes is the shard's size limit, or 0 if it has none.
+	LimitBytes int64
 	// Quiet is set if the shard has had no recent write.
 	Quiet bool
 	// OverdueMicros is the append time before which a record has exceeded the maximum lag, or 0 if there is no maximum.
@@ -28,11 +30,17 @@ type Policy struct {
 	ExpiredMicros int64
 }
 
+// nearLimit reports whether a pass should free space before the size limit rejects or deletes records. An active shard
+// needs an eighth of the limit to be dirty, so that a permanently full log is not rewritten continuously.
+func (p Policy) nearLimit(d Dirty) bool {
+	return p.LimitBytes > 0 && d.Bytes+d.CleanBytes >= p.LimitBytes-p.LimitBytes/4 && (p.Quiet || d.Bytes >= p.LimitBytes/8)
+}
+
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It
 // reports whether a command is needed, which may only start the lifetime of tombstones.
 func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
 	before, tombstonesBefore = current.Before, current.DueBefore(p.ExpiredMicros)
-	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros {
+	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros || p.nearLimit(d) {
 		before = max(before, d.End)
 	}
 	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < current.Before

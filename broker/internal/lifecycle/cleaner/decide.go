@@ -63,6 +63,9 @@ func (c *cleaner) policy(s *shard, settings catalog.Compaction) compaction.Polic
 		Quiet:         time.Since(s.changedAt) >= quietIntervals*c.Interval,
 		ExpiredMicros: s.Cutoff(settings.TombstoneLifetime).UnixMicro(),
 	}
+	if e := c.Streams.Stored(s.name); e != nil {
+		p.LimitBytes = backend.ShardRetention(&e.Spec).MaxBytes
+	}
 	if settings.MaxLag > 0 { // needs no guarded clock, because an early pass still respects the minimum lag
 		p.OverdueMicros = s.Now().Add(-settings.MaxLag).UnixMicro()
 	}
