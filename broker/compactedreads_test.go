@@ -26,13 +26,36 @@ type sparseStream struct {
 	keys   []string // by offset
 }
 
+func purgingCompaction(enabled bool) admin.Compaction {
+	return admin.Compaction{Enabled: enabled, MaxLag: admin.Duration(time.Second), TombstoneLifetime: admin.Duration(time.Second)}
+}
+
+func (s *sparseStream) setCompaction(enabled bool) {
+	s.t.Helper()
+	_, err := s.core.Admin().UpdateStream(s.t.Context(), named("s"), admin.StreamChange{Compaction: new(purgingCompaction(enabled))})
+	testkit.Must(s.t, err)
+}
+
 func simulateSparseStream(t *testing.T, test func(*testing.T, *sparseStream)) {
+	simulateKeyedStream(t, true, test)
+}
+
+// simulateEitherSetting runs a test on a stream that is created with compaction, and on one that is created without.
+func simulateEitherSetting(t *testing.T, test func(t *testing.T, s *sparseStream, enabled bool)) {
+	t.Parallel()
+	for _, enabled := range []bool{true, false} {
+		t.Run(fmt.Sprint("enabled=", enabled), func(t *testing.T) {
+			simulateKeyedStream(t, enabled, func(t *testing.T, s *sparseStream) { test(t, s, enabled) })
+		})
+	}
+}
+
+func simulateKeyedStream(t *testing.T, compacted bool, test func(*testing.T, *sparseStream)) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := &sparseStream{Cluster: newCluster(t), t: t}
 		s.core = s.AddStandalone("core", withHTTP).Start()
-		const second = admin.Duration(time.Second)
-		createStream(t, s.core, admin.StreamSpec{Name: named("s"), Compaction: admin.Compaction{Enabled: true, MaxLag: second, TombstoneLifetime: second}})
+		createStream(t, s.core, admin.StreamSpec{Name: named("s"), Compaction: purgingCompaction(compacted)})
 		s.writer = s.core.Client()
 		test(t, s)
 	})
@@ -202,26 +225,32 @@ func TestGroupsFinishCompactedRecordsWithoutLoss(t *testing.T) {
 }
 
 func TestRelayDropsValueWhoseTombstoneItMissed(t *testing.T) {
-	simulateSparseStream(t, func(t *testing.T, s *sparseStream) {
-		relayed := s.AddRelay("relay", []*simcluster.Node{s.core}).Start().Client()
+	simulateEitherSetting(t, func(t *testing.T, s *sparseStream, enabled bool) {
+		relay := s.AddRelay("relay", []*simcluster.Node{s.core}).Start()
+		relayed, far := relay.Client(), s.AddRelay("far", []*simcluster.Node{relay}).Start().Client()
 		s.publish("deleted", "kept")
 		live := s.subscribe(relayed, client.SubscribeConfig{Start: client.Earliest()}, 0, 1)
+		farLive := s.subscribe(far, client.SubscribeConfig{Start: client.Earliest()}, 0, 1)
 		s.Net.Cut("core", "relay")
 		time.Sleep(time.Minute) // the feed's connection times out
 		_, err := s.writer.Publish(t.Context(), streamOf("s"), client.Message{Key: []byte("deleted"), Tombstone: true})
 		testkit.Must(t, err)
 		s.keys = append(s.keys, "deleted")
 		s.publish("last")
+		s.setCompaction(true)
 		s.awaitOffsets(1, 3)
+		s.setCompaction(enabled)
 		s.Net.HealAll()
 		s.wantEvents(live, 3)
 		s.subscribe(relayed, client.SubscribeConfig{Start: client.Earliest()}, 1, 3)
+		s.wantEvents(farLive, 3)
+		s.subscribe(far, client.SubscribeConfig{Start: client.Earliest()}, 1, 3)
 	})
 }
 
 // The subscriber's last record is missing from the restored stream, which must not count as a different history.
 func TestSubscriberResumesInRestoredCompactedStream(t *testing.T) {
-	simulateSparseStream(t, func(t *testing.T, s *sparseStream) {
+	simulateEitherSetting(t, func(t *testing.T, s *sparseStream, enabled bool) {
 		ctx := t.Context()
 		s.publish("kept", "replaced")
 		sub, err := s.core.Client().Subscribe(ctx, streamOf("s"), client.SubscribeConfig{Start: client.At(1)})
@@ -230,7 +259,9 @@ func TestSubscriberResumesInRestoredCompactedStream(t *testing.T) {
 		s.core.Stop()
 		s.writer = s.core.Start().Client()
 		s.publish("replaced", "last")
+		s.setCompaction(true)
 		s.awaitOffsets(0, 2, 3)
+		s.setCompaction(enabled)
 		original, err := s.core.Admin().Stream(ctx, named("s"))
 		testkit.Must(t, err)
 		shard := admin.ShardRef{Name: named("s"), Incarnation: original.Incarnation, PageVersion: admin.StoredPages}

@@ -245,7 +245,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 		out.Details = wire.StreamDetails{
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			Compress:     spec.Compression == catalog.CompressionZstd,
-			Compacted:    spec.Compaction.Enabled,
+			Compacted:    s.Entry.EverCompacted(),
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation, GroupIncarnation: st.GroupIncarnation,
 		}
 		if limit := sizelimit.OfShard(spec); limit < spec.Retention.MaxBytes && (spec.Durability != catalog.Memory || spec.TailBytes == 0) {

@@ -66,4 +66,10 @@ type KafkaListener struct {
 	// brokers.
 	// +optional
 	Compaction *bool `json:"compaction,omitempty"`
+
+	// When consumers receive stored batches compressed: Auto for client libraries known to support the codec, Always or
+	// Never. Defaults to Auto. Changing it restarts the brokers.
+	// +optional
+	// +kubebuilder:validation:Enum=Auto;Always;Never
+	FetchCompression string `json:"fetchCompression,omitempty"`
 }

@@ -41,6 +41,9 @@ func (o Owner) CatalogOwner() catalog.Owner { return catalog.Owner(o) }
 // CatalogCondition converts c to its catalog form.
 func (c StreamCondition) CatalogCondition() catalog.Condition {
 	out := catalog.Condition{Incarnation: c.Incarnation}
+	if c.Compaction != nil {
+		out.Compaction = new(c.Compaction.toCatalog())
+	}
 	if c.Owner != nil {
 		out.Owner = new(c.Owner.CatalogOwner())
 	}
@@ -116,12 +119,16 @@ func (r Retention) toCatalog() catalog.Retention {
 
 func (c Compaction) toCatalog() catalog.Compaction {
 	return catalog.Compaction{
-		Enabled: c.Enabled, MinLag: time.Duration(c.MinLag), MaxLag: time.Duration(c.MaxLag), TombstoneLifetime: time.Duration(c.TombstoneLifetime),
+		Enabled: c.Enabled, OptOut: c.OptOut,
+		MinLag: time.Duration(c.MinLag), MaxLag: time.Duration(c.MaxLag), TombstoneLifetime: time.Duration(c.TombstoneLifetime),
 	}
 }
 
 func compactionOf(c catalog.Compaction) Compaction {
-	return Compaction{Enabled: c.Enabled, MinLag: Duration(c.MinLag), MaxLag: Duration(c.MaxLag), TombstoneLifetime: Duration(c.TombstoneLifetime)}
+	return Compaction{
+		Enabled: c.Enabled, OptOut: c.OptOut,
+		MinLag: Duration(c.MinLag), MaxLag: Duration(c.MaxLag), TombstoneLifetime: Duration(c.TombstoneLifetime),
+	}
 }
 
 func (q Queue) toCatalog() catalog.Queue {

@@ -60,6 +60,8 @@ type Compaction struct {
 	MaxLag Duration `json:"max_lag,omitzero"`
 	// Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
 	TombstoneLifetime Duration `json:"tombstone_lifetime,omitzero"`
+	// Whether compaction stays off when a Kafka client sets a compact cleanup.policy. Enabling compaction clears it.
+	OptOut bool `json:"opt_out,omitempty"`
 }
 
 // Queue limits how far each subscription may lag behind its shard. Unset fields use the broker's defaults.
@@ -170,6 +172,8 @@ type StreamCondition struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// Expected owner. Not checked if unset; an empty value requires no owner.
 	Owner *Owner `json:"owner,omitempty"`
+	// Expected compaction settings. Not checked if unset.
+	Compaction *Compaction `json:"compaction,omitempty"`
 }
 
 // Stream is a stream's settings and state.

@@ -152,7 +152,8 @@ func (c UpdateStream) apply(t *transition) error {
 		return err
 	}
 	pending := existing.Restore.Pending && !c.Change.FinishRestore
-	if want == existing.Spec && owner == existing.Owner && pending == existing.Restore.Pending && epochs == existing.Epochs {
+	wasCompacted := !want.Compaction.Enabled && (existing.EverCompacted() || c.Change.MarkCompacted)
+	if want == existing.Spec && owner == existing.Owner && pending == existing.Restore.Pending && epochs == existing.Epochs && wasCompacted == existing.wasCompacted {
 		t.setResultEntry(existing)
 		return nil
 	}
@@ -173,7 +174,7 @@ func (c UpdateStream) apply(t *transition) error {
 		t.reserveBlocks(&e, int(existing.Spec.Shards))
 		e.ShardHistory = history
 	}
-	e.Spec, e.Owner, e.Restore.Pending, e.Epochs = want, owner, pending, epochs
+	e.Spec, e.Owner, e.Restore.Pending, e.Epochs, e.wasCompacted = want, owner, pending, epochs, wasCompacted
 	t.setEntry(&e)
 	t.setResultEntry(&e)
 	return nil

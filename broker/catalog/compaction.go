@@ -21,10 +21,13 @@ type Compaction struct {
 	// TombstoneLifetime is how long a tombstone remains after compaction has reached it. If compaction is enabled,
 	// StreamSpec.Normalized replaces 0 with 24 hours.
 	TombstoneLifetime time.Duration `json:"tombstone_lifetime_ns,omitempty"`
+	// OptOut prevents a Kafka cleanup.policy from enabling compaction. Enabled clears it.
+	OptOut bool `json:"opt_out,omitempty"`
 }
 
 func (c Compaction) normalized() Compaction {
 	if c.Enabled {
+		c.OptOut = false
 		c.TombstoneLifetime = cmp.Or(c.TombstoneLifetime, defaultTombstoneLifetime)
 	}
 	return c
@@ -69,6 +72,9 @@ func (e *Entry) checkFormerShards(ch *Change) error {
 	return nil
 }
 
+// EverCompacted reports whether compaction may have removed records from the stream, even if it is now disabled.
+func (e *Entry) EverCompacted() bool { return e.Spec.Compaction.Enabled || e.wasCompacted }
+
 // CompactsTopics reports whether the deployment was created with Finalize.CompactTopics.
 func (s *State) CompactsTopics() bool { return s.compactTopics }
 
@@ -86,7 +92,11 @@ func createsStream(cmd Command, matches func(*StreamSpec) bool) bool {
 func usesCompaction(cmd Command) bool {
 	update, _ := cmd.(UpdateStream)
 	finalize, _ := cmd.(Finalize)
+	seal, _ := cmd.(SealStream)
+	imported, _ := cmd.(ImportStreams)
 	return update.Change.Compaction != nil || update.Change.IgnoreFormerShards || finalize.CompactTopics ||
+		update.Change.MarkCompacted || update.Change.If.Compaction != nil || seal.If.Compaction != nil ||
+		slices.ContainsFunc(imported.Entries, func(e Entry) bool { return e.wasCompacted }) ||
 		createsStream(cmd, func(s *StreamSpec) bool { return s.Compaction != Compaction{} })
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -22,6 +23,10 @@ func TestStorageSettingsRequireVersion8(t *testing.T) {
 		UpdateStream{Name: name("s"), Change: Change{Compaction: &compaction}},
 		UpdateStream{Name: name("s"), Change: Change{StorageCompression: new(CompressionNone)}},
 		UpdateStream{Name: name("s"), Change: Change{IgnoreFormerShards: true}},
+		UpdateStream{Name: name("s"), Change: Change{MarkCompacted: true}},
+		UpdateStream{Name: name("s"), Change: Change{If: Condition{Compaction: &Compaction{OptOut: true}}}},
+		SealStream{Name: name("s"), If: Condition{Compaction: &Compaction{}}},
+		ImportStreams{Entries: []Entry{*(&Entry{Spec: StreamSpec{Name: name("s")}.Normalized(), Incarnation: incarnation(1), CreatedAt: epoch, wasCompacted: true}).withShards(1)}},
 	}
 	golden(t, "testdata/commands-v8-compaction.jsonl", 8, commands)
 	for _, cmd := range commands {
@@ -85,6 +90,35 @@ func TestOnlyNewDeploymentsCompactTopics(t *testing.T) {
 		testkit.Must(t, err)
 		if got := open(t, cfg).State().CompactsTopics(); got != want {
 			t.Errorf("reopen a catalog created at version %d: got CompactsTopics %t, want %t", created, got, want)
+		}
+	}
+}
+
+func TestGoldenFileWithStorageSettings(t *testing.T) {
+	cfg := testConfig(t)
+	c := sample(t, cfg)
+	testkit.Must(t, c.FinalizeNew(8))
+	for _, stream := range []string{"enabled", "disabled"} {
+		compaction := Compaction{Enabled: true, MinLag: time.Second, MaxLag: time.Hour}
+		_, _, err := c.Create(StreamSpec{Name: name(stream), StorageCompression: CompressionZstd, Compaction: compaction}, "")
+		testkit.Must(t, err)
+	}
+	if e, err := c.Update(name("disabled"), Change{Compaction: &Compaction{OptOut: true}}); err != nil || !e.EverCompacted() {
+		t.Errorf("disable compaction: got EverCompacted %t, %v; want true", e.EverCompacted(), err)
+	}
+	goldenFile(t, "testdata/catalog-v9-compaction.json", cfg, c)
+}
+
+func TestOutdatedChangeDoesNotEnableCompaction(t *testing.T) {
+	c, read := open(t, testConfig(t)), Compaction{Enabled: true}
+	_, _, err := c.Create(StreamSpec{Name: name("s"), Compaction: read}, "")
+	testkit.Must(t, err)
+	_, err = c.Update(name("s"), Change{Compaction: &Compaction{}, If: Condition{Compaction: &read}})
+	testkit.Must(t, err)
+	for _, owner := range []*Owner{nil, {}} {
+		lag := Change{Compaction: &Compaction{Enabled: true, MinLag: 1}, Owner: owner, If: Condition{Compaction: &read}}
+		if _, err = c.Update(name("s"), lag); !errors.Is(err, ErrConflict) {
+			t.Errorf("set a lag and owner %v after compaction was disabled: got %v, want %v", owner, err, ErrConflict)
 		}
 	}
 }

@@ -40,6 +40,8 @@ type Entry struct {
 	// incarnations.
 	floors []uint64
 	floor  uint64
+
+	wasCompacted bool // compaction is disabled, but may have removed records
 }
 
 // StartOffsets returns the offset at which each shard of a Memory stream starts after a restart. For other

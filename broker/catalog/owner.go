@@ -42,9 +42,11 @@ func (o Owner) String() string {
 type Condition struct {
 	Incarnation string `json:"incarnation,omitempty"` // empty matches any incarnation
 	Owner       *Owner `json:"owner,omitempty"`       // nil matches any owner; a zero Owner matches only an unowned stream
+	// Compaction, unless nil, must equal the stream's settings. It requires command version 8.
+	Compaction *Compaction `json:"compaction,omitempty"`
 }
 
-// ErrConflict means that a stream has a different owner or incarnation than a Condition requires.
+// ErrConflict means that a stream does not satisfy a Condition.
 var ErrConflict = errors.New("the stream does not match the request's precondition")
 
 // Holds returns nil if e satisfies the condition, and otherwise an ErrConflict that names the mismatch.
@@ -54,6 +56,8 @@ func (c Condition) Holds(e *Entry) error {
 		return fmt.Errorf("%w: its incarnation is %s", ErrConflict, e.Incarnation)
 	case c.Owner != nil && *c.Owner != e.Owner:
 		return fmt.Errorf("%w: it belongs to %s", ErrConflict, e.Owner)
+	case c.Compaction != nil && c.Compaction.normalized() != e.Spec.Compaction:
+		return fmt.Errorf("%w: its compaction settings have changed; check them and try again", ErrConflict)
 	}
 	return nil
 }

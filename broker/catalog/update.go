@@ -29,12 +29,15 @@ type Change struct {
 	// IgnoreFormerShards permits compaction together with added shards, as Kafka does. A key's records in its former
 	// shard are then neither superseded nor deleted.
 	IgnoreFormerShards bool `json:"ignore_former_shards,omitempty"`
+	// MarkCompacted makes Entry.EverCompacted true, for the restore of a compacted log.
+	MarkCompacted bool `json:"mark_compacted,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,
 // even though its precondition names the previous owner.
 func (ch Change) ownerAlreadySet(e *Entry) bool {
-	return ch.Owner != nil && *ch.Owner == e.Owner && (ch.If.Incarnation == "" || ch.If.Incarnation == e.Incarnation)
+	ch.If.Owner = nil
+	return ch.Owner != nil && *ch.Owner == e.Owner && ch.If.Holds(e) == nil
 }
 
 // Apply returns s with the changed settings. It does not validate them.

@@ -23,7 +23,7 @@ const MaxGroups = 64
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
 	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 8,
-	CreateStream{}.kind(): 8, UpdateStream{}.kind(): 8, SealStream{}.kind(): 2,
+	CreateStream{}.kind(): 8, UpdateStream{}.kind(): 8, SealStream{}.kind(): 8,
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
 	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7, Finalize{}.kind(): 8,

@@ -115,7 +115,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		run = nil
 		return err
 	}
-	restart := sh.lastCompactedSkip(frames)
+	restart := sh.lastCompactedSkip(ctx, frames)
 	for i := range frames {
 		f := &frames[i]
 		m.Records.Add(float64(f.Records.Count))

@@ -43,16 +43,15 @@ func (s *Stream) reconfigure() error {
 	return nil
 }
 
-// dropCompacted stops serving records from memory that upstream may have compacted. While compaction stays enabled, it
-// spares the records since the previous refresh, which live subscribers may still need.
+// dropCompacted stops serving records from memory that upstream may have compacted. If the stream was already known to
+// be compacted, it spares the records since the previous refresh, which live subscribers may still need.
 func (s *Stream) dropCompacted(before, after *wire.StreamDetails) {
-	enabled := after != nil && after.Compacted
-	if !enabled && (before == nil || !before.Compacted) {
+	if after == nil || !after.Compacted {
 		return
 	}
 	for _, sh := range s.shards() {
 		end := sh.mirror.Mark()
-		if previous := sh.refreshedMark.Swap(end); enabled {
+		if previous := sh.refreshedMark.Swap(end); before != nil && before.Compacted {
 			end = min(end, previous)
 		}
 		sh.mirror.DropCopiesBefore(max(end, 1) - 1) // the newest record is never removed

@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -69,6 +70,9 @@ func kafkaArgs(b *v1alpha1.FelixBroker) []string {
 	}
 	if k.AutoCreateTopics {
 		args = append(args, "--kafka-auto-create-topics")
+	}
+	if k.FetchCompression != "" {
+		args = append(args, "--kafka-fetch-compression="+strings.ToLower(k.FetchCompression))
 	}
 	if k.Compaction != nil {
 		args = append(args, "--kafka-compaction="+strconv.FormatBool(*k.Compaction))

@@ -36,3 +36,13 @@ func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
 		hashes[appliedHash(s)] = name
 	}
 }
+
+func TestCompactionOptOutIsNotDrift(t *testing.T) {
+	s := &v1alpha1.FelixStream{Spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}}
+	have := desiredSpec(s)
+	have.Compaction.OptOut = true
+	want, _ := targetSpec(s, have)
+	if _, diffs := diffSpec(want, have); len(diffs) != 0 {
+		t.Errorf("compare with a stream that opted out: got %q, want no difference", diffs)
+	}
+}

@@ -1158,6 +1158,9 @@ components:
           description: Age at which a record is due for compaction. Defaults to no deadline.
           type: string
           format: go-duration
+        opt_out:
+          description: Whether compaction stays off when a Kafka client sets a compact cleanup.policy. Enabling compaction clears it.
+          type: boolean
         tombstone_lifetime:
           description: Time for which a tombstone remains after compaction has reached it. Defaults to 24h.
           type: string
@@ -1381,6 +1384,9 @@ components:
         owner:
           description: Expected owner. Not checked if unset; an empty value requires no owner.
           $ref: '#/components/schemas/Owner'
+        compaction:
+          description: Expected compaction settings. Not checked if unset.
+          $ref: '#/components/schemas/Compaction'
     StreamList:
       description: One page of streams, ordered by tenant, namespace and name unless the request specifies a sort.
       type: object

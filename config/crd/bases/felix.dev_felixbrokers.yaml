@@ -903,6 +903,15 @@ spec:
                     - Local
                     - Cluster
                     type: string
+                  fetchCompression:
+                    description: |-
+                      When consumers receive stored batches compressed: Auto for client libraries known to support the codec, Always or
+                      Never. Defaults to Auto. Changing it restarts the brokers.
+                    enum:
+                    - Auto
+                    - Always
+                    - Never
+                    type: string
                   loadBalancerClass:
                     description: |-
                       Load balancer implementation of the Services, such as service.k8s.aws/nlb. Requires type LoadBalancer. If unset,

@@ -42,6 +42,9 @@ func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []
 	if err := a.admitPage(records); err != nil {
 		return admin.ImportResult{}, adminError(err)
 	}
+	if err := a.markCompacted(ctx, shard, records); err != nil {
+		return admin.ImportResult{}, adminError(err)
+	}
 	req.Records = records
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err

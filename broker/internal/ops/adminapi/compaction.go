@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/internal/logpage"
 )
 
 func compactionView(s compaction.Status) admin.ShardCompaction {
@@ -44,4 +45,15 @@ func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change c
 	}
 	change.IgnoreFormerShards = true
 	return change
+}
+
+// markCompacted records in the catalog that a restore imports a compacted page. The restored settings do not show it if
+// compaction was disabled before the backup.
+func (a Backups) markCompacted(ctx context.Context, shard admin.ShardRef, page []byte) error {
+	e := a.Registry.Stored(shard.Name.CatalogName())
+	if e == nil || !e.Restore.Pending || e.EverCompacted() || !logpage.Describe(page).Compacted {
+		return nil
+	}
+	_, err := a.Registry.Update(ctx, e.Spec.Name, catalog.Change{MarkCompacted: true, If: catalog.Condition{Incarnation: shard.Incarnation}})
+	return err
 }

@@ -51,7 +51,7 @@ func (a Streams) addSealed(ctx context.Context, e *catalog.Entry, requested, pro
 func (a Streams) beginSealing(ctx context.Context, e *catalog.Entry, change catalog.Change) error {
 	only := change.If
 	if change.If = (catalog.Condition{}); change.Owner != nil && *change.Owner == e.Owner { // a repeated change of owner
-		only = catalog.Condition{Incarnation: only.Incarnation}
+		only.Owner = nil
 	}
 	return a.Registry.Step(ctx, e, only, catalog.EpochStep{Action: catalog.BeginSealing, Epoch: e.Epochs.Current(), Adding: &change})
 }

@@ -223,13 +223,12 @@ func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRe
 	if err != nil || after == e.Spec {
 		return err
 	}
-	change := changeBetween(&e.Spec, &after)
-	change.If = only
-	return c.updateTopic(ctx, e, change, validateOnly)
+	return c.updateTopic(ctx, e, changeBetween(&e.Spec, &after, only), validateOnly)
 }
 
 // changeBetween returns the update for the topic settings that differ.
-func changeBetween(before, after *catalog.StreamSpec) (change catalog.Change) {
+func changeBetween(before, after *catalog.StreamSpec, only catalog.Condition) catalog.Change {
+	change := catalog.Change{If: only}
 	if after.Retention != before.Retention {
 		change.Retention = &after.Retention
 		if limit := before.Retention.MaxBytes; limit == 0 || after.Retention.MaxBytes < limit {
@@ -241,6 +240,7 @@ func changeBetween(before, after *catalog.StreamSpec) (change catalog.Change) {
 	}
 	if after.Compaction != before.Compaction {
 		change.Compaction, change.IgnoreFormerShards = &after.Compaction, !before.Compaction.Enabled
+		change.If.Compaction = &before.Compaction // the change repeats the other fields, which could undo a concurrent change
 	}
 	return change
 }

@@ -73,8 +73,11 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 		if err := cmp.Or(applyCompression(&spec, settings), applyLags(&spec.Compaction, settings)); err != nil {
 			return spec, err
 		}
+		if value, ok := settings[configCompaction]; ok {
+			spec.Compaction.OptOut = strings.EqualFold(orEmpty(value), "false")
+		}
 	}
-	byDefault := supported && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics(existing)
+	byDefault := supported && !spec.Compaction.OptOut && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics(existing)
 	if spec.Compaction.Enabled, err = compacts(before, settings, byDefault); err != nil {
 		return spec, err
 	}

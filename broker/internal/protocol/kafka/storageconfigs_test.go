@@ -114,3 +114,20 @@ func TestCompactTopicsKeepAllRecordsUntilTheyOptIn(t *testing.T) {
 		})
 	}
 }
+
+func TestPolicyDoesNotOverrideOptOut(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		wantCode(t, c.createTopic(topicWith("created", "cleanup.policy=compact,delete", "felix.compaction=false")), nil)
+		wantCode(t, c.createTopic(topicWith("altered", "cleanup.policy=compact,delete")), nil)
+		wantCode(t, c.setConfig("altered", "felix.compaction", "false"), nil)
+		for _, topic := range []string{"created", "altered"} {
+			for _, policy := range []string{"compact,delete", "delete", "compact"} {
+				wantCode(t, c.setConfig(topic, "cleanup.policy", policy), nil)
+				c.wantConfigs(topic, "felix.compaction=false")
+			}
+			wantCode(t, c.setConfig(topic, "felix.compaction", "true"), nil)
+			c.wantConfigs(topic, "felix.compaction=true")
+		}
+	})
+}

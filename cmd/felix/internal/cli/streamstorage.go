@@ -71,6 +71,8 @@ func (s *storageFlags) change(before admin.StreamSpec) (c admin.StreamChange) {
 	}
 	if after.Compaction != before.Compaction {
 		c.Compaction = &after.Compaction
+		c.Compaction.OptOut = !after.Compaction.Enabled && (before.Compaction.Enabled || before.Compaction.OptOut)
+		c.If.Compaction = &before.Compaction // the change repeats the other fields, which could undo a concurrent change
 	}
 	return c
 }

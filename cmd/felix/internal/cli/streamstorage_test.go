@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestCompactionUpdateIsConditional(t *testing.T) {
+	before := admin.Compaction{Enabled: true}
+	for flag, want := range map[string]*admin.Compaction{
+		"--compaction-min-lag=1h": {Enabled: true, MinLag: admin.Duration(time.Hour)},
+		"--compaction=false":      {OptOut: true},
+	} {
+		cmd := &cobra.Command{}
+		s := newStreamFlags(cmd, false)
+		testkit.Must(t, cmd.ParseFlags([]string{flag}))
+		got := s.updateRequest(admin.StreamSpec{Compaction: before})
+		if diff := cmp.Diff(got, admin.StreamChange{Compaction: want, If: admin.StreamCondition{Compaction: &before}}); diff != "" {
+			t.Errorf("update with %s (-got +want):\n%s", flag, diff)
+		}
+	}
+}
+
+func TestFetchCompressionFlag(t *testing.T) {
+	var o kafkaOptions
+	cmd, cfg := &cobra.Command{}, broker.Config{Kafka: &broker.Kafka{FetchCompression: "always"}}
+	o.register(cmd)
+	testkit.Must(t, cmd.ParseFlags([]string{"--kafka-fetch-compression=never"}))
+	if err := o.apply(&cfg); err != nil || cfg.Kafka.FetchCompression != "never" {
+		t.Errorf("apply the flag: got %q, %v; want never", cfg.Kafka.FetchCompression, err)
+	}
+}
