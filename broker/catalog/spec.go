@@ -169,7 +169,8 @@ func (s StreamSpec) Validate() error {
 	add(r.MaxAge != 0 && r.MaxAge < time.Second, "retention of %v: must be at least 1s", r.MaxAge)
 	add(r.OnFull != DropOldest && r.OnFull != RejectNew, "retention onFull %q: must be DropOldest or %s", r.OnFull, RejectNew)
 	add(r.OnFull == RejectNew && r.MaxBytes == 0, "retention onFull %s requires a retention size in bytes", RejectNew)
-	add(r.Compact && (r.MaxBytes != 0 || r.MaxAge != 0), "the compact policy keeps all records, so it cannot be combined with a retention size or time")
+	add(r.Compact && (r.MaxBytes != 0 || r.MaxAge != 0),
+		"the compact policy keeps all records until they are superseded, so it cannot be combined with a retention size or time; remove it with --compact=false")
 	add(r.Compact && (s.Durability == Memory || s.Name.IsCache()), "the compact policy keeps all records, so it is not supported on a memory stream or a cache")
 
 	q := s.Queue

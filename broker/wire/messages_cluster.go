@@ -76,7 +76,7 @@ type StreamDetails struct {
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Compress reports whether the stream's deliveries are compressed.
 	Compress bool `json:"compress,omitempty"`
-	// Compacted reports whether the stream is compacted by key.
+	// Compacted reports whether the stream is, or ever was, compacted by key.
 	Compacted bool `json:"compacted,omitempty"`
 	// ShardHistory is nil if no addition of shards was recorded.
 	ShardHistory *ShardHistory `json:"shard_history,omitempty"`

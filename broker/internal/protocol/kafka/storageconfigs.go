@@ -143,9 +143,13 @@ func applyLags(c *catalog.Compaction, settings map[string]*string) error {
 		}
 		return nil
 	}
-	return cmp.Or(
+	err := cmp.Or(
 		apply(configMinLag, &c.MinLag, 0, 0),
 		apply(configMaxLag, &c.MaxLag, forever, 1),
 		apply(configTombstoneLifetime, &c.TombstoneLifetime, defaultTombstoneLifetime, 0),
 	)
+	if err == nil && c.MaxLag > 0 && c.MaxLag < c.MinLag {
+		return errorf(kerr.InvalidConfig, "%s must be at least %s, which is %s", configMaxLag, configMinLag, formatMillis(c.MinLag))
+	}
+	return err
 }

@@ -61,7 +61,7 @@ with --durability:
 			if err != nil {
 				return fmt.Errorf("create %s: %w", formatStream(name.Namespace, name.Stream), err)
 			}
-			for _, warning := range st.Warnings {
+			for _, warning := range append(s.storage.warnings(&st.Spec), st.Warnings...) {
 				_, _ = fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
 			}
 			if st.Spec.Database.DSNFile != "" && len(st.Shards) > 0 && st.Shards[0].Error != "" {

@@ -77,6 +77,14 @@ func (s *storageFlags) change(before admin.StreamSpec) (c admin.StreamChange) {
 	return c
 }
 
+// warnings reports settings of a new stream that suggest compaction, but do not enable it.
+func (s *storageFlags) warnings(spec *admin.StreamSpec) []string {
+	if s.set.Changed(flagCompaction) || !spec.Retention.Compact && spec.Compaction == (admin.Compaction{}) {
+		return nil
+	}
+	return []string{"superseded records are not removed without --" + flagCompaction}
+}
+
 // describeStorage adds the rows about storage compression and compaction that apply to a stream.
 func describeStorage(about *term.Table, s *admin.Stream) {
 	var stored, expanded int64
@@ -105,6 +113,12 @@ func describeStorage(about *term.Table, s *admin.Stream) {
 func describeCleaning(c admin.ShardCompaction) string {
 	if c.State == "" {
 		return ""
+	}
+	if c.State == "paused" {
+		return fmt.Sprintf("paused at %d (%s)", c.CleanedOffset, c.Detail)
+	}
+	if c.State == "idle" && c.Detail != "" {
+		c.State = "failing"
 	}
 	text := fmt.Sprintf("%s at %d, %s pending, %s freed", c.State, c.CleanedOffset, term.Bytes(uint64(c.PendingBytes)), term.Bytes(uint64(max(c.RemovedBytes, 0))))
 	if c.Detail != "" {

@@ -37,3 +37,22 @@ func TestFetchCompressionFlag(t *testing.T) {
 		t.Errorf("apply the flag: got %q, %v; want never", cfg.Kafka.FetchCompression, err)
 	}
 }
+
+func TestCreateWarnsIfCompactionStaysOff(t *testing.T) {
+	for flag, want := range map[string]int{"--compact": 1, "--tombstone-lifetime=1h": 1, "--compaction": 0, "--shards=2": 0} {
+		cmd := &cobra.Command{}
+		s := newStreamFlags(cmd, true)
+		testkit.Must(t, cmd.ParseFlags([]string{flag}))
+		if got := s.storage.warnings(new(s.spec(admin.Name{}))); len(got) != want {
+			t.Errorf("create with %s: got warnings %q, want %d", flag, got, want)
+		}
+	}
+}
+
+func TestDescribeInterruptedCompaction(t *testing.T) {
+	for state, want := range map[string]string{"idle": "failing at 0, 0 B pending, 0 B freed (cause)", "paused": "paused at 0 (cause)"} {
+		if got := describeCleaning(admin.ShardCompaction{State: state, Detail: "cause"}); got != want {
+			t.Errorf("describe state %s: got %q, want %q", state, got, want)
+		}
+	}
+}
