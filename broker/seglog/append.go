@@ -53,6 +53,10 @@ func (l *Log) append(recs []Record, logged bool) error {
 			}
 		}
 		next = r.Next()
+	}
+	recs = packCopied(recs)
+	for i := range recs {
+		r := &recs[i]
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
 			size += producerLen
@@ -130,9 +134,13 @@ func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 		s.idx.entries = append(s.idx.entries, indexEntry{offset: r.Base, pos: pos})
 		s.idxMu.Unlock()
 	}
-	if r.Compressed {
+	saved := r.ExpandedSize() - len(r.Frame)
+	if r.Kind == kindSparse {
+		saved = sparseSavings(r.Frame)
+	}
+	if r.Compressed || saved > 0 {
 		s.idxMu.Lock()
-		s.idx.savings.add(pos, r.ExpandedSize()-len(r.Frame))
+		s.idx.savings.add(pos, saved)
 		s.idxMu.Unlock()
 	}
 	s.idx.extend(r.Next(), r.TimeMicros, end)

@@ -23,7 +23,7 @@ var (
 	// ErrNotSealed reports that the owner must call SaveState before the log can be compacted.
 	ErrNotSealed = errors.New("seglog: compact: no state snapshot covers the compaction point")
 
-	errOutgrowsLimit = errors.New("seglog: compact: splitting the batches would exceed the size limit")
+	errOutgrowsLimit = errors.New("seglog: compact: the rewritten segments would exceed the size limit")
 	errCompacting    = errors.New("seglog: compact: another compaction is in progress")
 )
 
@@ -63,7 +63,7 @@ type CompactOptions struct {
 type CompactProgress struct {
 	Passes                  int // finished passes
 	ReadBytes, WrittenBytes int64
-	FreedBytes              int64  // negative if splitting batches took more space than was freed
+	FreedBytes              int64  // negative if the rewritten segments are larger
 	Removed                 uint64 // number of events
 }
 
@@ -205,7 +205,7 @@ func (c *compactor) mapKeys(ctx context.Context, from uint64) error {
 		c.end = c.opts.Point
 		from = min(max(from, c.l.firstStored()), c.end)
 		c.latest.reset(c.end-from, cmp.Or(c.opts.MapBytes, defaultKeyMapBytes))
-		err := c.eachRecord(ctx, from, c.end, func(r *Record) (bool, error) {
+		err := c.eachRecord(ctx, formStored, from, c.end, func(r *Record) (bool, error) {
 			events, err := eventsWithMetadata(r)
 			attributes := events.Meta.Reader(0)
 			for offset := r.Base; offset < min(r.Base+uint64(events.Count), c.end); offset++ {
@@ -222,9 +222,9 @@ func (c *compactor) mapKeys(ctx context.Context, from uint64) error {
 }
 
 // eachRecord visits the stored records that overlap [from, to), until the callback returns false or an error.
-func (c *compactor) eachRecord(ctx context.Context, from, to uint64, visit func(*Record) (more bool, err error)) error {
+func (c *compactor) eachRecord(ctx context.Context, form recordForm, from, to uint64, visit func(*Record) (more bool, err error)) error {
 	for from < to {
-		records, page, err := c.l.StoredRecords(from, compactPageBytes, c.page)
+		records, page, err := c.l.readRecords(from, compactPageBytes, c.page, form)
 		if c.page = page; err != nil {
 			return err
 		}

@@ -212,12 +212,16 @@ func TestCompactionKeepsRecordKinds(t *testing.T) {
 	h.check(t, "across a gap", l)
 	for _, was := range h.records {
 		for at := was.Base; at < was.Next(); {
-			records, _, err := l.StoredRecords(at, 0, nil)
+			records, _, err := l.readRecords(at, 0, nil, formRaw)
 			if err != nil {
 				t.Fatal(err)
 			}
 			r := records[0]
-			if was.Kind != KindEvents && r.Kind != was.Kind || r.HasProducer != (at == point) || r.ExpandedSize() > 1200 && r.Compressed != was.Compressed {
+			size := r.ExpandedSize()
+			if r.Kind == kindSparse {
+				size, r.Compressed = parseSparseHeader(r.Frame).frameBytes, sparseSavings(r.Frame) > 0
+			}
+			if was.Kind != KindEvents && r.Kind != was.Kind || r.HasProducer != (at == point) || size > 1200 && r.Compressed != was.Compressed {
 				t.Fatalf("record at %d = kind %d, producer %t, compressed %t; was %d, %t, %t", at, r.Kind, r.HasProducer, r.Compressed, was.Kind, was.HasProducer, was.Compressed)
 			}
 			at = r.Next()
@@ -411,14 +415,14 @@ func TestCompactionStopsAtCorruption(t *testing.T) {
 func TestCompactionDoesNotOutgrowSizeLimit(t *testing.T) {
 	l, _ := mustOpen(t, newDisk(t).compactConfig())
 	events := wire.Records{Count: 100}
-	for i := range events.Count { // every other event is superseded
+	for i := range events.Count { // the first event is superseded, and is smaller than the header that replaces it
 		events.Bytes = wire.AppendRecord(events.Bytes, []byte("v"))
-		events.Meta = events.Meta.Append(1, wire.Attributes{Keyed: true, Key: fmt.Append(nil, i%2*i)})
+		events.Meta = events.Meta.Append(1, wire.Attributes{Keyed: true, Key: fmt.Append(nil, max(i, 1))})
 	}
 	mustAppend(t, l, Record{Kind: KindEvents, Count: events.Count, Frame: wire.AppendOffsetFrame(nil, 0, events)})
 	mustSeal(t, l)
 	size, o := l.size(), CompactOptions{Point: 99}
-	l.SetRetention(Retention{MaxBytes: 2 * size})
+	l.SetRetention(Retention{MaxBytes: size})
 	if _, err := l.Compact(t.Context(), o); !errors.Is(err, errOutgrowsLimit) || l.size() != size {
 		t.Fatalf("compact = %d bytes, %v; want %d bytes and %v", l.size(), err, size, errOutgrowsLimit)
 	}

@@ -60,7 +60,7 @@ func (c *compactor) rewriteFirst(ctx context.Context, segs []*segment) (n int, e
 				break
 			}
 		}
-		err := c.eachRecord(ctx, w.next(), s.following.Load().base, func(r *Record) (bool, error) { return true, c.rewriteRecord(ctx, w, r) })
+		err := c.eachRecord(ctx, formRaw, w.next(), s.following.Load().base, func(r *Record) (bool, error) { return true, c.rewriteRecord(ctx, w, r) })
 		if err != nil {
 			return 0, err
 		}
@@ -71,7 +71,7 @@ func (c *compactor) rewriteFirst(ctx context.Context, segs []*segment) (n int, e
 
 // isDirty reports whether the pass changes a record of s.
 func (c *compactor) isDirty(ctx context.Context, s *segment) (dirty bool, err error) {
-	err = c.eachRecord(ctx, s.first().offset, min(s.following.Load().base, c.end), func(r *Record) (bool, error) {
+	err = c.eachRecord(ctx, formStored, s.first().offset, min(s.following.Load().base, c.end), func(r *Record) (bool, error) {
 		_, removed, err := c.selectSurvivors(r)
 		dirty = removed > 0 || r.Kind == KindEvents && r.HasProducer
 		return !dirty, err
@@ -103,29 +103,36 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 	case r.Kind == KindCompacted:
 		w.skipTo(r.Next(), r.TimeMicros)
 		return nil
-	case r.Kind != KindEvents || r.Base >= c.end:
+	case r.Kind != KindEvents && r.Kind != kindSparse || r.Base >= c.end:
 		return w.add(ctx, r)
 	}
 	// A replay of only some of a producer's batches would rebuild a stale sequence.
 	r.HasProducer = false
-	events, removed, err := c.selectSurvivors(r)
+	survivors, before := survivorWriter{w: w, original: r}, w.removed
+	keep := func(base uint64, run wire.Records) error { return survivors.add(ctx, base, run) }
+	err := visitParts(*r, func(part Record) error {
+		events, removed, err := c.selectSurvivors(&part)
+		w.removed += removed
+		switch {
+		case err != nil:
+			return err
+		case removed > 0:
+			return sliceRuns(events, part.Base, c.kept, keep)
+		case r.Kind != kindSparse || part.Kind != KindEvents:
+			return nil
+		}
+		if events, err = wire.FrameRecords(part.Frame); err != nil {
+			return err
+		}
+		return keep(part.Base, events)
+	})
 	if err != nil {
 		return err
 	}
-	if removed == 0 {
+	if w.removed == before { // nothing was written, because the runs of a sparse record fit one record
 		return w.add(ctx, r)
 	}
-	w.removed += removed
-	var frame []byte
-	err = sliceRuns(events, r.Base, c.kept, func(base uint64, run wire.Records) error {
-		frame = wire.AppendOffsetFrame(frame[:0], base, run)
-		part := Record{Kind: KindEvents, Base: base, Count: run.Count, TimeMicros: r.TimeMicros, Frame: frame}
-		if r.Compressed {
-			part = part.Compress()
-		}
-		w.skipTo(base, r.TimeMicros)
-		return w.add(ctx, &part)
-	})
+	err = survivors.flush(ctx)
 	w.skipTo(r.Next(), r.TimeMicros)
 	return err
 }

@@ -73,6 +73,8 @@ func (v *savings) add(pos int64, bytes int) {
 func (h *recordHeader) noteBody(body []byte) {
 	if h.compressed {
 		h.saved = batchzip.FrameSize(body) - len(body)
+	} else if h.kind == kindSparse {
+		h.saved, h.sparseBody = sparseSavings(body), body
 	}
 }
 
@@ -104,7 +106,7 @@ func (c *Cursor) Log() *Log { return c.l }
 // segment that has lost its index file counts as uncompressed until it is read.
 func (l *Log) ExpandedBytes() int64 {
 	total := l.size()
-	if l.Requires(FeatureCompressed) {
+	if l.Requires(FeatureCompressed) || l.Requires(FeatureCompacted) {
 		for _, s := range *l.segs.Load() {
 			total += s.savedBytes()
 		}

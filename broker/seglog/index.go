@@ -52,7 +52,7 @@ func (x *index) add(h *recordHeader, pos, end int64, every int) {
 	if x.needsEntry(pos, every) {
 		x.entries = append(x.entries, indexEntry{offset: h.base, pos: pos})
 	}
-	if h.compressed {
+	if h.compressed || h.saved > 0 {
 		x.savings.add(pos, h.saved)
 	}
 	x.extend(h.next(), h.time, end)

@@ -206,13 +206,16 @@ func (row *SegmentReport) countRecords(sc *scanner, visit func(Record) error) er
 	for {
 		h, body, err := sc.readRecord()
 		if err == nil {
-			err = visit(h.record(body))
+			err = visitParts(h.record(body), visit)
+		}
+		if errors.Is(err, errBadSparse) { // the readable records end before this one
+			sc.pos, sc.next = sc.pos-int64(h.size()), h.base
 		}
 		if err != nil {
 			return err
 		}
 		row.Records++
-		if h.kind != KindEvents {
+		if h.kind != KindEvents && h.kind != kindSparse {
 			row.Hidden++
 		}
 		t := time.UnixMicro(h.time)

@@ -126,7 +126,7 @@ func (l *Log) writeJournaled(f vfs.File, s *segment, r *repair, rec *Recovery) e
 			next = h.next()
 			rec.Journaled++
 			if l.cfg.OnRecover != nil {
-				l.cfg.OnRecover(h.record(record[h.headerLen():]))
+				l.deliverRecovered(h.record(record[h.headerLen():]))
 			}
 			return nil
 		})

@@ -57,7 +57,7 @@ func ScanStored(fsys vfs.FS, dir string, journal Journal, visit func(Record) err
 				return nil
 			}
 			next = h.next()
-			return visit(h.record(record[h.headerLen():]))
+			return visitParts(h.record(record[h.headerLen():]), visit)
 		})
 	})
 }

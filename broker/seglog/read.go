@@ -272,18 +272,14 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			err = errNotContiguous
 		}
 		if err != nil {
-			corruption := c.corruptionError(err)
-			corruption.Pos += int64(r)
-			return 0, false, corruption
+			return 0, false, c.corruptionAt(r, err)
 		}
-		if h.kind == KindCompacted && h.next() > c.next && (len(out) == 0 || c.AcrossCompacted) {
-			end := min(h.next(), limit) // a limit that was chosen before the compaction can lie inside the record
-			if len(out) == 0 {
-				page.Skipped, page.First = page.Skipped+end-c.next, end
-			}
-			c.next = end
+		if h.kind == KindCompacted && h.next() > c.next {
+			// A limit that was chosen before the compaction can lie inside the record.
+			c.skipCompacted(min(h.next(), limit), len(out) == 0, page)
 		}
-		if h.next() > limit {
+		sparse := h.kind == kindSparse
+		if h.next() > limit && !sparse {
 			return 0, true, nil
 		}
 		size := h.size()
@@ -292,8 +288,8 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			c.posOffset = h.next()
 			continue
 		}
-		if h.compressed {
-			switch expanded := batchzip.FrameSize(raw[r+h.headerLen():]); {
+		if h.compressed || sparse {
+			switch expanded := h.frameBytes(raw[r+h.headerLen():]); {
 			case expanded == 0 && r > 0: // raw ends inside the batch's header
 				return 0, false, nil
 			case len(out) > 0 && len(out)+expanded > maxBytes:
@@ -309,11 +305,23 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		}
 		body := raw[r+h.headerLen() : r+size]
 		if crc32.Checksum(body, castagnoli) != h.bodyCRC {
-			corruption := c.corruptionError(errBodyCRC)
-			corruption.Pos += int64(r)
-			return 0, false, corruption
+			return 0, false, c.corruptionAt(r, errBodyCRC)
+		}
+		if (h.compressed || sparse) && input == nil {
+			raw = raw[:min(len(raw), max(r+size, scanBufLen))]
+			input = bufpool.Take(len(raw))
+			raw = append(input.B, raw...)
+			body = raw[r+h.headerLen() : r+size]
 		}
 		switch {
+		case sparse:
+			if out, stop, err = c.readSparse(h.record(body), limit, maxBytes, out, page); err != nil {
+				return 0, false, c.corruptionAt(r, err)
+			}
+			if c.next < h.next() {
+				c.readAhead = max(int64(size), minReadAhead)
+				return 0, stop, nil
+			}
 		case h.kind != KindEvents:
 			if len(out) > 0 {
 				c.readAhead = max(2*int64(r+size), minReadAhead)
@@ -326,17 +334,8 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		default:
 			if !h.compressed {
 				out = append(out, body...)
-			} else {
-				if input == nil {
-					raw = raw[:min(len(raw), max(r+size, scanBufLen))]
-					input = bufpool.Take(len(raw))
-					raw = append(input.B, raw...)
-				}
-				if out, err = batchzip.AppendFrame(out, h.base, raw[r+h.headerLen():r+size]); err != nil {
-					corruption := c.corruptionError(err)
-					corruption.Pos += int64(r)
-					return 0, false, corruption
-				}
+			} else if out, err = batchzip.AppendFrame(out, h.base, body); err != nil {
+				return 0, false, c.corruptionAt(r, err)
 			}
 			if c.next > h.base { // only possible for the page's first frame
 				part, err := wire.AppendFrom(nil, out, c.next)
@@ -353,6 +352,21 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		r += size
 		c.posOffset, c.next = h.next(), h.next()
 	}
+}
+
+// frameBytes returns the size of the frames in a compressed or sparse record, or 0 if too little of its body is given.
+func (h *recordHeader) frameBytes(body []byte) int {
+	if h.kind == kindSparse {
+		return parseSparseHeader(body).frameBytes
+	}
+	return batchzip.FrameSize(body)
+}
+
+// corruptionAt is like corruptionError for a record n bytes after the cursor's position.
+func (c *Cursor) corruptionAt(n int, reason error) *CorruptionError {
+	corruption := c.corruptionError(reason)
+	corruption.Pos += int64(n)
+	return corruption
 }
 
 // corruptionError returns the error for an unreadable record at the cursor's position.

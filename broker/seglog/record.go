@@ -134,7 +134,8 @@ type recordHeader struct {
 	kind        Kind
 	hasProducer bool
 	compressed  bool
-	saved       int // bytes that compression saves; set by noteBody
+	saved       int    // bytes that compression saves; set by noteBody
+	sparseBody  []byte // body of a sparse record; set by noteBody
 	count       uint32
 	bodyLen     int
 	bodyCRC     uint32
@@ -203,7 +204,7 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 		return recordHeader{}, errBadHeader
 	}
 	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) &&
-		(kind != KindCompacted || bodyLen != 0 || flags != 0) {
+		(kind != KindCompacted || bodyLen != 0 || flags != 0) && (kind != kindSparse || bodyLen <= sparseHeaderLen || flags != 0) {
 		return recordHeader{}, errBadHeader
 	}
 	h.bodyLen = int(bodyLen)

@@ -14,15 +14,24 @@ import (
 //
 // It returns a *TooOldError if retention has removed the record, and a *CorruptionError if it is corrupt.
 func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
-	return l.readRecords(from, maxBytes, buf, true)
+	return l.readRecords(from, maxBytes, buf, formExpanded)
 }
 
 // StoredRecords is like Records, but does not expand compressed batches. Their stored size counts towards maxBytes.
 func (l *Log) StoredRecords(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
-	return l.readRecords(from, maxBytes, buf, false)
+	return l.readRecords(from, maxBytes, buf, formStored)
 }
 
-func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, expand bool) ([]Record, []byte, error) {
+// recordForm selects how far a read decodes records.
+type recordForm int
+
+const (
+	formRaw      recordForm = iota // as in the segment
+	formStored                     // sparse records are unpacked
+	formExpanded                   // compressed batches are also expanded
+)
+
+func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, form recordForm) ([]Record, []byte, error) {
 	out, buf := []Record(nil), buf[:0]
 	for len(out) == 0 && from < l.Next() {
 		segs := *l.segs.Load()
@@ -38,7 +47,7 @@ func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, expand bool) ([
 		}
 		var retry bool
 		var err error
-		if out, buf, retry, err = l.segmentRecords(segs[i], from, maxBytes, buf, expand); err != nil {
+		if out, buf, retry, err = l.segmentRecords(segs[i], from, maxBytes, buf, form); err != nil {
 			return nil, buf, err
 		}
 		if len(out) == 0 && !retry {
@@ -49,7 +58,7 @@ func (l *Log) readRecords(from uint64, maxBytes int, buf []byte, expand bool) ([
 }
 
 // segmentRecords reads records from s. If retry is true, s was trimmed or replaced and the caller must repeat the lookup.
-func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, expand bool) (out []Record, _ []byte, retry bool, err error) {
+func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, form recordForm) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
 		return nil, buf, false, err
@@ -94,17 +103,23 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 			continue
 		}
 		size := len(body)
-		if expand {
+		unpack := h.kind == kindSparse && form != formRaw
+		if unpack { // a page ends before the record if possible, so that a copy can pack all of its parts again
+			size = parseSparseHeader(body).frameBytes
+		} else if form == formExpanded {
 			size += h.saved
 		}
 		if len(out) > 0 && len(buf)+size > maxBytes {
 			break
 		}
 		at := len(buf)
-		if expand && h.compressed {
+		switch {
+		case unpack:
+			out, buf, err = appendParts(out, buf, h.record(body), from, maxBytes)
+		case form == formExpanded && h.compressed:
 			buf, err = batchzip.AppendFrame(buf, h.base, body)
 			h.compressed = false
-		} else {
+		default:
 			buf = append(buf, body...)
 		}
 		if err != nil {
@@ -114,7 +129,11 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 			l.corruptReads.Add(1)
 			return nil, buf, false, &CorruptionError{Segment: s.base, Offset: h.base, Pos: sc.pos - int64(h.size()), Reason: err.Error()}
 		}
-		out = append(out, h.record(buf[at:len(buf):len(buf)]))
+		if !unpack {
+			out = append(out, h.record(buf[at:len(buf):len(buf)]))
+		} else if out[len(out)-1].Next() < h.next() {
+			break
+		}
 	}
 	return out, buf, false, nil
 }

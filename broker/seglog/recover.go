@@ -184,7 +184,7 @@ func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable u
 		x.add(&h, pos, sc.pos, l.cfg.IndexEvery)
 		stable = max(stable, h.stable)
 		if deliver && l.cfg.OnRecover != nil {
-			l.cfg.OnRecover(h.record(body))
+			l.deliverRecovered(h.record(body))
 		}
 	}
 }

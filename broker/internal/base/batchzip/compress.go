@@ -36,7 +36,7 @@ func Compress(r wire.Records) []byte {
 	defer out.Give()
 	limit := r.Size() - r.Size()/8
 	var err error
-	if b.Data, err = appendZstd(out.B, raw); err != nil || len(b.Data) > limit {
+	if b.Data, err = AppendZstd(out.B, raw); err != nil || len(b.Data) > limit {
 		return nil
 	}
 	decoded, err := b.Decode(raw[:0], raw)
@@ -69,8 +69,9 @@ func (b *Batch) encode(dst []byte, r wire.Records) (_ []byte, ok bool) {
 
 var zstdEncoders sync.Pool
 
-// appendZstd avoids Encoder.EncodeAll, whose channel could not be shared between tests in simulated time.
-func appendZstd(dst, src []byte) (_ []byte, err error) {
+// AppendZstd appends src as a Zstandard frame.
+// It avoids Encoder.EncodeAll, whose channel could not be shared between tests in simulated time.
+func AppendZstd(dst, src []byte) (_ []byte, err error) {
 	e, ok := zstdEncoders.Get().(*zstd.Encoder)
 	if !ok {
 		e, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
