@@ -12,6 +12,8 @@ type Dirty struct {
 	End uint64
 	// Bytes is the size of the records from the current decision to End, and CleanBytes that of the earlier records.
 	Bytes, CleanBytes int64
+	// YoungBytes is the size of the records that the minimum lag protects.
+	YoungBytes int64
 	// FirstMicros is the append time of the first of the records.
 	FirstMicros int64
 }
@@ -30,10 +32,11 @@ type Policy struct {
 	ExpiredMicros int64
 }
 
-// nearLimit reports whether a pass should free space before the size limit rejects or deletes records. An active shard
-// needs an eighth of the limit to be dirty, so that a permanently full log is not rewritten continuously.
+// nearLimit reports whether a pass should free space before the size limit rejects or deletes records. While more records
+// become due, an eighth of the limit must be dirty, so that a permanently full log is not rewritten continuously.
 func (p Policy) nearLimit(d Dirty) bool {
-	return p.LimitBytes > 0 && d.Bytes+d.CleanBytes >= p.LimitBytes-p.LimitBytes/4 && (p.Quiet || d.Bytes >= p.LimitBytes/8)
+	near := p.LimitBytes > 0 && d.CleanBytes+d.Bytes+d.YoungBytes >= p.LimitBytes-p.LimitBytes/4
+	return near && (p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
 }
 
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It

@@ -25,6 +25,8 @@ func TestDecide(t *testing.T) {
 		"near the limit":      {dirty(30), Policy{LimitBytes: 160}, 40, 10},
 		"full and active":     {dirty(1), Policy{LimitBytes: 101}, 30, 10},
 		"full and quiet":      {dirty(1), Policy{LimitBytes: 101, Quiet: true}, 40, 10},
+		"full of young":       {Dirty{End: 40, Bytes: 20, CleanBytes: 30, YoungBytes: 50}, Policy{LimitBytes: 100}, 40, 10},
+		"full and ageing":     {Dirty{End: 40, Bytes: 1, CleanBytes: 90, YoungBytes: 9}, Policy{LimitBytes: 100, Quiet: true}, 30, 10},
 		"at both deadlines":   {dirty(1), Policy{OverdueMicros: 8, ExpiredMicros: 5}, 30, 10},
 		"overdue":             {dirty(1), Policy{OverdueMicros: 9}, 40, 10},
 		"expired tombstones":  {Dirty{}, Policy{ExpiredMicros: 6}, 30, 20},

@@ -107,7 +107,8 @@ func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dir
 	if err != nil || !found || young > d.End {
 		return d, math.MaxInt64, err
 	}
-	d.End, d.Bytes = young, d.Bytes-s.Segments.BytesAfter(young)
+	d.YoungBytes = s.Segments.BytesAfter(young)
+	d.End, d.Bytes = young, d.Bytes-d.YoungBytes
 	lastCutoff, err = s.timeAt(ctx, young)
 	return d, lastCutoff, err
 }
