@@ -30,6 +30,11 @@ func TestLeaderThatMissedPassesServesNoDeletedValue(t *testing.T) {
 		c := late.Client()
 		_, err = c.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.At(2)})
 		testkit.Must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if records, err := c.Group(streamOf("s"), "g").Poll(ctx, 0, client.PollOptions{}); err == nil {
+			t.Errorf("poll before the pass: got %d records, want an error", len(records))
+		}
 		time.AfterFunc(time.Second, resume)
 		testkit.Retry(t, "read from the start", 100*time.Millisecond, func(ctx context.Context) error {
 			events, _, err := c.Read(ctx, streamOf("s"), client.ReadConfig{})

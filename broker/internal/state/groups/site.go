@@ -47,6 +47,9 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 		at.first = s.Stream.FirstOffsets[s.Index]
 	}
 	at.read = func(from, end uint64, maxRecords, maxBytes int) (readResult, error) {
+		if err := s.Shard.CheckCleaned(current, from); err != nil {
+			return readResult{}, err
+		}
 		records, next, err := s.Shard.Read(ctx, stream.ReadOptions{From: from, End: end, MaxRecords: maxRecords, MaxBytes: maxBytes})
 		if outside, ok := errors.AsType[*stream.CursorError](err); ok {
 			// Retention has just removed the records, or this broker has not read them from the database yet.
