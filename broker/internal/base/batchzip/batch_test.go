@@ -99,8 +99,9 @@ func TestLargeBatchExpandsInPlace(t *testing.T) {
 
 func TestOnlyMinusOneIsAPortableNull(t *testing.T) {
 	for zigzagLength, want := range map[byte]bool{1: true, 3: false} {
-		b := Batch{Codec: Snappy, Count: 1}
-		_, err := b.Decode(nil, []byte{12, 0, 0, 0, zigzagLength, 0, 0})
+		record := []byte{12, 0, 0, 0, zigzagLength, 0, 0}
+		b := Batch{Codec: Snappy, Count: 1, Data: append([]byte{7, 6 << 2}, record...)} // one literal
+		_, err := b.Decode(nil, record)
 		if got := b.Portable(); err != nil || got != want {
 			t.Errorf("Portable with the encoded key length %d: got %t, %v, want %t", zigzagLength, got, err, want)
 		}

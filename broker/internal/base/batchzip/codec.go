@@ -58,7 +58,7 @@ func Decompress(buf []byte, codec Codec, src []byte) ([]byte, error) {
 		}
 		return readAll(buf, r)
 	case Snappy:
-		return decodeSnappy(buf[:0], src)
+		return decodeSnappy(buf[:0], src, snappy.Decode)
 	case LZ4:
 		r, ok := lz4Readers.Get().(*lz4.Reader)
 		if !ok {
@@ -93,16 +93,18 @@ func readAll(buf []byte, r io.Reader) ([]byte, error) {
 // xerialMagic starts the framing that Java clients put around Snappy blocks. Two 4-byte versions follow it.
 const xerialMagic = "\x82SNAPPY\x00"
 
-func decodeSnappy(dst, src []byte) (_ []byte, err error) {
+type snappyDecoder func(dst, block []byte) ([]byte, error)
+
+func decodeSnappy(dst, src []byte, decode snappyDecoder) (_ []byte, err error) {
 	if len(src) < len(xerialMagic)+8 || string(src[:len(xerialMagic)]) != xerialMagic {
-		return appendSnappyBlock(dst, src)
+		return appendSnappyBlock(dst, src, decode)
 	}
 	for src = src[len(xerialMagic)+8:]; len(src) > 0; {
 		if len(src) < 4 || int64(binary.BigEndian.Uint32(src)) > int64(len(src)-4) {
 			return nil, io.ErrUnexpectedEOF
 		}
 		end := 4 + int(binary.BigEndian.Uint32(src))
-		if dst, err = appendSnappyBlock(dst, src[4:end]); err != nil {
+		if dst, err = appendSnappyBlock(dst, src[4:end], decode); err != nil {
 			return nil, err
 		}
 		src = src[end:]
@@ -110,7 +112,7 @@ func decodeSnappy(dst, src []byte) (_ []byte, err error) {
 	return dst, nil
 }
 
-func appendSnappyBlock(dst, block []byte) ([]byte, error) {
+func appendSnappyBlock(dst, block []byte, decode snappyDecoder) ([]byte, error) {
 	n, err := snappy.DecodedLen(block)
 	if err != nil {
 		return nil, err
@@ -118,6 +120,6 @@ func appendSnappyBlock(dst, block []byte) ([]byte, error) {
 	if n > cap(dst)-len(dst) {
 		return nil, ErrBufferFull
 	}
-	_, err = snappy.DecodeStrict(dst[len(dst):len(dst)+n], block) // Decode accepts extensions that consumers cannot read
+	_, err = decode(dst[len(dst):len(dst)+n], block)
 	return dst[:len(dst)+n], err
 }

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
+
+	"felix.dev/felix/broker/bufpool"
 )
 
 // maxPortableWindow is the largest Zstandard window that libzstd accepts by default.
@@ -21,7 +24,7 @@ func (b *Batch) Portable() bool {
 		return len(b.Data) >= 4 && int64(binary.LittleEndian.Uint32(b.Data[len(b.Data)-4:])) == int64(b.RawBytes)
 	case Snappy:
 		versions, framed := bytes.CutPrefix(b.Data, []byte(xerialMagic))
-		return !framed || bytes.HasPrefix(versions, []byte{0, 0, 0, 1, 0, 0, 0, 1})
+		return (!framed || bytes.HasPrefix(versions, []byte{0, 0, 0, 1, 0, 0, 0, 1})) && b.isStrictSnappy()
 	case LZ4:
 		return isOneLZ4Frame(b.Data)
 	case Zstd:
@@ -29,6 +32,14 @@ func (b *Batch) Portable() bool {
 	default:
 		return false
 	}
+}
+
+// isStrictSnappy reports whether the batch avoids the S2 extensions, which Decompress accepts.
+func (b *Batch) isStrictSnappy() bool {
+	buf := bufpool.Take(b.RawBytes)
+	defer buf.Give()
+	_, err := decodeSnappy(buf.B[:0], b.Data, snappy.DecodeStrict)
+	return err == nil
 }
 
 // isOneLZ4Frame also requires independent blocks and no dictionary.

@@ -242,7 +242,8 @@ func TestUnusualCompressionNeverReachesConsumers(t *testing.T) {
 			truncate := func(b *kmsg.RecordBatch) { b.Records = b.Records[:len(b.Records)/2] }
 			c.produce("orders", newBatch(orders(0, 10), compressed(codec), truncate), kerr.InvalidRecord)
 		}
-		c.produce("orders", one(strings.Repeat("a", 5000), func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 2, s2.Encode(nil, b.Records) }), kerr.InvalidRecord)
+		long := strings.Repeat("a", 5000)
+		c.produce("orders", one(long, func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 2, s2.Encode(nil, b.Records) }), nil)
 		for i, codec := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
 			c.produce("orders", newBatch(orders(10*i, 10), func(b *kmsg.RecordBatch) {
 				rest := kmsg.RecordBatch{Records: bytes.Clone(b.Records[1000:])}
@@ -252,7 +253,7 @@ func TestUnusualCompressionNeverReachesConsumers(t *testing.T) {
 				b.Records = slices.Concat(b.Records, rest.Records)
 			}), nil)
 		}
-		equal(t, "codecs of batches with two frames", codecsIn(t, c.fetch("orders", 0)), nil)
-		equal(t, "values", c.storedValues(), strings.Join(orders(0, 30), " "))
+		equal(t, "codecs of batches with S2 extensions or two frames", codecsIn(t, c.fetch("orders", 0)), nil)
+		equal(t, "values", c.storedValues(), long+" "+strings.Join(orders(0, 30), " "))
 	})
 }
