@@ -33,7 +33,7 @@ func (p *Publish) frameSize() int {
 func (w *sequencer) publishExpanded(p *Publish) {
 	records, buf, err := batchzip.Expand(p.Compressed)
 	if err != nil {
-		p.Done(Result{Err: invalidRequest("", err.Error())})
+		p.Done(Result{Err: invalidRequest("", "%v", err)})
 		return
 	}
 	expanded := *p
