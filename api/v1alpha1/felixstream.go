@@ -56,9 +56,9 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || self.durability != 'Postgres' || self.retention.onFull != 'RejectNew'",optionalOldSelf=true,message="retention.onFull: RejectNew is not supported with durability Postgres",fieldPath=.retention.onFull
 // +kubebuilder:validation:XValidation:rule="!has(self.groups) || size(self.groups) == 0 || self.durability != 'Memory'",message="groups are not allowed with durability Memory, which has no log to read from",fieldPath=.groups
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.compact) || !self.retention.compact || (self.durability != 'Memory' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))",message="retention.compact keeps all records, so it is not allowed with maxBytes, maxAge or durability Memory",fieldPath=.retention.compact
-// +kubebuilder:validation:XValidation:rule="self.durability in ['Durable', 'Quorum'] || !has(self.compaction)",message="compaction requires durability Durable or Quorum",fieldPath=.compaction
-// +kubebuilder:validation:XValidation:rule="self.durability in ['Durable', 'Quorum'] || !has(self.storageCompression) || self.storageCompression == 'None'",message="storageCompression requires durability Durable or Quorum",fieldPath=.storageCompression
-// +kubebuilder:validation:XValidation:rule="self.shards <= oldSelf.shards || !has(self.compaction) || !self.compaction.enabled",message="shards cannot be added to a compacted stream, because a tombstone would not delete the records in the former shard of its key",fieldPath=.shards
+// +kubebuilder:validation:XValidation:rule="!has(self.compaction) || self.durability in ['Durable', 'Quorum']",message="compaction requires durability Durable or Quorum",fieldPath=.compaction
+// +kubebuilder:validation:XValidation:rule="!has(self.storageCompression) || self.storageCompression == 'None' || self.durability in ['Durable', 'Quorum']",message="storageCompression requires durability Durable or Quorum",fieldPath=.storageCompression
+// +kubebuilder:validation:XValidation:rule="!has(self.compaction) || !self.compaction.enabled || self.shards <= oldSelf.shards",message="shards cannot be added to a compacted stream, because a tombstone would not delete the records in the former shard of its key",fieldPath=.shards
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required

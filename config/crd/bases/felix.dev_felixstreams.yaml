@@ -502,15 +502,16 @@ spec:
                 != ''Memory'' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))'
             - fieldPath: .compaction
               message: compaction requires durability Durable or Quorum
-              rule: self.durability in ['Durable', 'Quorum'] || !has(self.compaction)
+              rule: '!has(self.compaction) || self.durability in [''Durable'', ''Quorum'']'
             - fieldPath: .storageCompression
               message: storageCompression requires durability Durable or Quorum
-              rule: self.durability in ['Durable', 'Quorum'] || !has(self.storageCompression)
-                || self.storageCompression == 'None'
+              rule: '!has(self.storageCompression) || self.storageCompression == ''None''
+                || self.durability in [''Durable'', ''Quorum'']'
             - fieldPath: .shards
               message: shards cannot be added to a compacted stream, because a tombstone
                 would not delete the records in the former shard of its key
-              rule: self.shards <= oldSelf.shards || !has(self.compaction) || !self.compaction.enabled
+              rule: '!has(self.compaction) || !self.compaction.enabled || self.shards
+                <= oldSelf.shards'
           status:
             default:
               observedGeneration: 0
