@@ -101,6 +101,8 @@ func (f *orderedGroupFixture) write(s session) {
 		testkit.Must(s, ledger.Ack(s.Context(), s.earlier(f.claimed)))
 	}
 	s.felix("pub", f.stream.Name, "--idempotent", "--key", "account", payload(f.writes+1))
+	// A PostgreSQL stream acknowledges a record before the broker has read it back, and a poll sees only what was read.
+	s.felix("sub", f.stream.Name, "--from", "earliest", "--count", fmt.Sprint(f.writes+2))
 	deliveries, err := ledger.Poll(s.Context(), 0, client.PollOptions{MaxRecords: 100, Visibility: 12 * time.Hour})
 	testkit.Must(s, err)
 	s.equal(f.stream.Name+": delivered records", len(deliveries), 1)
