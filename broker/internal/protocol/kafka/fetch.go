@@ -214,6 +214,9 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			if b.vectored() {
 				f.vectoredBytes += size
 			}
+			if r.mirrored {
+				r.detour.bytes += int64(size)
+			}
 		}
 	}
 	return nil

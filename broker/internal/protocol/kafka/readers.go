@@ -46,6 +46,7 @@ type partitionReader struct {
 	mirrored bool
 	next     uint64
 	leader   stream.Bounds
+	detour   detour
 
 	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
 	waiter atomic.Pointer[longPoll] // nil unless a fetch is collecting records
@@ -136,6 +137,9 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 		return nil, err
 	}
 	if err := c.checkOutage(name, partition); err != nil {
+		return nil, err
+	}
+	if err := c.checkDetour(r, topic, partition); err != nil {
 		return nil, err
 	}
 	shard, mirrored, err := r.Shard(ctx)
