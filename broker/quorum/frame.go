@@ -47,6 +47,7 @@ const (
 	maxInstallBytes = maxManifestBytes + 1<<20
 	// initialBodyBytes is the maximum allocation for a body before its data arrives. The buffer grows as it is filled.
 	initialBodyBytes = 1 << 20
+	bodyGrowth       = 16
 
 	// writeTimeout is the time allowed for writing a frame, plus the time that its size takes at minLinkRate. A write
 	// that takes longer closes the connection.
@@ -115,7 +116,11 @@ func (c *frameConn) read() (frame, error) {
 }
 
 func readBody(r io.Reader, size int) ([]byte, error) {
-	body := make([]byte, min(size, initialBodyBytes))
+	first := size
+	for first > initialBodyBytes { // the steps end at exactly size, so little is copied
+		first = (first + bodyGrowth - 1) / bodyGrowth
+	}
+	body := make([]byte, first)
 	for filled := 0; ; {
 		n, err := io.ReadFull(r, body[filled:])
 		filled += n
@@ -125,7 +130,7 @@ func readBody(r io.Reader, size int) ([]byte, error) {
 		if filled == size {
 			return body, nil
 		}
-		grown := make([]byte, min(size, 2*len(body)))
+		grown := make([]byte, min(size, bodyGrowth*len(body)))
 		copy(grown, body)
 		body = grown
 	}

@@ -53,7 +53,7 @@ func (g *writeGroup) expand() bool {
 			if err != nil {
 				return false
 			}
-			p.Records, g.expanded = records, append(g.expanded, buf)
+			p.Records, g.borrowed = records, append(g.borrowed, buf)
 		}
 	}
 	return true

@@ -24,7 +24,7 @@ type writeGroup struct {
 	buf        []byte        // storage for frames that are written only to the log, not to the ring
 	meta       wire.Metadata // buffer that joinMetadata reuses
 
-	expanded     []*bufpool.Buffer // the records of compressed publishes
+	borrowed     []*bufpool.Buffer // large frames, and the records of compressed publishes
 	bypassesRing bool              // whether stageBypassingRing staged the group
 }
 
@@ -52,6 +52,11 @@ func newWriteGroup() *writeGroup {
 
 // alloc returns n writable bytes that are valid until the write group is released.
 func (g *writeGroup) alloc(n int) []byte {
+	if len(g.buf)+n > max(cap(g.buf), maxPooledFrameBytes) && n > maxPooledFrameBytes/4 {
+		buf := bufpool.Take(n)
+		g.borrowed = append(g.borrowed, buf)
+		return buf.B[:0:n]
+	}
 	if len(g.buf)+n > cap(g.buf) {
 		g.buf = make([]byte, 0, max(n, min(2*cap(g.buf), maxPooledFrameBytes), 16<<10)) // no copy: earlier frames keep using the old buffer
 	}
@@ -66,11 +71,11 @@ func (g *writeGroup) release() {
 		return
 	}
 	g.stateBatch, g.appendedAt = nil, time.Time{}
-	for _, buf := range g.expanded {
+	for _, buf := range g.borrowed {
 		buf.Give()
 	}
-	clear(g.expanded)
-	g.expanded, g.bypassesRing = g.expanded[:0], false
+	clear(g.borrowed)
+	g.borrowed, g.bypassesRing = g.borrowed[:0], false
 	clear(g.publishes)
 	clear(g.duplicates)
 	clear(g.frames)
