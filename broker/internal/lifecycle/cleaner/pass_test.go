@@ -30,7 +30,7 @@ func TestKeyMapFollowsTheBudget(t *testing.T) {
 func TestRestLimitsTimeAndBytes(t *testing.T) {
 	const ms = time.Millisecond
 	for worked, want := range map[time.Duration]time.Duration{0: 250 * ms, 50 * ms: 200 * ms, 300 * ms: 300 * ms, time.Hour: maxRest} {
-		if got := restAfter(worked, maxBytesPerSecond/4); got != want {
+		if got := restAfter(worked, maxBytesPerSecond/4, shortRests); got != want {
 			t.Errorf("rest after %v: got %v, want %v", worked, got, want)
 		}
 	}
