@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -49,7 +50,7 @@ func (b *Broker) chooseMode() {
 	default:
 		b.mode = &standalone{b: b}
 	}
-	b.capabilities = capability.NewGate(capability.Supported(b.cfg.Version))
+	b.capabilities = capability.NewGate(cmp.Or(capability.Version(b.cfg.Tuning.FormatVersion), capability.Supported(b.cfg.Version)))
 }
 
 func (b *Broker) openEnv(context.Context) error {

@@ -24,6 +24,10 @@
 // TestExploreGrowth has shorter runs, which aim faults at additions of shards. For each key, every subscriber, ordered
 // groups and message IDs must behave as on a stream with one shard. See package keymodel.
 //
+// TestExploreStorage compares every kind of reader, each replica's disk and a restore with a log that keeps every record.
+// It cuts the power between the steps of a segment's replacement, and keeps replicas away beyond the tombstone lifetime.
+// A third of its runs start at format version 7 and finalize during a fault. See tableModel.
+//
 // # Failure limits
 //
 // Any number of brokers may crash, lose power, be partitioned or have a faulty disk. The schedule stays within the

@@ -49,7 +49,7 @@ type growth struct {
 
 func withHTTP(cfg *broker.Config) {
 	addr := netip.MustParseAddrPort(cfg.Listen)
-	cfg.HTTP = &broker.HTTP{Listen: netip.AddrPortFrom(addr.Addr(), addr.Port()-10000).String(), Plaintext: true}
+	cfg.HTTP = &broker.HTTP{Listen: netip.AddrPortFrom(addr.Addr(), addr.Port()-5000).String(), Plaintext: true}
 }
 
 func exploreGrowth(t *testing.T, seed uint64) {

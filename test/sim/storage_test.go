@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/backuptest"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 const (
@@ -24,7 +28,10 @@ const (
 )
 
 // failedStorageSeeds have each found a fault.
-var failedStorageSeeds = []uint64{
+var failedStorageSeeds = append([]uint64{}, storageSeedsWithoutAiming...)
+
+// storageSeedsWithoutAiming are failed seeds whose schedules an upgrade, aimed faults or more followers would change.
+var storageSeedsWithoutAiming = []uint64{
 	7, // a leader that missed passes serves a value whose tombstone the next leader has removed
 }
 
@@ -37,26 +44,42 @@ type storage struct {
 
 	spec      admin.StreamSpec
 	backupDir string
+	shardDir  string      // on each replica's disk
+	finalized atomic.Bool // whether every broker is known to store compressed batches
 
 	mu       sync.Mutex
 	model    tableModel
 	replays  []*replay
-	follows  []*replay           // of the readers that run until the end
-	produced map[uint64][]string // the forms in which each Kafka batch was sent, by its offset; "" is plain
-	trimmed  uint64              // the highest offset of any trim request
-	backedUp uint64              // the acknowledged end when the newest backup started
-	pending  int                 // Kafka batches that are not acknowledged
+	follows  []*replay                // of the readers that run until the end
+	produced map[uint64]producedBatch // by offset
+	times    map[uint64][2]int64      // the append and producer time of each record that was read
+	trimmed  uint64                   // the highest offset of any trim request
+	backedUp uint64                   // the acknowledged end when the newest backup started
+	pending  int                      // Kafka batches that are not acknowledged
 }
 
 func exploreStorage(t *testing.T, seed uint64) {
-	s := &storage{run: newRun(t, seed), backupDir: t.TempDir(), produced: map[uint64][]string{}}
+	s := &storage{run: newRun(t, seed), backupDir: t.TempDir(), produced: map[uint64]producedBatch{}, times: map[uint64][2]int64{}}
 	s.logf("repeat with: make sim SIM=Storage SEED=%d SEEDS=1", seed)
+	source := rand.New(rand.NewPCG(seed, 1))
+	aimed := func(f func()) {
+		if !slices.Contains(storageSeedsWithoutAiming, seed) {
+			s.drawFrom(source, f)
+		}
+	}
+	upgradeAt := -1 // the step before which the cluster leaves plainFormat, if it starts there
+	aimed(func() { upgradeAt = pick(s.run, -1, -1, s.rand.IntN(3)) })
+	s.finalized.Store(upgradeAt < 0)
 	s.startCluster()
 	s.createStream()
 	s.startClients()
+	aimed(func() { s.startSomeFollowers(4) })
 	s.startBackups()
 	faults := s.enable(faultSteps, s.spec.Durability == "Durable")
-	for range 4 + s.rand.IntN(5) {
+	for i := range 4 + s.rand.IntN(5) {
+		if i == upgradeAt {
+			aimed(s.upgrade)
+		}
 		for range pick(s.run, 0, 1, 1, 1, 2) {
 			pick(s.run, faults...).do(s.run)
 		}
@@ -67,6 +90,7 @@ func exploreStorage(t *testing.T, seed uint64) {
 		if s.oneIn(3) {
 			s.settle()
 			s.replayReplicas()
+			aimed(s.aimAtCompaction)
 		}
 	}
 	s.settle()
@@ -85,7 +109,10 @@ func exploreStorage(t *testing.T, seed uint64) {
 func (s *storage) startCluster() {
 	s.groups, s.replicas, s.voters, s.maxFaults, s.focus = 1, 3, 3, pick(s.run, 1, 1, 2), 1
 	s.kafka, s.clocks = &kafkaClients{r: s.run}, &clocks{r: s.run, rand: s.fork()}
-	s.limits = []func(*broker.Config){func(c *broker.Config) {
+	s.limits = []func(*broker.Config){withHTTP, func(c *broker.Config) {
+		if !s.finalized.Load() {
+			c.Tuning.FormatVersion = plainFormat
+		}
 		c.Streams.SegmentBytes, c.Streams.TailBytes = tableSegmentBytes, pick[int64](s.run, 4<<10, 0)
 		c.Tuning.CompactionInterval, c.Tuning.CompactionMapBytes = 500*time.Millisecond, pick[int64](s.run, 256, 0)
 		c.Tuning.SnapshotEntries = pick[uint64](s.run, 4, 16, 0)
@@ -98,7 +125,7 @@ func (s *storage) startCluster() {
 	direct := s.c.Dial(s.brokers, patient)
 	edge := direct
 	if s.oneIn(3) {
-		edge = s.c.AddRelay("relay", s.brokers, s.kafka.configure).Start().Client()
+		edge = s.c.AddRelay("relay", s.brokers, s.kafka.configure, withHTTP).Start().Client()
 	}
 	s.load = newWorkload(s.run) // its tasks stop before the clients close
 	s.load.client, s.load.edge = direct, edge
@@ -116,8 +143,14 @@ func (s *storage) createStream() {
 		s.model.compacts, s.model.purges = true, tombstones == shortTombstones
 	}
 	what := fmt.Sprintf("create a %s stream with compression %s and %+v", s.spec.Durability, s.spec.StorageCompression, s.spec.Compaction)
+	spec := s.spec
+	if !s.finalized.Load() {
+		spec.StorageCompression, spec.Compaction = "", admin.Compaction{}
+		what += " after an upgrade"
+	}
 	testkit.Must(s.t, s.administer(what, func(ctx context.Context, a *admin.Client) error {
-		_, _, err := a.CreateStream(ctx, s.spec, "")
+		st, _, err := a.CreateStream(ctx, spec, "")
+		s.shardDir = path.Join(simcluster.DataDir, "streams", simcluster.Tenant, namespace, tableStream, st.Incarnation, "0")
 		return err
 	}))
 }
@@ -169,8 +202,9 @@ func (s *storage) replayBackup() {
 	s.checkStoredBatches(n)
 }
 
-// replayReplicas reads the shard from each replica in turn.
+// replayReplicas reads the shard from each replica in turn, and then from their disks.
 func (s *storage) replayReplicas() {
+	reads := make([]*replay, s.replicas)
 	for i := range s.replicas {
 		s.within(syncLimit, "read a replica", func(ctx context.Context) error {
 			shard, err := s.shard(ctx)
@@ -183,9 +217,16 @@ func (s *storage) replayReplicas() {
 					s.logf("transfer the leadership to %s: %v", node, err) // it may be draining or have a wrong clock
 				}
 			}
-			_, err = s.replay(ctx, "the replica on "+node, s.load.client, 0)
+			reads[i], err = s.replay(ctx, "the replica on "+node, s.load.client, 0)
 			return err
 		})
+	}
+	var point uint64
+	for _, log := range s.scanReplicas() {
+		point = max(point, log.Compaction.Point)
+	}
+	for _, r := range reads {
+		r.point = &point
 	}
 }
 
@@ -200,7 +241,7 @@ func (s *storage) shard(ctx context.Context) (admin.Shard, error) {
 	return st.Shards[0], nil
 }
 
-// awaitSettled requires the records and the bytes of the log to become proportional to the live keys.
+// awaitSettled requires the records, bytes and files of each replica to become proportional to the live keys.
 func (s *storage) awaitSettled() {
 	want := s.model.survivors()
 	s.within(syncLimit, "the log settles", func(ctx context.Context) error {
@@ -209,8 +250,11 @@ func (s *storage) awaitSettled() {
 			return err
 		}
 		shard, err := s.shard(ctx)
-		if limit := int64(want*(maxValueBytes+200) + 2*tableSegmentBytes); err == nil && (len(r.updates) > want || shard.LogBytes > limit) {
+		if limit := settledBytes(want); err == nil && (len(r.updates) > want || shard.LogBytes > limit) {
 			return fmt.Errorf("got %d records in %d bytes, want at most %d in %d: %+v", len(r.updates), shard.LogBytes, want, limit, shard)
+		}
+		for _, log := range s.scanReplicas() {
+			err = cmp.Or(err, log.checkSettled(shard.Compaction.TargetOffset, want))
 		}
 		return err
 	})

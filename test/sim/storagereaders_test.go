@@ -19,9 +19,9 @@ import (
 
 func (s *storage) startClients() {
 	if s.oneIn(2) { // without a subscriber, compressed batches bypass the tail ring
-		s.startSubscriber("the live subscriber", s.load.edge)
+		s.startSubscriber(0)
 	}
-	s.startFetcher()
+	s.startFetcher(0)
 	s.startPublisher()
 	s.startProducer()
 	rng := s.fork()
@@ -31,11 +31,27 @@ func (s *storage) startClients() {
 	time.Sleep(2 * time.Second) // for the first records
 }
 
+// startSomeFollowers starts each kind of follower with a chance of one in n, usually inside a batch.
+func (s *storage) startSomeFollowers(n int) {
+	for _, start := range []func(from uint64){s.startSubscriber, s.startKeyedSubscriber, s.startFetcher, s.startConsumer, s.startHTTPReader} {
+		if fraction := s.rand.Float64(); s.oneIn(n) {
+			start(s.trimmed + uint64(fraction*float64(s.acknowledgedEnd()-s.trimmed)))
+		}
+	}
+}
+
 func (s *storage) updateOf(e *client.Event) update {
 	if e.Gap > 0 || e.Metadata.Tombstone() != (len(e.Payload) == 0) {
 		s.t.Errorf("record %d: got a gap of %d, tombstone %t and %d bytes, want no gap and either a tombstone or a value",
 			e.Offset, e.Gap, e.Metadata.Tombstone(), len(e.Payload))
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	got := [2]int64{e.Metadata.Time.UnixMicro(), e.Metadata.ProducerTime.UnixMicro()}
+	if want, seen := s.times[e.Offset]; seen && got != want {
+		s.t.Errorf("append and producer time of record %d: got %d, want %d as in an earlier read", e.Offset, got, want)
+	}
+	s.times[e.Offset] = got
 	return update{e.Offset, string(e.Metadata.Key), string(e.Payload)}
 }
 
@@ -68,46 +84,65 @@ func (s *storage) replay(ctx context.Context, reader string, c *client.Client, f
 	return r, nil
 }
 
-// follow adds a follower, and returns the function that records its updates.
-func (s *storage) follow(reader string, from uint64) func(update) {
-	r := &replay{reader: reader, from: from, end: from}
+// follow adds a reader that runs until the end.
+func (s *storage) follow(reader string, from uint64) *replay {
+	r := &replay{reader: fmt.Sprintf("%s from offset %d at %s", reader, from, timestamp()), from: from, end: from}
+	s.logf("start %s", r.reader)
 	s.follows = append(s.follows, r)
-	return func(u update) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		r.updates, r.end = append(r.updates, u), u.offset+1
-	}
+	return r
 }
 
-func (s *storage) startSubscriber(name string, c *client.Client) {
+func (s *storage) receive(r *replay, u update) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.updates, r.end = append(r.updates, u), u.offset+1
+}
+
+func (s *storage) advance(r *replay, end uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.end = max(r.end, end)
+}
+
+func (s *storage) startSubscriber(from uint64) {
+	s.subscribe(s.follow("the subscriber", from), client.SubscribeConfig{})
+}
+
+func (s *storage) startKeyedSubscriber(from uint64) {
+	prefix := pick(s.run, "kafka", "kafka0/", "native2/") // only prefixes that end with a separator are indexed
+	r := s.follow("the subscriber of "+prefix, from)
+	r.prefix = prefix
+	s.subscribe(r, client.SubscribeConfig{Keys: client.KeysAndPrefixes(nil, []string{prefix}), OnPosition: func(end uint64) { s.advance(r, end) }})
+}
+
+func (s *storage) subscribe(r *replay, cfg client.SubscribeConfig) {
 	ctx := s.load.readers.ctx
+	cfg.Start, cfg.Metadata, cfg.ResumeTimeout = client.At(r.from), true, time.Hour
 	var sub *client.Subscription
-	s.within(syncLimit, "start "+name, func(context.Context) (err error) {
-		sub, err = c.Subscribe(ctx, clientName(tableStream), client.SubscribeConfig{Start: client.At(s.trimmed), Metadata: true, ResumeTimeout: time.Hour})
+	s.within(syncLimit, "start "+r.reader, func(context.Context) (err error) {
+		sub, err = s.load.edge.Subscribe(ctx, clientName(tableStream), cfg)
 		return err
 	})
-	received := s.follow(name, s.trimmed)
 	s.load.readers.Go(func() {
 		for {
 			e, err := sub.Next(ctx)
 			if err != nil {
 				if ctx.Err() == nil {
-					s.t.Errorf("%s: %v", name, err)
+					s.t.Errorf("%s: %v", r.reader, err)
 				}
 				return
 			}
-			received(s.updateOf(&e))
+			s.receive(r, s.updateOf(&e))
 		}
 	})
 }
 
-func (s *storage) startFetcher() {
-	next, received := int64(s.trimmed), s.follow("the Kafka fetcher of "+timestamp(), s.trimmed)
+func (s *storage) startFetcher(from uint64) {
+	r := s.follow("the Kafka fetcher", from)
 	s.kafka.repeat(&s.load.readers, "fetcher", func(ctx context.Context, c *kafkatest.Client, _ *rand.Rand) error {
-		records, _, err := c.Fetch(ctx, tablePartition, next, time.Second)
-		for _, r := range records {
-			received(update{uint64(r.Offset), string(r.Key), string(r.Value)})
-			next = r.Offset + 1
+		records, _, err := c.Fetch(ctx, tablePartition, int64(r.end), time.Second)
+		for _, record := range records {
+			s.receive(r, update{uint64(record.Offset), string(record.Key), string(record.Value)})
 		}
 		return err
 	})
@@ -115,8 +150,9 @@ func (s *storage) startFetcher() {
 
 // awaitFollowers starts readers of the history, and stops all readers once they have the newest record.
 func (s *storage) awaitFollowers() {
-	s.startSubscriber("the late subscriber", s.load.edge)
-	s.startFetcher()
+	s.startSubscriber(s.trimmed)
+	s.startFetcher(s.trimmed)
+	s.startSomeFollowers(2)
 	end := s.acknowledgedEnd()
 	s.within(syncLimit, "the readers reach the end", func(context.Context) error {
 		s.mu.Lock()
@@ -137,18 +173,19 @@ func compressedForm(b *kmsg.RecordBatch) string {
 	return string(b.Records)
 }
 
-// checkStoredBatches requires a restored broker to return the producer's compressed bytes. They have then survived
-// replication, the run's moves and the backup.
+// checkStoredBatches requires a restored broker to return the producer's compressed bytes, unless compaction may have
+// rewritten the batch. They have then survived replication, the run's moves and the backup.
 func (s *storage) checkStoredBatches(n *simcluster.Node) {
-	if s.model.compacts || s.load.edge != s.load.client { // compaction rewrites batches, and a relay expands them
+	if s.load.edge != s.load.client { // a relay expands batches
 		return
 	}
 	c := &kafkatest.Client{User: simcluster.Tenant, Token: s.c.Token, Dial: func(ctx context.Context) (net.Conn, error) {
 		return s.c.Net.Host(simcluster.ClientHost).DialContext(ctx, "tcp", n.Config.Kafka.Listen)
 	}}
 	defer c.Close()
-	for offset, forms := range s.produced {
-		if offset < s.trimmed || offset >= s.backedUp || slices.Contains(forms, "") {
+	for offset, sent := range s.produced {
+		forms := sent.forms
+		if offset < s.trimmed || offset >= s.backedUp || slices.Contains(forms, "") || !s.model.retainsAll(offset, sent.count) {
 			continue
 		}
 		response, err := c.FetchRaw(s.t.Context(), tablePartition, int64(offset), 0)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +20,12 @@ const maxValueBytes = 400
 
 var tablePartition = kafkatest.Partition{Topic: tableStream}
 
+// producedBatch is an acknowledged Kafka batch.
+type producedBatch struct {
+	count int
+	forms []string // in which it was sent; "" is plain
+}
+
 // updateSource updates a few keys. It never reuses a deleted key, so no later record hides a key that returns.
 type updateSource struct {
 	name        string
@@ -32,7 +37,7 @@ func (u *updateSource) batch(rng *rand.Rand) (updates []update) {
 	for range 1 + rng.IntN(8) {
 		u.count++
 		slot := min(rng.IntN(len(u.generations)), rng.IntN(len(u.generations))) // the last keys live long
-		next := update{key: fmt.Sprint(u.name, slot, "-", u.generations[slot]), value: fmt.Sprint(u.count, strings.Repeat("v", rng.IntN(maxValueBytes)))}
+		next := update{key: fmt.Sprint(u.name, slot, "/", u.generations[slot]), value: fmt.Sprint(u.count, strings.Repeat("v", rng.IntN(maxValueBytes)))}
 		switch n := rng.IntN(40); {
 		case n == 0:
 			next.key = ""
@@ -56,7 +61,7 @@ func (s *storage) acknowledge(u update, offset uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u.offset = offset
-	i, taken := slices.BinarySearchFunc(s.model.log, u, func(a, b update) int { return cmp.Compare(a.offset, b.offset) })
+	i, taken := slices.BinarySearchFunc(s.model.log, u, byOffset)
 	if taken {
 		s.t.Errorf("acknowledgement of %v: got the offset of %v, want a new offset", u, s.model.log[i])
 	}
@@ -124,8 +129,8 @@ func (s *storage) startProducer() {
 			b.Records = append(b.Records, kafkatest.Record{Key: bytesOrNil(u.key), Value: bytesOrNil(u.value), TimeMillis: int64(1e12 - i)})
 		}
 		forms = append(forms, compressedForm(b.Message()))
-		if plain := (kafkatest.Batch{Records: b.Records}); len(b.Message().Records) > len(plain.Message().Records)-100 {
-			forms = append(forms, "") // the broker stores a batch plain if compression saves next to nothing
+		if plain := (kafkatest.Batch{Records: b.Records}); !s.finalized.Load() || len(b.Message().Records) > len(plain.Message().Records)-100 {
+			forms = append(forms, "") // the broker stores a batch plain before finalizing, or if compression saves next to nothing
 		}
 		offsets, err := c.Produce(ctx, tablePartition, b)
 		if len(offsets) == 0 || rng.IntN(5) == 0 {
@@ -136,7 +141,7 @@ func (s *storage) startProducer() {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.produced[uint64(offsets[0])] = forms
+		s.produced[uint64(offsets[0])] = producedBatch{len(updates), forms}
 		updates, forms, s.pending = nil, nil, 0
 		return nil
 	})

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -15,6 +17,8 @@ type update struct {
 
 func (u update) String() string { return fmt.Sprintf("%d:%s=%.12q", u.offset, u.key, u.value) }
 
+func byOffset(a, b update) int { return cmp.Compare(a.offset, b.offset) }
+
 // replay is what one reader has received from the offsets [from, end).
 type replay struct {
 	reader    string
@@ -22,6 +26,8 @@ type replay struct {
 	updates   []update
 	// atOnce means that the reader read to the shard's end well within the tombstone lifetime, so its table is right.
 	atOnce bool
+	prefix string  // of the keys that the reader selected
+	point  *uint64 // the highest compaction point that the reader can have met, or nil if it is unknown
 }
 
 // tableModel is a log from which nothing was removed.
@@ -39,26 +45,43 @@ func tableOf(updates []update) map[string]update {
 	return table
 }
 
-// removable reports whether compaction may remove record i.
-func (m *tableModel) removable(i int) bool {
+// removable reports whether compaction up to point may remove record i.
+func (m *tableModel) removable(i int, point uint64) bool {
 	u, later := m.log[i], m.log[i+1:]
-	if !m.compacts || u.key == "" || len(later) == 0 {
+	if !m.compacts || u.key == "" || u.offset >= point {
 		return false
 	}
-	return m.purges && u.value == "" || slices.ContainsFunc(later, func(l update) bool { return l.key == u.key })
+	return m.purges && u.value == "" || slices.ContainsFunc(later, func(l update) bool { return l.key == u.key && l.offset < point })
+}
+
+// maxPoint returns the offset of the newest record, which the compaction point never passes.
+func (m *tableModel) maxPoint() uint64 { return m.log[len(m.log)-1].offset }
+
+// retainsAll reports whether compaction must keep all of the count records from offset on.
+func (m *tableModel) retainsAll(offset uint64, count int) bool {
+	first, _ := slices.BinarySearchFunc(m.log, update{offset: offset}, byOffset)
+	for i := range count {
+		if m.removable(first+i, m.maxPoint()) {
+			return false
+		}
+	}
+	return true
 }
 
 // check returns an error unless r is the log without some removable records.
 func (m *tableModel) check(r *replay) error {
 	var want []update
-	rest := r.updates
+	rest, point := r.updates, m.maxPoint()
+	if r.point != nil {
+		point = min(point, *r.point)
+	}
 	for i, u := range m.log {
 		switch {
-		case u.offset < r.from || u.offset >= r.end:
+		case u.offset < r.from || u.offset >= r.end || !strings.HasPrefix(u.key, r.prefix):
 			continue
 		case len(rest) > 0 && rest[0] == u:
 			rest = rest[1:]
-		case !m.removable(i):
+		case !m.removable(i, point):
 			return fmt.Errorf("%s: got %v, want %v", r.reader, rest[:min(len(rest), 1)], u)
 		}
 		want = append(want, u)
@@ -74,14 +97,12 @@ func (m *tableModel) check(r *replay) error {
 
 // survivors returns the most records that a settled log has. The newest record supersedes none.
 func (m *tableModel) survivors() (n int) {
-	older := *m
-	older.log = m.log[:len(m.log)-1]
-	for i := range older.log {
-		if !older.removable(i) {
+	for i := range m.log {
+		if !m.removable(i, m.maxPoint()) {
 			n++
 		}
 	}
-	return n + 1
+	return n
 }
 
 func TestTableModel(t *testing.T) {
@@ -89,16 +110,19 @@ func TestTableModel(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		offsets []int
+		point   uint64
 		valid   bool
 	}{
-		{"whole", []int{0, 1, 2, 3, 4}, true},
-		{"compacted", []int{1, 4}, true},
-		{"deleted key returns", []int{0, 1, 4}, false},
-		{"record without a key is lost", []int{4}, false},
-		{"newest value is lost", []int{1, 3}, false},
-		{"duplicate", []int{1, 4, 4}, false},
+		{"whole", []int{0, 1, 2, 3, 4}, 0, true},
+		{"compacted", []int{1, 3, 4}, 4, true},
+		{"deleted key returns", []int{0, 1, 3, 4}, 4, false},
+		{"record without a key is lost", []int{3, 4}, 4, false},
+		{"newest value is lost", []int{1, 3}, 4, false},
+		{"duplicate", []int{1, 3, 4, 4}, 4, false},
+		{"record at the point supersedes", []int{1, 2, 3, 4}, 2, false},
+		{"point passes the newest record", []int{1, 4}, 5, false},
 	} {
-		r := &replay{reader: c.name, end: 5, atOnce: true}
+		r := &replay{reader: c.name, end: 5, atOnce: true, point: &c.point}
 		for _, i := range c.offsets {
 			r.updates = append(r.updates, m.log[i])
 		}
