@@ -93,8 +93,7 @@ func (f cleanerFixture) publish(records string) {
 
 func (f cleanerFixture) configure(settings admin.Compaction) {
 	f.t.Helper()
-	_, err := f.Node("a").Admin().UpdateStream(bounded(f.t), named("s"), admin.StreamChange{Compaction: &settings})
-	testkit.Must(f.t, err)
+	replaceCompaction(f.t, f.Node("a").Admin(), settings)
 }
 
 // wantAfter checks the records of every running replica after some simulated time.

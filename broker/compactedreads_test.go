@@ -32,8 +32,7 @@ func purgingCompaction(enabled bool) admin.Compaction {
 
 func (s *sparseStream) setCompaction(enabled bool) {
 	s.t.Helper()
-	_, err := s.core.Admin().UpdateStream(s.t.Context(), named("s"), admin.StreamChange{Compaction: new(purgingCompaction(enabled))})
-	testkit.Must(s.t, err)
+	replaceCompaction(s.t, s.core.Admin(), purgingCompaction(enabled))
 }
 
 func simulateSparseStream(t *testing.T, test func(*testing.T, *sparseStream)) {

@@ -29,7 +29,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 	}
 	change, _ := diffSpec(want, s.actual.Spec)
 	change.Owner = &self
-	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: &owner}
+	change.If.Incarnation, change.If.Owner = s.actual.Incarnation, &owner
 	d.call, d.change = callUpdate, change
 	d.event = &pendingEvent{
 		reason: "StreamAdopted", action: "Adopt",

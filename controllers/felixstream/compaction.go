@@ -20,7 +20,7 @@ func desiredCompaction(c *v1alpha1.Compaction) admin.Compaction {
 	}
 	duration := func(d *metav1.Duration) admin.Duration { return admin.Duration(cmp.Or(d, &metav1.Duration{}).Duration) }
 	out := admin.Compaction{Enabled: c.Enabled, MinLag: duration(c.MinLag), MaxLag: duration(c.MaxLag), TombstoneLifetime: duration(c.TombstoneLifetime)}
-	if c.Enabled {
+	if out.OptOut = !c.Enabled; c.Enabled {
 		out.TombstoneLifetime = cmp.Or(out.TombstoneLifetime, defaultTombstoneLifetime)
 	}
 	return out

@@ -12,6 +12,7 @@ import (
 func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
 	have := desiredSpec(&v1alpha1.FelixStream{})
 	have.StorageCompression, have.Compaction = "zstd", admin.Compaction{Enabled: true, TombstoneLifetime: defaultTombstoneLifetime}
+	optOut := admin.StreamChange{Compaction: &admin.Compaction{OptOut: true}, If: admin.StreamCondition{Compaction: &have.Compaction}}
 	hashes := map[string]string{}
 	for name, tt := range map[string]struct {
 		spec    v1alpha1.FelixStreamSpec
@@ -21,7 +22,7 @@ func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
 		"unset":          {},
 		"equal":          {spec: v1alpha1.FelixStreamSpec{StorageCompression: "Zstd", Compaction: &v1alpha1.Compaction{Enabled: true}}},
 		"no compression": {spec: v1alpha1.FelixStreamSpec{StorageCompression: "None"}, want: admin.StreamChange{StorageCompression: new("none")}},
-		"no compaction":  {spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}, want: admin.StreamChange{Compaction: &admin.Compaction{}}},
+		"no compaction":  {spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}, want: optOut},
 		"more shards":    {spec: v1alpha1.FelixStreamSpec{Shards: 2}, refused: true},
 	} {
 		s := &v1alpha1.FelixStream{Spec: tt.spec}
@@ -44,5 +45,13 @@ func TestCompactionOptOutIsNotDrift(t *testing.T) {
 	want, _ := targetSpec(s, have)
 	if _, diffs := diffSpec(want, have); len(diffs) != 0 {
 		t.Errorf("compare with a stream that opted out: got %q, want no difference", diffs)
+	}
+}
+
+func TestDisabledCompactionOptsOutAlthoughCompactionIsOff(t *testing.T) {
+	s := &v1alpha1.FelixStream{Spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}}
+	got := decideUpdate(&snapshot{stream: s, actual: &admin.Stream{Spec: desiredSpec(&v1alpha1.FelixStream{})}}, decision{}).change
+	if got.Compaction == nil || !got.Compaction.OptOut || got.If.Compaction == nil {
+		t.Errorf("update: got %+v if %+v, want a conditional opt-out", got.Compaction, got.If.Compaction)
 	}
 }

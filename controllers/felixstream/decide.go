@@ -172,7 +172,7 @@ func decideUpdate(s *snapshot, d decision) decision {
 		d.settingsProblem = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d
 	}
-	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: new(ownerOf(s.stream))}
+	change.If.Incarnation, change.If.Owner = s.actual.Incarnation, new(ownerOf(s.stream))
 	d.call, d.change = callUpdate, change
 	d.event = &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(diffs, "; ")}
 	if drifted {

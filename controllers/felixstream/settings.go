@@ -90,7 +90,6 @@ func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.Stre
 	if s.Spec.Compaction == nil {
 		want.Compaction = have.Compaction
 	}
-	want.Compaction.OptOut = have.Compaction.OptOut && !want.Compaction.Enabled
 	if want.Compaction.Enabled && want.Shards > have.Shards { // the brokers would reject the other settings too
 		unresolvable = cmp.Or(unresolvable, fmt.Sprintf("%d shards instead of %d (a compacted stream cannot gain shards)", have.Shards, want.Shards))
 		want.Shards = have.Shards
@@ -146,8 +145,12 @@ func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []s
 		note("storageCompression", *change.StorageCompression, cmp.Or(have.StorageCompression, admin.CompressionNone))
 	}
 	if want.Compaction != have.Compaction {
-		change.Compaction = new(want.Compaction)
-		note("compaction", formatCompaction(want.Compaction), formatCompaction(have.Compaction))
+		change.Compaction, change.If.Compaction = new(want.Compaction), new(have.Compaction)
+		current := formatCompaction(have.Compaction)
+		if !have.Compaction.Enabled && !have.Compaction.OptOut {
+			current = "unset"
+		}
+		note("compaction", formatCompaction(want.Compaction), current)
 	}
 	return change, diffs
 }

@@ -64,6 +64,10 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	if e.Epochs.Sealing && onlyCount && *requested.Shards == e.Spec.Shards {
 		return nil, unavailableError("cannot cancel adding shards to stream %s while an attempt is in progress", e.Spec.Name)
 	}
+	requested, err := guardCompaction(e, requested)
+	if err != nil {
+		return nil, err
+	}
 	change, err := a.protectRecords(ctx, e, requested)
 	if err != nil {
 		return nil, err

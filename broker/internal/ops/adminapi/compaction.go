@@ -27,6 +27,28 @@ func compactionView(s compaction.Status) admin.ShardCompaction {
 	}
 }
 
+// guardCompaction protects records from a change of compaction that has no precondition, and so may be based on outdated
+// settings. Such a change opts out if it leaves compaction off, and cannot undo a setting that retains records.
+func guardCompaction(e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+	if change.Compaction == nil || change.If.Compaction != nil {
+		return change, nil
+	}
+	before, after := e.Spec.Compaction, change.Apply(e.Spec).Compaction
+	const remedy = "send the current compaction settings as if.compaction to confirm the change"
+	switch {
+	case !after.Enabled:
+		after.OptOut = true
+		change.Compaction = &after
+	case !before.Enabled && (before.OptOut || e.EverCompacted()):
+		return change, fatalError(admin.CodeConflict, "compaction of stream %s was switched off; %s", e.Spec.Name, remedy)
+	case after.MinLag < before.MinLag || after.TombstoneLifetime < before.TombstoneLifetime:
+		return change, fatalError(admin.CodeConflict, "the update shortens min_lag or tombstone_lifetime of stream %s; %s", e.Spec.Name, remedy)
+	default:
+		change.If.Compaction = &before
+	}
+	return change, nil
+}
+
 // allowCompaction lets a change enable compaction on a stream that has gained shards, if every record from before the
 // last addition has been removed. The change's ShardLimit makes it fail if shards are added meanwhile.
 func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change catalog.Change) catalog.Change {

@@ -284,8 +284,9 @@ func TestUnfinalizedBrokerRestoresOnlyPlainRecords(t *testing.T) {
 		source, target := &deployment{Client: current.Admin(), records: current.Client(), t: t}, old.Start().Admin()
 		table := source.createTable(time.Hour)
 		table.Write(source.records, 1000, "a", "a", "b")
+		on, off := new(table.Spec("", time.Hour).Compaction), new(admin.Compaction)
 		backUpWithoutSettings := func() {
-			_, err := source.UpdateStream(t.Context(), table.Name, admin.StreamChange{StorageCompression: new("none"), Compaction: new(admin.Compaction)})
+			_, err := source.UpdateStream(t.Context(), table.Name, admin.StreamChange{StorageCompression: new("none"), Compaction: off, If: admin.StreamCondition{Compaction: on}})
 			testkit.Must(t, err)
 			r.create(source)
 		}
@@ -295,7 +296,7 @@ func TestUnfinalizedBrokerRestoresOnlyPlainRecords(t *testing.T) {
 			t.Errorf("restored log: got %d plain values, want 3", got)
 		}
 
-		_, err := source.UpdateStream(t.Context(), table.Name, admin.StreamChange{Compaction: new(table.Spec("", time.Hour).Compaction)})
+		_, err := source.UpdateStream(t.Context(), table.Name, admin.StreamChange{Compaction: on, If: admin.StreamCondition{Compaction: off}})
 		testkit.Must(t, err)
 		table.AwaitCompacted(source.Client, 0)
 		r = openRepository(t, t.TempDir()) // without chunks to reuse

@@ -49,7 +49,7 @@ func (s *storageFlags) apply(spec admin.StreamSpec) admin.StreamSpec {
 		}
 	}
 	if s.set.Changed(flagCompaction) {
-		spec.Compaction.Enabled = s.compaction.Enabled
+		spec.Compaction.Enabled, spec.Compaction.OptOut = s.compaction.Enabled, !s.compaction.Enabled
 	}
 	if s.set.Changed(flagMinLag) {
 		spec.Compaction.MinLag = s.compaction.MinLag
@@ -71,7 +71,6 @@ func (s *storageFlags) change(before admin.StreamSpec) (c admin.StreamChange) {
 	}
 	if after.Compaction != before.Compaction {
 		c.Compaction = &after.Compaction
-		c.Compaction.OptOut = !after.Compaction.Enabled && (before.Compaction.Enabled || before.Compaction.OptOut)
 		c.If.Compaction = &before.Compaction // the change repeats the other fields, which could undo a concurrent change
 	}
 	return c

@@ -56,3 +56,15 @@ func TestDescribeInterruptedCompaction(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactionFalseOptsOutAlthoughCompactionIsOff(t *testing.T) {
+	cmd, want := &cobra.Command{}, admin.Compaction{OptOut: true}
+	s := newStreamFlags(cmd, true)
+	testkit.Must(t, cmd.ParseFlags([]string{"--compaction=false"}))
+	if got := s.spec(admin.Name{}).Compaction; got != want {
+		t.Errorf("create: got %+v, want %+v", got, want)
+	}
+	if got := s.updateRequest(admin.StreamSpec{}).Compaction; got == nil || *got != want {
+		t.Errorf("update: got %+v, want %+v", got, want)
+	}
+}
