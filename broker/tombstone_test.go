@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -81,5 +82,78 @@ func TestTombstonesDifferFromEmptyValues(t *testing.T) {
 				t.Errorf("tombstones through %s: got %v, want %v", n.Name, got, want)
 			}
 		}
+	})
+}
+
+// publishToShard chooses a key's shard of stream s, as a Kafka producer does. A nil value is a tombstone.
+func publishToShard(t *testing.T, c *client.Client, shard uint32, key string, value []byte) {
+	t.Helper()
+	f, err := c.NewForwarder(streamOf("s"))
+	testkit.Must(t, err)
+	defer f.Close()
+	records, done := wire.RecordsOf(value), make(chan error, 1)
+	records.Meta = records.Meta.Append(1, wire.Attributes{Keyed: true, Key: []byte(key), Null: value == nil})
+	f.Send(&client.Forward{Shard: &shard, Records: records, Done: func(_ uint64, err error) { done <- err }})
+	testkit.Must(t, <-done)
+}
+
+func TestTombstoneIsRejectedWhileAnotherShardHasItsKey(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, withHTTP)
+		core := c.Members()[0]
+		createStream(t, core, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2, Compaction: admin.Compaction{Enabled: true}})
+		c.AddRelay("relay", c.Members(), withHTTP).Start()
+		var keys []string // the routing selects shard 0
+		for i := 0; len(keys) < 3; i++ {
+			if wire.ShardOf(fmt.Append(nil, i), true, 2, wire.RoutingModulo) == 0 {
+				keys = append(keys, fmt.Sprint(i))
+			}
+		}
+		for _, n := range c.Nodes() {
+			cl, site := n.Client(), &httpSite{t: t, c: c, core: core, at: n}
+			p, err := cl.NewPublisher(streamOf("s"), client.PublisherConfig{Idempotent: true, Linger: time.Millisecond})
+			testkit.Must(t, err)
+			deleteAll := func() (err error) {
+				var last *client.Pending
+				for _, key := range keys {
+					last, err = p.Publish(bounded(t), client.Message{Key: []byte(key), Tombstone: true})
+					testkit.Must(t, err)
+				}
+				_, err = last.Wait(bounded(t))
+				return err
+			}
+			publishToShard(t, cl, 0, keys[0], []byte("in its own shard"))
+			publishToShard(t, cl, 1, keys[1], []byte("live"))
+			publishToShard(t, cl, 1, keys[2], []byte("deleted"))
+			publishToShard(t, cl, 1, keys[2], nil)
+
+			if err, want := deleteAll(), fmt.Sprintf("key %q has a value in shard 1", keys[1]); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("delete through %s: got %v, want %s", n.Name, err, want)
+			}
+			const post = "POST " + streamURL + "records?tombstone=true&key="
+			site.check(post+keys[0], "", http.StatusOK, `"shard":0`)
+			site.check(post+keys[1], "", http.StatusBadRequest, "--shard 1")
+			site.check(post+keys[2], "", http.StatusOK, `"shard":0`)
+			publishToShard(t, cl, 1, keys[1], nil)
+			if err := deleteAll(); err != nil {
+				t.Errorf("delete through %s after the remedy: got %v, want success", n.Name, err)
+			}
+		}
+	})
+}
+
+func TestTombstoneIsRejectedWhileAnotherShardIsDown(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, withHTTP)
+		createStream(t, c.Members()[0], admin.StreamSpec{Name: named("s"), Durability: "Durable", Shards: 2, Compaction: admin.Compaction{Enabled: true}})
+		st, err := c.Members()[0].Admin().Stream(bounded(t), named("s"))
+		testkit.Must(t, err)
+		site := &httpSite{t: t, c: c, at: c.Node(st.Shards[0].Owner)}
+		publishToShard(t, site.at.Client(), 1, "cy", []byte("live")) // the routing selects shard 0
+		c.Node(st.Shards[1].Owner).Kill()
+		site.check("POST "+streamURL+"records?key=cy&tombstone=true", "", http.StatusServiceUnavailable, "search of shard 1")
+		site.check("POST "+streamURL+"records?key=cy", "value", http.StatusOK, `"offset":0`)
 	})
 }

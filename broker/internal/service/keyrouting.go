@@ -14,6 +14,9 @@ type KeyRouting interface {
 	ClearRouted(context.Context, *stream.Stream) error
 	// FindMessageIDs asks a shard, on any broker, for message IDs. It retries until the context ends.
 	FindMessageIDs(ctx context.Context, st *stream.Stream, shard uint32, ids [][]byte) (stream.KnownIDs, error)
+	// FindLiveKey asks a shard, on any broker, for one of the keys whose newest record there is not a tombstone. It
+	// retries until the context ends.
+	FindLiveKey(ctx context.Context, st *stream.Stream, shard uint32, keys [][]byte) (key []byte, found bool, _ error)
 }
 
 // epochOf returns the epoch that writes to st carry, or 0 if its shards cannot be sealed.

@@ -45,6 +45,10 @@ func (d *growingDirectory) FindMessageIDs(ctx context.Context, _ *stream.Stream,
 	return s.FindMessageIDs(ctx, ids)
 }
 
+func (d *growingDirectory) FindLiveKey(context.Context, *stream.Stream, uint32, [][]byte) ([]byte, bool, error) {
+	return nil, false, errors.New("a routed publish searched another shard")
+}
+
 func newGrowingDirectory(t *testing.T, random *rand.Rand) *growingDirectory {
 	t.Helper()
 	d := new(growingDirectory)

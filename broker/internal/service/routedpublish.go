@@ -49,6 +49,9 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 	case r.plan.foreign:
 		e = r.gate.svc.admitForeignKeys(ctx, st)
 	}
+	if e == nil && !r.plan.outdated {
+		e = r.gate.svc.checkTombstones(ctx, st, r.plan.shard, r.p.Records)
+	}
 	if e == nil && len(st.History) > 0 && !r.p.HasProducer && r.p.Records.Meta.HasIDs() {
 		r.earlier, e = r.gate.findEarlierDuplicates(ctx, st, r.plan.shard, r.p.Records)
 	}

@@ -42,6 +42,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
 	handleShardCall[markRequest](s, streams, methodMark)
+	handleShardCall[liveKeyRequest](s, streams, methodLiveKey)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {

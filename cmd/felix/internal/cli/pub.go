@@ -64,6 +64,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.BoolVar(&o.tombstone, "tombstone", false, "publish a null value for --key, or else for each input record as a key")
+	shard := f.Uint32("shard", 0, "with --tombstone and --key, the shard to delete the key from, if a Kafka producer stored it there")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
 	f.BoolVar(&o.publisher.Unacked, "unacked", false, "disable acknowledgements after the first record; the broker may drop records under load")
@@ -88,6 +89,9 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		o.stdin = a.env.Stdin
 		if err := o.validate(); err != nil {
 			return err
+		}
+		if f.Changed("shard") {
+			return a.deleteFromShard(cmd.Context(), stream, *shard, o)
 		}
 		if isStdinDash(cmd, args, 1) {
 			o.args, o.stdin = nil, &dashInput{stdin: a.env.Stdin}

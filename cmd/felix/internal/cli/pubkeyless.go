@@ -26,7 +26,7 @@ func (a *app) warnOfUnroutedKeys(ctx context.Context, c *client.Client, stream c
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	d, err := c.Describe(ctx, stream, nil) // the publish reports any error
-	if err == nil && d.Count > 1 && d.Details != nil && (!d.Details.Routed || d.Details.ShardHistory != nil) {
-		fmt.Fprintln(a.env.Stderr, "warning: a tombstone affects only its own shard, and can miss records from Kafka clients or from before shards were added")
+	if err == nil && d.Count > 1 && d.Details != nil && !d.Details.Compacted && (!d.Details.Routed || d.Details.ShardHistory != nil) {
+		fmt.Fprintln(a.env.Stderr, "warning: a tombstone affects only its own shard; brokers check the other shards for its key only if compaction is enabled")
 	}
 }
