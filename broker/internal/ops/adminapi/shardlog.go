@@ -155,6 +155,9 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		var in stream.Import
 		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {
 			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), e.ShardHistory, req.GroupPolicies)
+			if err == nil {
+				err = describeFinalControlRun(ctx, st.Shard)
+			}
 		}
 		if err == nil {
 			resp.Next, err = st.Shard.Archive.Import(ctx, in)
