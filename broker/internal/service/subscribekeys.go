@@ -67,7 +67,8 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 	}
 	mark := at.Shard.Mark()
 	if _, ok := at.Place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() { // only the source has a key index
-		if offset, ok := at.Shard.OffsetOfLastInRing(ctx, o.Keys, n, mark); ok {
+		// A mirror that ends below a sealed tail may lack records that precede the key's records in other shards.
+		if offset, ok := at.Shard.OffsetOfLastInRing(ctx, o.Keys, n, mark); ok && mark >= o.SealedTail {
 			return c.subscribeAtFound(at, o, offset, mark)
 		}
 		resolved := o

@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -33,5 +34,38 @@ func TestLastRecordsEndAtTheLiveOffsetWhileTheShardGrows(t *testing.T) {
 	defer sub.Close()
 	if start, live, mark := sub.StartOffset(), sub.LiveOffset(), at.Shard.Mark(); start != 1 || live != 3 || mark != 6 {
 		t.Errorf("start %d, live offset %d and mark %d; want 1, 3 and 6", start, live, mark)
+	}
+}
+
+// laggingMirror is an empty mirror whose source has five matching records.
+type laggingMirror struct{ *stream.Shard }
+
+func (laggingMirror) Prepare(context.Context, wire.Start) (stream.Prepared, error) {
+	return stream.Prepared{}, nil
+}
+
+func (laggingMirror) PrepareMatching(_ context.Context, start wire.Start, _ wire.KeyFilter) (stream.Prepared, error) {
+	if start.Last() == 0 {
+		return stream.Prepared{Offset: start.Offset}, nil
+	}
+	return stream.Prepared{Offset: 5 - start.Last(), Live: 5}, nil
+}
+
+func TestMirrorBelowASealedTailAsksItsSourceForTheLastRecords(t *testing.T) {
+	s, src := newSource(t, false, auth.NewPrincipal("u", "t", peerPermissions))
+	st, err := src.Stream()
+	testkit.Must(t, err)
+	at, err := s.conn.Resolve(st, 0, nil)
+	testkit.Must(t, err)
+	at.Place = laggingMirror{at.Shard}
+
+	for tail, want := range map[uint64][2]uint64{0: {0, 0}, 5: {3, 5}} {
+		o := stream.SubscribeOptions{Start: wire.StartAtLast(2), Keys: client.Keys("k"), Offsets: true, Lagged: true, SealedTail: tail}
+		sub, err := s.conn.subscribeAt(&at, o)
+		testkit.Must(t, err)
+		if got := [2]uint64{sub.StartOffset(), sub.LiveOffset()}; got != want {
+			t.Errorf("start and live offset with sealed tail %d: got %v, want %v", tail, got, want)
+		}
+		sub.Close()
 	}
 }
