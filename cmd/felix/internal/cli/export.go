@@ -35,8 +35,10 @@ func (a *app) exportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export STREAM",
 		Short: "Print records from a stopped broker's data directory",
-		Long: `Print a stream's records from a data directory, each key's in order, in the formats of 'felix sub'. STREAM is
+		Long: `Print a stream's records from a data directory, in the formats of 'felix sub'. STREAM is
 [[TENANT/]NAMESPACE/]NAME. The command needs no broker, quorum or token, and does not modify the directory.
+
+` + keyOrderHelp + `
 
 A cluster member has only the shards assigned to it, and its replicas may lack the newest records. If data is corrupt or
 missing, the command prints the readable records and exits with status 1.`,

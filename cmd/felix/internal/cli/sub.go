@@ -33,16 +33,20 @@ type subOptions struct {
 	unsharded     bool          // whether the broker predates sharding
 }
 
+const keyOrderHelp = `Records are ordered within a shard. A key keeps its order across shards added in format version 8, but only
+approximately with Kafka producers, older clients or earlier additions. A key has no order across shards if Kafka and
+other clients both write it, or if it moved before format version 7.`
+
 func (a *app) subCommand() *cobra.Command {
 	o := &subOptions{}
 	cmd := &cobra.Command{
 		Use:   "sub STREAM",
 		Short: "Subscribe to a stream and print its records",
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
-shards, including any that are added while it runs. Records are ordered within a shard and for each key.
+shards, including any that are added while it runs. With --key or --key-prefix, the broker sends only the
+matching records.
 
-With --key or --key-prefix, the broker sends only the records that match. Each key's stored records are then printed
-oldest first, even if added shards moved the key.
+` + keyOrderHelp + `
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never
@@ -69,7 +73,7 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
-	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key, at most 10000")
+	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key across added shards, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
