@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -321,6 +322,22 @@ func TestCleanerRemovalsReachARelay(t *testing.T) {
 				if e, err := sub.Next(bounded(t)); err != nil || string(e.Payload) != string(want) || e.Gap != 0 {
 					t.Fatalf("read %s through the relay: got %+v, %v; want %c", payloads, e, err, want)
 				}
+			}
+		}
+	})
+}
+
+func TestCleanerRetainsProducersDespiteACorruptSnapshot(t *testing.T) {
+	simulateCleaner(t, "Durable", eagerCompaction(), func(t *testing.T, f cleanerFixture) {
+		a, want := f.Node("a"), f.send("a1", &stream.Publish{HasProducer: true, Producer: 7})
+		f.publish("a2 b1")
+		f.wantAfter(3*time.Second, "a2 b1")
+		for _, pattern := range []string{"0*.state", "compaction.state"} { // the first restart repairs the snapshot
+			a.Stop()
+			testkit.Must(t, vfs.WriteFileAtomic(a.Disk(), slices.Max(glob(a, "streams/*/*/s/*/0/"+pattern)), []byte("corrupt"), 0o600))
+			a.Start()
+			if got := f.send("a1", &stream.Publish{HasProducer: true, Producer: 7}); got != want {
+				t.Fatalf("retry with a corrupt %s: got offset %d, want %d", pattern, got, want)
 			}
 		}
 	})

@@ -180,6 +180,9 @@ func (c *compactor) runPass(ctx context.Context) error {
 	if err := c.l.raiseCompactionMarks(CompactionMarks{Point: c.opts.Point, Purged: c.purged}); err != nil {
 		return err
 	}
+	if err := c.l.storeSpareState(); err != nil {
+		return err
+	}
 	from, to, removed := uint64(0), c.end, c.progress.Removed
 	if c.end <= m.Cleaned { // only tombstones are due
 		from, to = m.Swept, c.purged

@@ -436,6 +436,7 @@ func TestCompactedRecordsCannotReplaceStateSnapshot(t *testing.T) {
 	l, _ := mustOpen(t, d.compactConfig())
 	mustCompact(t, l, o)
 	mustClose(t, l)
+	d.flip(diskDir+"/"+spareStateName, stateHeaderLen, 0)
 	newest, ioErr := d.path(h.next, stateSuffix), errors.New("transient")
 	d.fs.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: faultfs.HasSuffix(newest), Err: ioErr})
 	if _, _, err := Open(d.compactConfig()); !errors.Is(err, ioErr) {
@@ -445,4 +446,14 @@ func TestCompactedRecordsCannotReplaceStateSnapshot(t *testing.T) {
 	if _, rec := mustOpen(t, d.compactConfig()); !rec.StateLost {
 		t.Fatalf("open with a corrupt snapshot = %+v, want StateLost", rec)
 	}
+}
+
+func TestCompactionReplacesCorruptStateSnapshotFirst(t *testing.T) {
+	d, h, o := dirtyDisk(t, 1)
+	l, _ := mustOpen(t, d.compactConfig())
+	d.flip(d.path(h.next, stateSuffix), stateHeaderLen, 0)
+	if p, err := l.Compact(t.Context(), o); !errors.Is(err, ErrNotSealed) || p.WrittenBytes > 0 || l.SealedEnd() >= o.Point {
+		t.Fatalf("compact = %+v, %v, sealed to %d; want no writes and a request for SaveState", p, err, l.SealedEnd())
+	}
+	mustCompact(t, l, o)
 }

@@ -48,5 +48,5 @@ func (l *Log) SaveState() error {
 		return err
 	}
 	l.stateFrom.Store(w.seg.base)
-	return nil
+	return l.storeSpareState()
 }

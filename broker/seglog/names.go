@@ -19,6 +19,7 @@ const (
 	stateSuffix     = ".state"
 	markName        = "durable.mark"
 	compactionName  = "compaction.mark"
+	spareStateName  = "compaction.state"
 	startName       = "start.mark"
 	skippedName     = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
 	newSegmentName  = "segment" + vfs.TempSuffix     // a segment that a roll is creating
@@ -47,6 +48,7 @@ type dirListing struct {
 	hasStartMark   bool
 	hasSkipped     bool
 	hasCompaction  bool
+	hasSpareState  bool
 	other          []string
 }
 
@@ -55,6 +57,9 @@ func (ls *dirListing) auxiliaryFiles() []string {
 	names := slices.Clone(ls.keyRuns)
 	if ls.hasSkipped {
 		names = append(names, skippedName)
+	}
+	if ls.hasSpareState {
+		names = append(names, spareStateName)
 	}
 	if ls.hasStartMark {
 		names = append(names, startName)
@@ -101,6 +106,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasSkipped = true
 		case name == compactionName:
 			ls.hasCompaction = true
+		case name == spareStateName:
+			ls.hasSpareState = true
 		case name == startName:
 			ls.hasStartMark = true
 		case strings.HasSuffix(name, keyRunSuffix):

@@ -87,7 +87,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 	skipped := false // whether a newer snapshot exists but is unusable
 	for i, s := range slices.Backward(segs) {
 		base := s.base
-		b, err := readState(l.fs, l.cfg.Dir, base, l.cfg.Incarnation)
+		b, err := l.readStateOrSpare(base)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errBadState) {
 			unreadable = err
 		}
