@@ -342,3 +342,17 @@ func TestCleanerRetainsProducersDespiteACorruptSnapshot(t *testing.T) {
 		}
 	})
 }
+
+func TestCleanerLetsTheNewestRecordSupersede(t *testing.T) {
+	settings := eagerCompaction()
+	settings.TombstoneLifetime = admin.Duration(time.Second)
+	simulateCleaner(t, "Quorum", settings, func(t *testing.T, f cleanerFixture) {
+		for _, step := range [][2]string{{"a1 b1 a2", "b1 a2"}, {"b", "a2 b"}, {"a", "a"}, {"c1", "c1"}} {
+			f.publish(step[0])
+			f.wantAfter(5*time.Second, step[1])
+			if got := f.leader().Cleaning().Status().DirtyBytes; got != 0 {
+				t.Errorf("publish %s: got %d pending bytes, want 0", step[0], got)
+			}
+		}
+	})
+}

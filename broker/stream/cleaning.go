@@ -72,7 +72,7 @@ func (s *Shard) CheckCleaned(st *Stream, offset uint64) error {
 		return nil
 	}
 	due := s.Tables().Compaction().DueBefore(s.cfg.Now().Add(-st.TombstoneLifetime / 2).UnixMicro())
-	if max(offset, s.Oldest()) >= due || s.store.logStats().Compaction.Cleaned >= due || s.cleaning.Status().Stalled {
+	if max(offset, s.Oldest()) >= max(due, 1)-1 || s.store.logStats().Compaction.Cleaned >= due || s.cleaning.Status().Stalled {
 		return nil
 	}
 	return &Error{

@@ -51,11 +51,11 @@ func (m *tableModel) removable(i int, point uint64) bool {
 	if !m.compacts || u.key == "" || u.offset >= point {
 		return false
 	}
-	return m.purges && u.value == "" || slices.ContainsFunc(later, func(l update) bool { return l.key == u.key && l.offset < point })
+	return m.purges && u.value == "" && u.offset+1 < point || slices.ContainsFunc(later, func(l update) bool { return l.key == u.key && l.offset < point })
 }
 
-// maxPoint returns the offset of the newest record, which the compaction point never passes.
-func (m *tableModel) maxPoint() uint64 { return m.log[len(m.log)-1].offset }
+// maxPoint returns the offset after the newest record, which the compaction point never passes.
+func (m *tableModel) maxPoint() uint64 { return m.log[len(m.log)-1].offset + 1 }
 
 // retainsAll reports whether compaction must keep all of the count records from offset on.
 func (m *tableModel) retainsAll(offset uint64, count int) bool {
@@ -95,7 +95,7 @@ func (m *tableModel) check(r *replay) error {
 	return nil
 }
 
-// survivors returns the most records that a settled log has. The newest record supersedes none.
+// survivors returns the most records that a settled log has.
 func (m *tableModel) survivors() (n int) {
 	for i := range m.log {
 		if !m.removable(i, m.maxPoint()) {
@@ -120,7 +120,8 @@ func TestTableModel(t *testing.T) {
 		{"newest value is lost", []int{1, 3}, 4, false},
 		{"duplicate", []int{1, 3, 4, 4}, 4, false},
 		{"record at the point supersedes", []int{1, 2, 3, 4}, 2, false},
-		{"point passes the newest record", []int{1, 4}, 5, false},
+		{"newest record supersedes", []int{1, 4}, 5, true},
+		{"last tombstone below the point is lost", []int{1, 3, 4}, 3, false},
 	} {
 		r := &replay{reader: c.name, end: 5, atOnce: true, point: &c.point}
 		for _, i := range c.offsets {

@@ -110,8 +110,8 @@ func (k *Table) read(ctx context.Context, api *admin.Client) (Log, error) {
 	}
 }
 
-// AwaitCompacted waits until the log has one value for each key, and the given number of tombstones. The last write must
-// have added a key.
+// AwaitCompacted waits until the log has one value for each key, and the given number of tombstones. A tombstone remains if
+// it was the last write.
 func (k *Table) AwaitCompacted(api *admin.Client, tombstones int) {
 	k.t.Helper()
 	testkit.Retry(k.t, "compaction", 5*time.Second, func(ctx context.Context) error {

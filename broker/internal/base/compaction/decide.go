@@ -1,15 +1,21 @@
 package compaction
 
-import "felix.dev/felix/internal/shardstate"
+import (
+	"cmp"
+
+	"felix.dev/felix/internal/shardstate"
+)
 
 // quietDivisor lowers the dirty bytes that a shard without recent writes needs, so that it settles near its minimum size.
 const quietDivisor = 4
 
 // Dirty describes the records that the next decision could cover.
 type Dirty struct {
-	// End is the offset of the newest event, or of the first event within the minimum lag if that is lower. It is 0 if
+	// End is the offset after the newest event, or that of the first event within the minimum lag if that is lower. It is 0 if
 	// no event lies between the current decision and that offset.
 	End uint64
+	// EventsEnd is the offset after the shard's newest event, whatever the minimum lag.
+	EventsEnd uint64
 	// Bytes is the size of the records from the current decision to End, and CleanBytes that of the earlier records.
 	Bytes, CleanBytes int64
 	// YoungBytes is the size of the records that the minimum lag protects.
@@ -42,9 +48,13 @@ func (p Policy) nearLimit(d Dirty) bool {
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It
 // reports whether a command is needed, which may only start the lifetime of tombstones.
 func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
-	before, tombstonesBefore = current.Before, current.DueBefore(p.ExpiredMicros)
+	before = current.Before
 	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros || p.nearLimit(d) {
 		before = max(before, d.End)
 	}
+	// The newest event stays even if it is a tombstone, because Kafka clients hang if a fetch below the end returns nothing.
+	// So does the last offset of the decision, at which a copy may end.
+	last := max(min(before, cmp.Or(d.EventsEnd, before)), 1) - 1
+	tombstonesBefore = max(current.TombstonesBefore, min(current.DueBefore(p.ExpiredMicros), last))
 	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < current.Before
 }

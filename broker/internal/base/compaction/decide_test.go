@@ -30,6 +30,8 @@ func TestDecide(t *testing.T) {
 		"at both deadlines":   {dirty(1), Policy{OverdueMicros: 8, ExpiredMicros: 5}, 30, 10},
 		"overdue":             {dirty(1), Policy{OverdueMicros: 9}, 40, 10},
 		"expired tombstones":  {Dirty{}, Policy{ExpiredMicros: 6}, 30, 20},
+		"newest tombstone":    {Dirty{EventsEnd: 30}, Policy{ExpiredMicros: 99}, 30, 29},
+		"control record last": {Dirty{EventsEnd: 29}, Policy{ExpiredMicros: 99}, 30, 28},
 		"everything due":      {dirty(100), Policy{ExpiredMicros: 99}, 40, 30},
 	} {
 		before, tombstones, changed := Decide(current, tc.dirty, tc.policy)
@@ -54,7 +56,7 @@ func TestTombstonesRemainForOneToTwoLifetimes(t *testing.T) {
 			testkit.Must(t, b.Run(shardstate.CompactCommand(before, tombstones, state.Compaction().Before), shardstate.Input{TimeMicros: now}).Err)
 			state = b.Finish()
 			n := state.Compaction().TombstonesBefore
-			if n > 0 && now-decidedAt[n-1] < lifetime || n < before && now-decidedAt[n] > 2*lifetime {
+			if n > 0 && now-decidedAt[n-1] < lifetime || n+1 < before && now-decidedAt[n] > 2*lifetime {
 				t.Fatalf("decide every %d, at %d: got %+v, want tombstones to remain for %d to %d", period, now, state.Compaction(), lifetime, 2*lifetime)
 			}
 		}

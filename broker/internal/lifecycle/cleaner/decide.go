@@ -92,19 +92,19 @@ func (s *shard) measure(ctx context.Context, minLag time.Duration) (err error) {
 func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dirty, lastCutoff int64, _ error) {
 	b, err := s.Bounds(ctx)
 	from := max(b.Oldest, s.status.Before)
-	if err != nil || from+1 >= b.End {
+	if d.EventsEnd = b.End; err != nil || from >= b.End {
 		return d, math.MaxInt64, err
 	}
 	if d.FirstMicros, err = s.timeAt(ctx, from); err != nil || d.FirstMicros >= cutoff {
 		return d, d.FirstMicros, err
 	}
-	d.End, d.Bytes = b.End-1, s.Segments.BytesAfter(from)
+	d.End, d.Bytes = b.End, s.Segments.BytesAfter(from)
 	d.CleanBytes = s.Segments.BytesAfter(b.Oldest) - d.Bytes
 	if cutoff == math.MaxInt64 {
 		return d, cutoff, nil
 	}
 	young, found, err := s.OffsetForTime(ctx, cutoff)
-	if err != nil || !found || young > d.End {
+	if err != nil || !found || young >= d.End {
 		return d, math.MaxInt64, err
 	}
 	d.YoungBytes = s.Segments.BytesAfter(young)

@@ -34,17 +34,8 @@ func (m compactionMarks) copy(source compactionMarks, end uint64, empty bool) (_
 	return compactionMarks(next), restart
 }
 
-// minEnd returns the lowest offset at which a restored log may end. That log includes the record at Point, so it never
-// ends with removed offsets.
-func (m compactionMarks) minEnd() uint64 {
-	if m.Point == 0 {
-		return 0
-	}
-	return m.Point + 1
-}
-
 // isComplete reports whether the records include a successor of every record that compaction removed.
-func (s *shardBackup) isComplete() bool { return s.Next >= s.Compaction.minEnd() }
+func (s *shardBackup) isComplete() bool { return s.Next >= s.Compaction.Point }
 
 // acceptPage applies the copy rule to a page that continues the copy. If it returns false, it has emptied the copy.
 func (w *shardCopy) acceptPage(p page) (bool, error) {
@@ -74,7 +65,7 @@ func (r *Repository) checkCompactedUntil(ctx context.Context, plan []streamResto
 	for _, p := range plan {
 		for i := range p.Shards {
 			shard := &p.Shards[i]
-			need := shard.Compaction.minEnd()
+			need := shard.Compaction.Point
 			if p.skip || until.IsZero() || need <= max(shard.First, shard.settled) {
 				continue
 			}

@@ -306,3 +306,18 @@ func TestUnfinalizedBrokerRestoresOnlyPlainRecords(t *testing.T) {
 		}
 	})
 }
+
+func TestBackupOfALogThatEndsWithATombstone(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		table := source.createTable(time.Second)
+		table.Write(source.records, 1000, "a", "b", "c", "-a", "-b")
+		table.AwaitCompacted(source.Client, 1)
+		r.create(source)
+		r.restore(target, RestoreOptions{})
+		time.Sleep(time.Minute)
+		if log := table.Verify(target.Client); log.Values != 1 || log.Tombstones != 1 {
+			t.Errorf("restored log: got %+v, want one value and the last tombstone", log)
+		}
+	})
+}

@@ -227,7 +227,7 @@ func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shar
 		}
 		stripProducers(records, shard.Compaction.Point)
 		all, settled := len(records), 0
-		for settled < all && records[settled].Base < max(shard.settled, shard.Compaction.minEnd()) {
+		for settled < all && records[settled].Base < max(shard.settled, shard.Compaction.Point) {
 			settled++
 		}
 		records = records[:settled+len(recordsUntil(records[settled:], w.until))]

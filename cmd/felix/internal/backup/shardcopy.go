@@ -104,7 +104,7 @@ func (w *shardCopy) copyRecords(ctx context.Context) error {
 			}
 			w.result, w.buf, end = shardBackup{First: p.oldest, Next: p.oldest}, w.buf[:0], 0
 		}
-		end = max(cmp.Or(end, p.next), p.marks.minEnd(), w.result.Compaction.minEnd())
+		end = max(cmp.Or(end, p.next), p.marks.Point, w.result.Compaction.Point)
 		if w.result.Next < end {
 			if err := w.appendPage(ctx, p, recordsBelow(p.records, end)); err != nil {
 				return err
