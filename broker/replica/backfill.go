@@ -26,19 +26,22 @@ type backfill struct {
 	s       *shard
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
-	rebuild bool   // whether the log is corrupt or outdated and must be replaced
+	rebuild bool   // whether the log is corrupt and must be replaced
 	sender  string // see Group.sources
 	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
 	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If the field
 	// is 0, run uses this broker's current index.
 	applied uint64
 
+	staged    *stagedCopy // receives the records instead of the log, if the log is outdated
+	stagedEnd uint64      // the highest offset that any staged copy has reached
+
 	bytes      int64
 	resetCount int
 	buf        []byte
 }
 
-// run tries each peer in turn until the log is complete. If run fails, the records fetched so far are retained.
+// run tries each peer in turn until the log is complete. If run fails, the records appended to the log are retained.
 func (f *backfill) run(ctx context.Context) error {
 	if f.applied == 0 {
 		f.applied = f.s.g.begunIndex.Load()
@@ -50,9 +53,10 @@ func (f *backfill) run(ctx context.Context) error {
 		return nil
 	}
 	defer f.s.PauseCleaning()()
+	defer f.unstage()
 	err := errNoRecords
 	for _, node := range f.s.g.sources(f.sender) {
-		if err = f.fetchFrom(ctx, node); err == nil {
+		if err = f.completeFrom(ctx, node); err == nil {
 			f.s.g.preferSource(node)
 			return nil
 		}
@@ -79,10 +83,63 @@ func (f *backfill) prepare() error {
 	if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged {
 		f.rebuild = true
 	}
+	if f.rebuild {
+		return nil
+	}
+	return f.s.adoptStagedCopy()
+}
+
+// next returns the offset that follows the fetched records.
+func (f *backfill) next() uint64 {
+	if f.staged != nil {
+		return f.staged.next
+	}
+	return f.s.log.Next()
+}
+
+func (f *backfill) done() bool { return f.next() >= f.upTo && f.s.log.Err() == nil }
+
+// completeFrom completes the log from one peer. It reconnects while a staged copy advances, because a failed run
+// discards that copy.
+func (f *backfill) completeFrom(ctx context.Context, node string) error {
+	for {
+		before := f.stagedEnd
+		err := f.fetchFrom(ctx, node)
+		if f.staged == nil || err != nil && f.stagedEnd == before {
+			return err
+		}
+		if err == nil {
+			break
+		}
+	}
+	err := f.staged.commit()
+	if f.unstage(); err != nil {
+		return err
+	}
+	return f.s.adoptStagedCopy()
+}
+
+// stage starts the fetch again at base, into a staged copy.
+func (f *backfill) stage(base uint64) error {
+	f.unstage()
+	c, err := f.s.newStagedCopy()
+	if err == nil {
+		err = c.create(base)
+	}
+	if err != nil {
+		return err
+	}
+	f.resetCount++
+	f.staged, f.upTo = c, max(f.upTo, f.s.log.Next()+1)
 	return nil
 }
 
-func (f *backfill) done() bool { return f.s.log.Next() >= f.upTo && f.s.log.Err() == nil }
+func (f *backfill) unstage() {
+	if f.staged != nil {
+		f.staged.discard()
+		f.staged = nil
+	}
+}
 
 func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	g := f.s.g
@@ -100,30 +157,29 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		before, resets := f.s.log.Next(), f.resetCount
+		before, resets := f.next(), f.resetCount
 		if err := f.fetchPage(ctx, c); err != nil {
 			return err
 		}
-		if f.s.log.Next() == before && f.resetCount == resets && !f.done() {
+		if f.next() == before && f.resetCount == resets && !f.done() {
 			return errNoRecords
 		}
 		if f.done() {
 			if f.bytes > 0 {
-				g.cfg.Log.Info("fetched missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next())
+				g.cfg.Log.Info("fetched missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.next())
 			}
 			return nil
 		}
 		if time.Since(lastLogged) >= fetchLogInterval {
 			lastLogged = time.Now()
-			g.cfg.Log.Info("fetching missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.s.log.Next(), "of", f.upTo)
+			g.cfg.Log.Info("fetching missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.next(), "of", f.upTo)
 		}
 	}
 	return ErrNoShard
 }
 
 func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
-	log := f.s.log
-	at := max(log.Next(), f.oldest)
+	at := max(f.next(), f.oldest)
 	if f.rebuild {
 		at = f.oldest
 	}
@@ -154,29 +210,39 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		// Earlier releases can report an oldest offset inside a gap record, so restart after the gap.
 		return f.reset(end)
 	}
-	if f.rebuild || log.Next() < f.oldest {
+	if f.rebuild || f.next() < f.oldest {
 		if err := f.reset(at); err != nil {
 			return err
 		}
 	}
-	switch restart, err := f.s.acceptCopy(&p); {
+	switch restart, err := f.accept(&p); {
 	case err != nil:
 		return err
 	case restart:
 		f.s.g.cfg.Log.Info("fetching a shard from its start, because this replica missed tombstones that have been removed",
-			"shard", f.s.key, "offset", log.Next(), "purged", p.marks.Purged)
-		f.rebuild = true
-		return f.fetchPage(ctx, c) // recurses once, because an empty log accepts any page
+			"shard", f.s.key, "offset", f.next(), "purged", p.marks.Purged)
+		return f.stage(f.oldest)
 	}
 	// Also fetch the successors of removed records. If the peer lacks some, they arrive through the Raft log.
 	f.upTo = max(f.upTo, min(p.marks.Point, p.next))
-	return f.append(p.records)
+	return f.append(&p)
+}
+
+func (f *backfill) accept(p *page) (restart bool, _ error) {
+	if f.staged != nil {
+		return f.staged.accept(p), nil
+	}
+	return f.s.acceptCopy(p)
 }
 
 // reset empties the log and restarts it at base. Call reset only after a peer has confirmed that it has the records
 // from base onwards, or that the shard is dropped.
 func (f *backfill) reset(base uint64) error {
 	log := f.s.log
+	if f.staged != nil && base < log.Next() { // the log still has needed records
+		return f.stage(base)
+	}
+	f.unstage()
 	if err := f.s.withNewEpoch(func() error {
 		err := log.Reset(base)
 		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // a corrupt log cannot be reset, so delete its files
@@ -193,9 +259,9 @@ func (f *backfill) reset(base uint64) error {
 	return nil
 }
 
-// append appends the given records, skipping any that the log already contains.
-func (f *backfill) append(records []seglog.Record) error {
-	records, err := seglog.RecordsFrom(records, f.s.log.Next())
+// append appends a page's records, skipping any that were already fetched.
+func (f *backfill) append(p *page) error {
+	records, err := seglog.RecordsFrom(p.records, f.next())
 	if err != nil {
 		return fmt.Errorf("%w: %w", errFetchProtocol, err)
 	}
@@ -208,5 +274,13 @@ func (f *backfill) append(records []seglog.Record) error {
 	}
 	f.bytes += int64(n)
 	f.s.g.cfg.Metrics.Fetched(n)
-	return f.s.log.Append(records)
+	if f.staged == nil {
+		return f.s.log.Append(records)
+	}
+	if err := f.staged.append(records, p.marks); err != nil {
+		f.unstage()
+		return fmt.Errorf("store a second copy of the log: %w", err)
+	}
+	f.stagedEnd = max(f.stagedEnd, f.staged.next)
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
+	"math"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -46,14 +48,19 @@ type keyedShard struct {
 	want     map[string]string
 	writes   int
 	cutAfter atomic.Int64 // bytes after which a fetch connection breaks; 0 means never
+	dials    atomic.Int64 // fetch connections that can still be opened
 }
 
 func newKeyedShard(t *testing.T) *keyedShard {
 	s := &keyedShard{want: map[string]string{}}
+	s.dials.Store(math.MaxInt64)
 	s.fixture = newFixture(t, 3, func(c *Config) {
 		dial := c.Dial
 		c.FetchBytes = 1 << 10
 		c.Dial = func(ctx context.Context, node string) (net.Conn, error) {
+			if s.dials.Add(-1) < 0 {
+				return nil, net.ErrClosed
+			}
 			conn, err := dial(ctx, node)
 			return countedConn{conn, new(atomic.Int64), s.cutAfter.Load()}, err
 		}
@@ -102,8 +109,13 @@ func (s *keyedShard) checkTable(k *node) {
 	s.t.Helper()
 	s.settle(k)
 	s.waitUntil("the repair", func() bool { return k.g.Status().Repairing == 0 })
+	s.checkLogTable(k, s.want)
+}
+
+func (s *keyedShard) checkLogTable(k *node, want map[string]string) {
+	s.t.Helper()
 	got := map[string]string{}
-	for from := uint64(0); from < k.shard(s.key).Mark(); {
+	for from := uint64(0); from < max(k.shard(s.key).Mark(), s.logOf(k).Next()); {
 		records, err := k.g.Records(s.key, from, 1)
 		testkit.Must(s.t, err)
 		events, err := logpage.Events(&records[0])
@@ -117,7 +129,7 @@ func (s *keyedShard) checkTable(k *node) {
 		}
 		from = records[0].Next()
 	}
-	if diff := cmp.Diff(s.want, got, cmpopts.AcyclicTransformer("trim", strings.TrimSpace)); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.AcyclicTransformer("trim", strings.TrimSpace)); diff != "" {
 		s.t.Fatalf("key table of %s (-want +got):\n%s", k.name, diff)
 	}
 }
@@ -160,30 +172,68 @@ func TestAbsentReplicaRevivesNoKey(t *testing.T) {
 	})
 }
 
-func TestReplicaRepairsItselfAfterAnInterruptedRestart(t *testing.T) {
+// missPurge makes the last replica miss a tombstone, and returns that replica's table.
+func (s *keyedShard) missPurge() map[string]string {
+	for i := range 12 {
+		s.write(fmt.Sprint(i))
+	}
+	s.settle()
+	s.nodes[2].snapshot()
+	s.nodes[2].pause(true)
+	old := maps.Clone(s.want)
+	s.write("-1", "2")
+	s.purge(s.nodes[:2]...)
+	s.nodes[0].snapshot()
+	return old
+}
+
+func TestOutdatedLogSurvivesTheLossOfItsSources(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newKeyedShard(t)
-		leader, absent := s.nodes[0], s.nodes[2]
-		for i := range 50 {
-			s.write(fmt.Sprint(i))
-		}
-		s.settle()
-		absent.pause(true)
-		s.write("-1", "2")
-		s.purge(s.nodes[:2]...)
-		leader.snapshot()
+		leader, absent, old := s.nodes[0], s.nodes[2], s.missPurge()
 		s.cutAfter.Store(2000)
-		if err := absent.install(leader); err == nil || absent.g.Status().Repairing != 1 {
-			t.Fatalf("interrupted install: got %v and %d shards in repair, want an error and 1", err, absent.g.Status().Repairing)
+		s.dials.Store(1)
+		if err := absent.install(leader); err == nil || absent.g.Status().Repairing != 0 {
+			t.Fatalf("interrupted install: got %v and %d shards in repair, want an error and 0", err, absent.g.Status().Repairing)
 		}
+		s.checkLogTable(absent, old)
 		if !leader.shard(s.key).Cleaning().IsBeingCopied() {
 			t.Error("IsBeingCopied on the source: got false, want true")
 		}
-		s.cutAfter.Store(0)
+		s.dials.Store(math.MaxInt64)
+		testkit.Must(t, absent.install(leader)) // although connections still break
 		absent.pause(false)
 		s.checkTable(absent)
 	})
+}
+
+// The disk fails at each step of an install in turn. The replica then loses power and restarts without its peers.
+func TestOutdatedLogIsReplacedAtomically(t *testing.T) {
+	t.Parallel()
+	for _, op := range []faultfs.Op{faultfs.OpWrite, faultfs.OpDatasync, faultfs.OpRename, faultfs.OpRemove, faultfs.OpSyncDir} {
+		for skip, failed := 0, true; failed && !t.Failed(); skip++ {
+			testkit.Simulate(t, func(t *testing.T) {
+				s := newKeyedShard(t)
+				absent, want := s.nodes[2], s.missPurge()
+				end := s.logOf(absent).Next()
+				absent.fs.Inject(faultfs.Fault{Op: op, Skip: skip, Times: -1})
+				failed = absent.install(s.nodes[0]) != nil
+				s.dials.Store(0)
+				image := absent.fs.CrashImage(faultfs.Random, testkit.Seed(t))
+				absent.fs.Heal()
+				absent.stop()
+				absent.fs = image
+				absent.open()
+				if got := s.logOf(absent).Next(); got < end {
+					t.Fatalf("restart after %s %d failed: the log ends at %d, want at least %d", op, skip, got, end)
+				} else if got > end {
+					want = s.want
+				}
+				s.checkLogTable(absent, want)
+			})
+		}
+	}
 }
 
 // The survivor of a forced recovery imports records that it had fetched. The others replay a value from the Raft log

@@ -90,6 +90,9 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 		return nil, err
 	}
 	s.sealed.Store(st.Sealed)
+	if err := s.adoptStagedCopy(); err != nil {
+		s.markForRepair(err)
+	}
 	s.checkLog()
 	return s, nil
 }

@@ -28,6 +28,10 @@ const (
 	baseDigits      = 20
 )
 
+// StagedCopyName is the file in a log's directory in which the owner may collect records that will replace the log's.
+// Reset leaves the file, and Remove deletes it.
+const StagedCopyName = "staged.copy"
+
 func segmentName(base uint64) string { return fmt.Sprintf("%0*d%s", baseDigits, base, segmentSuffix) }
 
 func (l *Log) path(base uint64, suffix string) string { return pathIn(l.cfg.Dir, base, suffix) }
@@ -49,6 +53,7 @@ type dirListing struct {
 	hasSkipped     bool
 	hasCompaction  bool
 	hasSpareState  bool
+	hasStagedCopy  bool
 	other          []string
 }
 
@@ -108,6 +113,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasCompaction = true
 		case name == spareStateName:
 			ls.hasSpareState = true
+		case name == StagedCopyName:
+			ls.hasStagedCopy = true
 		case name == startName:
 			ls.hasStartMark = true
 		case strings.HasSuffix(name, keyRunSuffix):

@@ -24,6 +24,9 @@ func Remove(fsys vfs.FS, dir string) error {
 	// Delete the marks, indexes and snapshots first. Open treats them as evidence that segments existed, so a partly
 	// removed log would otherwise look corrupt.
 	steps := [][]string{append(ls.auxiliaryFiles(), ls.temps...)}
+	if ls.hasStagedCopy {
+		steps[0] = append(steps[0], StagedCopyName)
+	}
 	// Delete the segments newest first, each durably before the next. A partly removed log may be reopened and
 	// refilled from another replica, so it must not end at the same offset as the complete log.
 	for _, base := range slices.Backward(ls.segments) {
