@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
 	"felix.dev/felix/internal/testkit/keytable"
@@ -66,6 +67,25 @@ func TestOldCopyIsDeletedAfterItsLastRecordWasCompacted(t *testing.T) {
 		f.AwaitInSync()
 		f.settle()
 		table.Verify(m.to.Admin())
+	})
+}
+
+func TestOldCopyIsKeptIfCompactionHidesARollback(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(_ *testing.T, f *moveFixture) {
+		table := f.fillCompacted()
+		var snapshot *faultfs.FS
+		m := f.moveAndStopFormerOwner(func(m testMove) { snapshot = m.to.Disk().Clone(1) })
+		m.to.Stop()
+		f.restoreShard(m.to, snapshot)
+		m.to.Launch()
+		m.from.Start()
+		f.await("the owner serves", func() bool { return m.to.Broker() != nil && f.shard(m.to) != nil })
+		m.from.Stop()
+		for range 3 { // reuses the lost offsets and state revisions
+			table.Write(m.to.Client(), 100, slices.Repeat([]string{"busy"}, 20)...)
+			f.await("compaction", func() bool { return f.shard(m.to).Segments.CompactionMarks().Swept >= table.Last })
+		}
+		f.expectKept(m.from)
 	})
 }
 

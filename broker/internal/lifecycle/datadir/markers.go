@@ -97,15 +97,18 @@ func ReadTransfer(fsys vfs.FS, dir string) (t Transfer, _ error) {
 	return t, nil
 }
 
-// WasTransferred reports whether the shard was transferred in the move that p describes. It
-// removes the marker of any other move.
-func WasTransferred(fsys vfs.FS, dir string, p *catalog.ShardPlace) (bool, error) {
+// WasTransferred reports whether the shard was transferred in the move that its assignment describes. It removes the
+// marker of any other move, except the one that proves which records the owner of a compacted shard received.
+func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool, error) {
 	t, err := ReadTransfer(fsys, dir)
 	if err != nil || t == (Transfer{}) {
 		return false, err
 	}
-	if t.Epoch == p.Epoch && t.To == p.Moving {
+	switch p := &e.Places[shard]; {
+	case t.Epoch == p.Epoch && t.To == p.Moving:
 		return true, nil
+	case t.To == p.Owner && e.EverCompacted():
+		return false, nil
 	}
 	return false, removeIfExists(fsys, filepath.Join(dir, transferMarkerFile)) // harmless if it reappears, because its epoch is over
 }

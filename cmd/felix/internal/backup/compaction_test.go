@@ -127,6 +127,31 @@ func TestRestoreUntilRejectsACompactedTime(t *testing.T) {
 	})
 }
 
+// Both backups would be the same if a rollback had replaced the first one's last record.
+func TestRestoreUntilDistrustsProgressThatCompactionHides(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		table := source.createTable(time.Hour)
+		table.Write(source.records, 1000, "a", "b")
+		r.create(source)
+		time.Sleep(time.Second)
+		table.Write(source.records, 1000, "b", "b")
+		table.AwaitCompacted(source.Client, 0)
+		o := RestoreOptions{Until: time.Now()}
+		time.Sleep(time.Second)
+		r.create(source)
+		sel, err := r.selectUntil(t.Context(), &o)
+		testkit.Must(t, err)
+		if got := sel.streams[0].Shards[0].earlier; got != nil {
+			t.Errorf("source of the groups' progress: got %+v, want none", got)
+		}
+		if got := r.restore(target, o).Streams[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "volume rollback") {
+			t.Errorf("restore: got the warnings %q, want one about a volume rollback", got)
+		}
+		table.Verify(target.Client)
+	})
+}
+
 func TestRestoreUntilUndoesEnablingCompaction(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {

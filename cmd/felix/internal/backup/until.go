@@ -228,8 +228,10 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
-	if errors.Is(err, errCompacted) { // as after retention, nothing suggests a volume rollback
-		if b.earlier, b.settled, err = a, a.settled, nil; b.First <= a.First {
+	if errors.Is(err, errCompacted) { // after a volume rollback, the earlier progress would skip records
+		after.warnf("shard %d is too compacted to rule out a volume rollback between backups %s and %s, so they were not combined and its groups can repeat all records",
+			i, before.backup, after.backup)
+		if err = nil; b.First <= a.First {
 			return nil
 		}
 	}
@@ -289,26 +291,36 @@ func (r *Repository) isContinuation(ctx context.Context, a, b *shardBackup) (boo
 	}
 	want, wantErr := r.fingerprint(ctx, a.Chunks[len(a.Chunks)-1], a.Next-1)
 	got, err := r.fingerprint(ctx, b.Chunks[i], a.Next-1)
-	err = cmp.Or(wantErr, err)
-	return err == nil && got == want, err
+	switch err = cmp.Or(wantErr, err); {
+	case err != nil:
+		return false, err
+	case got.kind != seglog.KindCompacted && want.kind != seglog.KindCompacted:
+		return got == want, nil
+	case got.micros == want.micros: // removed offsets retain their latest append time
+		return true, nil
+	}
+	return false, errCompacted
+}
+
+type recordID struct {
+	kind    seglog.Kind
+	micros  int64
+	payload string // a digest
 }
 
 // fingerprint identifies the content at an offset in a chunk, regardless of how a replica grouped events into records.
-func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (string, error) {
+func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (recordID, error) {
 	records, err := r.readChunk(ctx, c)
 	if err == nil {
 		records, err = seglog.RecordsFrom(records, offset)
 	}
 	if err != nil {
-		return "", err
+		return recordID{}, err
 	}
-	if records[0].Kind == seglog.KindCompacted {
-		return "", errCompacted
-	}
-	id := fmt.Sprint(records[0].Kind, records[0].TimeMicros)
+	id := recordID{kind: records[0].Kind, micros: records[0].TimeMicros}
 	events, err := logpage.Events(&records[0])
 	for _, payload := range events.All() {
-		return id + digest(payload), err
+		return recordID{id.kind, id.micros, digest(payload)}, err
 	}
 	return id, err
 }

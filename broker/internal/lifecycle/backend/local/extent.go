@@ -18,6 +18,8 @@ import (
 // ErrBehind is wrapped by the error of Backend.Verify if the shard lacks data that another copy has.
 var ErrBehind = errors.New("the owner lacks data that the copy has")
 
+var errUnproven = errors.New("compaction has changed the copy's last record on the owner, which could hide a volume rollback")
+
 // Checksum returns the value of datadir.Extent.Last for a record. It is never 0.
 func Checksum(r *seglog.Record) uint64 {
 	header := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.Base), uint64(r.TimeMicros))
@@ -43,7 +45,7 @@ func (b *Backend) measure(ctx context.Context, e *catalog.Entry, shard int) (x d
 	if err != nil {
 		return x, err
 	}
-	if marker.Extent != nil {
+	if marker.Extent != nil && (marker.To != b.cfg.Node || !e.EverCompacted()) { // a compacted shard outgrows its marker
 		return *marker.Extent, nil
 	}
 	_, err = seglog.Scan(b.cfg.FS, dir, nil, func(r seglog.Record) error {
@@ -66,7 +68,8 @@ func (b *Backend) Verify(k *Shard, want datadir.Extent, from uint64, maxBytes in
 	if err := errors.Join(k.Segments.Err(), k.Health.Corruption()); err != nil {
 		return 0, err
 	}
-	if err := k.contains(want); err != nil {
+	// A later call continues a check whose first call has compared the last record.
+	if err := k.contains(want); err != nil && (!errors.Is(err, errUnproven) || from == 0 && !b.wasHanded(k, want)) {
 		return 0, err
 	}
 	var buf []byte
@@ -96,12 +99,19 @@ func (b *Backend) Verify(k *Shard, want datadir.Extent, from uint64, maxBytes in
 
 const verifyBufferBytes = 256 << 10
 
+// wasHanded reports whether the shard's marker records a handover of the extent. The marker is written after the
+// records, so a volume that was rolled back to lack them also lacks the marker.
+func (b *Backend) wasHanded(k *Shard, want datadir.Extent) bool {
+	marker, err := datadir.ReadTransfer(b.cfg.Volume, k.dir)
+	return err == nil && marker.Extent != nil && marker.Extent.End == want.End && marker.Extent.Last == want.Last
+}
+
 // mayBeRewritten reports whether compaction can have changed a record, by removing it or the start of its batch.
 func (k *Shard) mayBeRewritten(r *seglog.Record) bool {
 	switch point := k.Segments.CompactionMarks().Point; {
 	case r.Kind == seglog.KindCompacted:
 		return true
-	case point == 0 || r.Base > point:
+	case point == 0 || r.Base > point || r.Kind != seglog.KindEvents:
 		return false
 	case r.Base <= k.Oldest():
 		return true
@@ -127,8 +137,11 @@ func (k *Shard) contains(want datadir.Extent) error {
 		k.Health.ReadFailed(err)
 		return err
 	}
-	if len(last) == 0 || Checksum(&last[0]) != want.Last && !k.mayBeRewritten(&last[0]) {
-		return fmt.Errorf("%w: it has a different record at offset %d", ErrBehind, want.End-1)
+	switch {
+	case len(last) > 0 && Checksum(&last[0]) == want.Last:
+		return nil
+	case len(last) > 0 && k.mayBeRewritten(&last[0]):
+		return errUnproven
 	}
-	return nil
+	return fmt.Errorf("%w: it has a different record at offset %d", ErrBehind, want.End-1)
 }

@@ -113,7 +113,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 	}
 	transferred := false
 	if e.Places != nil {
-		if transferred, err = datadir.WasTransferred(b.cfg.Volume, logCfg.Dir, &e.Places[i]); err != nil {
+		if transferred, err = datadir.WasTransferred(b.cfg.Volume, logCfg.Dir, e, i); err != nil {
 			return err
 		}
 	}
