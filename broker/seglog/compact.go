@@ -23,7 +23,7 @@ var (
 	// ErrNotSealed reports that the owner must call SaveState before the log can be compacted.
 	ErrNotSealed = errors.New("seglog: compact: no state snapshot covers the compaction point")
 
-	errOutgrowsLimit = errors.New("seglog: compact: the rewritten segments would exceed the size limit")
+	errOutgrowsLimit = errors.New("compaction would exceed the shard's size limit")
 	errCompacting    = errors.New("seglog: compact: another compaction is in progress")
 )
 
@@ -164,6 +164,8 @@ type compactor struct {
 	latest keyMap // the last offset of each key between the previous pass's end and this one's
 	end    uint64 // end of the current pass
 	purged uint64 // the current pass removes the tombstones below it
+
+	compressAll bool // whether the survivors of plain batches are compressed too
 
 	page []byte
 	kept []eventRun // buffer of survivors

@@ -412,23 +412,47 @@ func TestCompactionStopsAtCorruption(t *testing.T) {
 	}
 }
 
-func TestCompactionDoesNotOutgrowSizeLimit(t *testing.T) {
+func TestCompactionAtSizeLimit(t *testing.T) {
+	random := make([]byte, 3000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random) // never fails
+	for name, c := range map[string]struct {
+		values  [][]byte // pairs, each a segment with one key; an empty value is smaller than the header that replaces it
+		keepAll bool
+		want    error
+	}{
+		"compressible":          {values: [][]byte{nil, make([]byte, 3000)}},
+		"later segment shrinks": {values: [][]byte{nil, random, random, nil}},
+		"limit deletes nothing": {values: [][]byte{nil, random}, keepAll: true},
+		"limit would delete":    {values: [][]byte{nil, random}, want: errOutgrowsLimit},
+	} {
+		l, _ := mustOpen(t, newDisk(t).compactConfig())
+		for pair := range slices.Chunk(c.values, 2) {
+			events := wire.RecordsOf(pair...)
+			events.Meta = events.Meta.Append(2, wire.Attributes{Keyed: true, Key: fmt.Append(nil, l.Next())})
+			mustAppend(t, l, Record{Kind: KindEvents, Base: l.Next(), Count: 2, Frame: wire.AppendOffsetFrame(nil, l.Next(), events)})
+			mustSeal(t, l)
+		}
+		size, o := l.size(), CompactOptions{Point: l.Next()}
+		l.SetRetention(Retention{MaxBytes: size, KeepAll: c.keepAll})
+		if _, err := l.Compact(t.Context(), o); !errors.Is(err, c.want) || l.size() > size != c.keepAll {
+			t.Errorf("%s: compact %d bytes = %d bytes, %v; want %v and growth %t", name, size, l.size(), err, c.want, c.keepAll)
+		}
+		l.SetRetention(Retention{MaxBytes: 10 * size})
+		mustCompact(t, l, o)
+	}
+}
+
+func TestRecordBytesAfterIsExact(t *testing.T) {
 	l, _ := mustOpen(t, newDisk(t).compactConfig())
-	events := wire.Records{Count: 100}
-	for i := range events.Count { // the first event is superseded, and is smaller than the header that replaces it
-		events.Bytes = wire.AppendRecord(events.Bytes, []byte("v"))
-		events.Meta = events.Meta.Append(1, wire.Attributes{Keyed: true, Key: fmt.Append(nil, max(i, 1))})
-	}
-	mustAppend(t, l, Record{Kind: KindEvents, Count: events.Count, Frame: wire.AppendOffsetFrame(nil, 0, events)})
+	h, want := newKeyedHistory(1, 10), int64(0)
+	h.extend(t, 30, l)
 	mustSeal(t, l)
-	size, o := l.size(), CompactOptions{Point: 99}
-	l.SetRetention(Retention{MaxBytes: size})
-	if _, err := l.Compact(t.Context(), o); !errors.Is(err, errOutgrowsLimit) || l.size() != size {
-		t.Fatalf("compact = %d bytes, %v; want %d bytes and %v", l.size(), err, size, errOutgrowsLimit)
+	for _, r := range slices.Backward(h.records) {
+		want += int64(len(appendRecord(nil, &r, 0, r.Base)))
+		if got := l.RecordBytesAfter(r.Next() - 1); got != want {
+			t.Fatalf("RecordBytesAfter(%d) = %d, want %d", r.Next()-1, got, want)
+		}
 	}
-	l.SetRetention(Retention{MaxBytes: 10 * size})
-	mustCompact(t, l, o)
-	t.Logf("%d bytes became %d", size, l.size())
 }
 
 func TestCompactedRecordsCannotReplaceStateSnapshot(t *testing.T) {

@@ -126,8 +126,8 @@ func (w *replacement) commit(ctx context.Context, old []*segment) error {
 	for _, s := range old {
 		freed += s.size()
 	}
-	if limit := c.l.retention().MaxBytes; freed < 0 && limit > 0 && c.l.size()-freed > limit { // retention would delete live keys
-		return fmt.Errorf("%w: it would add %d bytes to %s, whose limit is %d; raise the limit", errOutgrowsLimit, -freed, c.l.cfg.Dir, limit)
+	if limit := c.l.retention().trimBytes(); freed < 0 && limit > 0 && c.l.size()-freed > limit { // retention would delete live keys
+		return fmt.Errorf("%w of %d bytes by %d; increase the retention size", errOutgrowsLimit, limit, c.l.size()-freed-limit)
 	}
 	replaced, err := c.l.replaceSegments(old, w.seg, w.path)
 	if replaced {

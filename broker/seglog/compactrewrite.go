@@ -11,21 +11,34 @@ import (
 // eventRun is a range [from, to) of consecutive events.
 type eventRun struct{ from, to uint64 }
 
-// rewriteSegments compacts the segments that overlap [from, to), oldest first.
+// rewriteSegments compacts the segments that overlap [from, to). Those that would make the log exceed its size limit
+// are tried again with compression, after the others have freed space.
 func (c *compactor) rewriteSegments(ctx context.Context, from, to uint64) error {
+	c.compressAll = false
+	if err := c.rewriteFitting(ctx, from, to); !errors.Is(err, errOutgrowsLimit) {
+		return err
+	}
+	c.compressAll = true
+	return c.rewriteFitting(ctx, from, to)
+}
+
+// rewriteFitting compacts segments, oldest first. It returns errOutgrowsLimit at the end if it had to skip any.
+func (c *compactor) rewriteFitting(ctx context.Context, from, to uint64) (skipped error) {
 	for {
 		segs := *c.l.segs.Load()
 		first := max(sort.Search(len(segs), func(i int) bool { return segs[i].base > from })-1, 0)
 		end := sort.Search(len(segs), func(i int) bool { return segs[i].base >= to })
 		if first >= end {
-			return nil
+			return skipped
 		}
 		start := segs[first].first().offset
 		n, err := c.rewriteFirst(ctx, segs[first:end])
 		if _, trimmed := errors.AsType[*TooOldError](err); trimmed && c.l.firstStored() > start {
 			continue
 		}
-		if err != nil {
+		if errors.Is(err, errOutgrowsLimit) {
+			skipped = err
+		} else if err != nil {
 			return err
 		}
 		from = segs[first+n].base

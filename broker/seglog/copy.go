@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"math"
+	"slices"
 	"sort"
 )
 
@@ -23,6 +24,26 @@ func (l *Log) BytesAfter(offset uint64) int64 {
 		total -= e.pos - s.first().pos
 	}
 	return max(total, 0)
+}
+
+// RecordBytesAfter returns the size of the record that contains offset and of all later ones. Unlike BytesAfter, it reads
+// a segment, and is exact unless that fails.
+func (l *Log) RecordBytesAfter(offset uint64) (total int64) {
+	if offset >= l.Next() {
+		return 0
+	}
+	l.trimMu.Lock()
+	defer l.trimMu.Unlock()
+	for _, s := range slices.Backward(*l.segs.Load()) {
+		at := s.first()
+		if at.offset < offset { // after an error, the result is an earlier position
+			at, _ = l.findRecord(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool { return h.next() > offset })
+		}
+		if total += s.end.Load() - at.pos; s.base <= offset {
+			break
+		}
+	}
+	return total
 }
 
 // SaveState syncs the log and stores the result of Config.SnapshotState at its end, so that the next Open scans only

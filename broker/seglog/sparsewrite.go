@@ -40,7 +40,7 @@ func (s *survivorWriter) flush(ctx context.Context) error {
 
 func (s *survivorWriter) encode() Record {
 	b, was := &s.pending, s.original
-	compressed := was.Compressed || was.Kind == kindSparse && parseSparseHeader(was.Frame).codec != batchzip.None
+	compressed := s.w.c.compressAll || was.Compressed || was.Kind == kindSparse && parseSparseHeader(was.Frame).codec != batchzip.None
 	if b.runs == 1 {
 		run := wire.Records{Count: uint32(b.next - b.base), Meta: b.meta, Bytes: b.values}
 		r := Record{Kind: KindEvents, Base: b.base, Count: run.Count, TimeMicros: was.TimeMicros, Frame: wire.AppendOffsetFrame(nil, b.base, run)}

@@ -165,7 +165,7 @@ func (s *shard) observe() {
 		s.changedAt = time.Now()
 	}
 	if now != s.extent {
-		s.extent, s.status.DirtyBytes = now, s.Segments.BytesAfter(max(now.oldest, now.marks.Cleaned))
+		s.extent, s.status.DirtyBytes = now, s.Segments.RecordBytesAfter(max(now.oldest, now.marks.Cleaned))
 	}
 	s.status.Before, s.status.TombstonesBefore = decided.Before, decided.TombstonesBefore
 	s.status.Cleaned, s.status.Purged = now.marks.Cleaned, now.marks.Swept
