@@ -36,6 +36,8 @@ type ShardRef struct {
 	// PageVersion selects the records that ReadLog returns. With StoredPages they can be compressed or compacted. By
 	// default batches are expanded, and reading a compacted log fails.
 	PageVersion int
+	// HoldTombstones makes ReadLog delay the next removal of the shard's tombstones by 10s, so that a slow copy can finish.
+	HoldTombstones bool
 }
 
 // LogPage is a page of consecutive records from a shard's log.
@@ -191,6 +193,9 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 		return invalidRequest("from %q: want an offset", text)
 	}
 	if shard.PageVersion, err = pageVersion(r); err != nil {
+		return err
+	}
+	if shard.HoldTombstones, err = holdTombstones(r); err != nil {
 		return err
 	}
 	page, err := s.cfg.Backups.ReadLog(r.Context(), shard, from)

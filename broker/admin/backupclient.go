@@ -26,6 +26,9 @@ func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogP
 	if shard.PageVersion != 0 { // earlier releases ignore the parameter, and have only plain records
 		q.Set(pageVersionParameter, strconv.Itoa(shard.PageVersion))
 	}
+	if shard.HoldTombstones {
+		q.Set(holdParameter, "true")
+	}
 	h, body, err := c.readPage(ctx, shard, "log", q)
 	if err != nil {
 		return LogPage{}, err

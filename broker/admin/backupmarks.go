@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
+	"strconv"
 )
 
 // StoredPages is the value of ShardRef.PageVersion that requests records as they are stored.
@@ -18,6 +20,7 @@ type LogCompaction struct {
 
 const (
 	pageVersionParameter = "page_version"
+	holdParameter        = "hold_tombstones"
 	compactionHeader     = "Felix-Compaction"
 	compactionLayout     = "point=%d, cleaned=%d, purged=%d, bytes=%d"
 )
@@ -31,6 +34,15 @@ func pageVersion(r *http.Request) (int, error) {
 	default:
 		return 0, invalidRequest("%s %q: want 1 or 2", pageVersionParameter, text)
 	}
+}
+
+func holdTombstones(r *http.Request) (bool, error) {
+	text := r.URL.Query().Get(holdParameter)
+	hold, err := strconv.ParseBool(cmp.Or(text, "false"))
+	if err != nil {
+		return false, invalidRequest("%s %q: want true or false", holdParameter, text)
+	}
+	return hold, nil
 }
 
 func (c LogCompaction) setHeader(h http.Header) {

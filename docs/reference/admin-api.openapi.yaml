@@ -210,6 +210,10 @@ paths:
           in: query
           description: First offset to return. Raised to the oldest retained offset.
           schema: {type: integer, format: uint64}
+        - name: hold_tombstones
+          in: query
+          description: Delays the next removal of the shard's tombstones by 10 seconds, so that a slow copy can finish.
+          schema: {type: boolean}
         - name: page_version
           in: query
           description: 2 returns records as they are stored. 1, the default, expands batches and fails for a compacted log.

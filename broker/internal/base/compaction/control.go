@@ -62,7 +62,7 @@ func (c *Control) NoteProgress() { c.progressAt.Store(new(time.Now())) }
 // copyIdleTime is the time after its last page at which a copy counts as finished.
 const copyIdleTime = 10 * time.Second
 
-// NoteCopy records that another replica has fetched a page of the log.
+// NoteCopy records that another replica or a backup has fetched a page of the log.
 func (c *Control) NoteCopy() { c.copiedAt.Store(new(time.Now())) }
 
 // IsBeingCopied reports whether NoteCopy was called recently.

@@ -25,7 +25,7 @@ func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64)
 	if err != nil {
 		return admin.LogPage{}, err
 	}
-	req.Offset, req.Stored = from, shard.PageVersion == admin.StoredPages
+	req.Offset, req.Stored, req.HoldTombstones = from, shard.PageVersion == admin.StoredPages, shard.HoldTombstones
 	resp, err := a.dispatch(ctx, req)
 	return admin.LogPage{
 		OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State,

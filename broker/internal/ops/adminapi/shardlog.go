@@ -55,6 +55,8 @@ type logRequest struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// Stored asks opRead for records as they are stored. Earlier releases ignore it.
 	Stored bool `json:"stored,omitempty"`
+	// HoldTombstones is admin.ShardRef.HoldTombstones. Earlier releases ignore it.
+	HoldTombstones bool `json:"hold_tombstones,omitempty"`
 }
 
 type logResponse struct {
@@ -146,6 +148,9 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
 		err = unavailableError("the restore of the stream is incomplete")
 	case req.Op == opRead:
+		if req.HoldTombstones {
+			st.Shard.Cleaning().NoteCopy()
+		}
 		resp, err = readLog(st.Shard, req.Offset, req.Stored)
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)

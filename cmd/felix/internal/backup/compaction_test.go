@@ -97,6 +97,21 @@ func TestBackupDuringAPurge(t *testing.T) {
 	}
 }
 
+func TestBackupSlowerThanTheTombstoneLifetime(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		table := source.createTable(time.Second)
+		table.Write(source.records, 400<<10, strings.Split("abcdefghijkl", "")...)
+		r.create(busy(source, func() {
+			table.Write(source.records, 0, "-gone")
+			time.Sleep(8 * time.Second)
+		}))
+		r.restore(target, RestoreOptions{})
+		table.Verify(target.Client)
+		table.AwaitCompacted(source.Client, 1)
+	})
+}
+
 func TestRestoreUntilRejectsACompactedTime(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {

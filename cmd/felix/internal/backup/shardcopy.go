@@ -54,7 +54,8 @@ type page struct {
 
 func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	ref := w.ref
-	ref.PageVersion = admin.StoredPages
+	// Most copies outrun the purges, and frequent backups must not delay those indefinitely.
+	ref.PageVersion, ref.HoldTombstones = admin.StoredPages, w.purges > 0
 	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) {
 		p, err := w.broker.ReadLog(ctx, ref, from)
 		if err == nil && p.NextOffset < w.mark { // a deposed leader has responded
