@@ -40,6 +40,9 @@ func CheckReplicas(fsys vfs.FS, dataDir string) error {
 			continue
 		}
 		if err := checkReplica(l, expected[l.Dir]); err != nil {
+			if _, statErr := fsys.Stat(filepath.Join(l.Dir, seglog.StagedCopyName)); statErr == nil {
+				err = fmt.Errorf("%w; first start and stop the broker once, which refills the log from %s", err, seglog.StagedCopyName)
+			}
 			errs = append(errs, fmt.Errorf("the Quorum shard in %s cannot be repaired without another replica: %w", l.Dir, err))
 		}
 	}
