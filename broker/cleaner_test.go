@@ -17,7 +17,6 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -250,22 +249,14 @@ func TestCleanerStallsWithoutFreeSpace(t *testing.T) {
 }
 
 func TestCleanerRetainsTombstonesForALifetimeAfterALatePass(t *testing.T) {
-	t.Parallel()
-	for name, due := range map[string]uint64{"late leader": 0, "due under a former leader": 2} {
-		t.Run(name, func(t *testing.T) {
-			simulateCleaner(t, "Durable", admin.Compaction{}, func(t *testing.T, f cleanerFixture) {
-				f.publish("a1 a b1")
-				for _, c := range []shardstate.Command{shardstate.CompactCommand(2, 0, 0), shardstate.CompactCommand(2, due, due)} {
-					_, err := f.leader().Execute(bounded(t), c)
-					testkit.Must(t, err)
-				}
-				f.wantAfter(30*time.Second, "a1 a b1")
-				f.configure(admin.Compaction{Enabled: true, TombstoneLifetime: admin.Duration(20 * time.Second)})
-				f.wantAfter(19*time.Second, "a b1")
-				f.wantAfter(4*time.Second, "b1")
-			})
-		})
-	}
+	simulateCleaner(t, "Durable", admin.Compaction{}, func(_ *testing.T, f cleanerFixture) {
+		f.publish("a1 a b1")
+		f.missPasses(2, 0)
+		f.wantAfter(30*time.Second, "a1 a b1")
+		f.configure(admin.Compaction{Enabled: true, TombstoneLifetime: admin.Duration(20 * time.Second)})
+		f.wantAfter(19*time.Second, "a b1")
+		f.wantAfter(4*time.Second, "b1")
+	})
 }
 
 func TestCleanerPausesDuringAMove(t *testing.T) {

@@ -2,13 +2,64 @@ package broker_test
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
+
+// missPasses commits the decisions of a former leader that has removed the tombstones below due.
+func (f cleanerFixture) missPasses(before, due uint64) {
+	f.t.Helper()
+	for _, c := range []shardstate.Command{shardstate.CompactCommand(before, 0, 0), shardstate.CompactCommand(before, due, due)} {
+		_, err := f.leader().Execute(bounded(f.t), c)
+		testkit.Must(f.t, err)
+	}
+}
+
+func (f cleanerFixture) wantDelayedReads() {
+	f.t.Helper()
+	s := f.leader()
+	_, _, read := s.Read(f.t.Context(), stream.ReadOptions{})
+	_, subscribe := s.Subscribe(stream.SubscribeOptions{Start: wire.StartAt(0)})
+	_, cached := s.HistoryVersion(0)
+	for op, err := range map[string]error{"read": read, "subscribe": subscribe, "cached read": cached} {
+		if e, ok := errors.AsType[*stream.Error](err); !ok || e.Reason != stream.ReasonNotReady {
+			f.t.Errorf("%s before the pass: got %v, want %s", op, err, stream.ReasonNotReady)
+		}
+	}
+}
+
+func TestLeaderCatchesUpWithRemovedTombstonesWhileDisabled(t *testing.T) {
+	simulateCleaner(t, "Durable", admin.Compaction{}, func(_ *testing.T, f cleanerFixture) {
+		f.publish("a1 a b1 b2 c1")
+		resume := f.leader().PauseCleaning()
+		f.missPasses(4, 2)
+		f.wantDelayedReads()
+		resume()
+		f.wantAfter(10*time.Second, "a b1 b2 c1")
+	})
+}
+
+func TestStalledLeaderServesNoDeletedValue(t *testing.T) {
+	simulateCleaner(t, "Durable", eagerCompaction(), func(t *testing.T, f cleanerFixture) {
+		f.publish("a" + strings.Repeat("1", 400<<10) + " a b1 c1")
+		f.missPasses(3, 2)
+		f.Node("a").Disk().SetFree(64 << 10)
+		awaitCleaner(t, f.leader(), "the cleaner stalls", func(s compaction.Status) bool { return s.Stalled })
+		f.wantDelayedReads()
+		f.Node("a").Disk().Heal()
+		f.wantAfter(time.Minute, "b1 c1")
+	})
+}
 
 func TestLeaderThatMissedPassesServesNoDeletedValue(t *testing.T) {
 	settings := eagerCompaction()
@@ -30,6 +81,9 @@ func TestLeaderThatMissedPassesServesNoDeletedValue(t *testing.T) {
 		c := late.Client()
 		_, err = c.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.At(2)})
 		testkit.Must(t, err)
+		if got := f.leader().NextHorizon(wire.HorizonAt(2), 1); got != wire.HorizonAt(0) {
+			t.Errorf("horizon from the former leader: got offset %d, want 0", got.Offset())
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if records, err := c.Group(streamOf("s"), "g").Poll(ctx, 0, client.PollOptions{}); err == nil {

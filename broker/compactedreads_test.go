@@ -228,22 +228,26 @@ func TestRelayDropsValueWhoseTombstoneItMissed(t *testing.T) {
 		relay := s.AddRelay("relay", []*simcluster.Node{s.core}).Start()
 		relayed, far := relay.Client(), s.AddRelay("far", []*simcluster.Node{relay}).Start().Client()
 		s.publish("deleted", "kept")
-		live := s.subscribe(relayed, client.SubscribeConfig{Start: client.Earliest()}, 0, 1)
-		farLive := s.subscribe(far, client.SubscribeConfig{Start: client.Earliest()}, 0, 1)
+		live := map[*client.Client]*client.Subscription{}
+		for _, c := range []*client.Client{relayed, far} {
+			sub, err := c.Subscribe(t.Context(), streamOf("s"), client.SubscribeConfig{Start: client.Earliest()})
+			testkit.Must(t, err)
+			s.wantEvents(sub, 0, 1)
+			live[c] = sub
+		}
 		s.Net.Cut("core", "relay")
 		time.Sleep(time.Minute) // the feed's connection times out
-		_, err := s.writer.Publish(t.Context(), streamOf("s"), client.Message{Key: []byte("deleted"), Tombstone: true})
-		testkit.Must(t, err)
-		s.keys = append(s.keys, "deleted")
+		s.remove("deleted")
 		s.publish("last")
 		s.setCompaction(true)
 		s.awaitOffsets(1, 3)
 		s.setCompaction(enabled)
 		s.Net.HealAll()
-		s.wantEvents(live, 3)
-		s.subscribe(relayed, client.SubscribeConfig{Start: client.Earliest()}, 1, 3)
-		s.wantEvents(farLive, 3)
-		s.subscribe(far, client.SubscribeConfig{Start: client.Earliest()}, 1, 3)
+		for _, c := range []*client.Client{far, relayed} {
+			_, err := live[c].Next(bounded(t))
+			wantPurged(t, "next", err)
+			s.subscribe(c, client.SubscribeConfig{Start: client.Earliest()}, 1, 3)
+		}
 	})
 }
 

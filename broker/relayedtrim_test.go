@@ -41,6 +41,27 @@ func TestRelaysDoNotServeTrimmedRecords(t *testing.T) {
 	})
 }
 
+func TestRelayPassesSkippedOffsetsWithoutAskingUpstream(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := startCore(t)
+		writer, relay := core.Client(), c.AddRelay("near", []*simcluster.Node{core}).Start().Client()
+		live, err := relay.Subscribe(ctx, streamOf("s"), client.SubscribeConfig{})
+		testkit.Must(t, err)
+		publishNumbers(t, writer, "s", 0, 5)
+		expectNumbers(t, live, 0, 5)
+		c.Net.CutOneWay("near", core.Name)
+		_, err = writer.Trim(ctx, streamOf("s"), client.Trim{Before: 1})
+		testkit.Must(t, err)
+		publishNumbers(t, writer, "s", 6, 1)
+		if e, err := live.Next(ctx); err != nil || e.Offset != 6 || e.Skipped != 1 {
+			t.Fatalf("next: got %+v, %v; want offset 6 after a skipped one", e, err)
+		}
+		core.Kill()
+		readNumbers(t, relay, "s", client.At(1), 1, 4)
+	})
+}
+
 func TestRelayStartsAtTheLastRecordsOfAShardThatEndsWithTrims(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -95,6 +95,7 @@ const ReasonStreamFull = "stream_full"
 // automatically unless SubscribeConfig.SkipLost applies.
 type CursorError struct {
 	// Reason is "too_old" (Available is the oldest retained offset) or "in_future" (Available is the end offset).
+	// It is "purged" if unread tombstones have expired; see Resume. That also matches ErrTooOld, with the same Available.
 	Reason    string
 	Requested uint64
 	Available uint64
@@ -109,7 +110,7 @@ type CursorError struct {
 func (e *CursorError) Is(target error) bool {
 	switch target {
 	case ErrTooOld:
-		return e.Reason == wire.CursorTooOld
+		return e.Reason == wire.CursorTooOld || e.Reason == wire.CursorPurged
 	case ErrInFuture:
 		return e.Reason == wire.CursorInFuture
 	}
@@ -119,6 +120,10 @@ func (e *CursorError) Is(target error) bool {
 func (e *CursorError) Error() string {
 	if e.Recreated {
 		return fmt.Sprintf("%v, so reading cannot continue at offset %d (%s)", ErrStreamRecreated, e.Requested, e.Reason)
+	}
+	if e.Reason == wire.CursorPurged {
+		return fmt.Sprintf("felix: compaction may have removed unread tombstones after offset %d; discard the shard's keys and read again from offset %d",
+			e.Requested, e.Available)
 	}
 	if e.Reason == wire.CursorInFuture {
 		return fmt.Sprintf("felix: offset %d is past the end of the stream; subscribe at offset %d or earlier", e.Requested, e.Available)

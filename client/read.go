@@ -21,6 +21,8 @@ type ReadConfig struct {
 	Keys KeyFilter
 	// Last, if not 0, replaces From with the position of the shard's last Last matching records.
 	Last uint32
+	// Horizon, if not nil, is checked as by Resume and then updated. Use one variable for all pages of a shard.
+	Horizon *Horizon
 }
 
 // Read returns committed records with their metadata, and the offset at which the next page starts. It does not wait
@@ -37,9 +39,15 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 	if cfg.End != 0 {
 		request.End = &cfg.End
 	}
+	if cfg.Horizon != nil {
+		request.Horizon = *cfg.Horizon
+	}
 	page, err := call[*wire.StreamRecords](ctx, c, request)
 	if err != nil {
 		return nil, 0, err
+	}
+	if cfg.Horizon != nil && page.Horizon != 0 {
+		*cfg.Horizon = page.Horizon
 	}
 	events, next = make([]Event, len(page.Records)), cfg.From
 	if cfg.Last > 0 && len(events) > 0 {

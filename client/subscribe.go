@@ -50,6 +50,7 @@ type SubscribeConfig struct {
 	// SkipLost resumes at the oldest retained record if retention has removed the resume position. Event.Gap reports
 	// the number of records missed. If SkipLost is false, Next returns a *CursorError. SkipLost also continues in a
 	// stream that was deleted and recreated during an interruption; see OnRecreated.
+	// If unread tombstones have expired, it continues at the position and reports the next removed offsets as a gap.
 	SkipLost bool
 	// EndOnRecreated ends the subscription with ErrStreamRecreated whenever it would continue in another stream of the
 	// same name, even with SkipLost or if that stream contains the subscription's position.
@@ -139,6 +140,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
+	sub.horizon.Store(uint64(a.horizon))
 	sub.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	sub.incarnation.Store(new(a.incarnation))
 	if !track(c, &c.subs, sub) {
@@ -150,8 +152,9 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 
 // Start is the start position of a subscription. The zero value is Latest.
 type Start struct {
-	kind   startKind
-	offset uint64
+	kind    startKind
+	offset  uint64
+	horizon Horizon
 }
 
 type startKind uint8

@@ -24,6 +24,8 @@ type StreamConfig struct {
 	// Positions, if set, replaces Start and Since with an earlier result of StreamSubscription.Positions for the same
 	// Keys. Shards that were added since then start at their oldest record.
 	Positions []uint64
+	// Horizons is the result of StreamSubscription.Horizons that belongs to Positions. See Resume.
+	Horizons []Horizon
 	// ToEnd ends the subscription with ErrEndReached after the records that were stored when it began.
 	ToEnd bool
 

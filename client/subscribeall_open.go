@@ -189,6 +189,9 @@ func (r *shardReader) subscribe(ctx context.Context, o shardplan.Opening) (err e
 	switch o.Start.Kind {
 	case wire.StartOffset:
 		cfg.Start = At(o.Start.Offset)
+		if horizons := r.all.cfg.Horizons; o.Initial && int(o.Shard) < len(horizons) {
+			cfg.Start.horizon = horizons[o.Shard]
+		}
 	case wire.StartEarliest:
 		cfg.Start, r.gapFrom = Earliest(), o.GapFrom
 	case wire.StartLatest, wire.StartLast: // only the application's own start has these kinds

@@ -32,6 +32,7 @@ type shardReader struct {
 	incarnation string
 	pending     []Event
 	position    uint64
+	horizon     Horizon
 	storedEnd   uint64 // the shard's end when it was first opened
 	seal        wire.ShardSealed
 	sealFrom    uint64 // the position at which any gap before the seal has been reported
@@ -92,6 +93,7 @@ func (r *shardReader) update(change func()) {
 func (r *shardReader) observe() {
 	s := r.sub
 	r.conn, r.incarnation, r.position, r.seal = s.current.conn, s.Incarnation(), s.Position(), *s.Sealed()
+	r.horizon = s.Horizon()
 	r.seal.Epoch = max(r.seal.Epoch, s.current.sealedEpoch)
 	if !s.target.keys.IsZero() {
 		r.sealFrom = s.current.startOffset
@@ -175,7 +177,7 @@ func (r *shardReader) reopen(cause error) error {
 	}
 	old := r.sub
 	cfg := old.cfg
-	cfg.Start = At(old.Position())
+	cfg.Start = old.resumeStart()
 	sub, err := r.all.client.Subscribe(r.lifetime, r.all.stream, cfg)
 	if err != nil {
 		return cause

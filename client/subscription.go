@@ -33,6 +33,7 @@ type Subscription struct {
 	lifetime context.Context
 	cancel   context.CancelFunc
 	position atomic.Uint64
+	horizon  atomic.Uint64
 	busy     atomic.Bool // a read call is in progress
 
 	incarnation atomic.Pointer[string]
@@ -204,7 +205,7 @@ func (s *Subscription) finish(err error) error {
 }
 
 // Position returns the offset that follows the last event returned, or the start offset if there is none yet. Pass
-// it to At to continue in a new subscription. With a key filter, it also advances past records that do not match.
+// it to At or Resume to continue in a new subscription. With a key filter, it also advances past records that do not match.
 // It is valid only if HasOffsets is true.
 func (s *Subscription) Position() uint64 { return s.position.Load() }
 

@@ -47,6 +47,9 @@ type attachment struct {
 	incarnation string
 	sealedEpoch uint32
 	opened      time.Time
+	horizon     Horizon
+	// missedTombstones is set if the broker rejected the previous horizon.
+	missedTombstones bool
 
 	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
 	closed chan struct{}
@@ -136,6 +139,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	}
 	t.includeMetadata = t.includeMetadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
 	request := subscribeRequest(cn.client.cfg.Tenant, t, start)
+	if cn.featuresHi.Has(wire.FeatureHiHorizon) {
+		request.Horizon = start.horizon
+	}
 	if !cn.supportsSelection(request) {
 		return nil, nil, errNoKeyFilters
 	}
@@ -146,7 +152,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	switch m := m.(type) {
 	case *wire.Subscribed:
 		a := &attachment{conn: cn, id: m.SubscriptionID, firstOffset: m.FirstOffset, incarnation: m.Incarnation, opened: time.Now()}
-		a.sealedEpoch = m.SealedEpoch
+		a.sealedEpoch, a.horizon = m.SealedEpoch, m.Horizon
 		if m.StartOffset != nil {
 			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {

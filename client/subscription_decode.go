@@ -20,6 +20,8 @@ type decoder struct {
 	hasExpected bool
 	// initialGap is added to the Gap of the first event. OnGap has already reported it.
 	initialGap uint64
+	// purgedBefore makes the next skipped offsets a gap if they start below it, because tombstones have expired there.
+	purgedBefore uint64
 	// recent identifies the first record of the last batch.
 	recent fingerprint
 
@@ -150,6 +152,9 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 		// The offsets between d.expected and base were either control records (skipped) or lost. skipped can exceed
 		// base-d.expected if the subscription started inside a run of control records.
 		next.Gap = base - d.expected - min(skipped, base-d.expected)
+		if d.expected < min(base, d.purgedBefore) {
+			next.Gap, next.Skipped, d.purgedBefore = base-d.expected, 0, 0
+		}
 		if next.Gap > 0 {
 			gap(d.expected, d.expected+next.Gap)
 		}

@@ -32,6 +32,10 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 			a.close()
 			a, lastAddr, err = s.client.attach(ctx, t, At(cursor.Available), lastAddr)
 		}
+	case cursor.Reason == wire.CursorPurged:
+		if a, lastAddr, err = s.client.attach(ctx, t, At(s.Position()), lastAddr); err == nil {
+			a.missedTombstones = true
+		}
 	case cursor.Recreated: // the broker lost its data, so the new stream reuses the offsets
 		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), lastAddr)
 		restarted = true

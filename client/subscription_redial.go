@@ -55,7 +55,7 @@ func (s *Subscription) reattach(ctx context.Context, t subscribeTarget, addr str
 	if turn.at.IsZero() {
 		paced := t
 		paced.turn = turn
-		a, lastAddr, err := s.client.attach(ctx, paced, At(s.Position()), addr)
+		a, lastAddr, err := s.client.attach(ctx, paced, s.resumeStart(), addr)
 		if !errors.Is(err, errNotRedialTurn) {
 			return a, lastAddr, err
 		}
@@ -63,7 +63,7 @@ func (s *Subscription) reattach(ctx context.Context, t subscribeTarget, addr str
 	if err := turn.wait(ctx); err != nil {
 		return nil, "", err
 	}
-	a, lastAddr, err := s.client.attach(ctx, t, At(s.Position()), addr)
+	a, lastAddr, err := s.client.attach(ctx, t, s.resumeStart(), addr)
 	if ctx.Err() == nil {
 		turn.at = time.Time{}
 	}

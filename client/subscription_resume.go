@@ -198,6 +198,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	if recreated(s.Incarnation(), a.incarnation) {
 		s.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	}
+	s.adoptHorizon(a, restarted)
 	s.rebasePosition(a, restarted)
 	s.startLeaderProbe(a)
 	return nil

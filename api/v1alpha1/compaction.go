@@ -25,8 +25,8 @@ type Compaction struct {
 	// +kubebuilder:validation:XValidation:rule="duration(self) > duration('0s')",message="compaction.maxLag must be a positive duration in h, m or s"
 	MaxLag *metav1.Duration `json:"maxLag,omitempty"`
 
-	// Duration for which a tombstone remains after compaction has reached it. A subscriber that lags by more can miss the
-	// deletion. Defaults to 24h. Can be changed.
+	// Duration for which a tombstone remains after compaction has reached it. A subscriber that lags by more receives an
+	// error or a gap, except over Kafka. Defaults to 24h. Can be changed.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32

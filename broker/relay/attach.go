@@ -255,6 +255,7 @@ func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys
 		return nil, errors.Join(err, sub.Close())
 	}
 	sh.mirror.AssumeSealed(sub.Sealed().Epoch) // before the mirror advances past the seal
+	sh.mirror.AdoptHorizon(sub.Horizon())
 	sh.confirmRetained(sub.StartOffset())
 	return sub, nil
 }

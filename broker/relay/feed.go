@@ -39,6 +39,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 		if err == nil {
 			continue
 		}
+		horizon := sub.Horizon()
 		_ = sub.Close() // a close error is irrelevant, because sub has already failed or is being replaced
 		if errors.Is(err, errBackfillLimit) {
 			var from uint64
@@ -59,7 +60,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 			if sleep.For(ctx, sleep.Jitter(delays.NextBackOff())) != nil {
 				return
 			}
-			sub, err = sh.subscribe(ctx, client.At(sh.mirror.Mark()))
+			sub, err = sh.subscribe(ctx, client.Resume(sh.mirror.Mark(), horizon))
 			sh.feedDenial.Store(sh.stream.relay.asDenial(err))
 		}
 		sh.observeMark(sub.LiveOffset())
@@ -81,7 +82,7 @@ func (sh *shard) retireIfFatal(err error) bool {
 	case errors.Is(err, client.ErrClosed):
 	case errors.Is(err, client.ErrStreamRecreated):
 		sh.stream.retire(stream.EndShutdown, "the stream was recreated")
-	case isCursorError(err):
+	case isCursorError(err): // includes a missed tombstone, whose value the ring may still have
 		sh.stream.retire(stream.EndShutdown, "the relay's offset is no longer available upstream: "+err.Error())
 	case refused != nil && refused.Code == wire.CodeNotFound:
 		sh.stream.retire(stream.EndShutdown, "the stream no longer exists upstream")
@@ -115,7 +116,6 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		run = nil
 		return err
 	}
-	restart := sh.lastCompactedSkip(ctx, frames)
 	for i := range frames {
 		f := &frames[i]
 		m.Records.Add(float64(f.Records.Count))
@@ -123,14 +123,6 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		if f.Base < sh.backfill.to {
 			if sh.backfill.left -= int64(f.Records.Size()); sh.backfill.left < 0 {
 				return errBackfillLimit
-			}
-		}
-		if i < restart {
-			continue
-		}
-		if i == restart {
-			if err := sh.restartRing(f.Base - f.Skipped); err != nil {
-				return err
 			}
 		}
 		if len(run) == 0 || f.Base != next {

@@ -51,6 +51,7 @@ type historyReader struct {
 	keys    wire.KeyFilter
 	ctx     context.Context // ends when the subscriber no longer needs the records
 	next    uint64
+	horizon wire.Horizon
 	current *historySub // nil while the reader has no upstream subscription
 }
 
@@ -58,6 +59,9 @@ var _ stream.Held = (*historyReader)(nil)
 
 // Bind implements stream.Held.
 func (r *historyReader) Bind(ctx context.Context) { r.ctx = ctx }
+
+// SetHorizon implements stream.HorizonReader.
+func (r *historyReader) SetHorizon(h wire.Horizon) { r.horizon = h }
 
 // Release implements stream.Held.
 func (r *historyReader) Release() {
@@ -86,6 +90,9 @@ func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pag
 			h.next = limit
 			return seglog.Page{Next: limit}, nil
 		}
+		if err == nil && r.next < r.horizon.Offset() && r.horizon.Join(h.sub.Horizon()) < r.horizon {
+			err = errHorizonLowered
+		}
 		if err != nil {
 			r.Release()
 			return seglog.Page{}, r.readError(err)
@@ -106,13 +113,13 @@ func (r *historyReader) open() error {
 		r.Release()
 	}
 	if r.current == nil {
-		r.current = r.shard.unpark(r.next, r.keys)
+		r.current = r.shard.unpark(r)
 	}
 	if r.current != nil && r.current.slots.markBusy(r.current.slot) {
 		return nil
 	}
 	var err error
-	r.current, err = r.shard.openHistory(r.ctx, wire.StartAt(r.next), r.keys)
+	r.current, err = r.shard.openHistory(r.ctx, wire.Start{Kind: wire.StartOffset, Offset: r.next, Horizon: r.horizon}, r.keys)
 	return err
 }
 
@@ -126,6 +133,9 @@ func (r *historyReader) readError(err error) error {
 	}
 	return fmt.Errorf("relay: read upstream history: %w: %w", seglog.ErrClosed, err)
 }
+
+// errHorizonLowered makes a subscriber resubscribe, which is how it receives a new horizon.
+var errHorizonLowered = errors.New("the new leader has compacted less than the previous one")
 
 // errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
 var errHistoryGap = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)

@@ -74,7 +74,9 @@ func (sh *shard) readOldest() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1})
+	var horizon client.Horizon
+	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1, Horizon: &horizon})
+	sh.mirror.AdoptHorizon(horizon)
 	if err == nil && next > 1 { // only control records were removed
 		return next, nil
 	}

@@ -40,7 +40,8 @@ func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wir
 		return sh.resolveUpstream(ctx, start, keys)
 	case wire.StartOffset:
 		// A restore skips at least seglog.MinGap offsets, and only upstream knows whether a distant offset was skipped.
-		if start.Offset <= end && end-start.Offset < seglog.MinGap && sh.canServeFromRing(ctx, start.Offset) {
+		// The ring can have superseded values below the subscriber's horizon.
+		if start.Offset <= end && end-start.Offset < seglog.MinGap && start.Horizon.Offset() <= start.Offset && sh.canServeFromRing(ctx, start.Offset) {
 			return stream.Prepared{Offset: start.Offset, Live: end}, nil
 		}
 		return sh.resolveUpstream(ctx, start, keys)
@@ -62,7 +63,7 @@ func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wir
 	if err != nil {
 		return stream.Prepared{}, sh.stream.relay.clientError(err)
 	}
-	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: h.sub.LiveOffset()}
+	at := stream.Prepared{Offset: h.sub.StartOffset(), Live: h.sub.LiveOffset(), Horizon: h.sub.Horizon()}
 	if start.Kind != wire.StartLast {
 		at.Live = max(at.Live, sh.knownMark())
 	}
@@ -87,12 +88,12 @@ func (sh *shard) park(h *historySub) {
 	sh.parked = append(sh.parked, h)
 }
 
-// unpark removes and returns a parked subscription at offset with the filter keys, or nil if there is none.
-func (sh *shard) unpark(offset uint64, keys wire.KeyFilter) *historySub {
+// unpark removes and returns a parked subscription that can serve r, or nil if there is none.
+func (sh *shard) unpark(r *historyReader) *historySub {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for i, h := range sh.parked {
-		if h.next == offset && h.keys.Equal(keys) {
+		if horizon := h.sub.Horizon(); h.next == r.next && h.keys.Equal(r.keys) && (horizon == r.horizon || min(horizon, r.horizon) == 0) {
 			sh.parked = slices.Delete(sh.parked, i, i+1)
 			return h
 		}
@@ -147,7 +148,7 @@ func clientStart(start wire.Start) client.Start {
 	case wire.StartEarliest:
 		return client.Earliest()
 	case wire.StartOffset:
-		return client.At(start.Offset)
+		return client.Resume(start.Offset, start.Horizon)
 	case wire.StartLast:
 		return client.Last(uint32(start.Last()))
 	default:

@@ -85,5 +85,5 @@ func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
 	if offset >= sh.oldest.Load() && offset < sh.knownMark() {
 		_ = sh.refreshOldest(ctx) // the last known offset applies, so that the ring stays readable while upstream is unreachable
 	}
-	return offset >= sh.oldest.Load()
+	return offset >= max(sh.oldest.Load(), sh.mirror.Cleaned())
 }

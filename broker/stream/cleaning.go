@@ -3,20 +3,20 @@ package stream
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
-	"time"
 
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/wire"
 )
 
 // cleaning is a shard's part in key compaction.
 type cleaning struct {
 	compaction.Control
 
-	version atomic.Uint64
+	version           atomic.Uint64
+	tombstoneLifetime atomic.Int64           // the current Config.TombstoneLifetime
+	cleanedBeforePass atomic.Pointer[uint64] // nil unless a pass is running
+	sourceCleaned     atomic.Uint64          // a mirror's Shard.Cleaned
 }
 
 // Cleaning returns the link between the shard and the broker's cleaner.
@@ -29,6 +29,8 @@ func (s *Shard) Clean(ctx context.Context, log *seglog.Log, before uint64, pass 
 		if err := s.saveProducers(log, before); err != nil {
 			return err
 		}
+		s.cleaning.cleanedBeforePass.Store(new(s.Cleaned()))
+		defer s.cleaning.cleanedBeforePass.Store(nil)
 		defer s.DropCopiesBefore(before) // a failed pass may have replaced some segments
 		err := pass(ctx)
 		if corrupt, ok := errors.AsType[*seglog.CorruptionError](err); ok {
@@ -64,26 +66,13 @@ func (s *Shard) PauseCleaning() (resume func()) {
 	}
 }
 
-// CheckCleaned returns a retryable error if a read from offset could return a value whose tombstone other replicas
-// remove within half its lifetime. The reader would keep the deleted key after a change of leader. That needs a leader
-// that has missed passes, and lasts until its cleaner has caught up or stalled.
-func (s *Shard) CheckCleaned(st *Stream, offset uint64) error {
-	if st.TombstoneLifetime == 0 {
-		return nil
-	}
-	due := s.Tables().Compaction().DueBefore(s.cfg.Now().Add(-st.TombstoneLifetime / 2).UnixMicro())
-	if max(offset, s.Oldest()) >= max(due, 1)-1 || s.store.logStats().Compaction.Cleaned >= due || s.cleaning.Status().Stalled {
-		return nil
-	}
-	return &Error{
-		Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: ReasonNotReady,
-		Message: fmt.Sprintf("the shard's new leader must compact its log before it serves offsets below %d", due),
-	}
-}
-
 // HistoryVersion returns a number that changes after compaction may have removed records. A cache must not serve records
 // that it read under another version, because a cached value could outlive its tombstone.
-func (s *Shard) HistoryVersion() uint64 { return s.cleaning.version.Load() }
+// Like Read, it fails while the log must be compacted before a read from offset.
+func (s *Shard) HistoryVersion(offset uint64) (uint64, error) {
+	err := s.checkCleaned(offset)
+	return s.cleaning.version.Load(), err
+}
 
 // DropCopiesBefore makes reads below offset use the history instead of memory, because compaction may have changed it.
 func (s *Shard) DropCopiesBefore(offset uint64) {

@@ -77,8 +77,9 @@ func TestReadsOfCompactedLogAreBatched(t *testing.T) {
 
 func TestJumpInvalidatesCachedHistory(t *testing.T) {
 	s := openMirror(t, Config{}, newReplicaLog(5), nil)
-	before := s.HistoryVersion()
-	if err := s.Jump(s.Mark()); err != nil || s.HistoryVersion() == before {
-		t.Errorf("Jump = history version %d, %v; want a new version", s.HistoryVersion(), err)
+	before, _ := s.HistoryVersion(0)
+	err := s.Jump(s.Mark())
+	if after, _ := s.HistoryVersion(0); err != nil || after == before {
+		t.Errorf("Jump = history version %d, %v; want a new version", after, err)
 	}
 }

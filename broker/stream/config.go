@@ -40,6 +40,8 @@ type Config struct {
 	MaxAge time.Duration
 	// Compress sends compressed frames to the subscriptions that can read them.
 	Compress bool
+	// TombstoneLifetime is 0 unless key compaction is enabled.
+	TombstoneLifetime time.Duration
 	// Expire, if set, removes expired records. It is called between appends when a write would exceed MaxBytes.
 	Expire func()
 	// RetentionChecked, if set, receives the outcome of each retention check of a durable shard, and nil when the shard closes.

@@ -2,8 +2,8 @@ package stream
 
 import "time"
 
-// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge and Compress of cfg to the open shard and its subscriptions.
-// It ignores the other fields, which are not stream settings. After an error nothing has changed.
+// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge, Compress and TombstoneLifetime of cfg to the open shard and its
+// subscriptions. It ignores the other fields, which are not stream settings. After an error nothing has changed.
 func (s *Shard) Reconfigure(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -24,6 +24,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	s.tail.configure(cfg.TailBytes, retainFrom, retainFrom != nil && cfg.MaxBytes > 0)
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
+	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.subs.mu.Unlock()
 	s.blockers.signal()
 	if s.tail.tracksArrivals {
@@ -35,7 +36,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 // Configure is like Reconfigure, but changes only the subscriber queue and the size of the tail ring.
 func (s *Shard) Configure(q Queue, tailBytes int64) error {
 	return s.Reconfigure(Config{
-		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(),
+		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(), TombstoneLifetime: time.Duration(s.cleaning.tombstoneLifetime.Load()),
 		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailMaxAge.Load()),
 	})
 }

@@ -13,7 +13,7 @@ const (
 	EndCancelled EndReason = iota + 1
 	// EndLagged means that the subscription exceeded its lag limit. All records below End.Next were delivered.
 	EndLagged
-	// EndTooOld means that retention removed the next record.
+	// EndTooOld means that retention removed the next record, or that unread tombstones have expired.
 	EndTooOld
 	// EndCorrupt means that the next record is corrupt in the log. All earlier records were delivered.
 	EndCorrupt

@@ -78,6 +78,8 @@ const (
 	TooOld CursorReason = "too_old"
 	// InFuture means that the offset is beyond the committed mark.
 	InFuture CursorReason = "in_future"
+	// Purged means that compaction may have removed a tombstone that the subscriber needs. See wire.Horizon.
+	Purged CursorReason = wire.CursorPurged
 )
 
 // CursorError rejects a start offset. Available is the nearest valid offset.

@@ -68,6 +68,9 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		}
 		return s.finish(EndFailed, err), true
 	}
+	if err := s.shard.checkHorizon(s.Horizon(), s.next.Load()); err != nil {
+		return s.finish(EndTooOld, err), true
+	}
 	if p.Need > 0 {
 		s.skipTo(p.Next)
 		if s.needBytes = p.Need; p.Need > largeFrameBytes {
@@ -152,7 +155,7 @@ func (s *Subscription) readCancelled() bool { return s.readCtx != nil && s.readC
 
 func (s *Subscription) historyReader(history History) Reader {
 	if s.logReader == nil {
-		s.logReader = matching(history, s.next.Load(), s.opts.Keys)
+		s.logReader = withHorizon(matching(history, s.next.Load(), s.opts.Keys), s.Horizon())
 		if h, ok := s.logReader.(Held); ok && s.readCtx != nil {
 			h.Bind(s.readCtx)
 		}

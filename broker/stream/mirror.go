@@ -157,6 +157,9 @@ func (s *Shard) Jump(next uint64) error {
 	s.tail.clear()   // before the mark moves, or a subscription at the ring's end would skip the records in between
 	s.shapes.clear() // a restored database may hold other records at the same offsets
 	s.cleaning.version.Add(1)
+	if cleaned := s.Cleaned(); cleaned > next {
+		s.DropCopiesBefore(cleaned)
+	}
 	m.next = next
 	m.staging = stagingCursor{end: next, position: s.tail.position()}
 	s.mark.Store(next)

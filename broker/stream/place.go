@@ -87,4 +87,6 @@ type Prepared struct {
 	Live uint64
 	// Skipped is the number of removed control records between the requested start and Offset.
 	Skipped uint64
+	// Horizon, if not 0, is the source's replacement for the requested horizon.
+	Horizon wire.Horizon
 }

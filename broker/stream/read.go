@@ -23,6 +23,8 @@ type ReadOptions struct {
 	// Keys selects the records to return. A filtered read examines a limited part of the shard, so its page can be empty
 	// although later records match.
 	Keys wire.KeyFilter
+	// Horizon, if not 0, is a result of Shard.NextHorizon. The read then fails instead of omitting a needed tombstone.
+	Horizon wire.Horizon
 }
 
 // Size returns the bytes of the payload, key and headers.
@@ -38,13 +40,16 @@ func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next
 	if _, err := s.resolveStart(wire.StartAt(o.From), mark); err != nil {
 		return nil, o.From, err
 	}
+	if err := s.checkCleaned(o.From); err != nil {
+		return nil, o.From, err
+	}
 	return s.read(ctx, o, mark)
 }
 
 func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record, uint64, error) {
 	r := pageReader{
 		shard: s, mark: mark, next: o.From, end: min(cmp.Or(o.End, mark), mark),
-		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt), keys: o.Keys,
+		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt), keys: o.Keys, horizon: o.Horizon,
 	}
 	defer r.release()
 	for steps := 0; r.next < r.end && (o.Keys.IsZero() || steps < maxFilteredSteps); steps++ {
@@ -91,6 +96,7 @@ type pageReader struct {
 	mark, next, end       uint64
 	maxRecords, bytesLeft int
 	keys                  wire.KeyFilter
+	horizon               wire.Horizon
 	records               []Record
 	spare                 []byte // a page buffer that no record references
 }
@@ -116,7 +122,7 @@ func (r *pageReader) readNext(ctx context.Context) error {
 
 func (r *pageReader) readLog(ctx context.Context, history History) error {
 	if r.log == nil {
-		r.log = matching(history, r.next, r.keys)
+		r.log = withHorizon(matching(history, r.next, r.keys), r.horizon)
 		if h, ok := r.log.(Held); ok {
 			h.Bind(ctx)
 		}
@@ -133,9 +139,11 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 		r.log.Seek(page.Next)
 		page, err = r.log.Read(r.mark, page.Need, nil)
 	}
-	switch {
+	switch missed := r.shard.checkHorizon(r.horizon, r.next); {
 	case err != nil:
 		return r.shard.readError(r.next, err)
+	case missed != nil:
+		return missed
 	case len(page.Frames) > 0:
 		if r.spare = nil; len(page.Frames) < cap(page.Frames)/2 { // a short page must not retain its whole buffer
 			r.spare, page.Frames = page.Frames[:0], slices.Clone(page.Frames)

@@ -81,6 +81,7 @@ func newShard(cfg Config) *Shard {
 	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
+	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.progress = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue

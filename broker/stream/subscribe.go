@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -64,6 +65,10 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	live := max(mark, o.Live)
 	start, err := s.resolveStart(o.Start, live)
 	if err != nil {
+		return nil, err
+	}
+	sub.opts.Start.Horizon = s.NextHorizon(o.Start.Horizon, start)
+	if err := cmp.Or(s.checkCleaned(start), s.checkHorizon(sub.Horizon(), start)); err != nil {
 		return nil, err
 	}
 	if d := s.lastCorruption.Load(); d != nil && d.offset == start {

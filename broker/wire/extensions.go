@@ -23,6 +23,7 @@ var extensions = [...]struct {
 	{FeatureHiGroupBatch, "group_batch"},
 	{FeatureHiGroupPolicy, "group_policy"},
 	{FeatureHiGroupRuns, "group_runs"},
+	{FeatureHiHorizon, "horizon"},
 	{FeatureHiKeyFilter, "key_filter"},
 	{FeatureHiMessageIDs, "message_ids"},
 	{FeatureHiMultiplex, "multiplex"},

@@ -27,6 +27,8 @@ type StreamRead struct {
 	// replaces From with the position of the last Last records that match. Both require FeatureHiKeyFilter.
 	KeyFilter KeyFilter `json:"key_filter,omitzero"`
 	Last      uint32    `json:"last,omitempty"`
+	// Horizon is that of the previous page. It requires FeatureHiHorizon.
+	Horizon Horizon `json:"horizon,omitempty"`
 }
 
 // MessageType returns "stream_read".
@@ -57,6 +59,7 @@ type StreamRecords struct {
 	Records    []StreamRecord `json:"records"`
 	NextOffset uint64         `json:"next_offset"`
 	RequestID  uint64         `json:"request_id"`
+	Horizon    Horizon        `json:"horizon,omitempty"` // requires FeatureHiHorizon
 }
 
 // MessageType returns "stream_records".

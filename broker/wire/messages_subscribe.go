@@ -24,13 +24,17 @@ type Subscribe struct {
 	Last uint32 `json:"last,omitempty"`
 	// Seals requests ShardSealed notices. A broker that has no epochs ignores it.
 	Seals bool `json:"seals,omitempty"`
+	// Horizon is the last Subscribed.Horizon of a subscriber that resumes at an offset. It requires FeatureHiHorizon.
+	Horizon Horizon `json:"horizon,omitempty"`
 }
 
-// Position returns the start position that Start and Last specify.
+// Position returns the start position that Start, Last and Horizon specify.
 func (m *Subscribe) Position() Start {
 	switch {
 	case m.Last > 0:
 		return StartAtLast(m.Last)
+	case m.Start != nil && m.Start.Kind == StartOffset:
+		return Start{Kind: StartOffset, Offset: m.Start.Offset, Horizon: m.Horizon}
 	case m.Start != nil:
 		return *m.Start
 	}
@@ -52,6 +56,8 @@ type Subscribed struct {
 	FirstOffset uint64 `json:"first_offset,omitempty"`
 	// SealedEpoch is the newest epoch that the shard has sealed. It requires Subscribe.Seals.
 	SealedEpoch uint32 `json:"sealed_epoch,omitempty"`
+	// Horizon is the value to resume with. It requires FeatureHiHorizon.
+	Horizon Horizon `json:"horizon,omitempty"`
 }
 
 // MessageType returns "subscribed".
@@ -61,6 +67,7 @@ func (*Subscribed) MessageType() string { return "subscribed" }
 const (
 	CursorTooOld   = "too_old"   // the offset is no longer retained; Available is the oldest offset
 	CursorInFuture = "in_future" // the offset is past the end of the shard; Available is the end offset
+	CursorPurged   = "purged"    // tombstones beyond the request's Horizon have expired; Available is the oldest offset
 )
 
 // SubscribeCursorError rejects a request for an offset that is out of range.

@@ -22,6 +22,8 @@ const (
 type Start struct {
 	Kind   StartKind
 	Offset uint64 // the first offset, if Kind is StartOffset
+	// Horizon is set if a subscriber resumes at Offset. It has no JSON form; see Subscribe.Horizon.
+	Horizon Horizon
 }
 
 // StartAt returns the position that starts with the record at the given offset.

@@ -390,6 +390,7 @@ components:
         records: {type: array, items: {$ref: "#/components/schemas/Record"}}
         next: {type: integer, format: int64, description: Start of the following page.}
         end: {type: integer, format: int64, description: Committed mark of the shard.}
+        horizon: {type: integer, format: int64, description: Omitted if 0. Continue with from=NEXT~HORIZON to detect expired tombstones.}
     Record:
       type: object
       description: The payload and the key each appear as text or as base64.
@@ -420,7 +421,7 @@ components:
         shard: {type: integer}
         from: {type: integer, format: int64, description: First offset that is no longer retained.}
         to: {type: integer, format: int64, description: Offset at which delivery continues.}
-        reason: {type: string, enum: [recreated, restored, truncated], description: Set if the offsets were not simply removed.}
+        reason: {type: string, enum: [recreated, restored, truncated, purged], description: Set if the offsets were not simply removed.}
     PutResult:
       type: object
       required: [version]

@@ -28,6 +28,9 @@ func (s *storage) startConsumer(from uint64) {
 		defer cancel()
 		deliveries, _ := group.Poll(ctx, 0, client.PollOptions{MaxRecords: 100, Metadata: true}) // faults may fail it
 		for _, d := range deliveries {
+			if s.model.purges { // faults outlast the tombstones; the model still checks which records are absent
+				d.Lost = 0
+			}
 			s.receiveInAnyOrder(r, s.updateOf(&client.Event{Offset: d.Offset, Payload: d.Payload, Metadata: d.Metadata, Gap: d.Lost}))
 			if rng.IntN(40) > 0 {
 				_ = group.Ack(ctx, d) // after a failure, the record is delivered again

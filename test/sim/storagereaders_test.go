@@ -11,7 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -28,6 +30,13 @@ func (s *storage) startClients() {
 	s.load.readers.repeat(rng, 4*time.Second, func(ctx context.Context) {
 		_, _ = s.replay(ctx, "a read", s.load.client, rng.Uint64N(2)*rng.Uint64N(s.acknowledgedEnd()+1)) // faults may fail it
 	})
+	if s.model.purges {
+		pauses := rand.New(rand.NewPCG(1, 0))
+		s.load.readers.repeat(pauses, time.Second, func(ctx context.Context) {
+			pause := time.Duration(1 + pauses.Int64N(int64(3*shortTombstones)))
+			_, _ = s.replayWithPause(ctx, "a slow read", s.load.client, 0, pause) // it may fail, but must not miss a deletion
+		})
+	}
 	time.Sleep(2 * time.Second) // for the first records
 }
 
@@ -57,9 +66,18 @@ func (s *storage) updateOf(e *client.Event) update {
 
 // replay reads from an offset or the oldest one to the end, and keeps the result for checkReplays.
 func (s *storage) replay(ctx context.Context, reader string, c *client.Client, from uint64) (*replay, error) {
+	return s.replayWithPause(ctx, reader, c, from, 0)
+}
+
+// replayWithPause is like replay. If the pause after the first page is not 0, the reader uses a horizon.
+func (s *storage) replayWithPause(ctx context.Context, reader string, c *client.Client, from uint64, pause time.Duration) (*replay, error) {
+	var horizon *client.Horizon
+	if pause > 0 {
+		horizon = new(client.Horizon)
+	}
 	r, began := &replay{reader: reader + " at " + timestamp(), from: from, end: from}, time.Now()
 	for {
-		events, next, err := c.Read(ctx, clientName(tableStream), client.ReadConfig{From: r.end, MaxRecords: 50})
+		events, next, err := c.Read(ctx, clientName(tableStream), client.ReadConfig{From: r.end, MaxRecords: 50, Horizon: horizon})
 		if removed, ok := errors.AsType[*client.CursorError](err); ok && removed.Available > r.end {
 			r.from, r.end, r.updates = removed.Available, removed.Available, nil
 			continue
@@ -73,14 +91,15 @@ func (s *storage) replay(ctx context.Context, reader string, c *client.Client, f
 		for i := range events {
 			r.updates = append(r.updates, s.updateOf(&events[i]))
 		}
-		r.end = next
+		_ = sleep.For(ctx, pause) // the next read reports a cancellation
+		r.end, pause = next, 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.from > max(from, s.trimmed) {
 		s.t.Errorf("oldest offset of %s: got %d, want at most %d", r.reader, r.from, s.trimmed)
 	}
-	r.atOnce, s.replays = time.Since(began) < shortTombstones/2, append(s.replays, r)
+	r.atOnce, s.replays = horizon != nil || time.Since(began) < shortTombstones/2, append(s.replays, r)
 	return r, nil
 }
 
@@ -126,6 +145,12 @@ func (s *storage) subscribe(r *replay, cfg client.SubscribeConfig) {
 	s.load.readers.Go(func() {
 		for {
 			e, err := sub.Next(ctx)
+			if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorPurged && s.model.purges {
+				cfg.Start, cfg.ResumeTimeout = client.At(sub.Position()), client.ResumeForever
+				if sub, err = s.load.edge.Subscribe(ctx, clientName(tableStream), cfg); err == nil {
+					continue
+				}
+			}
 			if err != nil {
 				if ctx.Err() == nil {
 					s.t.Errorf("%s: %v", r.reader, err)

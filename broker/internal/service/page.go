@@ -23,6 +23,8 @@ type Page struct {
 	Records []stream.Record
 	// Next is where the following page starts, and End is the committed mark.
 	Next, End uint64
+	// Horizon belongs to the start of the following page.
+	Horizon wire.Horizon
 
 	svc   *Service
 	shard *stream.Shard
@@ -134,14 +136,16 @@ func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, er
 	}
 	defer sub.Cancel()
 	shard, page := sub.Shard(), &Page{Next: sub.StartOffset(), End: sub.LiveOffset(), svc: src.opened.conn.svc, shard: sub.Shard()}
-	if page.Next >= page.End {
+	if page.Horizon = sub.Horizon(); page.Next >= page.End {
 		return page, nil
 	}
 	ctx, cancel := context.WithTimeout(src.opened.conn.ctx, src.opened.conn.svc.PrepareWait)
 	defer cancel()
 	// Wait for the records, because a newly opened mirror may still be receiving them.
 	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {
-		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes, Keys: src.Keys()})
+		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{
+			From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes, Keys: src.Keys(), Horizon: page.Horizon,
+		})
 	}
 	if len(page.Records) == 0 && page.Next == sub.StartOffset() && ctx.Err() != nil {
 		return nil, notServedError(&stream.Elsewhere{})

@@ -12,7 +12,7 @@ import (
 
 var (
 	_ = handle(TypedHandler[*wire.StreamRead]{
-		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata | wire.FeatureHiKeyFilter,
+		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata | wire.FeatureHiKeyFilter | wire.FeatureHiHorizon,
 		Action: auth.StreamRead, responseBytes: wire.MaxReadBytes, Serve: streamRead,
 	})
 	_ = handle(TypedHandler[*wire.OffsetForTime]{
@@ -49,14 +49,14 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 	if err := c.svc.confirmMarkBelow(ctx, c.Shard, o.From); err != nil {
 		return nil, err
 	}
-	if err := c.Shard.CheckCleaned(c.Stream, o.From); err != nil {
-		return nil, err
+	if c.Offer.FeaturesHi.Has(wire.FeatureHiHorizon) {
+		o.Horizon = c.Shard.NextHorizon(m.Horizon, o.From)
 	}
 	records, next, err := c.Shard.Read(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	page := &wire.StreamRecords{Records: make([]wire.StreamRecord, len(records)), NextOffset: next, RequestID: m.RequestID}
+	page := &wire.StreamRecords{Records: make([]wire.StreamRecord, len(records)), NextOffset: next, RequestID: m.RequestID, Horizon: o.Horizon}
 	for i := range records {
 		r, out := &records[i], &page.Records[i]
 		*out = wire.StreamRecord{Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros)}

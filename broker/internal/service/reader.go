@@ -79,11 +79,6 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	return at.Shard, mirrored, err
 }
 
-// CheckCleaned calls stream.Shard.CheckCleaned on the last result of Shard.
-func (r *Reader) CheckCleaned(offset uint64) error {
-	return r.at.Shard.CheckCleaned(r.at.Stream, offset)
-}
-
 // CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. Call
 // it after reading them.
 func (r *Reader) CheckFields(ctx context.Context) error {

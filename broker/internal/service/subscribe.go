@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -202,10 +203,7 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 	}
 	o.Keys = a.keys
 	var err error
-	if sub.Subscription, err = c.subscribeAt(at, o); err == nil {
-		err = at.Shard.CheckCleaned(at.Stream, sub.StartOffset())
-	}
-	if err != nil {
+	if sub.Subscription, err = c.subscribeAt(at, o); err != nil {
 		sub.Cancel()
 		return nil, err
 	}
@@ -227,7 +225,8 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 	} else {
 		at, err = p.Prepare(ctx, o.Start)
 	}
-	o.Start, o.Live, o.Skipped = wire.StartAt(at.Offset), at.Live, at.Skipped
+	o.Start = wire.Start{Kind: wire.StartOffset, Offset: at.Offset, Horizon: cmp.Or(at.Horizon, o.Start.Horizon)}
+	o.Live, o.Skipped = at.Live, at.Skipped
 	return err
 }
 

@@ -57,7 +57,7 @@ func endMessage(reason metrics.EndReason) (slog.Level, string) {
 	case metrics.EndSlow:
 		return slog.LevelWarn, "subscription ended: the subscriber read nothing for the slow-consumer timeout; it can resume at the logged offset"
 	case metrics.EndTooOld:
-		return slog.LevelWarn, "subscription ended: retention removed the subscriber's next record"
+		return slog.LevelWarn, "subscription ended: retention removed the subscriber's next record, or its unread tombstones expired"
 	case metrics.EndStorage:
 		return slog.LevelError, "subscription ended: failed to read the log"
 	case metrics.EndForbidden:

@@ -25,7 +25,7 @@ export interface Gap {
   shard: number;
   from: bigint;
   to: bigint;
-  /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. */
+  /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. `purged` if later tombstones may have expired. */
   reason?: string;
 }
 

@@ -20,7 +20,7 @@ export interface Gap {
     shard: number;
     from: bigint;
     to: bigint;
-    /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. */
+    /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. `purged` if later tombstones may have expired. */
     reason?: string;
 }
 export type StreamEvent = StreamRecord | Gap;

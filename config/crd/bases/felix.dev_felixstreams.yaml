@@ -130,8 +130,8 @@ spec:
                       rule: duration(self) >= duration('0s')
                   tombstoneLifetime:
                     description: |-
-                      Duration for which a tombstone remains after compaction has reached it. A subscriber that lags by more can miss the
-                      deletion. Defaults to 24h. Can be changed.
+                      Duration for which a tombstone remains after compaction has reached it. A subscriber that lags by more receives an
+                      error or a gap, except over Kafka. Defaults to 24h. Can be changed.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

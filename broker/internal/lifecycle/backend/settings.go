@@ -69,6 +69,9 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	}
 	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
 	cfg.Compress = spec.Compression == catalog.CompressionZstd
+	if spec.Compaction.Enabled {
+		cfg.TombstoneLifetime = spec.Compaction.TombstoneLifetime
+	}
 	cfg.Queue.Entries = cmp.Or(spec.Queue.Entries, cfg.Queue.Entries)
 	cfg.Queue.Bytes = cmp.Or(spec.Queue.Bytes, cfg.Queue.Bytes)
 	if spec.Queue.OnFull != "" {

@@ -69,11 +69,6 @@ type shard struct {
 	changedAt time.Time // when the committed mark was last seen to change
 	measured  measurement
 
-	// A replica that became the leader before it had caught up with cleaning may have served values whose tombstones are
-	// already due. It retains the tombstones from heldFrom on for a lifetime after heldAt, which is otherwise zero.
-	heldFrom uint64
-	heldAt   time.Time
-
 	status                compaction.Status
 	failingSince, retryAt time.Time
 }
@@ -100,15 +95,12 @@ func Run(ctx context.Context, cfg Config) {
 	}
 }
 
-// findShards returns the local shards that enable compaction, and forgets all others.
+// findShards returns the local shards that enable compaction or must catch up, and forgets all others.
 func (c *cleaner) findShards() (found []*shard) {
 	c.round++
 	for st := range c.Streams.All() {
-		if !st.Entry.Spec.Compaction.Enabled {
-			continue
-		}
 		for i, k := range st.LocalShards() {
-			if k.Segments == nil {
+			if k.Segments == nil || !st.Entry.Spec.Compaction.Enabled && !mustCatchUp(k) {
 				continue
 			}
 			s := c.shards[k]
@@ -131,6 +123,12 @@ func (c *cleaner) findShards() (found []*shard) {
 	return found
 }
 
+// mustCatchUp reports whether k is a leader that may have values whose tombstones other replicas have removed. It serves
+// no old offsets until it has removed those values, so it does that even if compaction has since been disabled.
+func mustCatchUp(k *backend.Shard) bool {
+	return max(k.Oldest(), k.Segments.CompactionMarks().Cleaned) < k.Tables().Compaction().TombstonesBefore && k.Leads()
+}
+
 // visit runs at most one decision and one pass. It reports whether another pass should follow immediately.
 func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 	if s.observe(); time.Now().Before(s.retryAt) {
@@ -138,18 +136,11 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 	}
 	before := s.extent.marks
 	settings, err := c.settings(s)
-	if err == nil && time.Since(s.heldAt) >= settings.TombstoneLifetime {
-		s.heldAt = time.Time{}
-	}
-	if err == nil && s.settled() {
+	if err == nil && settings.Enabled && s.settled() {
 		err = c.decide(ctx, s, settings)
 	}
 	if err == nil && !s.settled() {
-		led := s.Leads()
 		err = c.clean(ctx, s)
-		if before.Cleaned < s.status.TombstonesBefore && (led || s.Leads()) {
-			s.heldFrom, s.heldAt = min(s.tombstonesBefore(), before.Cleaned), time.Now()
-		}
 		s.observe()
 	}
 	if ctx.Err() == nil {
@@ -180,16 +171,14 @@ func (s *shard) tombstonesBefore() uint64 {
 	if s.Cleaning().IsBeingCopied() { // a purge could make the other replica start again, indefinitely
 		return s.extent.marks.Purged
 	}
-	if s.heldAt.IsZero() {
-		return s.status.TombstonesBefore
-	}
-	return s.heldFrom
+	return s.status.TombstonesBefore
 }
 
 // settings returns the stream's settings from the local catalog, or a pause.
 func (c *cleaner) settings(s *shard) (catalog.Compaction, error) {
 	switch e := c.Streams.Stored(s.name); {
-	case e == nil || e.Incarnation != s.incarnation || e.Deleting || !e.Spec.Compaction.Enabled || !c.Capabilities.Enabled(capability.Compaction):
+	case e == nil || e.Incarnation != s.incarnation || e.Deleting || !c.Capabilities.Enabled(capability.Compaction),
+		!e.Spec.Compaction.Enabled && !mustCatchUp(s.Shard):
 		return catalog.Compaction{}, pauseDisabled
 	case e.Restore.Pending:
 		return catalog.Compaction{}, pauseRestoring

@@ -33,7 +33,8 @@ func mapBytes(budget *memory.Budget, offsets uint64) int64 {
 
 // clean runs one pass over the shard's log.
 func (c *cleaner) clean(ctx context.Context, s *shard) error {
-	if _, err := c.confirmSettings(ctx, s); err != nil {
+	settings, err := c.confirmSettings(ctx, s)
+	if err != nil {
 		return err
 	}
 	logBytes := s.Segments.Stats().Bytes
@@ -43,6 +44,9 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 	o := seglog.CompactOptions{
 		Point: max(s.status.Before, s.extent.marks.Point), Tombstones: s.tombstonesBefore(), MaxPasses: 1, FS: c.Reserve.Outside(),
 	}
+	if !settings.Enabled { // see mustCatchUp
+		o.Point, o.Tombstones = max(s.status.TombstonesBefore, s.extent.marks.Point), 0
+	}
 	o.MapBytes = cmp.Or(c.MapBytes, mapBytes(c.Memory, o.Point-min(s.extent.marks.Cleaned, o.Point)))
 	reserved := o.MapBytes + min(logBytes, bufferBytes)
 	if err := c.Memory.Reserve(memory.Replication, reserved); err != nil {
@@ -51,7 +55,7 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 	defer c.Memory.Release(memory.Replication, reserved)
 
 	s.Cleaning().SetStatus(s.status)
-	err := s.Clean(ctx, s.Segments, o.Point, func(ctx context.Context) error {
+	err = s.Clean(ctx, s.Segments, o.Point, func(ctx context.Context) error {
 		o.Throttle = c.throttle(s)
 		done, err := s.Segments.Compact(ctx, o)
 		s.status.RemovedBytes += max(done.FreedBytes, 0)

@@ -13,7 +13,8 @@ import (
 var earliest = wire.Start{Kind: wire.StartEarliest}
 
 const (
-	tagSeparator = "@"
+	tagSeparator     = "@"
+	horizonSeparator = "~"
 	// tagAlphabet has no digits, because shardWriter reads an offset by collecting the digits of an id line.
 	tagAlphabet = "bcdfghjkmnpqrstv"
 	tagLetters  = 8
@@ -23,6 +24,9 @@ const (
 type eventID struct {
 	cursor cursor
 	tag    string // a result of tagOf; empty if the incarnation is unknown
+	// A horizon follows its shard's offset in the text, until the offset reaches it. Only offsets without a tag or a
+	// horizon describe a client that has read nothing.
+	horizons horizons
 }
 
 // tagOf returns tagSeparator and a digest of an incarnation, or "" if the incarnation is empty.
@@ -43,8 +47,31 @@ func parseEventID(text string) (id eventID, ok bool) {
 		return id, false
 	}
 	id.tag = text[len(offsets):]
-	id.cursor, ok = parseCursor(offsets)
-	return id, ok
+	for field := range strings.SplitSeq(offsets, ",") {
+		at, h, ok := parsePosition(field, tagged)
+		if !ok || len(id.cursor) == catalog.MaxShards {
+			return eventID{}, false
+		}
+		id.cursor, id.horizons = append(id.cursor, at), append(id.horizons, h)
+	}
+	return id, true
+}
+
+// parsePosition parses one shard's part of an event id.
+func parsePosition(field string, tagged bool) (at wire.Start, h wire.Horizon, ok bool) {
+	if field == "" {
+		return earliest, 0, true
+	}
+	field, suffix, hasHorizon := strings.Cut(field, horizonSeparator)
+	offset, err := strconv.ParseUint(field, 10, 64)
+	var horizon uint64
+	if hasHorizon && err == nil {
+		horizon, err = strconv.ParseUint(suffix, 10, 64)
+	}
+	if hasHorizon || tagged {
+		h = wire.HorizonAt(horizon)
+	}
+	return wire.StartAt(offset), h, err == nil
 }
 
 // outdated reports whether the id is known to be from another incarnation than the current one.
@@ -52,39 +79,25 @@ func (id eventID) outdated(current stream.Identity) bool {
 	return id.tag != "" && current.Incarnation != "" && id.tag != tagOf(current.Incarnation)
 }
 
-func (id eventID) append(dst []byte) []byte { return append(id.cursor.append(dst), id.tag...) }
+func (id eventID) append(dst []byte) []byte {
+	for i, at := range id.cursor {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		if at.Kind != wire.StartOffset {
+			continue
+		}
+		dst = strconv.AppendUint(dst, at.Offset, 10)
+		if horizon := id.horizons.at(i).Offset(); horizon > at.Offset {
+			dst = strconv.AppendUint(append(dst, horizonSeparator...), horizon, 10)
+		}
+	}
+	return append(dst, id.tag...)
+}
 
 // cursor is the next position in each shard. Its text form is the offsets, separated by commas. A shard whose offset is
 // empty or missing has not been read yet, and starts at its oldest record.
 type cursor []wire.Start
-
-func parseCursor(id string) (c cursor, ok bool) {
-	for field := range strings.SplitSeq(id, ",") {
-		switch offset, err := strconv.ParseUint(field, 10, 64); {
-		case len(c) == catalog.MaxShards:
-			return nil, false
-		case field == "":
-			c = append(c, earliest)
-		case err != nil:
-			return nil, false
-		default:
-			c = append(c, wire.StartAt(offset))
-		}
-	}
-	return c, true
-}
-
-func (c cursor) append(dst []byte) []byte {
-	for i, at := range c {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		if at.Kind == wire.StartOffset {
-			dst = strconv.AppendUint(dst, at.Offset, 10)
-		}
-	}
-	return dst
-}
 
 // extend appends the given start position until the cursor covers n shards.
 func (c cursor) extend(n int, at wire.Start) cursor {

@@ -33,6 +33,7 @@ var (
 		reasonMethod:                http.StatusMethodNotAllowed,
 		reasonEncoding:              http.StatusUnsupportedMediaType,
 		wire.CursorTooOld:           http.StatusRequestedRangeNotSatisfiable,
+		wire.CursorPurged:           http.StatusRequestedRangeNotSatisfiable,
 		wire.CursorInFuture:         http.StatusRequestedRangeNotSatisfiable,
 	}
 )
@@ -64,6 +65,10 @@ func classify(err error) *stream.Error {
 		return e
 	}
 	if c, ok := errors.AsType[*stream.CursorError](err); ok {
+		if c.Reason == stream.Purged {
+			return newError(wire.CodeInvalidRequest, wire.CursorPurged,
+				"compaction may have removed unread tombstones after offset %d; discard the shard's keys and read again from offset %d", c.Requested, c.Available)
+		}
 		return newError(wire.CodeInvalidRequest, string(c.Reason), "offset %d is out of range; the nearest available offset is %d", c.Requested, c.Available)
 	}
 	return newError(wire.CodeInternal, "", "internal error")

@@ -13,14 +13,16 @@ import (
 
 // eventWriter merges the events of several shards into one response. A failed write aborts the response.
 type eventWriter struct {
-	ctx    context.Context // ends with the response
-	abort  context.CancelFunc
-	sink   sink
-	memory *memory.Budget
-	writes atomic.Uint64
+	ctx      context.Context // ends with the response
+	abort    context.CancelFunc
+	sink     sink
+	memory   *memory.Budget
+	writes   atomic.Uint64
+	horizons atomic.Pointer[horizons] // replaced, never modified
 
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
-	eventID
+	cursor    cursor
+	tag       string
 	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 }
@@ -38,6 +40,7 @@ const (
 )
 
 // gap reports that delivery continues at To instead of From. Without a reason, the offsets between them were removed.
+// With wire.CursorPurged they are equal, and later tombstones may be missing.
 type gap struct {
 	Shard  uint32 `json:"shard"`
 	From   uint64 `json:"from"`
@@ -95,7 +98,8 @@ func (w *eventWriter) write(b []byte) error {
 func (w *eventWriter) open(to sink, head []byte, at eventID, keepAlive time.Duration) {
 	w.writeLock <- struct{}{}
 	defer w.unlock()
-	w.sink, w.eventID = to, at
+	w.sink, w.cursor, w.tag = to, at.cursor, at.tag
+	w.horizons.Store(new(at.horizons))
 	if keepAlive > 0 {
 		w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
 	}
@@ -134,7 +138,7 @@ func (w *eventWriter) sendNotice(i int, to wire.Start, name string, data any) {
 	if w.lock() {
 		defer w.unlock()
 		w.cursor[i] = to
-		_ = w.write(appendNotice(nil, name, data, w.eventID))
+		_ = w.write(appendNotice(nil, name, data, w.id()))
 	}
 }
 
@@ -143,7 +147,7 @@ func (w *eventWriter) sendEnd(cause error) {
 		return
 	}
 	defer w.unlock()
-	if w.write(appendNotice(nil, "end", bodyOf(cause), w.eventID)) == nil {
+	if w.write(appendNotice(nil, "end", bodyOf(cause), w.id())) == nil {
 		w.sink.finish(w.ctx)
 	}
 	w.abort()

@@ -100,8 +100,10 @@ func (f *follower) selectShards(countKnown bool) (st *stream.Stream, shards int,
 	if err := f.identify(st); err != nil {
 		return nil, 0, err
 	}
+	f.out.horizons.Store(&f.id.horizons)
 	if f.from = slices.Clone(f.id.cursor); f.recreated {
 		f.from = nil
+		f.out.horizons.Store(nil)
 	}
 	// A resumed cursor may have more shards, because the previous broker may have known of added shards.
 	if (!f.resumed || f.recreated) && (f.shard >= total || len(f.from) > total) {

@@ -53,7 +53,8 @@ type follower struct {
 // subscription is a subscription to a shard of a stream or cache.
 type subscription struct {
 	*service.Subscription
-	watch *service.Watch // nil for a stream
+	watch            *service.Watch // nil for a stream
+	missedTombstones bool           // whether the shard rejected the response's horizon
 }
 
 // Cancel releases a subscription that has not started.
@@ -89,8 +90,16 @@ func unavailable(err error) bool {
 // resuming, it moves a position that the log does not have to one that it has.
 func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*subscription, error) {
 	deadline := time.Now().Add(wait)
+	missedTombstones := false
 	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
-		sub, err := f.subscribeOnce(f.shardAt(i), from)
+		at := from
+		if from.Kind == wire.StartOffset && f.keys == nil && !missedTombstones {
+			at.Horizon = f.out.loadHorizons().at(i)
+		}
+		sub, err := f.subscribeOnce(f.shardAt(i), at)
+		if err == nil {
+			sub.missedTombstones = missedTombstones
+		}
 		if f.replaced() {
 			if sub != nil {
 				sub.Cancel()
@@ -98,6 +107,10 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 			return nil, f.recreatedError()
 		}
 		if c, ok := errors.AsType[*stream.CursorError](err); ok && resuming {
+			if c.Reason == stream.Purged && !missedTombstones {
+				missedTombstones = true
+				continue
+			}
 			if next, ok := f.fallback(from, c); ok && time.Now().Before(deadline) {
 				from = next
 				continue
@@ -140,10 +153,14 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
 // before it has received a record.
 func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive time.Duration) {
-	at := eventID{slices.Clone(f.from), f.tag}
+	at := eventID{slices.Clone(f.from), f.tag, make(horizons, len(f.from))}
+	copy(at.horizons, f.out.loadHorizons())
 	for i, sub := range subs {
 		if sub == nil {
 			continue
+		}
+		if !sub.missedTombstones {
+			at.horizons[i] = sub.Horizon()
 		}
 		if f.liveShards.Add(1); at.cursor[i].Kind != wire.StartOffset && !sub.watch.HasSnapshot() {
 			at.cursor[i] = wire.StartAt(sub.StartOffset())
@@ -242,6 +259,7 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 		return
 	}
 	f.reportGap(i, from, sub.StartOffset())
+	f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
 	f.tasks.Add(1)
 	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset()}, follower: f, sub: sub}
 	if i < len(f.turns) {

@@ -37,7 +37,7 @@ func (s *bufferSink) write(_ context.Context, b []byte) error {
 func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
 	ctx, abort := context.WithCancel(t.Context())
 	w, out := &eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}, new(bufferSink)
-	w.open(out, nil, eventID{cursor(nil).extend(shards, wire.StartAt(7)), testTag}, time.Hour)
+	w.open(out, nil, eventID{cursor(nil).extend(shards, wire.StartAt(7)), testTag, nil}, time.Hour)
 	t.Cleanup(w.close)
 	w.lock()
 	defer w.unlock()
@@ -100,6 +100,28 @@ func FuzzEventRoundTrip(f *testing.F) {
 	})
 }
 
+func TestIDsHaveAHorizonUntilTheyReachIt(t *testing.T) {
+	encoded, err := textShape{testTag}.Append(nil, &stream.Frame{Base: 98, Records: wire.RecordsOf(nil, nil, nil)})
+	testkit.Must(t, err)
+	for shards, prefix := range map[int]string{1: "", 2: "7,"} {
+		for size := range encoded {
+			w, out := testWriter(t, shards)
+			w.setHorizon(shards-1, wire.HorizonAt(100))
+			shard := &shardWriter{out: w, index: shards - 1}
+			for part := range slices.Chunk(encoded, size+1) {
+				_, err := shard.Write(part)
+				testkit.Must(t, err)
+			}
+			events := ssetest.NewReader(out)
+			for _, want := range []string{"99~100", "100", "101"} {
+				if e, err := events.Next(); err != nil || e.ID != prefix+want+testTag {
+					t.Fatalf("writes of %d bytes: got %+v, %v; want id %s", size+1, e, err, prefix+want)
+				}
+			}
+		}
+	}
+}
+
 func TestNothingFollowsAnIncompleteEvent(t *testing.T) {
 	w, out := testWriter(t, 2)
 	first, second := &shardWriter{out: w}, &shardWriter{out: w, index: 1}
@@ -125,7 +147,7 @@ func TestKeepAlive(t *testing.T) {
 }
 
 func FuzzEventID(f *testing.F) {
-	for _, id := range []string{"0", "1,,3", ",", "-1", "18446744073709551616", "1\nid: 2", strings.Repeat(",", 300), "1@", "1@bbb\n\nbbb"} {
+	for _, id := range []string{"0", "1,,3", ",", "-1", "18446744073709551616", "1\nid: 2", strings.Repeat(",", 300), "1@", "1~5,7~2", "~1", "1~", "1~2~3", "0~18446744073709551615", "1@bbb\n\nbbb"} {
 		f.Add(id)
 		f.Add(id + testTag)
 	}
@@ -133,7 +155,7 @@ func FuzzEventID(f *testing.F) {
 		if id, ok := parseEventID(text); ok {
 			again, _ := parseEventID(string(id.append(nil)))
 			if !slices.Equal(id.cursor, again.cursor) || id.tag != again.tag || len(id.cursor) != strings.Count(text, ",")+1 ||
-				strings.Trim(text, "0123456789,@"+tagAlphabet) != "" || addDigits(0, []byte(id.tag)) != 0 {
+				strings.Trim(text, "0123456789,~@"+tagAlphabet) != "" || addDigits(0, []byte(id.tag)) != 0 {
 				t.Fatalf("%q was parsed as %v, then %v", text, id, again)
 			}
 		}

@@ -106,6 +106,7 @@ func (f *follower) startMerge(subs []*subscription) {
 			blocks[i] = sub.Info().OnFull == stream.Block
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
+			f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
 		}
 	}
 	f.tasks.Go(func() {
@@ -208,16 +209,24 @@ func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
 // fill reads the next page into an empty backlog, or reports a gap. It retries for up to resumeWait.
 func (f *follower) fill(b *backlog, maxBytes int) error {
 	deadline := time.Now().Add(resumeWait)
+	horizon, rejected := f.out.loadHorizons().at(b.index), false
 	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
 		from := wire.StartAt(b.next)
 		var encodeErr error
-		err := f.request.source.Read(f.out.ctx, uint32(b.index), from, b.limit, func(p *service.Page) { encodeErr = f.encodePage(b, p, maxBytes) })
+		at := wire.Start{Kind: wire.StartOffset, Offset: b.next, Horizon: horizon}
+		err := f.request.source.Read(f.out.ctx, uint32(b.index), at, b.limit, func(p *service.Page) {
+			f.adoptHorizon(b.index, b.next, p.Horizon, rejected)
+			horizon, rejected, encodeErr = p.Horizon, false, f.encodePage(b, p, maxBytes)
+		})
 		cursor, outside := errors.AsType[*stream.CursorError](err)
 		switch {
 		case f.replaced():
 			return f.recreatedError()
 		case encodeErr != nil || b.next > from.Offset:
 			return encodeErr
+		case outside && cursor.Reason == stream.Purged && !rejected:
+			horizon, rejected = 0, true
+			continue
 		case outside && cursor.Available > b.next:
 			b.next = min(cursor.Available, b.live) // a subscription may still have the later records
 			f.reportGap(b.index, from, b.next)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestMergeReleasesTheWriteLockAfterADisconnectInsideAnEvent(t *testing.T) {
-	out := &eventWriter{sink: brokenSink{}, writeLock: make(chan struct{}, 1), eventID: eventID{cursor: cursor{earliest, earliest}}}
+	out := &eventWriter{sink: brokenSink{}, writeLock: make(chan struct{}, 1), cursor: cursor{earliest, earliest}}
 	out.ctx, out.abort = context.WithCancel(t.Context())
 	event := textShape{}.appendEvent(nil, &stream.Record{Payload: bytes.Repeat([]byte("x"), spliceBytes)})
 	b := backlog{shardWriter: shardWriter{out: out}, encoded: event, events: []rankedEvent{{size: len(event)}}}

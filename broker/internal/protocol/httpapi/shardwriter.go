@@ -33,9 +33,10 @@ type shardWriter struct {
 	start uint64 // the subscription's first offset
 	turn  *historyTurn
 
-	inEvent bool   // whether the last write ended inside an event; if so, this writer holds the write lock
-	field   byte   // first byte of the current line, which identifies its field; 0 between lines
-	id      uint64 // value of the digits read so far on the current id line
+	rewrites bool   // whether the ids of the current write are replaced
+	inEvent  bool   // whether the last write ended inside an event; if so, this writer holds the write lock
+	field    byte   // first byte of the current line, which identifies its field; 0 between lines
+	id       uint64 // value of the digits read so far on the current id line
 }
 
 func (s *shardWriter) Write(b []byte) (int, error) {
@@ -54,23 +55,29 @@ func (s *shardWriter) TryWriteAll(b []byte) error {
 	if !w.tryLock() {
 		return quic.ErrWouldBlock
 	}
-	if !w.sink.writable() || len(w.cursor) > 1 && len(b)+s.idBytes(b) >= spliceBytes {
+	if !w.sink.writable() || w.needsOwnIDs() && len(b)+s.idBytes(b) >= spliceBytes {
 		w.unlock()
 		return quic.ErrWouldBlock
 	}
 	return s.send(b)
 }
 
+// needsOwnIDs reports whether the response's ids differ from those of the shared events. The caller holds the write lock.
+func (w *eventWriter) needsOwnIDs() bool { return len(w.cursor) > 1 || w.shownHorizons() > 0 }
+
 // idBytes returns the most that rewriting the ids adds to b. The caller holds the write lock.
 func (s *shardWriter) idBytes(b []byte) int {
-	return bytes.Count(b, []byte(eventEnd)) * len(s.out.cursor) * maxOffsetBytes
+	return bytes.Count(b, []byte(eventEnd)) * (len(s.out.cursor) + s.out.shownHorizons()) * maxOffsetBytes
 }
 
 // send writes events. The caller holds the write lock, which send releases unless b ends inside an event.
 func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
+	if !s.inEvent {
+		s.rewrites = w.needsOwnIDs()
+	}
 	switch id := finalID(b); {
-	case len(w.cursor) > 1:
+	case s.rewrites:
 		for ; len(b) > 0 && err == nil; b = b[min(len(b), spliceBytes):] {
 			err = s.rewriteIDs(b[:min(len(b), spliceBytes)])
 		}
@@ -121,7 +128,7 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 		if isID, complete := s.scan(line); !isID {
 			out = append(out, line...)
 		} else if complete {
-			out = append(w.append(append(out, idField...)), '\n')
+			out = append(w.id().append(append(out, idField...)), '\n')
 		}
 		if len(out) >= spliceBytes {
 			if err := w.write(out); err != nil {

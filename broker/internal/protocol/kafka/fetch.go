@@ -178,9 +178,6 @@ func (f *fetch) recheckOffset(ctx context.Context, p *fetchedPartition) error {
 func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err error) {
 	r := p.reader
 	bounds, err := r.bounds(ctx, p.next)
-	if err == nil {
-		err = r.CheckCleaned(p.next)
-	}
 	if err != nil {
 		return err
 	}

@@ -188,8 +188,12 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 
 // readBatches returns the batches that start with the one containing offset. They have about maxBytes, or fewer.
 func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint64, b stream.Bounds, maxBytes int, codecs codecSet) ([]*encodedBatch, error) {
+	version, err := r.shard.HistoryVersion(offset)
+	if err != nil {
+		return nil, err
+	}
 	key := r.key
-	key.version = r.shard.HistoryVersion()
+	key.version = version
 	if r.shard.HasCompressed() { // otherwise all clients share one encoding
 		key.codecs = codecs
 	}

@@ -122,6 +122,9 @@ func (s *session) subscribedResponse(request *wire.Subscribe, st *stream.Stream,
 	}
 	id := s.identity(st, index)
 	m.Incarnation, m.FirstOffset = id.Incarnation, id.First
+	if s.Offer.FeaturesHi.Has(wire.FeatureHiHorizon) {
+		m.Horizon = sub.Horizon()
+	}
 	if request.Seals {
 		m.SealedEpoch = sub.Shard().SealedEpoch()
 	}

@@ -52,7 +52,10 @@ func (h *header) encode(cursor uint64) []byte {
 	for _, s := range h.controls {
 		b = codec.AppendUvarints(b, s.from, s.to)
 	}
-	return appendReclaims(b, h.reclaims)
+	if b = appendReclaims(b, h.reclaims); h.horizon > cursor { // implies compaction, and therefore format version 8
+		b = codec.AppendUvarints(b, h.horizon)
+	}
+	return b
 }
 
 func decodeHeader(b []byte) (header, error) {
@@ -77,6 +80,9 @@ func decodeHeader(b []byte) (header, error) {
 		checkDelay: d.AtMost(handoverCheckMS), rewinds: d.Uvarint(), holds: d.Uvarint(), staleSince: d.Uvarint(), stopwatch: d.Uvarint(),
 	}
 	h.controls, h.reclaims = readSpans(&d), readReclaims(&d)
+	if len(d.Rest) > 0 {
+		h.horizon = d.Uvarint()
+	}
 	return h, d.End(errCorrupt)
 }
 

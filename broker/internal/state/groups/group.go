@@ -12,6 +12,7 @@ type header struct {
 	skipped uint64 // offsets passed over since the last new record; reported with the next one
 	// lost counts the records that were removed before the group finished them. No poll has reported unreported of them.
 	lost, unreported uint64
+	horizon          uint64 // the group needs no tombstone below this offset; see wire.Horizon
 	deadLetters      uint64
 	copyBytes        uint64 // total size of the record copies
 	settings
@@ -47,6 +48,7 @@ type shardView struct {
 	now          uint64 // Unix milliseconds
 	stopwatch    stopwatch
 	oldest, tail uint64
+	cleaned      uint64 // see stream.Shard.Cleaned
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between    func(from, to uint64) uint64
 	controlRun span // the control records that end with the newest trim
@@ -83,11 +85,12 @@ type readResult struct {
 	records []stream.Record
 	next    uint64 // the offset at which to continue
 	removed bool   // retention has just removed the offsets below next
+	purged  uint64 // see stream.Shard.Purged
 }
 
 // create starts a missing group at the oldest record. The parent is the group on shard 0, and may be nil.
 func (g *group) create(parent *wire.GroupSettings) {
-	g.exists, g.next = true, g.at.oldest
+	g.exists, g.next, g.horizon = true, g.at.oldest, g.at.cleaned
 	g.createdShards = g.at.shards
 	if parent == nil || !parent.Exists || g.legacy {
 		return
@@ -244,7 +247,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	if offset < g.next {
 		g.rewindHandover()
 	}
-	g.next, g.skipped = offset, 0
+	g.next, g.skipped, g.horizon = offset, 0, g.at.cleaned
 	return nil
 }
 

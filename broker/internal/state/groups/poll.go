@@ -152,7 +152,7 @@ func (g *group) redeliverNearby(p *poll, due []*entry) (int, error) {
 		n++
 	}
 	from, end := due[0].offset, due[n-1].offset+1
-	page, err := g.at.read(from, end, int(end-from), p.maxBytes-p.bytes)
+	page, err := g.readForDelivery(from, end, int(end-from), p.maxBytes-p.bytes)
 	if err != nil {
 		return 0, err
 	}
@@ -165,7 +165,7 @@ func (g *group) redeliverNearby(p *poll, due []*entry) (int, error) {
 			records = records[1:]
 		}
 		if len(records) == 0 || records[0].Offset != e.offset { // the log no longer has the record
-			if page.removed {
+			if page.removed || g.horizon <= e.offset && e.offset < page.purged {
 				g.countRemoved(e.offset)
 			}
 			g.finish(e)
@@ -208,7 +208,7 @@ func (g *group) deliverNew(p *poll) error {
 			}
 			count = min(max(count, minScanRecords), readAheadTarget-g.keys.backlog+minScanRecords)
 		}
-		page, err := g.at.read(g.next, g.at.tail, min(count, g.affordable()), size)
+		page, err := g.readForDelivery(g.next, g.at.tail, min(count, g.affordable()), size)
 		if err != nil || page.next <= g.next {
 			return err
 		}
@@ -220,12 +220,13 @@ func (g *group) deliverNew(p *poll) error {
 			if p.full {
 				return nil
 			}
+			g.skipAbsent(page.records[i].Offset, &page)
 			if opened, err := g.openNew(p, &page.records[i]); !opened {
 				return err
 			}
 			scanned += page.records[i].Size() + scanOverhead
 		}
-		g.skipTo(page.next)
+		g.skipAbsent(page.next, &page)
 	}
 	return nil
 }
@@ -233,7 +234,6 @@ func (g *group) deliverNew(p *poll) error {
 // openNew opens the next record of the log, and claims it unless its key is busy. It reports false if the record does
 // not fit in the response, or if a revoked claim holds its key. That claim may be on the record itself.
 func (g *group) openNew(p *poll, r *stream.Record) (bool, error) {
-	g.skipTo(r.Offset)
 	e := entry{offset: r.Offset, delivery: delivery{skipped: g.skipped}}
 	if g.ordered {
 		e.key = keyHash(r)

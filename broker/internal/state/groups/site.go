@@ -38,7 +38,7 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 	at.pendingShards, at.defaultPolicy = s.Shard.PendingShards(), s.DefaultPolicy
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
-	at.routed = current.Routed
+	at.routed, at.cleaned = current.Routed, s.Shard.Cleaned()
 	// The seal is read after the view's tail, so it precedes every record of a later epoch in the view.
 	if current.Layout().Outdated(s.Shard.SealedEpoch()) {
 		at.pendingShards = at.shards + 1 // a seal does not give the count
@@ -47,15 +47,12 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 		at.first = s.Stream.FirstOffsets[s.Index]
 	}
 	at.read = func(from, end uint64, maxRecords, maxBytes int) (readResult, error) {
-		if err := s.Shard.CheckCleaned(current, from); err != nil {
-			return readResult{}, err
-		}
 		records, next, err := s.Shard.Read(ctx, stream.ReadOptions{From: from, End: end, MaxRecords: maxRecords, MaxBytes: maxBytes})
 		if outside, ok := errors.AsType[*stream.CursorError](err); ok {
 			// Retention has just removed the records, or this broker has not read them from the database yet.
 			return readResult{next: min(max(from, outside.Available), end), removed: outside.Available > from}, nil
 		}
-		return readResult{records: records, next: next}, err
+		return readResult{records: records, next: next, purged: s.Shard.Purged()}, err
 	}
 	at.offsetAt = func(micros int64) (uint64, error) {
 		offset, found, err := s.Shard.OffsetForTime(ctx, micros)

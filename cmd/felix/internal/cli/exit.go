@@ -168,7 +168,7 @@ func (e resumeCursorError) Unwrap() error { return e.error }
 func (e resumeCursorError) advice(err error) string {
 	const skip = "pass --skip-lost to continue after such a loss"
 	switch resume := continueAdvice(err, e.cursor.Available) + e.shardFlag; {
-	case e.cursor.Reason != wire.CursorTooOld:
+	case !errors.Is(e.cursor, client.ErrTooOld):
 		return resume
 	case errors.As(err, new(shardPositionsError)):
 		return skip + ", or " + resume

@@ -1,0 +1,43 @@
+package client
+
+import "felix.dev/felix/broker/wire"
+
+// Horizon lets a broker detect that a subscriber of a compacted stream may have read a value and missed its expired
+// tombstone. Store it with the position. The zero value describes a subscriber that has read nothing.
+type Horizon = wire.Horizon
+
+// Resume is like At, for a subscriber that has read the records before position. If it may have missed a deletion,
+// Subscribe returns a *CursorError with the reason "purged". Discard the shard's keys, and read from Earliest.
+func Resume(position uint64, h Horizon) Start {
+	return Start{kind: startAt, offset: position, horizon: h}
+}
+
+// Horizon returns the value to pass to Resume. Call it after Position. It is 0 if the broker is too old to report it.
+func (s *Subscription) Horizon() Horizon { return Horizon(s.horizon.Load()) }
+
+func (s *Subscription) resumeStart() Start { return Resume(s.Position(), s.Horizon()) }
+
+// adoptHorizon continues with the horizon of a new event stream.
+func (s *Subscription) adoptHorizon(a *attachment, restarted bool) {
+	if a.horizon != 0 || restarted {
+		s.horizon.Store(uint64(a.horizon))
+	}
+	if restarted {
+		s.dec.purgedBefore = 0
+	} else if a.missedTombstones {
+		s.dec.purgedBefore = a.horizon.Offset()
+	}
+}
+
+// Horizons returns the value for StreamConfig.Horizons. Call it after Positions.
+func (a *StreamSubscription) Horizons() []Horizon {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	horizons := make([]Horizon, a.plan.Shards())
+	for shard := range horizons {
+		if r := a.readers[shard]; r != nil {
+			horizons[shard] = r.horizon
+		}
+	}
+	return horizons
+}
