@@ -277,7 +277,10 @@ func (f *backfill) append(p *page) error {
 	if f.staged == nil {
 		return f.s.log.Append(records)
 	}
-	if err := f.staged.append(records, p.marks); err != nil {
+	if err = f.staged.checkSpace(f.s, int64(n)); err == nil {
+		err = f.staged.append(records, p.marks)
+	}
+	if err != nil {
 		f.unstage()
 		return fmt.Errorf("store a second copy of the log: %w", err)
 	}

@@ -40,6 +40,8 @@ type Config struct {
 	// StateDir returns the directory of a shard's state file, which RemoveLog and QuarantineLogs must also handle.
 	// StateDir may be nil if no state commands are submitted.
 	StateDir func(o Opening) (statelog.Dir, error)
+	// Fits reports whether the disk has n free bytes for a temporary copy of a log. If it is nil, every copy is attempted.
+	Fits func(n int64) bool
 	// QuarantineLogs durably moves the closed logs of a diverged replica into dir, and skips missing logs. If
 	// QuarantineLogs is nil, a diverged replica stays closed.
 	QuarantineLogs func(dir string, keys []ShardKey) error

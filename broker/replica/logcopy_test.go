@@ -49,6 +49,7 @@ type keyedShard struct {
 	writes   int
 	cutAfter atomic.Int64 // bytes after which a fetch connection breaks; 0 means never
 	dials    atomic.Int64 // fetch connections that can still be opened
+	noSpace  atomic.Bool  // whether a temporary copy does not fit
 }
 
 func newKeyedShard(t *testing.T) *keyedShard {
@@ -57,6 +58,7 @@ func newKeyedShard(t *testing.T) *keyedShard {
 	s.fixture = newFixture(t, 3, func(c *Config) {
 		dial := c.Dial
 		c.FetchBytes = 1 << 10
+		c.Fits = func(int64) bool { return !s.noSpace.Load() }
 		c.Dial = func(ctx context.Context, node string) (net.Conn, error) {
 			if s.dials.Add(-1) < 0 {
 				return nil, net.ErrClosed
@@ -203,6 +205,23 @@ func TestOutdatedLogSurvivesTheLossOfItsSources(t *testing.T) {
 		}
 		s.dials.Store(math.MaxInt64)
 		testkit.Must(t, absent.install(leader)) // although connections still break
+		absent.pause(false)
+		s.checkTable(absent)
+	})
+}
+
+func TestReplacementWaitsForDiskSpace(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newKeyedShard(t)
+		leader, absent, old := s.nodes[0], s.nodes[2], s.missPurge()
+		s.noSpace.Store(true)
+		if err := absent.install(leader); err == nil || !strings.Contains(err.Error(), "lacks space") {
+			t.Fatalf("install: got %v, want an error about disk space", err)
+		}
+		s.checkLogTable(absent, old)
+		s.noSpace.Store(false)
+		testkit.Must(t, absent.install(leader))
 		absent.pause(false)
 		s.checkTable(absent)
 	})

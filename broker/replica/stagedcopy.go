@@ -30,14 +30,23 @@ type stagedCopy struct {
 }
 
 func (s *shard) newStagedCopy() (*stagedCopy, error) {
-	if s.g.cfg.StateDir == nil {
-		return nil, errNoStateDir
-	}
-	dir, err := s.g.cfg.StateDir(s.opening())
+	dir, err := s.stateDir()
 	if err != nil {
 		return nil, err
 	}
 	return &stagedCopy{fs: dir.FS, path: filepath.Join(dir.Shard, seglog.StagedCopyName)}, nil
+}
+
+// checkSpace returns an error unless the disk has space for n more bytes and for refilling the log of s. It also leaves
+// space for other shards, so that a copy that cannot fit does not stop their writes.
+func (c *stagedCopy) checkSpace(s *shard, n int64) error {
+	const maxMargin = 64 << 20
+	size := c.size + n
+	need := n + max(size-s.log.Stats().Bytes, 0) + min(size, maxMargin)
+	if fits := s.g.cfg.Fits; fits != nil && !fits(need) {
+		return fmt.Errorf("the disk lacks space for a copy of at least %d bytes; free space or enlarge the volume", size)
+	}
+	return nil
 }
 
 // create begins an empty copy at base.

@@ -85,7 +85,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	g := &group{}
 	var err error
 	g.Group, err = replica.New(replica.Config{
-		Group: id, OpenLog: b.openLog, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir,
+		Group: id, OpenLog: b.openLog, Settings: settingsOf, RemoveLog: b.removeLog, StateDir: b.stateDir, Fits: b.cfg.Reserve.Fits,
 		Peers: func() []string { return b.peers(id) }, Dial: b.cfg.Dial, Moved: b.redirect, RedirectTime: b.cfg.RedirectTime,
 		QuarantineLogs: func(dir string, keys []replica.ShardKey) error { return b.quarantineLogs(id, dir, keys) },
 		Shard:          func(o replica.Opening) (stream.Config, error) { return b.shardConfig(id, o) },
