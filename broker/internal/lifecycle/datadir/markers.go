@@ -21,6 +21,8 @@ const (
 	// moment, so until the catalog completes or cancels the move, the owner rejects writes and the destination does
 	// not modify its copy, even after a restart.
 	transferMarkerFile = "HANDED"
+	// receiptFile is the transfer marker that made this broker the owner of a compacted shard.
+	receiptFile = "RECEIVED"
 )
 
 // MarkDeleted writes the deletion marker into a stream's directory.
@@ -86,8 +88,17 @@ func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string, extent Ex
 }
 
 // ReadTransfer returns the transfer marker in dir, or the zero Transfer if there is none.
-func ReadTransfer(fsys vfs.FS, dir string) (t Transfer, _ error) {
-	b, err := vfs.ReadFile(fsys, filepath.Join(dir, transferMarkerFile))
+func ReadTransfer(fsys vfs.FS, dir string) (Transfer, error) {
+	return readMarker(fsys, filepath.Join(dir, transferMarkerFile))
+}
+
+// ReadReceipt returns the transfer that brought a compacted shard to dir, or the zero Transfer if there is none.
+func ReadReceipt(fsys vfs.FS, dir string) (Transfer, error) {
+	return readMarker(fsys, filepath.Join(dir, receiptFile))
+}
+
+func readMarker(fsys vfs.FS, path string) (t Transfer, _ error) {
+	b, err := vfs.ReadFile(fsys, path)
 	if err == nil {
 		err = json.Unmarshal(b, &t)
 	}
@@ -98,7 +109,7 @@ func ReadTransfer(fsys vfs.FS, dir string) (t Transfer, _ error) {
 }
 
 // WasTransferred reports whether the shard was transferred in the move that its assignment describes. It removes the
-// marker of any other move, except the one that proves which records the owner of a compacted shard received.
+// marker of any other move, or keeps it as the receipt if it proves which records the owner of a compacted shard received.
 func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool, error) {
 	t, err := ReadTransfer(fsys, dir)
 	if err != nil || t == (Transfer{}) {
@@ -108,24 +119,31 @@ func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool,
 	case t.Epoch == p.Epoch && t.To == p.Moving:
 		return true, nil
 	case t.To == p.Owner && e.EverCompacted():
-		return false, nil
+		if err := fsys.Rename(filepath.Join(dir, transferMarkerFile), filepath.Join(dir, receiptFile)); err != nil {
+			return false, fmt.Errorf("broker: shard transfer marker: %w", err)
+		}
+		return false, syncDir(fsys, dir)
 	}
 	return false, removeIfExists(fsys, filepath.Join(dir, transferMarkerFile)) // harmless if it reappears, because its epoch is over
 }
 
-// RemoveTransferMarker durably removes the transfer marker, if there is one.
+// RemoveTransferMarker durably removes the transfer marker and the receipt, if they exist.
 func RemoveTransferMarker(fsys vfs.FS, dir string) error {
 	path := filepath.Join(dir, transferMarkerFile)
 	if err := removeIfExists(fsys, path+vfs.TempSuffix); err != nil { // left by a crash in MarkTransferred
 		return err
 	}
+	return errors.Join(removeDurably(fsys, filepath.Join(dir, receiptFile)), removeDurably(fsys, path))
+}
+
+func removeDurably(fsys vfs.FS, path string) error {
 	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err := removeIfExists(fsys, path); err != nil {
 		return err
 	}
-	return syncDir(fsys, dir)
+	return syncDir(fsys, filepath.Dir(path))
 }
 
 func removeIfExists(fsys vfs.FS, path string) error {

@@ -45,7 +45,7 @@ func (b *Backend) measure(ctx context.Context, e *catalog.Entry, shard int) (x d
 	if err != nil {
 		return x, err
 	}
-	if marker.Extent != nil && (marker.To != b.cfg.Node || !e.EverCompacted()) { // a compacted shard outgrows its marker
+	if marker.Extent != nil {
 		return *marker.Extent, nil
 	}
 	_, err = seglog.Scan(b.cfg.FS, dir, nil, func(r seglog.Record) error {
@@ -99,10 +99,10 @@ func (b *Backend) Verify(k *Shard, want datadir.Extent, from uint64, maxBytes in
 
 const verifyBufferBytes = 256 << 10
 
-// wasHanded reports whether the shard's marker records a handover of the extent. The marker is written after the
-// records, so a volume that was rolled back to lack them also lacks the marker.
+// wasHanded reports whether the shard's receipt records a handover of the extent. The receipt is written after the
+// records, so a volume that was rolled back to lack them also lacks the receipt.
 func (b *Backend) wasHanded(k *Shard, want datadir.Extent) bool {
-	marker, err := datadir.ReadTransfer(b.cfg.Volume, k.dir)
+	marker, err := datadir.ReadReceipt(b.cfg.Volume, k.dir)
 	return err == nil && marker.Extent != nil && marker.Extent.End == want.End && marker.Extent.Last == want.Last
 }
 
