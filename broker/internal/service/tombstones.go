@@ -55,7 +55,7 @@ func (s *Service) searchOtherShards(ctx context.Context, st *stream.Stream, own 
 				return notWrittenError(stream.ReasonNotReady, fmt.Sprintf("a tombstone requires a search of shard %d, which is unavailable or still indexing its keys", shard))
 			case found:
 				return stream.MetadataError(wire.CodeInvalidRequest, fmt.Sprintf("key %.64q has a value in shard %d, which a tombstone in shard %d would not delete; "+
-					"delete that value with its Kafka producer or 'felix pub --tombstone --shard %d', and then retry", key, shard, own, shard))
+					"delete that value with its Kafka producer or 'felix pub STREAM --tombstone --key KEY --shard %d', and then retry", key, shard, own, shard))
 			}
 			return nil
 		})
