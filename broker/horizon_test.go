@@ -93,6 +93,8 @@ func TestReconnectingSubscriberLearnsOfExpiredTombstones(t *testing.T) {
 		_, err := subs[false].Next(bounded(t))
 		wantPurged(t, "next", err)
 		s.wantEvents(subs[true], 2)
+		_, err = s.writer.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{Start: client.Resume(subs[true].Position(), subs[true].Horizon())})
+		wantPurged(t, "resume before the gap", err)
 		if e, err := subs[true].Next(bounded(t)); err != nil || e.Offset != 4 || e.Gap != 1 {
 			t.Errorf("next with SkipLost: got %+v, %v; want offset 4 after a gap of 1", e, err)
 		}

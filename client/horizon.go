@@ -15,17 +15,21 @@ func Resume(position uint64, h Horizon) Start {
 // Horizon returns the value to pass to Resume. Call it after Position. It is 0 if the broker is too old to report it.
 func (s *Subscription) Horizon() Horizon { return Horizon(s.horizon.Load()) }
 
-func (s *Subscription) resumeStart() Start { return Resume(s.Position(), s.Horizon()) }
+func (s *Subscription) resumeStart() Start { return Resume(s.Position(), s.acceptedHorizon) }
 
 // adoptHorizon continues with the horizon of a new event stream.
 func (s *Subscription) adoptHorizon(a *attachment, restarted bool) {
 	if a.horizon != 0 || restarted {
-		s.horizon.Store(uint64(a.horizon))
+		s.acceptedHorizon = a.horizon
 	}
 	if restarted {
 		s.dec.purgedBefore = 0
 	} else if a.missedTombstones {
 		s.dec.purgedBefore = a.horizon.Offset()
+	}
+	// A position that is stored before the gap has been reported must not resume without a signal.
+	if s.dec.purgedBefore == 0 {
+		s.horizon.Store(uint64(s.acceptedHorizon))
 	}
 }
 
@@ -34,6 +38,7 @@ func (a *StreamSubscription) Horizons() []Horizon {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	horizons := make([]Horizon, a.plan.Shards())
+	copy(horizons, a.cfg.Horizons) // for the shards that are not open
 	for shard := range horizons {
 		if r := a.readers[shard]; r != nil {
 			horizons[shard] = r.horizon

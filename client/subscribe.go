@@ -140,7 +140,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
-	sub.horizon.Store(uint64(a.horizon))
+	sub.adoptHorizon(a, false)
 	sub.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	sub.incarnation.Store(new(a.incarnation))
 	if !track(c, &c.subs, sub) {

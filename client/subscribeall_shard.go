@@ -185,6 +185,9 @@ func (r *shardReader) reopen(cause error) error {
 	if r.sub = sub; recreated(old.Incarnation(), sub.Incarnation()) {
 		return cause
 	}
+	if sub.dec.purgedBefore = old.dec.purgedBefore; sub.dec.purgedBefore != 0 { // the gap is still to be reported
+		sub.horizon.Store(old.horizon.Load())
+	}
 	r.update(r.observe)
 	return nil
 }

@@ -36,6 +36,8 @@ type Subscription struct {
 	horizon  atomic.Uint64
 	busy     atomic.Bool // a read call is in progress
 
+	acceptedHorizon Horizon // used for reconnects; ahead of horizon after SkipLost has passed expired tombstones
+
 	incarnation atomic.Pointer[string]
 	sealed      atomic.Pointer[wire.ShardSealed]
 

@@ -23,7 +23,7 @@ type pageBody struct {
 	Records []*record `json:"records"`
 	Next    uint64    `json:"next"`
 	End     uint64    `json:"end"`
-	Horizon uint64    `json:"horizon,omitempty"`
+	Horizon *uint64   `json:"horizon,omitempty"`
 }
 
 func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Values) error {
@@ -69,7 +69,10 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	from[0].Horizon = id.horizons.at(0)
 	return req.source.Read(ctx, uint32(shard), from[0], limit, func(p *service.Page) {
 		p.CountSent(len(p.Records))
-		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End, Horizon: p.Horizon.Offset()}
+		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End}
+		if st, err := req.source.Stream(); p.Horizon.Offset() > 0 || err == nil && st.TombstoneLifetime > 0 {
+			body.Horizon = new(p.Horizon.Offset())
+		}
 		for i := range p.Records {
 			body.Records[i] = recordOf(uint32(shard), &p.Records[i])
 		}
