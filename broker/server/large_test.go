@@ -72,7 +72,7 @@ func TestStalledReadersOfLargeRecords(t *testing.T) {
 			}
 			most := int64(0)
 			for range 20 {
-				most = max(most, heapInUse()-before)
+				most = max(most, heapRetained()-before)
 				time.Sleep(10 * time.Millisecond)
 			}
 			if most > 2*bound {
@@ -97,4 +97,14 @@ func heapInUse() int64 {
 	runtime.GC() // what was pooled is gone with the second
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
+}
+
+// heapRetained is like heapInUse, without what is allocated during the call. A collection cannot free that, and stalled
+// readers keep allocating as they take each other's memory. If it stays in use, the next call counts it.
+func heapRetained() int64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	heapInUse()
+	runtime.ReadMemStats(&after)
+	return int64(after.HeapAlloc) - int64(after.TotalAlloc-before.TotalAlloc)
 }
