@@ -168,6 +168,8 @@ func (e resumeCursorError) Unwrap() error { return e.error }
 func (e resumeCursorError) advice(err error) string {
 	const skip = "pass --skip-lost to continue after such a loss"
 	switch resume := continueAdvice(err, e.cursor.Available) + e.shardFlag; {
+	case e.cursor.Reason == wire.CursorPurged && e.shardFlag == "": // an offset alone would hide the same loss in another shard
+		return "every shard may be affected, so discard all keys and use --from earliest"
 	case !errors.Is(e.cursor, client.ErrTooOld):
 		return resume
 	case errors.As(err, new(shardPositionsError)):
