@@ -121,48 +121,71 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 	}
 	// A replay of only some of a producer's batches would rebuild a stale sequence.
 	r.HasProducer = false
-	survivors, before := survivorWriter{w: w, original: r}, w.removed
-	keep := func(base uint64, run wire.Records) error { return survivors.add(ctx, base, run) }
-	err := visitParts(*r, func(part Record) error {
-		events, removed, err := c.selectSurvivors(&part)
-		w.removed += removed
-		switch {
-		case err != nil:
-			return err
-		case removed > 0:
-			return sliceRuns(events, part.Base, c.kept, keep)
-		case r.Kind != kindSparse || part.Kind != KindEvents:
-			return nil
-		}
-		if events, err = wire.FrameRecords(part.Frame); err != nil {
-			return err
-		}
-		return keep(part.Base, events)
-	})
+	s, err := c.encodeSurvivors(r, false)
 	if err != nil {
 		return err
 	}
-	if w.removed == before { // nothing was written, because the runs of a sparse record fit one record
+	if s.removed == 0 {
 		return w.add(ctx, r)
 	}
-	err = survivors.flush(ctx)
+	if s.bytes > len(r.Frame)+max(len(r.Frame)/16, minWideSavings) { // the producer compressed harder, or more records together
+		wide, err := c.encodeSurvivors(r, true)
+		if err != nil {
+			return err
+		}
+		if wide.bytes < s.bytes {
+			s = wide
+		}
+	}
+	for i := range s.records {
+		w.skipTo(s.records[i].Base, r.TimeMicros)
+		if err := w.add(ctx, &s.records[i]); err != nil {
+			return err
+		}
+	}
+	w.removed += s.removed
 	w.skipTo(r.Next(), r.TimeMicros)
-	return err
+	return nil
+}
+
+// minWideSavings is the growth of a record that justifies the memory and time of a second encoding.
+const minWideSavings = 4 << 10
+
+// encodeSurvivors returns the replacement of r. Its records are valid only if the pass removes an event.
+func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
+	s := &survivors{c: c, original: r, pending: sparseBuilder{wide: wide}}
+	err := visitParts(*r, func(part Record) error {
+		events, removed, err := c.selectSurvivors(&part)
+		s.removed += removed
+		switch {
+		case err != nil:
+		case removed > 0:
+			sliceRuns(events, part.Base, c.kept, s.add)
+		case r.Kind == kindSparse && part.Kind == KindEvents:
+			if events, err = wire.FrameRecords(part.Frame); err == nil {
+				s.add(part.Base, events)
+			}
+		}
+		return err
+	})
+	if s.removed > 0 {
+		s.flush()
+	}
+	return s, err
 }
 
 // sliceRuns visits the given runs of a batch that starts at base. It halves the batch recursively, because slicing each
 // run out of the whole batch would take quadratic time.
-func sliceRuns(events wire.Records, base uint64, runs []eventRun, visit func(base uint64, run wire.Records) error) error {
+func sliceRuns(events wire.Records, base uint64, runs []eventRun, visit func(base uint64, run wire.Records)) {
 	if len(runs) == 0 {
-		return nil
+		return
 	}
 	from := runs[0].from
 	events = events.Slice(uint32(from-base), uint32(runs[len(runs)-1].to-base))
 	if len(runs) == 1 {
-		return visit(from, events)
+		visit(from, events)
+		return
 	}
-	if err := sliceRuns(events, from, runs[:len(runs)/2], visit); err != nil {
-		return err
-	}
-	return sliceRuns(events, from, runs[len(runs)/2:], visit)
+	sliceRuns(events, from, runs[:len(runs)/2], visit)
+	sliceRuns(events, from, runs[len(runs)/2:], visit)
 }

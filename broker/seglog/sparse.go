@@ -19,6 +19,8 @@ const (
 	sparseHeaderLen = 9
 	// maxSparseBytes limits the frames of a sparse record, because a read of any part decompresses all of them.
 	maxSparseBytes = 256 << 10
+	// maxWideBytes replaces that limit for records that compress much better together.
+	maxWideBytes = 8 << 20
 	// decoderSpareBytes follow the output of the decompressor.
 	decoderSpareBytes = 64
 )
@@ -38,7 +40,7 @@ func parseSparseHeader(body []byte) sparseHeader {
 		return sparseHeader{}
 	}
 	codec, raw, frames := batchzip.Codec(body[0]), binary.BigEndian.Uint32(body[1:]), binary.BigEndian.Uint32(body[5:])
-	if codec != batchzip.None && codec != batchzip.Zstd || max(raw, frames) > maxSparseBytes {
+	if codec != batchzip.None && codec != batchzip.Zstd || max(raw, frames) > maxWideBytes {
 		return sparseHeader{}
 	}
 	return sparseHeader{codec, int(raw), int(frames)}
@@ -54,12 +56,20 @@ type sparseBuilder struct {
 	base, next          uint64
 	runs, frameBytes    int
 	table, meta, values []byte
+	wide                bool // whether maxWideBytes applies
 }
 
 func frameSizeOf(run wire.Records) int { return wire.OffsetFrameOverhead + run.Size() }
 
 func (b *sparseBuilder) fits(run wire.Records) bool {
-	return b.frameBytes+frameSizeOf(run) <= maxSparseBytes
+	return b.frameBytes+frameSizeOf(run) <= b.limit()
+}
+
+func (b *sparseBuilder) limit() int {
+	if b.wide {
+		return maxWideBytes
+	}
+	return maxSparseBytes
 }
 
 // add copies a run, which must not start before the end of the previous one.
@@ -81,7 +91,11 @@ func (b *sparseBuilder) record(timeMicros int64, compressAbove int) Record {
 	binary.BigEndian.PutUint32(body[1:], uint32(len(body)-sparseHeaderLen))
 	binary.BigEndian.PutUint32(body[5:], uint32(b.frameBytes))
 	if len(body) > compressAbove {
-		small, err := batchzip.AppendZstd(slices.Clone(body[:sparseHeaderLen]), body[sparseHeaderLen:])
+		compress := batchzip.AppendZstd
+		if b.wide {
+			compress = batchzip.AppendZstdWide
+		}
+		small, err := compress(slices.Clone(body[:sparseHeaderLen]), body[sparseHeaderLen:])
 		if err == nil && len(small) < len(body) {
 			small[0] = byte(batchzip.Zstd)
 			body = small

@@ -1,7 +1,6 @@
 package seglog
 
 import (
-	"context"
 	"math"
 	"slices"
 
@@ -9,42 +8,40 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// survivorWriter writes the surviving runs of one stored record in as few records as possible.
-type survivorWriter struct {
-	w        *replacement
+// survivors encodes the surviving runs of one stored record in as few records as possible.
+type survivors struct {
+	c        *compactor
 	original *Record
 	pending  sparseBuilder
-	split    bool // whether the runs exceed maxSparseBytes
+	split    bool // whether the runs exceed the limit of a sparse record
+
+	records []Record
+	bytes   int // of the records' bodies
+	removed uint64
 }
 
-func (s *survivorWriter) add(ctx context.Context, base uint64, run wire.Records) error {
+func (s *survivors) add(base uint64, run wire.Records) {
 	if !s.pending.fits(run) {
 		s.split = true
-		if err := s.flush(ctx); err != nil {
-			return err
-		}
+		s.flush()
 	}
 	s.pending.add(base, run)
-	return nil
 }
 
-func (s *survivorWriter) flush(ctx context.Context) error {
-	if s.pending.runs == 0 {
-		return nil
+func (s *survivors) flush() {
+	if s.pending.runs > 0 {
+		r := s.encode()
+		s.pending, s.records, s.bytes = sparseBuilder{wide: s.pending.wide}, append(s.records, r), s.bytes+len(r.Frame)
 	}
-	r := s.encode()
-	s.pending = sparseBuilder{}
-	s.w.skipTo(r.Base, r.TimeMicros)
-	return s.w.add(ctx, &r)
 }
 
-func (s *survivorWriter) encode() Record {
+func (s *survivors) encode() Record {
 	b, was := &s.pending, s.original
-	compressed := s.w.c.compressAll || was.Compressed || was.Kind == kindSparse && parseSparseHeader(was.Frame).codec != batchzip.None
-	if b.runs == 1 {
+	compressed := s.c.compressAll || was.Compressed || was.Kind == kindSparse && parseSparseHeader(was.Frame).codec != batchzip.None
+	if b.runs == 1 && (!b.wide || b.frameBytes > maxWideBytes) {
 		run := wire.Records{Count: uint32(b.next - b.base), Meta: b.meta, Bytes: b.values}
 		r := Record{Kind: KindEvents, Base: b.base, Count: run.Count, TimeMicros: was.TimeMicros, Frame: wire.AppendOffsetFrame(nil, b.base, run)}
-		if compressed && s.w.c.l.Requires(FeatureCompressed) {
+		if compressed && s.c.l.Requires(FeatureCompressed) {
 			r = r.Compress()
 		}
 		if !compressed || r.Compressed || b.frameBytes > maxSparseBytes {
@@ -69,20 +66,31 @@ func packCopied(records []Record) []Record {
 		return records
 	}
 	var out []Record
-	for len(records) > 0 {
+	for tryWide := true; len(records) > 0; {
 		minRuns := 2
 		if n := len(out); n >= 2 && out[n-2].Kind == kindSparse && out[n-2].TimeMicros == records[0].TimeMicros {
 			minRuns = 1 // the source may have compressed this run with the previous one
 		}
-		r, n := packFirst(records, minRuns)
+		r, n := packFirst(records, minRuns, false)
+		if tryWide && n > 1 && n+1 < len(records) && records[n+1].TimeMicros == r.TimeMicros && parseSparseHeader(r.Frame).frameBytes > maxSparseBytes/2 {
+			wide, m := packFirst(records, minRuns, true)
+			if tryWide = 3*storedShare(&wide) < 2*storedShare(&r); tryWide {
+				r, n = wide, m
+			}
+		}
 		out, records = append(out, r), records[n:]
 	}
 	return out
 }
 
+// storedShare returns the size of a sparse record relative to its frames.
+func storedShare(r *Record) float64 {
+	return float64(len(r.Frame)) / float64(parseSparseHeader(r.Frame).frameBytes)
+}
+
 // packFirst returns one record that represents the first n records.
-func packFirst(records []Record, minRuns int) (_ Record, n int) {
-	var b sparseBuilder
+func packFirst(records []Record, minRuns int, wide bool) (_ Record, n int) {
+	b := sparseBuilder{wide: wide}
 	first := records[0]
 	for i, r := range records {
 		if r.TimeMicros != first.TimeMicros || r.HasProducer || r.Compressed || r.Next()-first.Base > math.MaxUint32 ||

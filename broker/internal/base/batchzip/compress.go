@@ -2,6 +2,7 @@ package batchzip
 
 import (
 	"bytes"
+	"math/bits"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -81,6 +82,20 @@ func AppendZstd(dst, src []byte) (_ []byte, err error) {
 		}
 	}
 	defer zstdEncoders.Put(e)
+	return appendEncoded(e, dst, src)
+}
+
+// AppendZstdWide is like AppendZstd, but slower, and finds repetitions at any distance.
+func AppendZstdWide(dst, src []byte) ([]byte, error) {
+	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(max(1<<bits.Len(uint(len(src))), zstd.MinWindowSize)), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
+	if err != nil {
+		return nil, err
+	}
+	return appendEncoded(e, dst, src)
+}
+
+func appendEncoded(e *zstd.Encoder, dst, src []byte) (_ []byte, err error) {
 	out := bytes.NewBuffer(dst)
 	e.ResetContentSize(out, int64(len(src)))
 	if _, err = e.Write(src); err == nil {
