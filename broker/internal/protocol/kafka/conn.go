@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -66,9 +65,6 @@ type conn struct {
 
 	memberStreams memberStreams
 
-	loggedRejections sync.Map // the groupRejections that were logged; safe for concurrent use
-
-	warnedOfList   bool     // whether an incomplete list of topics was logged
 	requeriesStale bool     // the result of requeriesStalePartitions
 	codecs         codecSet // the result of codecsOf
 

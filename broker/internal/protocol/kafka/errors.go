@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
@@ -61,12 +62,11 @@ func isOutOfRange(err error) bool {
 }
 
 // readErrorCode returns the code for a partition of a Fetch or ListOffsets response. Those cannot carry a message, so it
-// logs the connection's first POLICY_VIOLATION.
+// logs the permanent errors, except an offset that is out of range.
 func (c *conn) readErrorCode(topic string, err error) int16 {
 	e := topicError(err, kerr.NotLeaderForPartition)
-	if e.code == kerr.PolicyViolation && !c.readers.warned {
-		c.readers.warned = true
-		c.svc.Log.Warn("rejected a read of a Kafka client", slog.String("topic", topic), slog.String("remote", c.client.Remote), slog.Any("error", e))
+	if !e.code.Retriable && e.code != kerr.OffsetOutOfRange {
+		c.logRejection(kmsg.Key(c.header.key), e, slog.String("topic", topic))
 	}
 	return e.code.Code
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
@@ -58,6 +59,7 @@ type memberStreams struct {
 // coordinate sends a request to the coordinator and waits for its final result. The result's code reports any failure.
 func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 	if code := kafkagroups.Validate(m); code != 0 {
+		c.logCoordinatorCode(m.Group, code)
 		return &wire.KafkaGroupResult{Code: code}
 	}
 	known, renews := &c.memberStreams, kafkagroups.RenewsSession(m)
@@ -81,6 +83,7 @@ func (c *conn) coordinate(m *wire.KafkaGroup) *wire.KafkaGroupResult {
 			}
 			rounds++
 		default:
+			c.logCoordinatorCode(m.Group, r.Code)
 			return r
 		}
 	}
@@ -112,34 +115,29 @@ func runCall[R wire.Message](ctx context.Context, call *service.Call) (response 
 	return response, nil
 }
 
-// groupRejection is a kind of error that a connection logs only once, because consumers repeat their commits.
-type groupRejection struct {
-	code   int16
-	reason string
+// logCoordinatorCode logs the cause of a coordinator's error code, unless the code is a normal part of the protocol.
+func (c *conn) logCoordinatorCode(group string, code int16) {
+	if cause := kafkagroups.Explain(code); cause != "" && c.ctx.Err() == nil {
+		c.logRejection(kmsg.Key(c.header.key), &codedError{kerr.TypedErrorForCode(code), cause}, slog.String("group", group))
+	}
 }
 
 // groupErrorCode returns the Kafka code for the error of a group request, which is retry for a transient error. These
 // responses cannot carry a message, so it logs the errors whose code does not explain them.
 func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 {
-	e, ok := errors.AsType[*stream.Error](err)
-	switch {
-	case !ok:
+	coded := *topicError(err, retry)
+	switch e := service.AsError(err); {
 	case isDenied(e):
-		return kerr.GroupAuthorizationFailed.Code
+		coded.code = kerr.GroupAuthorizationFailed
 	case e.Reason == wire.ReasonKafkaFenced:
 		return kerr.IllegalGeneration.Code
+	case e.Reason == wire.ReasonNotDurable:
+		coded.code = kerr.PolicyViolation
 	}
-	code := topicError(err, retry).code
-	if ok && e.Reason == wire.ReasonNotDurable {
-		code = kerr.PolicyViolation
+	if !coded.code.Retriable {
+		c.logRejection(kmsg.Key(c.header.key), &coded, slog.String("group", group))
 	}
-	if code.Retriable {
-		return code.Code
-	}
-	if _, logged := c.loggedRejections.LoadOrStore(groupRejection{code.Code, service.AsError(err).Reason}, true); !logged {
-		c.svc.Log.Warn("rejected a request of a Kafka group", slog.String("group", group), slog.String("remote", c.client.Remote), slog.Any("error", err))
-	}
-	return code.Code
+	return coded.code.Code
 }
 
 // offsetCalls runs the shard requests of one Kafka request concurrently, with one deadline for all of them.
@@ -210,8 +208,7 @@ func (o *offsetCalls) errorCode(topic string, request wire.ShardRequest, err err
 	if _, commit := request.(*wire.KafkaOffsetCommit); commit {
 		if e := service.AsError(err); e.Reason == stream.ReasonMemoryFull || e.Reason == stream.ReasonStateNotLoaded || e.Reason == "storage" {
 			retry = kerr.CoordinatorNotAvailable
-			o.c.svc.Log.Warn("rejected an offset commit of a Kafka group", slog.String("group", o.group), slog.String("topic", topic),
-				slog.String("remote", o.c.client.Remote), slog.String("error", e.Message))
+			o.c.logRejection(kmsg.OffsetCommit, errorf(retry, "%s", e.Message), slog.String("group", o.group), slog.String("topic", topic))
 		}
 	}
 	return o.c.groupErrorCode(o.group, err, retry)

@@ -41,6 +41,7 @@ func (c *conn) coordinator() (_ broker, self bool) {
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	if req.CoordinatorType != 0 {
+		c.logRejection(kmsg.FindCoordinator, errNoTransactions)
 		resp.ErrorCode, resp.ErrorMessage = errNoTransactions.code.Code, &errNoTransactions.message
 		resp.NodeID, resp.Port = -1, -1
 		return resp

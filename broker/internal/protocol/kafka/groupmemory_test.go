@@ -53,7 +53,7 @@ func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
 	})
 }
 
-func TestRejectedCommitsAreLoggedOncePerConnection(t *testing.T) {
+func TestRejectedCommitsAreLoggedOnce(t *testing.T) {
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
@@ -61,6 +61,6 @@ func TestRejectedCommitsAreLoggedOncePerConnection(t *testing.T) {
 		for range 5 {
 			wantCode(t, m.commit("orders", 0, 0, ""), kerr.PolicyViolation)
 		}
-		equal(t, "warnings", count("rejected a request of a Kafka group"), 1)
+		equal(t, "warnings", count("rejected a Kafka OffsetCommit request"), 1)
 	}, logged)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -97,10 +96,8 @@ func resultForID(id [16]byte, t *kmsg.MetadataResponseTopic) kmsg.MetadataRespon
 func (c *conn) allTopics(ctx context.Context, view brokerView) (all []kmsg.MetadataResponseTopic, _ error) {
 	topics, err := c.session.KafkaTopics(ctx, c.namespace)
 	if errors.Is(err, auth.ErrTooManyStreams) { // a retry cannot succeed, and the client can still name its topics
-		if err = nil; !c.warnedOfList {
-			c.warnedOfList = true
-			c.svc.Log.Warn("omitted topics from the list of a Kafka client", slog.String("remote", c.client.Remote), slog.Any("error", auth.ErrTooManyStreams))
-		}
+		c.logRejection(kmsg.Metadata, errorf(kerr.PolicyViolation, "the list of all topics is incomplete: %v", auth.ErrTooManyStreams))
+		err = nil
 	}
 	for _, topic := range topics {
 		t := kmsg.NewMetadataResponseTopic()

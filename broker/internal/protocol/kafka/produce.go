@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"log/slog"
 	"math"
 	"time"
 
@@ -44,6 +45,7 @@ var errNoTransactions = errorf(kerr.TransactionalIDAuthorizationFailed, "Felix d
 func (c *conn) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	if req.TransactionalID != nil {
+		c.logRejection(kmsg.InitProducerID, errNoTransactions)
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = errNoTransactions.code.Code, -1, -1
 		return resp
 	}
@@ -110,6 +112,9 @@ func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 					result.BaseOffset = int64(offset)
 				} else {
 					e := produceError(err)
+					if req.Acks == 0 || !isRoutineProduceError(e) {
+						c.logRejection(kmsg.Produce, e, slog.String("topic", b.topic))
+					}
 					if result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message; req.Acks == 0 {
 						c.abort() // the only way to report the error, as in Kafka
 					}
@@ -311,6 +316,13 @@ func (c *conn) checkPartition(st *stream.Stream, partition int32) error {
 		return errorf(kerr.UnknownTopicOrPartition, "stream %s has no shard %d", st.Name, partition)
 	}
 	return nil
+}
+
+// isRoutineProduceError reports whether producers recover from e and its code names the cause. NOT_ENOUGH_REPLICAS also
+// stands for a full stream, a failing disk and overload.
+func isRoutineProduceError(e *codedError) bool {
+	return e == errEarlierBatchMissing || e.code == kerr.DuplicateSequenceNumber ||
+		e.code.Retriable && e.code != kerr.NotEnoughReplicas && e.code != kerr.CorruptMessage
 }
 
 func produceError(err error) *codedError {

@@ -74,7 +74,6 @@ type partitionReaders struct {
 	open    map[topicPartition]*partitionReader
 	fetches int
 	sweptAt time.Time
-	warned  bool // whether a rejected read was logged
 }
 
 func (rs *partitionReaders) beginFetch() {

@@ -57,6 +57,7 @@ type Server struct {
 
 	maxRequestBytes *memory.Share
 	batches         *batchCache
+	rejections      recentRejections
 }
 
 // NewServer returns a server that owns socket.

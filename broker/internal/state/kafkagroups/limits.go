@@ -1,6 +1,7 @@
 package kafkagroups
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +45,23 @@ const (
 	// The limits of a session timeout. Apache Kafka's minimum is 6 s by default, but can be configured.
 	minSession, maxSession = time.Second, 30 * time.Minute
 )
+
+// Explain returns the limits that an error code of the coordinator stands for, or "" if the code is not about a limit.
+func Explain(code int16) string {
+	switch code {
+	case codeInvalidGroupID:
+		return fmt.Sprintf("a group name must be 1 to %d bytes of UTF-8", MaxNameBytes)
+	case codeInvalidSessionTimeout:
+		return fmt.Sprintf("the session timeout must be between %v and %v", minSession, maxSession)
+	case codeInvalidRequest:
+		return fmt.Sprintf("a member is limited to %d protocols, %d topics, and names of %d bytes of UTF-8", maxProtocols, maxMembers, MaxNameBytes)
+	case codeGroupMaxSizeReached:
+		return fmt.Sprintf("a group is limited to %d members and %d MiB", maxMembers, maxGroupBytes>>20)
+	case codeCoordinatorNotAvailable:
+		return "the coordinator has no memory for the group, or could not load or store its members in time"
+	}
+	return ""
+}
 
 // ValidName reports whether a group may have the given name.
 func ValidName(name string) bool {
