@@ -57,7 +57,7 @@ func TestClients(t *testing.T) {
 					t.Fatalf("records of round %d (-produced +consumed):\n%s", round, diff)
 				}
 				var stored, committed int64
-				offsets := as[*kmsg.OffsetFetchResponse](t, c.do("", &kmsg.OffsetFetchRequest{Group: topic}))
+				offsets := as[*kmsg.OffsetFetchResponse](t, c.do("", &kmsg.OffsetFetchRequest{Version: 7, Group: topic}))
 				for _, entry := range offsets.Topics {
 					for _, p := range entry.Partitions {
 						stored += as[*kmsg.ListOffsetsResponse](t, c.do("", listOffsets(topic, p.Partition, -1))).Topics[0].Partitions[0].Offset

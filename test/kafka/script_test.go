@@ -363,14 +363,21 @@ func (c connection) describe(step, group string) {
 }
 
 func (c connection) commitScript() {
-	find, all := &kmsg.FindCoordinatorRequest{CoordinatorKey: "simple"}, &kmsg.OffsetFetchRequest{Group: "simple"}
-	until(c, find, func(r *kmsg.FindCoordinatorResponse) bool { return r.ErrorCode == 0 })
-	until(c, all, func(r *kmsg.OffsetFetchResponse) bool { return r.ErrorCode == 0 })
+	find := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"simple"}}
+	all := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "simple", MemberEpoch: -1}, {Group: "missing", MemberEpoch: -1}}}
+	until(c, find, func(r *kmsg.FindCoordinatorResponse) bool { return r.Coordinators[0].ErrorCode == 0 })
+	until(c, all, func(r *kmsg.OffsetFetchResponse) bool { return r.Groups[0].ErrorCode == 0 })
 	c.do("group", find)
+	c.do("version 3", &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "simple"})
 	some := &kmsg.OffsetFetchRequest{Group: "simple", Topics: []kmsg.OffsetFetchRequestTopic{
 		{Topic: "admin", Partitions: []int32{0, 1, 2, 9}}, {Topic: "missing", Partitions: []int32{0}},
 	}}
+	some.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "simple", MemberEpoch: -1}}
+	for _, t := range some.Topics {
+		some.Groups[0].Topics = append(some.Groups[0].Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
+	}
 	c.do("unknown group", some)
+	c.do("unknown group at version 5", &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"simple"}})
 	c.do("all of an unknown group", all)
 	c.describe("unknown group", "simple")
 	c.do("unknown group", deleteOffset("simple", "admin"))
@@ -393,7 +400,7 @@ func (c connection) commitScript() {
 	c.do("after deleting an offset", all)
 	c.do("only offsets", &kmsg.DeleteGroupsRequest{Groups: []string{"simple", "missing"}})
 	c.do("after deleting the group", all)
-	c.do("empty group name", &kmsg.OffsetFetchRequest{Topics: some.Topics[:1]})
+	c.do("empty group name", &kmsg.OffsetFetchRequest{Version: 7, Topics: some.Topics[:1]})
 }
 
 func join(group, member string, instance *string) *kmsg.JoinGroupRequest {
@@ -467,6 +474,8 @@ func (c connection) groupScript() {
 	c.do("other topic", deleteOffset(g, "fetch"))
 	c.do("with members", &kmsg.DeleteGroupsRequest{Groups: []string{g}})
 	c.do("stable", &kmsg.ListGroupsRequest{StatesFilter: []string{"Stable"}})
+	c.do("classic", &kmsg.ListGroupsRequest{TypesFilter: []string{"Classic"}})
+	c.do("other type", &kmsg.ListGroupsRequest{TypesFilter: []string{"consumer"}})
 	c.do("no match", &kmsg.ListGroupsRequest{StatesFilter: []string{"Empty"}})
 	joinWith("other protocol type", func(r *kmsg.JoinGroupRequest) { r.ProtocolType = "connect" })
 	joinWith("other protocol", func(r *kmsg.JoinGroupRequest) { r.Protocols[0].Name = "other" })
@@ -527,7 +536,7 @@ func (c connection) staticMemberScript() {
 }
 
 func (c connection) transactionScript() {
-	find := &kmsg.FindCoordinatorRequest{CoordinatorKey: "tx", CoordinatorType: 1}
+	find := &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "tx", CoordinatorType: 1}
 	until(c, find, func(r *kmsg.FindCoordinatorResponse) bool { return !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode)) })
 	c.do("transaction", find)
 	initialize := kmsg.NewPtrInitProducerIDRequest()

@@ -53,7 +53,7 @@ func (a *api) allowBeforeAuth(maxBytes uint32) *api { //nolint:unparam // the re
 	return a
 }
 
-var _ = handle(0, 3, (*conn).apiVersions).allowBeforeAuth(4 << 10)
+var _ = handle(0, 4, (*conn).apiVersions).allowBeforeAuth(4 << 10)
 
 func (c *conn) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	c.requeriesStale = requeriesStalePartitions(req.ClientSoftwareName, req.ClientSoftwareVersion)

@@ -86,7 +86,7 @@ func TestUnauthenticatedClientsAreDisconnected(t *testing.T) {
 func TestNewerApiVersionsRequestCanBeRepeated(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.dial("n1")
-		c.send(&kmsg.ApiVersionsRequest{Version: 4})
+		c.send(&kmsg.ApiVersionsRequest{Version: 5})
 		resp := receive[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{})
 		wantCode(t, resp.ErrorCode, kerr.UnsupportedVersion)
 		wantCode(t, call[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{Version: resp.ApiKeys[0].MaxVersion}).ErrorCode, nil)

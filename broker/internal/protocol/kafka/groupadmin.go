@@ -13,28 +13,40 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// groupDeleteTimeout is how long a DeleteGroups request starts deletions. Clients retry the remaining groups.
-const groupDeleteTimeout = 10 * time.Second
+const (
+	// groupBatchTimeout is how long a request for several groups starts work on another. Clients retry the remaining groups.
+	groupBatchTimeout = 10 * time.Second
+	// classicGroupType is the type of the groups that use JoinGroup and SyncGroup.
+	classicGroupType = "classic"
+)
 
 var (
-	_ = handle(0, 4, (*conn).listGroups)
-	_ = handle(0, 5, (*conn).describeGroups)
+	_ = handle(0, 5, (*conn).listGroups)
+	_ = handle(0, 6, (*conn).describeGroups)
 	_ = handle(0, 2, (*conn).deleteGroups)
 )
 
 func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListGroupsResponse()
+	if !matchesFilter(req.TypesFilter, classicGroupType) {
+		return resp
+	}
 	if _, self := c.coordinator(); !self { // clients ask every broker and concatenate the lists
 		return resp
 	}
 	r := c.coordinate(c.groupRequest(wire.KafkaList, ""))
 	resp.ErrorCode = r.Code
 	for _, g := range r.Groups {
-		if len(req.StatesFilter) == 0 || slices.ContainsFunc(req.StatesFilter, func(s string) bool { return strings.EqualFold(s, g.State) }) {
-			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Group, ProtocolType: g.ProtocolType, GroupState: g.State})
+		if matchesFilter(req.StatesFilter, g.State) {
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Group, ProtocolType: g.ProtocolType, GroupState: g.State, GroupType: classicGroupType})
 		}
 	}
 	return resp
+}
+
+// matchesFilter reports whether a filter of ListGroups is empty or contains value.
+func matchesFilter(filter []string, value string) bool {
+	return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 }
 
 // findGroup returns a group's entry in the result of a list, or an error code. A group that a complete list omits is dead.
@@ -102,6 +114,9 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 		if g.Group, g.ErrorCode = name, code; code == 0 {
 			g.State, g.ProtocolType, g.Protocol = info.State, info.ProtocolType, info.Protocol
 		}
+		if g.State == kafkagroups.StateDead && req.Version >= 6 {
+			g.ErrorCode, g.ErrorMessage = kerr.GroupIDNotFound.Code, new("group "+name+" has neither members nor offsets")
+		}
 		for _, k := range info.Members {
 			g.Members = append(g.Members, kmsg.DescribeGroupsResponseGroupMember{
 				MemberID: k.ID, InstanceID: orNull(k.Instance), ClientID: k.ClientID, ClientHost: k.Host,
@@ -115,7 +130,7 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 
 func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
-	deadline := time.Now().Add(groupDeleteTimeout)
+	deadline := time.Now().Add(groupBatchTimeout)
 	for _, name := range distinct(req.Groups) {
 		code := kerr.CoordinatorLoadInProgress.Code
 		if time.Now().Before(deadline) {

@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"cmp"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -20,36 +21,11 @@ import (
 const consumerProtocol = "consumer"
 
 var (
-	_ = handle(0, 3, (*conn).findCoordinator)
-	_ = handle(0, 7, (*conn).joinGroup)
+	_ = handle(0, 9, (*conn).joinGroup)
 	_ = handle(0, 5, (*conn).syncGroup)
 	_ = handle(0, 4, (*conn).heartbeat)
-	_ = handle(0, 4, (*conn).leaveGroup)
+	_ = handle(0, 5, (*conn).leaveGroup)
 )
-
-// coordinator returns the broker that the client should send group requests to, and reports whether that is this broker.
-// Any broker forwards them, so a stale answer is harmless.
-func (c *conn) coordinator() (_ broker, self bool) {
-	view := c.brokers()
-	b := view.self
-	if other, _ := c.svc.LocateKafkaCoordinator(); other != nil {
-		b = view.serving(other.NodeID)
-	}
-	return b, b == view.self
-}
-
-func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
-	resp := kmsg.NewPtrFindCoordinatorResponse()
-	if req.CoordinatorType != 0 {
-		c.logRejection(kmsg.FindCoordinator, errNoTransactions)
-		resp.ErrorCode, resp.ErrorMessage = errNoTransactions.code.Code, &errNoTransactions.message
-		resp.NodeID, resp.Port = -1, -1
-		return resp
-	}
-	b, _ := c.coordinator()
-	resp.NodeID, resp.Host, resp.Port = b.id, b.host, b.port
-	return resp
-}
 
 // subscribedStreams returns the streams on which a joining member needs the group's permission.
 func subscribedStreams(req *kmsg.JoinGroupRequest) (streams []string) {
@@ -81,14 +57,41 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest) kmsg.Response {
 		m.Protocols = append(m.Protocols, wire.KafkaBlob{Name: p.Name, Data: bytes.Clone(p.Metadata)})
 	}
 	r, resp := c.coordinate(m), kmsg.NewPtrJoinGroupResponse()
+	if r.Code == 0 && req.Version >= 9 && req.MemberID == "" && kafkagroups.MayHaveReplacedLeader(m.Member.Instance, r) {
+		r, resp.SkipAssignment = c.resumeLeadership(m, r)
+	}
 	if resp.ErrorCode, resp.MemberID = r.Code, cmp.Or(r.MemberID, req.MemberID); r.Code != 0 {
 		return resp
 	}
+	c.logReason("a member joined a Kafka group", req.Group, r.MemberID, req.Reason)
 	resp.Generation, resp.LeaderID, resp.ProtocolType, resp.Protocol = r.Info.Generation, r.Info.Leader, &r.Info.ProtocolType, &r.Info.Protocol
 	for _, k := range r.Info.Members {
 		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: k.ID, InstanceID: orNull(k.Instance), ProtocolMetadata: k.Metadata})
 	}
 	return resp
+}
+
+// resumeLeadership returns the result of a static member's first join, and reports whether the member leads a stable
+// group. Such a leader keeps the assignment, but needs all subscriptions to watch for added partitions (KIP-814). They
+// come from a description of the group, which coordinators and relays of every version provide.
+func (c *conn) resumeLeadership(join *wire.KafkaGroup, joined *wire.KafkaGroupResult) (_ *wire.KafkaGroupResult, leads bool) {
+	describe := c.groupRequest(wire.KafkaDescribe, join.Group)
+	describe.Granted = slices.Concat(join.Granted, join.Member.Streams)
+	switch r := c.coordinate(describe); {
+	case r.Code != 0: // the client repeats its first join
+		return r, false
+	case r.Info.State == kafkagroups.StateStable && r.Info.Generation == joined.Info.Generation && r.Info.Leader == joined.MemberID:
+		return &wire.KafkaGroupResult{MemberID: joined.MemberID, Info: r.Info}, true
+	}
+	return joined, false // the member is a follower, or its sync fails because of a rebalance
+}
+
+// logReason logs why a member joined or left, if the client has specified that (KIP-800).
+func (c *conn) logReason(message, group, member string, reason *string) {
+	if text := orEmpty(reason); text != "" {
+		c.svc.Log.Info(message, slog.String("group", c.session.Principal().Tenant+"/"+c.namespace+"/"+group), slog.String("member", member),
+			slog.String("reason", service.Truncate(text, maxLoggedBytes)))
+	}
 }
 
 func (c *conn) syncGroup(req *kmsg.SyncGroupRequest) kmsg.Response {
@@ -120,6 +123,9 @@ func (c *conn) leaveGroup(req *kmsg.LeaveGroupRequest) kmsg.Response {
 		if code != 0 && code != kerr.UnknownMemberID.Code && code != kerr.FencedInstanceID.Code {
 			resp.ErrorCode, resp.Members = code, nil
 			break
+		}
+		if code == 0 {
+			c.logReason("a member left a Kafka group", req.Group, cmp.Or(k.MemberID, orEmpty(k.InstanceID)), k.Reason)
 		}
 		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: k.MemberID, InstanceID: k.InstanceID, ErrorCode: code})
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,12 +12,17 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// offsetEntryBytes estimates the memory of a topic or partition in an OffsetFetch response, without its strings.
+const offsetEntryBytes = 96
+
 var (
-	_ = handle(2, 8, (*conn).offsetCommit)
-	_ = handle(1, 7, (*conn).offsetFetch)
+	_ = handle(2, 9, (*conn).offsetCommit)
+	_ = handle(1, 9, (*conn).offsetFetch)
 	_ = handle(0, 0, (*conn).offsetDelete)
 )
 
+// offsetCommit rejects a member of an unknown group with UNKNOWN_MEMBER_ID, so that it rejoins. Version 9 also allows
+// GROUP_ID_NOT_FOUND, but Java's classic consumer fails on that, and the coordinator forgets a group with its last member.
 func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	accepted := c.coordinate(c.memberRequest(wire.KafkaCommit, req.Group, req.MemberID, req.InstanceID, req.Generation))
 	resp, calls := kmsg.NewPtrOffsetCommitResponse(), c.newOffsetCalls(req.Group)
@@ -42,9 +48,61 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 }
 
 func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
+	if req.Version < 8 {
+		return c.fetchOneGroup(req)
+	}
+	resp, deadline := kmsg.NewPtrOffsetFetchResponse(), time.Now().Add(groupBatchTimeout)
+	var reserved int64
+	defer func() { c.session.ReleaseResponse(reserved) }()
+	full := false
+	for i, g := range req.Groups { // the member's ID and epoch do not apply to classic groups
+		if full || !time.Now().Before(deadline) {
+			resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: kerr.CoordinatorLoadInProgress.Code})
+			continue
+		}
+		entry, size := groupEntry(g.Group, c.fetchOneGroup(oneGroupRequest(&g, req.RequireStable)))
+		if resp.Groups = append(resp.Groups, entry); size > 0 && i < len(req.Groups)-1 { // respond charges the whole response
+			if full = c.session.ReserveResponse(size) != nil; !full {
+				reserved += size
+			}
+		}
+	}
+	return resp
+}
+
+// oneGroupRequest converts a group's part of a request to version 7.
+func oneGroupRequest(g *kmsg.OffsetFetchRequestGroup, requireStable bool) *kmsg.OffsetFetchRequest {
+	req := &kmsg.OffsetFetchRequest{Version: 7, Group: g.Group, RequireStable: requireStable}
+	if g.Topics != nil { // null means all topics, and an empty list none
+		req.Topics = make([]kmsg.OffsetFetchRequestTopic, len(g.Topics))
+	}
+	for i, t := range g.Topics {
+		req.Topics[i] = kmsg.OffsetFetchRequestTopic{Topic: t.Topic, Partitions: t.Partitions}
+	}
+	return req
+}
+
+// groupEntry converts a response of version 7 to a group's entry in later versions, and estimates its memory.
+func groupEntry(group string, resp *kmsg.OffsetFetchResponse) (entry kmsg.OffsetFetchResponseGroup, size int64) {
+	entry.Group, entry.ErrorCode = group, resp.ErrorCode
+	for _, t := range resp.Topics {
+		partitions := make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(t.Partitions))
+		for i, p := range t.Partitions {
+			partitions[i] = kmsg.OffsetFetchResponseGroupTopicPartition(p)
+			size += int64(offsetEntryBytes + len(orEmpty(p.Metadata)))
+		}
+		entry.Topics = append(entry.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, Partitions: partitions})
+		size += int64(offsetEntryBytes + len(t.Topic))
+	}
+	return entry, size
+}
+
+// fetchOneGroup serves OffsetFetch up to version 7.
+func (c *conn) fetchOneGroup(req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	if !kafkagroups.ValidName(req.Group) {
 		resp.ErrorCode = kerr.InvalidGroupID.Code
+		c.logCoordinatorCode(req.Group, resp.ErrorCode)
 	} else if req.Topics == nil && req.Version >= 2 {
 		resp.Topics, resp.ErrorCode = c.allOffsets(req.Group)
 		return resp
@@ -191,7 +249,6 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 		return resp
 	}
 	calls := c.newOffsetCalls(req.Group)
-	defer calls.wait()
 	for _, t := range req.Topics {
 		partitions := make([]kmsg.OffsetDeleteResponseTopicPartition, len(t.Partitions))
 		resp.Topics = append(resp.Topics, kmsg.OffsetDeleteResponseTopic{Topic: t.Topic, Partitions: partitions})
@@ -204,6 +261,14 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 			}
 			calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetDelete{GroupRef: ref} },
 				func(_ []wire.KafkaOffset, code int16) { out.ErrorCode = code })
+		}
+	}
+	calls.wait()
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == kerr.CoordinatorLoadInProgress.Code { // clients retry only the error of the whole request
+				resp.ErrorCode = p.ErrorCode
+			}
 		}
 	}
 	return resp

@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -33,6 +34,9 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		equal(t, "state", groups[0].State, "Empty")
 		wantCode(t, groups[1].ErrorCode, kerr.CoordinatorLoadInProgress)
 		wantCode(t, m.deleteGroup(), kerr.CoordinatorLoadInProgress)
+		wantCode(t, call[*kmsg.OffsetDeleteResponse](f.login(coordinator.Name, f.Token), &kmsg.OffsetDeleteRequest{Group: "billing", Topics: []kmsg.OffsetDeleteRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: down}}},
+		}}).ErrorCode, kerr.CoordinatorLoadInProgress)
 
 		wantPartial := func(resp *kmsg.OffsetFetchResponse, whole, partition *kerr.Error) {
 			t.Helper()
@@ -63,6 +67,13 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		}
 		req.Topics = req.Topics[1:]
 		wantCode(t, call[*kmsg.OffsetFetchResponse](m.rawConn, req).Topics[0].Partitions[0].ErrorCode, kerr.UnstableOffsetCommit)
+
+		batch := &kmsg.OffsetFetchRequest{Version: 9, RequireStable: true, Groups: slices.Repeat([]kmsg.OffsetFetchRequestGroup{{Group: "billing"}}, 100)}
+		batch.Groups[0].Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: "orders", Partitions: []int32{down}}}
+		fetched := call[*kmsg.OffsetFetchResponse](m.rawConn, batch).Groups
+		wantCode(t, fetched[0].Topics[0].Partitions[0].ErrorCode, kerr.UnstableOffsetCommit)
+		wantCode(t, fetched[1].ErrorCode, nil)
+		wantCode(t, fetched[99].ErrorCode, kerr.CoordinatorLoadInProgress) // each search for all offsets waits for the shard
 
 		limited := f.groupMember(coordinator.Name, f.Mint("stream.subscribe:stream:"+simcluster.Tenant+"/default/healthy"))
 		equal(t, "topics revealed to a limited token", len(limited.offsets("").Topics), 1)

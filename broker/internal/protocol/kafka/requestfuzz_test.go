@@ -34,6 +34,9 @@ func FuzzRequest(f *testing.F) {
 		&kmsg.OffsetDeleteRequest{Group: "billing", Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "t", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}},
 		&kmsg.ListGroupsRequest{Version: 4, StatesFilter: []string{"Empty"}},
 		&kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"billing"}},
+		&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorKeys: []string{"billing", "audit"}},
+		&kmsg.OffsetFetchRequest{Version: 9, Groups: []kmsg.OffsetFetchRequestGroup{{Group: "billing"}, {Group: "audit"}}},
+		new(groupMember).staticJoin(9, "pod", "t"),
 		&kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"billing"}},
 	} {
 		f.Add(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)[4:])

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -173,6 +174,11 @@ func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, chang
 }
 
 func newMemberID(prefix string) string { return prefix + "-" + rand.Text() }
+
+// MayHaveReplacedLeader reports whether the leader in the result of a join can be an earlier ID of the same static member.
+func MayHaveReplacedLeader(instance string, r *wire.KafkaGroupResult) bool {
+	return instance != "" && r.Info.Leader != r.MemberID && strings.HasPrefix(r.Info.Leader, instance+"-")
+}
 
 // RenewsSession reports whether a request other than a join can keep its sender in the group.
 func RenewsSession(m *wire.KafkaGroup) bool {

@@ -258,7 +258,8 @@ func (g *group) summary(name string) wire.KafkaGroupInfo {
 	}
 }
 
-// describe describes the group with its members. As in Kafka, only a stable group reports metadata and assignments.
+// describe describes the group with its members. As in Kafka, only a stable group reports metadata. Members keep their
+// assignments until the next generation starts.
 func (g *group) describe(name string) wire.KafkaGroupInfo {
 	info := g.summary(name)
 	if g.state == StateStable {
@@ -267,7 +268,7 @@ func (g *group) describe(name string) wire.KafkaGroupInfo {
 	for _, k := range g.sorted() {
 		m := k.KafkaMember
 		if m.Metadata, _ = k.metadata(g.protocol); g.state != StateStable {
-			m.Metadata, m.Assignment = nil, nil
+			m.Metadata = nil
 		}
 		info.Members = append(info.Members, m)
 	}
