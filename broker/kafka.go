@@ -49,6 +49,7 @@ func (b *Broker) kafkaBackend() kafka.Backend {
 	if b.member != nil {
 		backend.Cluster = &kafkaCluster{member: b.member}
 	}
+	backend.LogSizes = b.api.LogSizes
 	if host, _, _ := net.SplitHostPort(b.cfg.Kafka.Listen); b.cfg.Dev && isLoopback(host) {
 		const streams = ":stream:" + devTenant + "/*"
 		backend.Anonymous = auth.NewPrincipal("developer", devTenant, []string{"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams})

@@ -28,11 +28,20 @@ type kafkaCluster struct {
 	member  *member
 	refresh singleflight.Group
 	latest  atomic.Pointer[kafkaAddresses]
+
+	replication atomic.Pointer[kafkaReplication]
 }
 
 type kafkaAddresses struct {
 	byNode map[string]string
 	expiry time.Time
+	// lastKnown also has the brokers that no longer respond, so that their replicas keep their IDs.
+	lastKnown map[string]string
+}
+
+// lastAddresses returns the result of the last query, which is empty before the first.
+func (k *kafkaCluster) lastAddresses() *kafkaAddresses {
+	return cmp.Or(k.latest.Load(), &kafkaAddresses{})
 }
 
 // serveKafkaAddress lets other brokers ask for this broker's Kafka address.
@@ -72,7 +81,9 @@ func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 	}
 	calls.Wait()
 	result := &kafkaAddresses{byNode: make(map[string]string), expiry: time.Now().Add(max(kafkaAddressTTL, kafkaAddressReuse*time.Since(began)))}
+	result.lastKnown = make(map[string]string)
 	for i, b := range brokers {
+		result.lastKnown[b.NodeID] = cmp.Or(addrs[i], k.lastAddresses().lastKnown[b.NodeID])
 		if addrs[i] != "" {
 			result.byNode[b.NodeID] = addrs[i]
 		}

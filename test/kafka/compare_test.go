@@ -231,6 +231,7 @@ func as[R kmsg.Response](t *testing.T, resp kmsg.Response) R {
 var ignored = []string{
 	// Free text, and values that a broker generates.
 	"ErrorMessage", "ErrorRecords", "Brokers", "ClusterID", "ControllerID", "NodeID", "Port", "Leader", "Replicas", "ISR", "TopicID", "ProducerID",
+	"Dir", "Size", "TotalBytes", "UsableBytes",
 	// Felix has no leader epochs, and its own requests and features.
 	"LeaderEpoch", "ApiKeys", "SupportedFeatures", "FinalizedFeatures", "FinalizedFeaturesEpoch",
 }

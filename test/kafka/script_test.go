@@ -104,6 +104,12 @@ func (c connection) topicScript() {
 		req.Version = v
 		c.do(fmt.Sprint("version ", v), req)
 	}
+	for endpoints := range int8(3) {
+		c.do(fmt.Sprint("endpoint type ", endpoints), &kmsg.DescribeClusterRequest{EndpointType: endpoints})
+	}
+	c.do("named partitions", &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{
+		{Topic: "automatic", Partitions: []int32{0, 7}}, {Topic: "missing", Partitions: []int32{0}},
+	}})
 
 	grow := func(step, topic string, count int32, validateOnly bool) {
 		c.do(step, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count}}, TimeoutMillis: 60_000, ValidateOnly: validateOnly})

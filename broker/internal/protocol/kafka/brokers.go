@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"strconv"
+
+	"felix.dev/felix/broker/catalog"
 )
 
 // Cluster describes the other brokers of a cluster.
@@ -17,6 +19,10 @@ type Cluster interface {
 	// Addresses maps the node ID of each reachable broker to its advertised Kafka address. It omits brokers without one.
 	// The caller must not modify the map.
 	Addresses(ctx context.Context) map[string]string
+	// Replication returns the last known state of the replicas. It sends no requests.
+	Replication() Replication
+	// Assignments returns the assignment of each shard of a stream, or nil if the stream does not exist.
+	Assignments(incarnation string) []catalog.ShardPlace
 }
 
 // broker is a broker as clients know it.
@@ -31,10 +37,15 @@ type broker struct {
 func brokerAt(addr string) broker {
 	host, portText, _ := net.SplitHostPort(addr)
 	port, _ := strconv.ParseUint(portText, 10, 16)
+	return broker{id: brokerID(addr), host: host, port: int32(port)}
+}
+
+// brokerID returns the ID for an address, or for the node ID of a broker that has no address of its own.
+func brokerID(name string) int32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(addr)) // a hash never fails
+	_, _ = h.Write([]byte(name)) // a hash never fails
 	// Java clients number their coordinator connections down from the largest int32, so IDs stay in the lower half.
-	return broker{id: int32(h.Sum32() % 1e9), host: host, port: int32(port)}
+	return int32(h.Sum32() % 1e9)
 }
 
 // brokerView is the set of brokers that one client can use.

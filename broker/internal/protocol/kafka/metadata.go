@@ -17,7 +17,7 @@ import (
 // relayRefreshTime is how long a request on a relay waits for upstream to report added partitions.
 const relayRefreshTime = 500 * time.Millisecond
 
-var _ = handle(0, 12, (*conn).metadata)
+var _ = handle(0, 13, (*conn).metadata)
 
 func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	if c.svc.Draining() { // the client then asks another broker
@@ -25,15 +25,12 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	}
 	ctx, cancel := c.adminContext(0)
 	defer cancel()
-	view := c.brokers()
+	view := c.clusterView()
 	resp := kmsg.NewPtrMetadataResponse()
 	for _, b := range view.all() {
-		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.host, Port: b.port})
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.host, Port: b.port, Rack: view.rack(b)})
 	}
-	resp.ControllerID, resp.ClusterID = resp.Brokers[0].NodeID, new("felix") // every broker serves admin requests
-	if cluster := c.srv.cfg.Cluster; cluster != nil {
-		resp.ClusterID = new(cluster.ID())
-	}
+	resp.ControllerID, resp.ClusterID = resp.Brokers[0].NodeID, new(view.clusterID()) // every broker serves admin requests
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		var err error
 		if resp.Topics, err = c.allTopics(ctx, view); err != nil {
@@ -93,7 +90,7 @@ func resultForID(id [16]byte, t *kmsg.MetadataResponseTopic) kmsg.MetadataRespon
 }
 
 // allTopics describes the topics that the session has a permission for. A relay does not open them.
-func (c *conn) allTopics(ctx context.Context, view brokerView) (all []kmsg.MetadataResponseTopic, _ error) {
+func (c *conn) allTopics(ctx context.Context, view *clusterView) (all []kmsg.MetadataResponseTopic, _ error) {
 	topics, err := c.session.KafkaTopics(ctx, c.namespace)
 	if errors.Is(err, auth.ErrTooManyStreams) { // a retry cannot succeed, and the client can still name its topics
 		c.logRejection(kmsg.Metadata, errorf(kerr.PolicyViolation, "the list of all topics is incomplete: %v", auth.ErrTooManyStreams))
@@ -149,7 +146,7 @@ func (c *conn) findTopic(topic string) (*stream.Stream, error) {
 	}
 }
 
-func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, view brokerView) kmsg.MetadataResponseTopic {
+func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, view *clusterView) kmsg.MetadataResponseTopic {
 	t := kmsg.NewMetadataResponseTopic()
 	t.Topic = &topic
 	st, err := c.findTopic(topic)
@@ -161,14 +158,7 @@ func (c *conn) topicMetadata(ctx context.Context, topic string, create bool, vie
 		return t
 	}
 	t.TopicID = topicID(topic, c.svc.TopicIncarnation(st))
-	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(st.Places()))
-	for i, place := range st.Places() {
-		leader := view.self
-		if _, remote := place.Here(); remote != nil {
-			leader = view.serving(remote.NodeID)
-		}
-		t.Partitions[i] = partitionMetadata(i, leader.id)
-	}
+	t.Partitions = view.partitions(st)
 	return t
 }
 

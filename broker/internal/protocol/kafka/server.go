@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
@@ -22,6 +23,9 @@ type Backend struct {
 	Anonymous *auth.Principal
 	// Topics lists and changes streams. Required.
 	Topics Topics
+	// LogSizes returns, for each stream, the bytes of this broker's logs by shard. It adds the shards that are served by
+	// the brokers that this one represents. Required.
+	LogSizes func(ctx context.Context, names []catalog.Name, represents func(node string) bool) []map[uint32]int64
 	// Cluster is nil on a standalone broker and on a relay.
 	Cluster Cluster
 	// CompactsTopics reports whether a compact cleanup.policy enables compaction on a new or an existing topic. It may be nil.

@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/protocol/kafka"
+)
+
+const (
+	// kafkaReplicationTTL is how long Metadata requests share a snapshot of the cluster's status.
+	kafkaReplicationTTL = 100 * time.Millisecond
+	// kafkaLeaderGrace is the time after its last status report in which an unreachable broker causes no missing leader.
+	kafkaLeaderGrace = 10 * time.Second
+)
+
+type kafkaReplication struct {
+	kafka.Replication
+
+	expiry time.Time
+}
+
+func (k *kafkaCluster) Assignments(incarnation string) []catalog.ShardPlace {
+	if e := k.member.cluster.State().ByIncarnation(incarnation); e != nil {
+		return e.Places
+	}
+	return nil
+}
+
+func (k *kafkaCluster) Replication() kafka.Replication {
+	if r := k.replication.Load(); r != nil && time.Now().Before(r.expiry) {
+		return r.Replication
+	}
+	status, addrs := k.member.cluster.LastStatus(), k.lastAddresses()
+	r := kafka.Replication{Self: status.Asked, Nodes: make(map[string]kafka.Node), Groups: make(map[uint32]kafka.ReplicaSet)}
+	for i := range status.Brokers {
+		b := &status.Brokers[i]
+		owned := kafka.ReplicaSet{All: []string{b.NodeID}}
+		if b.Up {
+			owned.InSync = owned.All
+		} else {
+			owned.Offline, owned.Leaderless = owned.All, time.Since(b.Heard) > kafkaLeaderGrace && addrs.byNode[b.NodeID] == ""
+		}
+		r.Nodes[b.NodeID] = kafka.Node{Addr: addrs.lastKnown[b.NodeID], Zone: b.Zone, Owned: owned}
+	}
+	for i := range status.Groups {
+		r.Groups[status.Groups[i].ID] = kafkaReplicaSet(&status.Groups[i], r.Nodes)
+	}
+	k.replication.Store(&kafkaReplication{r, time.Now().Add(kafkaReplicationTTL)})
+	return r
+}
+
+// kafkaReplicaSet lists a group's voters, with the preferred leader first. Another assigned broker counts only while
+// voters are missing, so that a planned move does not appear as under-replication.
+func kafkaReplicaSet(g *cluster.GroupStatus, nodes map[string]kafka.Node) (set kafka.ReplicaSet) {
+	voters, gone := 0, 0
+	for _, m := range g.Members {
+		if !m.Voter {
+			continue
+		}
+		if voters++; !slices.Contains(set.All, m.Node) { // a broker with a new volume can be a member twice
+			set.All = append(set.All, m.Node)
+		}
+		owned := nodes[m.Node].Owned
+		if replaced := !m.Up && len(owned.Offline) == 0; replaced || owned.Leaderless {
+			gone++
+		}
+		if m.Up && m.CaughtUp && m.State == "" {
+			set.InSync = append(set.InSync, m.Node)
+		}
+	}
+	for _, node := range g.Target {
+		if len(set.All) < len(g.Target) && !slices.Contains(set.All, node) {
+			set.All = append(set.All, node)
+		}
+	}
+	for i, node := range set.All {
+		if len(nodes[node].Owned.InSync) == 0 {
+			set.Offline = append(set.Offline, node)
+		}
+		if slices.Index(g.Target, node) == 0 {
+			set.All[0], set.All[i] = node, set.All[0]
+		}
+	}
+	set.Leaderless = len(set.InSync) == 0 && gone > 0 && voters-gone <= voters/2
+	return set
+}
