@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"strings"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/stream"
@@ -20,8 +21,18 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	}
 	return &wire.ShardBoundsView{
 		Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID,
-		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest),
+		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest) || m.Offset == 0 && c.startsLateAndComplete(b.Oldest),
 	}, nil
+}
+
+// startsLateAndComplete reports whether the call's shard began above offset 0, as in a recreated stream, and has lost no
+// event below oldest. A restored stream begins where its backup does, so it may have lost earlier events.
+func (c *Call) startsLateAndComplete(oldest uint64) bool {
+	id := c.Stream.Identity(c.Index)
+	if id.First == 0 || strings.HasPrefix(id.Incarnation, stream.RestoredPrefix) {
+		return false
+	}
+	return id.First == oldest || c.Shard.RemovedOnlyControl(id.First, oldest)
 }
 
 // confirmMarkBelow confirms a shard's committed mark if it is below a client's offset. A deposed leader would otherwise

@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -87,5 +88,40 @@ func wantNativeResume(t *testing.T, c *client.Client, next uint64) {
 	}
 	if _, err := c.Subscribe(t.Context(), name, client.SubscribeConfig{Start: client.At(next - 1)}); !errors.Is(err, client.ErrTooOld) {
 		t.Errorf("subscribed at a removed event: %v", err)
+	}
+}
+
+func TestFetchFromZeroReadsARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) { simulate(t, brokers, testFetchFromZero) })
+	}
+}
+
+func testFetchFromZero(t *testing.T, f *fixture) {
+	f.createStream("t", 1)
+	producer := f.login("n1", f.Token)
+	old := producer.produce("t", newBatch([]string{"old", "old"}), nil)
+	wantCode(t, producer.deleteTopic("t"), nil)
+	f.createStream("t", 1)
+	f.AddRelay("relay", f.Nodes(), withKafka).Start()
+	time.Sleep(time.Second)
+	consumers := make(map[string]*rawConn)
+	for _, n := range f.Nodes() {
+		consumers[n.Name] = f.login(n.Name, f.Token)
+		empty := consumers[n.Name].fetch("t", 0)
+		wantCode(t, empty.ErrorCode, nil)
+		equal(t, n.Name+": high watermark of the empty topic", empty.HighWatermark, 0)
+	}
+	first := producer.produce("t", newBatch([]string{"a", "b"}), nil)
+	for node, c := range consumers {
+		equal(t, node+": records", valuesOf(t, c.fetch("t", 0)), "a b")
+		wantCode(t, c.fetch("t", old+1).ErrorCode, kerr.OffsetOutOfRange) // a position in the deleted topic
+	}
+	call[*kmsg.DeleteRecordsResponse](producer, &kmsg.DeleteRecordsRequest{Version: 2, Topics: []kmsg.DeleteRecordsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: first + 1}}},
+	}})
+	for _, c := range consumers {
+		wantCode(t, c.fetch("t", 0).ErrorCode, kerr.OffsetOutOfRange)
 	}
 }
