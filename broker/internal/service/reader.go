@@ -12,6 +12,9 @@ import (
 // MaxReaderWait limits a long poll of a Reader. It is below the time after which an unused mirror stops.
 const MaxReaderWait = 10 * time.Second
 
+// ReaderBytes is the memory that an open Reader reserves.
+const ReaderBytes = subscriptionBytes
+
 // Reader is access to one shard for a protocol whose clients poll. It counts as one of its tenant's subscriptions, but
 // has no position, so lag limits do not apply to it.
 type Reader struct {

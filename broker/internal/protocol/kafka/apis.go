@@ -11,11 +11,15 @@ import (
 // maxRequestBytes is the default size limit of a request.
 const maxRequestBytes = 512 << 10
 
+// maxWideBytes limits a request that names all of a consumer's topics. A small memory budget lowers it.
+const maxWideBytes = 2 << 20
+
 // api is a request type that the listener serves.
 type api struct {
 	minVersion, maxVersion int16
 	maxBytes               uint32
 	beforeAuth             bool // whether the request is allowed before authentication
+	wide                   bool // whether Server.maxWideBytes replaces maxBytes
 	serve                  func(*conn, kmsg.Request) kmsg.Response
 }
 
@@ -44,6 +48,12 @@ var responseHandled kmsg.Response = new(kmsg.ProduceResponse)
 // limitTo replaces the default size limit of the request.
 func (a *api) limitTo(maxBytes uint32) *api { //nolint:unparam // the result allows the call in a var declaration
 	a.maxBytes = maxBytes
+	return a
+}
+
+// allowWide raises the size limit of the request to maxWideBytes.
+func (a *api) allowWide() *api { //nolint:unparam // the result allows the call in a var declaration
+	a.wide = true
 	return a
 }
 

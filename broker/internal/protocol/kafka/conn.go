@@ -215,7 +215,11 @@ func (c *conn) lookupAPI(key int16, size uint32) (*api, error) {
 			return nil, err
 		}
 	}
-	if limit := min(a.maxBytes, uint32(c.srv.maxRequestBytes.Current())); size > limit {
+	limit := min(a.maxBytes, uint32(c.srv.maxRequestBytes.Current()))
+	if a.wide {
+		limit = uint32(c.srv.maxWideBytes.Current())
+	}
+	if size > limit {
 		return nil, protocolErrorf("the %s request has %d bytes, and the limit is %d", kmsg.NameForKey(key), size, limit)
 	}
 	return a, nil

@@ -23,11 +23,13 @@ const (
 	locateTimeout = 2 * time.Second
 	// errorWait is how long a response with transient errors waits for records, so that the client does not spin.
 	errorWait = 100 * time.Millisecond
+	// turnWait limits the wait of a fetch whose partitions take turns, because it watches only those of the last turn.
+	turnWait = 500 * time.Millisecond
 	// minVectoredBytes is the size from which a batch is written directly from the cache. A smaller one is cheaper to copy.
 	minVectoredBytes = 4 << 10
 )
 
-var _ = handle(4, 12, (*conn).fetch)
+var _ = handle(4, 12, (*conn).fetch).allowWide()
 
 // fetchedPartition is one partition's part of a Fetch response.
 type fetchedPartition struct {
@@ -68,6 +70,11 @@ type fetch struct {
 	bytes, maxBytes int
 	vectoredBytes   int   // part of bytes that is not copied into the response buffer
 	reserved        int64 // bytes charged to the budgets for unread responses
+	overhead        int   // upper limit of the response's size without its batches
+	full            bool  // whether a batch did not fit, so that reading further partitions would be wasted
+
+	// The current turn has count partitions from index first on, wrapping around. Below the limits on readers, it has all.
+	first, count int
 }
 
 func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
@@ -83,24 +90,57 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		}
 	}()
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, service.MaxReaderWait)
-	f.open(c.locating.get(c.ctx, locateTimeout), req)
-	f.poll(c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout), int(req.MinBytes), wait)
+	ctx := c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout)
+	f.list(req)
+	if f.open(ctx); c.readers.limited {
+		wait = min(wait, turnWait)
+	}
+	f.poll(ctx, int(req.MinBytes), wait)
 	if f.respond(req) != nil {
 		return nil
 	}
 	return responseHandled
 }
 
-func (f *fetch) open(ctx context.Context, req *kmsg.FetchRequest) {
-	f.c.readers.beginFetch()
+// list adds the partitions of the request.
+func (f *fetch) list(req *kmsg.FetchRequest) {
+	count := 0
+	for _, topic := range req.Topics {
+		count, f.overhead = count+len(topic.Partitions), f.overhead+len(topic.Topic)+8
+	}
+	f.partitions, f.overhead = make([]fetchedPartition, 0, count), f.overhead+64+48*count
 	for _, topic := range req.Topics {
 		for _, wanted := range topic.Partitions {
 			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes)}
-			var err error
-			if p.reader, err = f.c.openPartition(ctx, p.topic, p.index, wanted.FetchOffset); err != nil {
-				f.fail(&p, err)
-			}
 			f.partitions = append(f.partitions, p)
+		}
+	}
+}
+
+// inTurn returns the nth partition of the current turn.
+func (f *fetch) inTurn(n int) *fetchedPartition { return &f.partitions[(f.first+n)%len(f.partitions)] }
+
+// open gives the partitions their readers. At a limit on readers, it collects the records of the partitions so far and
+// closes their readers, so that the others have a turn.
+func (f *fetch) open(ctx context.Context) {
+	rs, locating := &f.c.readers, f.c.locating.get(f.c.ctx, locateTimeout)
+	if rs.beginFetch(); rs.limited {
+		f.first, rs.limited = rs.rotation(len(f.partitions)), false
+	}
+	for range f.partitions {
+		p := f.inTurn(f.count)
+		r, err := f.c.openPartition(locating, p.topic, p.index, int64(p.next))
+		if err != nil && isReaderLimit(err) && len(rs.open) > 0 {
+			f.collect(ctx)
+			for n := range f.count {
+				f.inTurn(n).reader = nil
+			}
+			rs.closeAll()
+			f.first, f.count, rs.limited = f.first+f.count, 0, true
+			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next))
+		}
+		if p.reader, f.count = r, f.count+1; err != nil {
+			f.fail(p, err)
 		}
 	}
 }
@@ -114,15 +154,11 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 	f.setWaiter(c.longPoll)
 	defer f.setWaiter(nil)
 	for began := time.Now(); ; {
-		if c.svc.Memory.UnderPressure() {
-			f.maxBytes = min(f.maxBytes, memory.SmallWriteBytes)
-			minBytes = min(minBytes, f.maxBytes)
-		}
 		full, failed := f.collect(ctx)
 		if failed {
 			wait = min(wait, errorWait)
 		}
-		if full || f.bytes >= minBytes || !c.longPoll.wait(began.Add(wait)) {
+		if full || f.bytes >= min(minBytes, max(f.maxBytes, 1)) || !c.longPoll.wait(began.Add(wait)) {
 			return
 		}
 	}
@@ -138,8 +174,15 @@ func (f *fetch) setWaiter(waiter *longPoll) {
 
 // collect adds the available records. It starts at another partition for each request, so that none starves.
 func (f *fetch) collect(ctx context.Context) (full, failed bool) {
-	for n := range f.partitions {
-		p := &f.partitions[(n+f.c.readers.fetches)%len(f.partitions)]
+	if f.c.svc.Memory.UnderPressure() {
+		f.maxBytes = min(f.maxBytes, memory.SmallWriteBytes)
+	}
+	start := 0
+	if !f.c.readers.limited && f.first == 0 { // otherwise open has chosen the order
+		start = f.c.readers.rotation(f.count)
+	}
+	for n := range f.count {
+		p := f.inTurn((start + n) % f.count)
 		if p.reader != nil && !p.full {
 			err := f.collectPartition(ctx, p)
 			if isOutOfRange(err) {
@@ -151,7 +194,7 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 		}
 		full, failed = full || p.full, failed || p.reader == nil
 	}
-	return full, failed
+	return full || f.full, failed
 }
 
 // recheckOffset asks the leader about an offset that is outside the local bounds. Those can be stale, or retention may
@@ -183,7 +226,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 	}
 	for p.bounds = bounds; p.next < min(bounds.End, bounds.Mark); {
 		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
-		if p.full = room <= 0 && f.bytes > 0; p.full {
+		if p.full = f.full || room <= 0 && f.bytes > 0; p.full {
 			return nil
 		}
 		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room, f.codecs)
@@ -197,13 +240,14 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			size := len(b.data)
 			// The first batch of a response may exceed the limits, so that the client always makes progress.
 			if p.full = f.bytes > 0 && size > min(p.maxBytes-p.bytes, f.maxBytes-f.bytes); p.full {
+				f.full = size > f.maxBytes-f.bytes
 				return nil
 			}
 			if f.bytes+size > service.RequestOverhead {
-				if e := f.c.session.ReserveResponse(int64(size)); e != nil {
-					return e
+				if err := f.reserve(size); err != nil {
+					f.full = f.bytes > 0
+					return err
 				}
-				f.reserved += int64(size)
 			}
 			p.batches, p.bytes, f.bytes = append(p.batches, b), p.bytes+size, f.bytes+size
 			p.next, r.next = b.next, b.next
@@ -219,20 +263,29 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 	return nil
 }
 
+// reserve charges bytes to the budgets for unread responses. The first charge includes the overhead, which the response's
+// own batches could otherwise crowd out.
+func (f *fetch) reserve(bytes int) error {
+	if f.reserved == 0 {
+		bytes += f.overhead
+	}
+	if e := f.c.session.ReserveResponse(int64(bytes)); e != nil {
+		return e
+	}
+	f.reserved += int64(bytes)
+	return nil
+}
+
 // vectored reports whether b is written from the cache, instead of being copied into the response buffer.
 func (b *encodedBatch) vectored() bool { return len(b.data) >= minVectoredBytes }
 
 // respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
 func (f *fetch) respond(req *kmsg.FetchRequest) error {
-	v, flexible, size := req.Version, req.IsFlexible(), 64+f.bytes+48*len(f.partitions)
-	for _, topic := range req.Topics {
-		size += len(topic.Topic) + 8
-	}
-	if overhead := int64(size - f.bytes); overhead > service.RequestOverhead {
-		if e := f.c.session.ReserveResponse(overhead); e != nil {
-			return e
+	v, flexible, size := req.Version, req.IsFlexible(), f.bytes+f.overhead
+	if f.reserved == 0 && f.overhead > service.RequestOverhead {
+		if err := f.reserve(0); err != nil {
+			return err
 		}
-		f.reserved += overhead
 	}
 	buf := bufpool.Take(size - f.vectoredBytes)
 	defer buf.Give()

@@ -17,7 +17,7 @@ const latestTimestamp, earliestTimestamp = -1, -2
 
 // Version 7 of ListOffsets would add the search for the highest producer timestamp, which has no index.
 var (
-	_ = handle(1, 6, (*conn).listOffsets)
+	_ = handle(1, 6, (*conn).listOffsets).allowWide()
 	_ = handle(0, 2, (*conn).deleteRecords)
 )
 

@@ -17,7 +17,7 @@ import (
 // relayRefreshTime is how long a request on a relay waits for upstream to report added partitions.
 const relayRefreshTime = 500 * time.Millisecond
 
-var _ = handle(0, 13, (*conn).metadata)
+var _ = handle(0, 13, (*conn).metadata).allowWide()
 
 func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	if c.svc.Draining() { // the client then asks another broker

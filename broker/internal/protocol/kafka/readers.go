@@ -13,11 +13,14 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 const (
 	// readerIdleTime is how long a partition that fetches no longer name still counts as a subscription.
 	readerIdleTime = 10 * time.Second
+	// maxReaderBytes limits the memory of one connection's readers. A small memory budget lowers it.
+	maxReaderBytes = 16384 * service.ReaderBytes
 	// One read from a shard has between minReadBytes and maxReadBytes, if available, and at most maxReadRecords.
 	minReadBytes, maxReadBytes, maxReadRecords = 16 << 10, 1 << 20, 4096
 	// recordBytes estimates the memory of a stream.Record and of its framing.
@@ -72,6 +75,7 @@ func (r *partitionReader) setShard(shard *stream.Shard) {
 // partitionReaders are the partitions that a connection has fetched recently.
 type partitionReaders struct {
 	open    map[topicPartition]*partitionReader
+	limited bool // whether the partitions of the last fetch had to take turns
 	fetches int
 	sweptAt time.Time
 }
@@ -94,7 +98,25 @@ func (rs *partitionReaders) closeIf(unused func(*partitionReader) bool) {
 	})
 }
 
-func (rs *partitionReaders) closeAll() { rs.closeIf(func(*partitionReader) bool { return true }) }
+func (rs *partitionReaders) closeAll() {
+	rs.closeIf(func(*partitionReader) bool { return true })
+	rs.open = nil
+}
+
+// rotation returns the index below n at which the current fetch starts. Steps of the golden ratio spread consecutive
+// fetches evenly, whereas steps of 1 would let a few busy partitions delay the ones behind them for up to n fetches.
+func (rs *partitionReaders) rotation(n int) int {
+	const goldenRatio = 0x9e3779b9 // its fractional part, times 2^32
+	return int(uint64(uint32(rs.fetches)*goldenRatio) * uint64(n) >> 32)
+}
+
+var errReaderLimit = stream.NoMemory(errors.New("the connection's partitions have reached their share of the memory budget"))
+
+// isReaderLimit reports whether closing other readers can resolve err.
+func isReaderLimit(err error) bool {
+	e, ok := errors.AsType[*stream.Error](err)
+	return ok && (e.Reason == stream.ReasonMemoryFull || e.Reason == wire.ReasonTenantSubscriptions)
+}
 
 func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, error) {
 	rs, key := &c.readers, topicPartition{name.Stream, partition}
@@ -103,11 +125,8 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 		return nil, errorf(kerr.InvalidRequest, "the request names a partition twice")
 	}
 	if r == nil {
-		if len(rs.open) >= c.svc.MaxSubscriptions {
-			rs.closeIf(func(r *partitionReader) bool { return r.lastFetch != rs.fetches })
-		}
-		if len(rs.open) >= c.svc.MaxSubscriptions {
-			return nil, errorf(kerr.PolicyViolation, "a request is limited to %d partitions", c.svc.MaxSubscriptions)
+		if int64(len(rs.open))*service.ReaderBytes >= c.srv.maxReaderBytes.Current() {
+			return nil, errReaderLimit
 		}
 		opened, e := c.session.OpenReader(name, uint32(partition))
 		if e != nil {
@@ -143,6 +162,10 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	}
 	shard, mirrored, err := r.Shard(ctx)
 	if err != nil {
+		if r.shard == nil && service.AsError(err).Code == wire.CodeNotFound { // unknown names must not use up the limits
+			delete(c.readers.open, topicPartition{topic, partition})
+			r.Close()
+		}
 		return nil, err
 	}
 	if offset < 0 {

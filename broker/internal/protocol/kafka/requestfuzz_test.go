@@ -18,6 +18,8 @@ func FuzzRequest(f *testing.F) {
 	for _, req := range []kmsg.Request{
 		produceRequest("t", one("a", sequenced(0, 0))), produceRequest("t", one("a", compressed(codecs[3]))), fetchRequest("t", 0, 0),
 		&kmsg.MetadataRequest{Version: 12},
+		&kmsg.DescribeClusterRequest{Version: 2, EndpointType: 1},
+		&kmsg.DescribeLogDirsRequest{Version: 4},
 		&kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}}},
 		&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, ReplicationFactor: 1}}},
 		&kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}}},

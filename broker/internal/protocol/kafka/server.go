@@ -59,6 +59,8 @@ type Server struct {
 	svc    *service.Service
 	socket net.Listener
 
+	maxReaderBytes  *memory.Share
+	maxWideBytes    *memory.Share
 	maxRequestBytes *memory.Share
 	batches         *batchCache
 	rejections      recentRejections
@@ -69,6 +71,8 @@ func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
 	return &Server{
 		cfg: *cfg, svc: svc, socket: socket, batches: newBatchCache(svc.Memory),
 		maxRequestBytes: svc.Memory.Share(maxProduceBytes, 8).AtLeast(wire.MaxPayload + maxRequestBytes),
+		maxWideBytes:    svc.Memory.Share(maxWideBytes, 4*decodingFactor).AtLeast(maxRequestBytes),
+		maxReaderBytes:  svc.Memory.Share(maxReaderBytes, 8),
 	}
 }
 
