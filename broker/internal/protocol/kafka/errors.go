@@ -68,5 +68,17 @@ func (c *conn) readErrorCode(topic string, err error) int16 {
 	if !e.code.Retriable && e.code != kerr.OffsetOutOfRange {
 		c.logRejection(kmsg.Key(c.header.key), e, slog.String("topic", topic))
 	}
-	return e.code.Code
+	return consumerCode(e.code, err).Code
+}
+
+// consumerCode replaces POLICY_VIOLATION, which ends a Java consumer although the cause can pass. Java, librdkafka and
+// franz-go retry NOT_LEADER_OR_FOLLOWER silently. They report UNKNOWN_SERVER_ERROR and fetch again.
+func consumerCode(code *kerr.Error, cause error) *kerr.Error {
+	switch {
+	case code != kerr.PolicyViolation:
+		return code
+	case service.AsError(cause).Code == wire.CodeLimitExceeded:
+		return kerr.NotLeaderForPartition
+	}
+	return kerr.UnknownServerError
 }
