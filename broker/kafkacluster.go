@@ -30,6 +30,7 @@ type kafkaCluster struct {
 	latest  atomic.Pointer[kafkaAddresses]
 
 	replication atomic.Pointer[kafkaReplication]
+	recheckedAt atomic.Pointer[time.Time]
 }
 
 type kafkaAddresses struct {

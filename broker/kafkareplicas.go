@@ -14,6 +14,8 @@ const (
 	kafkaReplicationTTL = 100 * time.Millisecond
 	// kafkaLeaderGrace is the time after its last status report in which an unreachable broker causes no missing leader.
 	kafkaLeaderGrace = 10 * time.Second
+	// kafkaRecheckWait is how long one request in each kafkaRecheckInterval may wait for new status reports.
+	kafkaRecheckWait, kafkaRecheckInterval = 20 * time.Millisecond, time.Second
 )
 
 type kafkaReplication struct {
@@ -33,7 +35,7 @@ func (k *kafkaCluster) Replication() kafka.Replication {
 	if r := k.replication.Load(); r != nil && time.Now().Before(r.expiry) {
 		return r.Replication
 	}
-	status, addrs := k.member.cluster.LastStatus(), k.lastAddresses()
+	status, addrs := k.status(), k.lastAddresses()
 	r := kafka.Replication{Self: status.Asked, Nodes: make(map[string]kafka.Node), Groups: make(map[uint32]kafka.ReplicaSet)}
 	for i := range status.Brokers {
 		b := &status.Brokers[i]
@@ -50,6 +52,22 @@ func (k *kafkaCluster) Replication() kafka.Replication {
 	}
 	k.replication.Store(&kafkaReplication{r, time.Now().Add(kafkaReplicationTTL)})
 	return r
+}
+
+// status returns the cluster's status. It first asks for new reports if a reachable voter seems to lag, because a new
+// leader reports before its followers have responded, and then not for several seconds.
+func (k *kafkaCluster) status() cluster.Status {
+	c := k.member.cluster
+	status, last := c.LastStatus(), k.recheckedAt.Load()
+	lags := slices.ContainsFunc(status.Groups, func(g cluster.GroupStatus) bool {
+		return g.Leader != "" && slices.ContainsFunc(g.Members, func(m cluster.MemberStatus) bool { return m.Voter && m.Up && !m.CaughtUp })
+	})
+	if !lags || last != nil && time.Since(*last) < kafkaRecheckInterval || !k.recheckedAt.CompareAndSwap(last, new(time.Now())) {
+		return status
+	}
+	c.ReportNow()
+	time.Sleep(kafkaRecheckWait)
+	return c.LastStatus()
 }
 
 // kafkaReplicaSet lists a group's voters, with the preferred leader first. Another assigned broker counts only while

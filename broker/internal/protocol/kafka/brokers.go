@@ -19,7 +19,7 @@ type Cluster interface {
 	// Addresses maps the node ID of each reachable broker to its advertised Kafka address. It omits brokers without one.
 	// The caller must not modify the map.
 	Addresses(ctx context.Context) map[string]string
-	// Replication returns the last known state of the replicas. It sends no requests.
+	// Replication returns the last known state of the replicas. It may wait briefly for other brokers.
 	Replication() Replication
 	// Assignments returns the assignment of each shard of a stream, or nil if the stream does not exist.
 	Assignments(incarnation string) []catalog.ShardPlace
