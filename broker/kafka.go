@@ -5,9 +5,11 @@ import (
 	"net"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
 )
 
 // Kafka configures the listener for Kafka clients.
@@ -41,11 +43,22 @@ func (b *Broker) compactsTopics(existing bool) bool {
 	return *cmp.Or(b.cfg.Kafka.Compaction, &isNew) && (isNew || !existing)
 }
 
+func (b *Broker) topicConfig(name stream.Name) string {
+	if b.relay != nil {
+		return b.relay.upstream.Relay.TopicConfig(name)
+	}
+	if s := b.streams.Get(catalog.Name(name)); s != nil {
+		return s.Entry.Spec.TopicConfig
+	}
+	return ""
+}
+
 func (b *Broker) kafkaBackend() kafka.Backend {
 	if b.cfg.Kafka == nil {
 		return kafka.Backend{}
 	}
 	backend := kafka.Backend{Topics: adminapi.Topics{API: b.api, Relay: b.relay != nil}, CompactsTopics: b.compactsTopics}
+	backend.TopicConfig = b.topicConfig
 	if b.member != nil {
 		backend.Cluster = &kafkaCluster{member: b.member}
 	}

@@ -246,6 +246,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			Compress:     spec.Compression == catalog.CompressionZstd,
 			Compacted:    s.Entry.EverCompacted(),
+			TopicConfig:  spec.TopicConfig,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation, GroupIncarnation: st.GroupIncarnation,
 		}
 		if limit := sizelimit.OfShard(spec); limit < spec.Retention.MaxBytes && (spec.Durability != catalog.Memory || spec.TailBytes == 0) {

@@ -72,4 +72,11 @@ type KafkaListener struct {
 	// +optional
 	// +kubebuilder:validation:Enum=Auto;Always;Never
 	FetchCompression string `json:"fetchCompression,omitempty"`
+
+	// Maximum record age, such as 168h, of a topic that a Kafka client creates without retention.ms. Existing topics are
+	// not changed. Defaults to no limit. Changing it restarts the brokers.
+	// +optional
+	// +kubebuilder:validation:MaxLength=7
+	// +kubebuilder:validation:Pattern=`^[1-9][0-9]{0,5}[smh]$`
+	DefaultRetention string `json:"defaultRetention,omitempty"`
 }

@@ -23,7 +23,7 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
 		Retention: s.Retention.toCatalog(), Queue: s.Queue.toCatalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.toCatalog(),
 		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression), Cache: catalog.CacheLimits(s.Cache),
-		StorageCompression: catalogCompression(s.StorageCompression), Compaction: s.Compaction.toCatalog(),
+		StorageCompression: catalogCompression(s.StorageCompression), Compaction: s.Compaction.toCatalog(), TopicConfig: s.TopicConfig,
 	}
 	if s.Routing != "" {
 		var r wire.Routing
@@ -59,7 +59,7 @@ func SpecOf(s catalog.StreamSpec) StreamSpec {
 		TailBytes: s.TailBytes,
 		Fsync:     Fsync{Mode: string(s.Fsync.Mode), Every: Duration(s.Fsync.Every)},
 		Database:  Database(s.Database), Compression: string(s.Compression), Cache: CacheLimits(s.Cache),
-		StorageCompression: string(s.StorageCompression), Compaction: compactionOf(s.Compaction),
+		StorageCompression: string(s.StorageCompression), Compaction: compactionOf(s.Compaction), TopicConfig: s.TopicConfig,
 	}
 }
 

@@ -132,6 +132,8 @@ type StreamSpec struct {
 	StorageCompression string `json:"storage_compression,omitempty"`
 	// Key compaction. Durable and Quorum streams only.
 	Compaction Compaction `json:"compaction,omitzero"`
+	// Further Kafka topic settings, as sorted NAME=VALUE entries separated by semicolons. Only Kafka clients change them.
+	TopicConfig string `json:"topic_config,omitempty"`
 	// Limits of a cache. Set only in backups and restores, which represent a cache as a stream named "cache~NAME".
 	Cache CacheLimits `json:"cache,omitzero"`
 	// Owning FelixStream. Setting it requires permission to change the cluster.

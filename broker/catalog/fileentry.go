@@ -39,6 +39,7 @@ type fileSettings struct {
 	ShardBytes         int64       `json:"shard_bytes,omitempty"`         // added in format version 8
 	StorageCompression Compression `json:"storage_compression,omitempty"` // added in format version 8
 	Compaction         Compaction  `json:"compaction,omitzero"`           // added in format version 8
+	TopicConfig        string      `json:"topic_config,omitempty"`        // added in format version 8
 }
 
 type fileSpec struct {
@@ -87,7 +88,7 @@ func specToFile(s StreamSpec) fileSpec {
 		Entries: s.Queue.Entries, Bytes: s.Queue.Bytes, OnFull: s.Queue.OnFull,
 		TailBytes: s.TailBytes, Fsync: s.Fsync.Mode, FsyncNS: int64(s.Fsync.Every), Database: s.Database,
 		Compression: s.Compression, Cache: s.Cache, ShardBytes: s.ShardBytes,
-		StorageCompression: s.StorageCompression, Compaction: s.Compaction,
+		StorageCompression: s.StorageCompression, Compaction: s.Compaction, TopicConfig: s.TopicConfig,
 	}}
 }
 
@@ -98,7 +99,7 @@ func specFromFile(n fileName, f *fileSettings) StreamSpec {
 		Queue:     Queue{Entries: f.Entries, Bytes: f.Bytes, OnFull: f.OnFull},
 		TailBytes: f.TailBytes, Fsync: Fsync{Mode: f.Fsync, Every: time.Duration(f.FsyncNS)}, Database: f.Database,
 		Compression: f.Compression, Cache: f.Cache, ShardBytes: f.ShardBytes,
-		StorageCompression: f.StorageCompression, Compaction: f.Compaction,
+		StorageCompression: f.StorageCompression, Compaction: f.Compaction, TopicConfig: f.TopicConfig,
 	}
 }
 

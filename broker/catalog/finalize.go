@@ -88,6 +88,8 @@ func Requires(cmd Command) capability.Capability {
 		return capability.Compaction
 	case usesStorageCompression(cmd):
 		return capability.CompressedBatches
+	case usesTopicConfig(cmd):
+		return capability.TopicConfig
 	case usesEpochs(cmd):
 		return capability.SealedEpochs
 	case usesShardLimit(cmd):

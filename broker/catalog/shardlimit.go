@@ -20,9 +20,9 @@ func (l *ShardLimit) checkBasis(have, want StreamSpec) error {
 	return fmt.Errorf("catalog: update %s: %w: its settings were changed concurrently", have.Name.Describe(), ErrConflict)
 }
 
-// requested returns the settings that users choose.
+// requested returns the settings that a repeated creation must match. Native callers do not know the topic settings.
 func (s StreamSpec) requested() StreamSpec {
-	s.ShardBytes = 0
+	s.ShardBytes, s.TopicConfig = 0, ""
 	return s
 }
 

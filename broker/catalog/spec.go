@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/topicconfig"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -128,6 +129,10 @@ type StreamSpec struct {
 	// StorageCompression is the codec with which brokers compress plain batches before replicating and storing them.
 	StorageCompression Compression
 	Compaction         Compaction
+
+	// TopicConfig has the Kafka topic settings that no other field represents, as sorted NAME=VALUE entries separated by
+	// semicolons. Only the Kafka listener interprets them.
+	TopicConfig string
 }
 
 // Normalized fills in the defaults that do not depend on the broker's configuration.
@@ -163,6 +168,9 @@ func (s StreamSpec) Validate() error {
 	add(s.Compression != CompressionNone && s.Compression != CompressionZstd, "compression %q: must be none or %s", s.Compression, CompressionZstd)
 	errs = append(errs, s.validateCache()...)
 	errs = append(errs, s.validateStorage()...)
+	if err := topicconfig.Validate(s.TopicConfig); err != nil {
+		errs = append(errs, err)
+	}
 
 	r := s.Retention
 	add(r.MaxBytes < 0, "retention of %d bytes is negative", r.MaxBytes)

@@ -1,6 +1,9 @@
 package catalog
 
-import "felix.dev/felix/broker/wire"
+import (
+	"felix.dev/felix/broker/internal/base/topicconfig"
+	"felix.dev/felix/broker/wire"
+)
 
 // Change lists the settings to update. A nil field is left unchanged. The name, durability and routing are
 // immutable.
@@ -31,6 +34,8 @@ type Change struct {
 	IgnoreFormerShards bool `json:"ignore_former_shards,omitempty"`
 	// MarkCompacted makes Entry.EverCompacted true, for the restore of a compacted log.
 	MarkCompacted bool `json:"mark_compacted,omitempty"`
+	// TopicConfig sets the listed entries of StreamSpec.TopicConfig, and deletes those listed without a value.
+	TopicConfig string `json:"topic_config,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,
@@ -68,6 +73,9 @@ func (ch Change) Apply(s StreamSpec) StreamSpec {
 	}
 	if ch.Compaction != nil {
 		s.Compaction = ch.Compaction.normalized()
+	}
+	if ch.TopicConfig != "" {
+		s.TopicConfig = topicconfig.Apply(s.TopicConfig, ch.TopicConfig)
 	}
 	if ch.ShardLimit != nil {
 		s.ShardBytes = ch.ShardLimit.Bytes

@@ -33,7 +33,7 @@ var latestVersions = map[Kind]int{
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
-	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd):
+	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd):
 		return int(capability.ShardLimits.Version())
 	case usesRebalancing(cmd), usesShardHistory(cmd):
 		return VersionRebalancing
@@ -159,4 +159,9 @@ func (s *State) anyEntry(match func(*Entry) bool) bool {
 		}
 	}
 	return false
+}
+
+func usesTopicConfig(cmd Command) bool {
+	update, _ := cmd.(UpdateStream)
+	return update.Change.TopicConfig != "" || createsStream(cmd, func(s *StreamSpec) bool { return s.TopicConfig != "" })
 }

@@ -21,6 +21,16 @@ func (s *Stream) maxAge() time.Duration {
 	return time.Duration(d.MaxAgeMillis) * time.Millisecond
 }
 
+// TopicConfig returns the Kafka topic settings that an open stream has upstream, or "" if they are unknown.
+func (r *Relay) TopicConfig(name stream.Name) string {
+	if s := r.findOpen(name); s != nil {
+		if d := s.details.Load(); d != nil {
+			return d.TopicConfig
+		}
+	}
+	return ""
+}
+
 // mirrorConfig combines the relay's configuration with upstream's settings for the stream.
 func (s *Stream) mirrorConfig(index uint32) stream.Config {
 	cfg := s.relay.cfg.Shard

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"time"
 
 	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/internal/transport/network"
@@ -30,6 +31,15 @@ type Kafka struct {
 	// Compaction enables compaction on a topic when a client gives it a compact cleanup.policy. Defaults to true, unless
 	// the deployment was created by a release without compaction.
 	Compaction *bool `json:"compaction,omitempty"`
+	// DefaultRetention is the maximum record age, such as "168h", of a topic that a Kafka client creates without
+	// retention.ms. Defaults to no limit. It does not change existing topics.
+	DefaultRetention string `json:"default_retention,omitempty"`
+}
+
+// defaultRetention returns 0 if the setting is unset or malformed.
+func (k *Kafka) defaultRetention() time.Duration {
+	d, _ := time.ParseDuration(k.DefaultRetention)
+	return d
 }
 
 func (k *Kafka) validate() error {
@@ -45,6 +55,9 @@ func (k *Kafka) validate() error {
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() {
 			errs = append(errs, fmt.Errorf("server: kafka.advertise %q: must be a HOST:PORT that clients can connect to", k.Advertise))
 		}
+	}
+	if k.DefaultRetention != "" && k.defaultRetention() < time.Second {
+		errs = append(errs, fmt.Errorf("server: kafka.default_retention %q: must be a duration of at least 1s, such as 168h", k.DefaultRetention))
 	}
 	switch k.FetchCompression {
 	case "", kafka.FetchCompressionAuto, kafka.FetchCompressionAlways, kafka.FetchCompressionNever:
@@ -98,6 +111,7 @@ func (s *Server) listenKafka(ctx context.Context) error {
 	cfg := &kafka.Config{
 		Backend: s.cfg.KafkaBackend, Advertise: s.kafkaAdvertise(socket.Addr()), AutoCreateTopics: k.AutoCreateTopics != nil && *k.AutoCreateTopics,
 		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout, FetchCompression: k.FetchCompression,
+		DefaultRetention: k.defaultRetention(),
 	}
 	if !k.Plaintext {
 		cfg.TLS = httpTLS(&s.cfg)

@@ -78,6 +78,8 @@ type StreamDetails struct {
 	Compress bool `json:"compress,omitempty"`
 	// Compacted reports whether the stream is, or ever was, compacted by key.
 	Compacted bool `json:"compacted,omitempty"`
+	// TopicConfig has the stored Kafka topic settings, which a relay applies to its own Kafka clients.
+	TopicConfig string `json:"topic_config,omitempty"`
 	// ShardHistory is nil if no addition of shards was recorded.
 	ShardHistory *ShardHistory `json:"shard_history,omitempty"`
 	// Epoch starts at 1, and increases with each attempt to add shards. It is 0 if the broker has no epochs.

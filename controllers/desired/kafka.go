@@ -74,6 +74,9 @@ func kafkaArgs(b *v1alpha1.FelixBroker) []string {
 	if k.FetchCompression != "" {
 		args = append(args, "--kafka-fetch-compression="+strings.ToLower(k.FetchCompression))
 	}
+	if k.DefaultRetention != "" {
+		args = append(args, "--kafka-default-retention="+k.DefaultRetention)
+	}
 	if k.Compaction != nil {
 		args = append(args, "--kafka-compaction="+strconv.FormatBool(*k.Compaction))
 	}

@@ -11,6 +11,7 @@ import (
 
 func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
 	have := desiredSpec(&v1alpha1.FelixStream{})
+	have.TopicConfig = "min.insync.replicas=2"
 	have.StorageCompression, have.Compaction = "zstd", admin.Compaction{Enabled: true, TombstoneLifetime: defaultTombstoneLifetime}
 	optOut := admin.StreamChange{Compaction: &admin.Compaction{OptOut: true}, If: admin.StreamCondition{Compaction: &have.Compaction}}
 	hashes := map[string]string{}

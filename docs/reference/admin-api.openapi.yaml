@@ -1111,6 +1111,9 @@ components:
         database:
           description: Database location. Postgres streams only. Immutable.
           $ref: '#/components/schemas/Database'
+        topic_config:
+          description: Further Kafka topic settings, as sorted NAME=VALUE entries separated by semicolons. Only Kafka clients change them.
+          type: string
         storage_compression:
           description: Compression that brokers apply before storing a batch. Defaults to none. Durable and Quorum streams only.
           type: string

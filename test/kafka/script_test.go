@@ -122,7 +122,7 @@ func (c connection) topicScript() {
 	grow("unknown topic", "missing", 2, false)
 	c.do("added partitions", metadata(false, "admin"))
 
-	c.do("topics", &kmsg.DeleteTopicsRequest{TopicNames: []string{"defaults", "missing", "bad name"}, TimeoutMillis: 60_000})
+	c.do("topics", &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("defaults")}, {Topic: new("missing")}, {Topic: new("bad name")}}, TimeoutMillis: 60_000})
 	until(c, metadata(false, "defaults"), func(r *kmsg.MetadataResponse) bool { return r.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code })
 	c.do("deleted topic", createTopics(newTopic("defaults", 1, 1)))
 }
@@ -153,6 +153,12 @@ func (c connection) configScript() {
 	alter("compact", "automatic", "cleanup.policy", set, new("compact"))
 	await("compacted", "cleanup.policy", "compact")
 	alter("append", "automatic", "cleanup.policy", kmsg.IncrementalAlterConfigOpAppend, new("delete"))
+	await("appended", "cleanup.policy", "compact,delete")
+	c.do("replace", &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "automatic",
+		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "max.message.bytes", Value: new("5000")}},
+	}}})
+	await("replaced", "max.message.bytes", "5000")
 	alter("null value", "automatic", "retention.ms", set, nil)
 	alter("bad value", "automatic", "retention.ms", set, new("soon"))
 	alter("unknown setting", "automatic", "colour", set, new("red"))

@@ -894,6 +894,13 @@ spec:
                       changed. Defaults to true, unless the cluster was created by a release without compaction. Changing it restarts the
                       brokers.
                     type: boolean
+                  defaultRetention:
+                    description: |-
+                      Maximum record age, such as 168h, of a topic that a Kafka client creates without retention.ms. Existing topics are
+                      not changed. Defaults to no limit. Changing it restarts the brokers.
+                    maxLength: 7
+                    pattern: ^[1-9][0-9]{0,5}[smh]$
+                    type: string
                   externalTrafficPolicy:
                     default: Local
                     description: |-

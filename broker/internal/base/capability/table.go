@@ -51,6 +51,7 @@ const (
 	GroupRuns
 	CompressedBatches
 	Compaction
+	TopicConfig
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -87,6 +88,7 @@ var table = [...]struct {
 	SealedEpochs:      {"sealed additions of shards", 8},
 	CompressedBatches: {"storage compression", 8},
 	Compaction:        {"key compaction", 8},
+	TopicConfig:       {"stored settings of Kafka topics", 8},
 	Test:              {"the test capability", testVersion},
 }
 

@@ -20,6 +20,7 @@ const (
 	batchMagic                    = 2
 
 	attributeCodec         = 0x07
+	attributeAppendTime    = 0x08
 	attributeTransactional = 0x10
 	attributeControl       = 0x20
 )

@@ -25,6 +25,8 @@ type shardKey struct {
 	shard   weak.Pointer[stream.Shard]
 	version uint64
 	codecs  codecSet // the codecs that the batches may have
+
+	appendTime bool // whether records without a producer time are marked as LogAppendTime
 }
 
 // encodedBatch is an immutable record batch. It has all of the shard's records from offset from up to next.

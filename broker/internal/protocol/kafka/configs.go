@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -14,24 +15,16 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/topicconfig"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
 )
 
-var (
-	_ = handle(1, 4, (*conn).describeConfigs).limitTo(64 << 10) // a response is many times larger than its request
-	_ = handle(0, 1, (*conn).alterConfigs)
-)
+var _ = handle(1, 4, (*conn).describeConfigs).limitTo(64 << 10) // a response is many times larger than its request
 
 const configCleanup, configRetentionTime, configRetentionBytes = "cleanup.policy", "retention.ms", "retention.bytes"
 
-const configMaxMessage, configTimestampType, configDurability = "max.message.bytes", "message.timestamp.type", "felix.durability"
-
-// ignoredConfigs tune Kafka's storage and have no equivalent. They are accepted, because applications commonly set them.
-var ignoredConfigs = []string{
-	"file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes", "min.cleanable.dirty.ratio", "min.insync.replicas",
-	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
-}
+const configDurability = "felix.durability"
 
 func totalBytes(perShard int64, shards uint32) int64 {
 	return min(perShard, math.MaxInt64/catalog.MaxShards) * int64(shards)
@@ -68,19 +61,11 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			} else if r.MaxAge = 0; limit <= math.MaxInt64/int64(time.Millisecond) { // a longer time means no limit
 				r.MaxAge = time.Duration(limit) * time.Millisecond
 			}
-		case name == configMaxMessage:
-			if n, err := strconv.Atoi(orEmpty(value)); value != nil && (err != nil || n < 0) {
-				return r, errorf(kerr.InvalidConfig, "%s %q: must be a number of bytes", name, *value)
-			}
-		case name == configTimestampType:
-			if value != nil && *value != "CreateTime" {
-				return r, errorf(kerr.InvalidConfig, "%s %q: only CreateTime is supported", name, *value)
-			}
 		case name == configDurability:
 			if value != nil && *value != string(spec.Durability) {
 				return r, errorf(kerr.InvalidConfig, "%s %q: only %s is supported for this topic; create other streams with 'felix stream create'", name, *value, spec.Durability)
 			}
-		case !slices.Contains(ignoredConfigs, name) && !slices.Contains(storageConfigNames, name):
+		case !slices.Contains(storedConfigNames, name) && !slices.Contains(storageConfigNames, name):
 			return r, errorf(kerr.InvalidConfig, "the topic setting %q is unknown to Felix", name)
 		}
 	}
@@ -90,8 +75,38 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 	return r, nil
 }
 
-// checkLimitsApply returns an error if valid settings name a limit that a topic with the given retention does not enforce.
+// withImpliedLimits returns settings with the retention limits that a change implies. A deleted retention.ms becomes the
+// broker's default, unless the topic has no limit. Limits that were set on a compact topic apply once its policy changes.
+func (c *conn) withImpliedLimits(before *catalog.StreamSpec, settings map[string]*string) map[string]*string {
+	settings = maps.Clone(settings)
+	age := c.srv.cfg.DefaultRetention
+	if value, ok := settings[configRetentionTime]; ok && value == nil && age > 0 && before.Retention.MaxAge > 0 && orEmpty(settings[configCleanup]) != "compact" {
+		settings[configRetentionTime] = new(formatLimit(age.Milliseconds()))
+	}
+	for _, name := range []string{configRetentionTime, configRetentionBytes} {
+		if _, ok := settings[name]; !ok && inactiveLimit(before, name) != "" {
+			settings[name] = new(inactiveLimit(before, name))
+		}
+	}
+	return settings
+}
+
+// inactiveLimit returns the retention limit that was set on a compact topic, or "" if there is none.
+func inactiveLimit(spec *catalog.StreamSpec, name string) string {
+	if !spec.Retention.Compact {
+		return ""
+	}
+	return topicconfig.Get(spec.TopicConfig, name)
+}
+
+// checkLimitsApply returns an error if valid settings name a limit that a topic with the given retention would not store.
 func (c *conn) checkLimitsApply(r catalog.Retention, settings map[string]*string) error {
+	if c.storesConfigs() {
+		if value := settings[configMaxMessage]; value != nil && parseLimit(strings.TrimSpace(*value)) > int64(c.svc.MaxBatchBytes) {
+			return errorf(kerr.InvalidConfig, "%s cannot exceed the broker's limits.max_batch_bytes of %d", configMaxMessage, c.svc.MaxBatchBytes)
+		}
+		return nil
+	}
 	for _, name := range []string{configRetentionTime, configRetentionBytes} {
 		if value := settings[name]; r.Compact && value != nil && *value != "-1" {
 			return errorf(kerr.InvalidConfig, "%s has no effect with cleanup.policy=compact; set the policy to delete or compact,delete", name)
@@ -125,28 +140,39 @@ func formatLimit(n int64) string {
 }
 
 func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
-	r := spec.Retention
-	return append([]config{
+	r, defaultAge := spec.Retention, c.srv.cfg.DefaultRetention
+	if r.Compact {
+		defaultAge = 0
+	}
+	limit := func(name string, n, unset int64) config {
+		return topicConfig(name, cmp.Or(inactiveLimit(spec, name), formatLimit(n)), formatLimit(unset), kmsg.ConfigTypeLong)
+	}
+	return slices.Concat([]config{
 		topicConfig(configCleanup, cleanupPolicy(spec), "delete", kmsg.ConfigTypeList),
-		topicConfig(configRetentionTime, formatLimit(r.MaxAge.Milliseconds()), "-1", kmsg.ConfigTypeLong),
-		topicConfig(configRetentionBytes, formatLimit(r.MaxBytes/int64(spec.Shards)), "-1", kmsg.ConfigTypeLong),
-		fixedConfig(configMaxMessage, strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
-		fixedConfig(configTimestampType, "CreateTime", kmsg.ConfigTypeString),
+		limit(configRetentionTime, r.MaxAge.Milliseconds(), defaultAge.Milliseconds()),
+		limit(configRetentionBytes, r.MaxBytes/int64(spec.Shards), 0),
 		fixedConfig(configDurability, string(spec.Durability), kmsg.ConfigTypeString),
-	}, storageConfigs(spec)...)
+	}, storageConfigs(spec), c.describeStored(spec))
 }
 
 func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	ctx, cancel := c.adminContext(0)
 	defer cancel()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
+	described := make(map[string]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Resources {
+		if wanted.ResourceType == kmsg.ConfigResourceTypeTopic && len(wanted.ConfigNames) == 0 {
+			if described[wanted.ResourceName] {
+				continue
+			}
+			described[wanted.ResourceName] = true
+		}
 		r := kmsg.DescribeConfigsResponseResource{ResourceType: wanted.ResourceType, ResourceName: wanted.ResourceName}
 		configs, err := c.resourceConfigs(ctx, wanted.ResourceType, wanted.ResourceName)
 		r.ErrorCode, r.ErrorMessage = adminResult(err)
-		r.Configs = slices.DeleteFunc(configs, func(c config) bool {
+		r.Configs = append(r.Configs, slices.DeleteFunc(configs, func(c config) bool { // a copy, which frees the others
 			return len(wanted.ConfigNames) > 0 && !slices.Contains(wanted.ConfigNames, c.Name)
-		})
+		})...)
 		resp.Resources = append(resp.Resources, r)
 	}
 	return resp
@@ -157,6 +183,7 @@ func (c *conn) resourceConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 		return []config{
 			fixedConfig("auto.create.topics.enable", strconv.FormatBool(c.createsTopics()), kmsg.ConfigTypeBoolean),
 			fixedConfig("delete.topic.enable", strconv.FormatBool(!c.isRelay()), kmsg.ConfigTypeBoolean),
+			fixedConfig("log.retention.ms", formatLimit(c.srv.cfg.DefaultRetention.Milliseconds()), kmsg.ConfigTypeLong),
 			fixedConfig("message.max.bytes", strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
 			fixedConfig("num.partitions", "1", kmsg.ConfigTypeInt),
 		}, nil
@@ -180,67 +207,4 @@ func (c *conn) resourceConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 		return nil, err
 	}
 	return c.topicConfigs(&e.Spec), nil
-}
-
-func (c *conn) alterConfigs(req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
-	ctx, cancel := c.adminContext(0)
-	defer cancel()
-	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	for i, wanted := range req.Resources {
-		r := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: wanted.ResourceType, ResourceName: wanted.ResourceName}
-		r.ErrorCode, r.ErrorMessage = adminResult(c.alterTopic(ctx, &req.Resources[i], req.ValidateOnly))
-		resp.Resources = append(resp.Resources, r)
-	}
-	return resp
-}
-
-func (c *conn) alterTopic(ctx context.Context, r *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
-	if r.ResourceType != kmsg.ConfigResourceTypeTopic {
-		return errorf(kerr.InvalidRequest, "only the settings of topics can be changed")
-	}
-	e, only, err := c.changeable(ctx, r.ResourceName)
-	if err != nil {
-		return err
-	}
-	settings := make(map[string]*string, len(r.Configs))
-	for _, config := range r.Configs {
-		switch config.Op {
-		case kmsg.IncrementalAlterConfigOpSet:
-			if config.Value == nil {
-				return errorf(kerr.InvalidRequest, "%s cannot be set to null; delete the setting to restore its default", config.Name)
-			}
-			settings[config.Name] = config.Value
-		case kmsg.IncrementalAlterConfigOpDelete:
-			settings[config.Name] = nil
-		default:
-			return errorf(kerr.InvalidConfig, "%s can only be set or deleted", config.Name)
-		}
-	}
-	after, err := c.configured(&e.Spec, settings, true)
-	if err == nil {
-		err = c.checkLimitsApply(after.Retention, settings)
-	}
-	if err != nil || after == e.Spec {
-		return err
-	}
-	return c.updateTopic(ctx, e, changeBetween(&e.Spec, &after, only), validateOnly)
-}
-
-// changeBetween returns the update for the topic settings that differ.
-func changeBetween(before, after *catalog.StreamSpec, only catalog.Condition) catalog.Change {
-	change := catalog.Change{If: only}
-	if after.Retention != before.Retention {
-		change.Retention = &after.Retention
-		if limit := before.Retention.MaxBytes; limit == 0 || after.Retention.MaxBytes < limit {
-			change.ShardLimit = &catalog.ShardLimit{} // retention.bytes limits each partition, whatever the others store
-		}
-	}
-	if after.StorageCompression != before.StorageCompression {
-		change.StorageCompression = &after.StorageCompression
-	}
-	if after.Compaction != before.Compaction {
-		change.Compaction, change.IgnoreFormerShards = &after.Compaction, !before.Compaction.Enabled
-		change.If.Compaction = &before.Compaction // the change repeats the other fields, which could undo a concurrent change
-	}
-	return change
 }

@@ -83,6 +83,9 @@ func (r *storedRead) add(record *seglog.Record) error {
 	}
 	r.flushPlain()
 	data := finishBatch(beginBatch(make([]byte, 0, batchHeaderBytes+len(b.Data)), record.Base, record.Next()-1, &b), 0)
+	if r.key.appendTime && !b.ProducerTimes {
+		markAppendTime(data)
+	}
 	r.batches = append(r.batches, &encodedBatch{shard: r.key, from: min(r.next, record.Base), next: record.Next(), records: int(b.Count), data: data})
 	r.next, r.bytesLeft = record.Next(), r.bytesLeft-len(data)
 	return nil

@@ -109,7 +109,9 @@ func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 			b.done = func(offset uint64, err error) {
 				b.values.Give()
 				if err == nil {
-					result.BaseOffset = int64(offset)
+					if result.BaseOffset = int64(offset); b.appendTime {
+						result.LogAppendTime = received.UnixMilli() // shards do not report the stored time
+					}
 				} else {
 					e := produceError(err)
 					if req.Acks == 0 || !isRoutineProduceError(e) {
@@ -153,6 +155,8 @@ type producedBatch struct {
 	id        service.SequencedBatch
 	sequenced bool // whether the client has numbered the batch
 	oldest    bool // the result of Pipeline.Begin
+
+	appendTime bool // whether the topic has LogAppendTime
 
 	p      service.Publish
 	shard  uint32
@@ -252,18 +256,25 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 	if st.Durability == stream.Postgres { // it has no leader, and each producer would cost a row
 		b.wait = 0
 	}
+	rules := c.rulesOf(name)
+	if size := int64(batchHeaderBytes + len(batch.Records)); size > rules.maxBatchBytes {
+		return errorf(kerr.MessageTooLarge, "the batch has %d bytes, and the topic's %s is %d", size, configMaxMessage, rules.maxBatchBytes)
+	}
+	b.appendTime = rules.appendTime
 	contents := contentsOf(batch)
-	contents.ProducerTimes = st.Durability != stream.Postgres // its table has no column for them
+	contents.ProducerTimes = !b.appendTime && st.Durability != stream.Postgres // its table has no column for them
 	decode := func(records []byte) (err error) {
 		b.values = bufpool.Take(len(records))
 		if b.p.Records, err = contents.Decode(b.values.B, records); err != nil {
 			return errorf(kerr.InvalidRecord, "%v", err)
 		}
-		return nil
+		return rules.checkRecords(&contents, records, b.received)
 	}
 	if contents.Codec != batchzip.None {
 		err = c.withDecompressed(batch, expanded, decode)
-		b.p.Original = &service.OriginalBatch{Batch: contents, Derived: b.p.Records.Meta}
+		if !b.appendTime { // the compressed records contain the producer's times
+			b.p.Original = &service.OriginalBatch{Batch: contents, Derived: b.p.Records.Meta}
+		}
 	} else if len(batch.Records) > wire.MaxPayload {
 		err = errBatchTooLarge
 	} else {

@@ -40,6 +40,7 @@ type topicPartition struct {
 type partitionReader struct {
 	*service.Reader
 
+	name      stream.Name
 	lastFetch int // value of partitionReaders.fetches at the last use
 	usedAt    time.Time
 
@@ -132,7 +133,7 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 		if e != nil {
 			return nil, e
 		}
-		if r = (&partitionReader{Reader: opened}); rs.open == nil {
+		if r = (&partitionReader{Reader: opened, name: name}); rs.open == nil {
 			rs.open = make(map[topicPartition]*partitionReader)
 		}
 		rs.open[key] = r
@@ -219,6 +220,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 	if r.shard.HasCompressed() { // otherwise all clients share one encoding
 		key.codecs = codecs
 	}
+	key.appendTime = c.rulesOf(r.name).appendTime
 	return c.srv.batches.get(ctx, position{key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
 		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
 		if end != 0 {
@@ -269,10 +271,16 @@ func encodeBatches(shard shardKey, from uint64, records []stream.Record) (batche
 	for len(records) > 0 {
 		n, size := 0, batchHeaderBytes
 		for n < len(records) && size < encodedBatchBytes && records[n].Offset-records[0].Offset < seglog.MinGap {
+			if shard.appendTime && !sharesAppendTime(&records[0], &records[n]) {
+				break
+			}
 			size += records[n].Size() + framingBytes
 			n++
 		}
 		b := &encodedBatch{shard: shard, from: from, next: records[n-1].Offset + 1, records: n, data: appendBatch(make([]byte, 0, size), records[:n])}
+		if shard.appendTime && !records[0].HasProducerTime {
+			markAppendTime(b.data)
+		}
 		batches, from, records = append(batches, b), b.next, records[n:]
 	}
 	return batches

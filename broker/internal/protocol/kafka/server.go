@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -30,6 +31,8 @@ type Backend struct {
 	Cluster Cluster
 	// CompactsTopics reports whether a compact cleanup.policy enables compaction on a new or an existing topic. It may be nil.
 	CompactsTopics func(existing bool) bool
+	// TopicConfig returns StreamSpec.TopicConfig of a stream in use, without blocking. It may be nil.
+	TopicConfig func(stream.Name) string
 }
 
 // Config configures a Server.
@@ -43,6 +46,8 @@ type Config struct {
 	AutoCreateTopics bool
 	// FetchCompression selects the clients that receive stored batches compressed. Defaults to FetchCompressionAuto.
 	FetchCompression string
+	// DefaultRetention is the default of retention.ms, or 0 for no limit.
+	DefaultRetention time.Duration
 	// TLS is nil for plaintext.
 	TLS *tls.Config
 	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.

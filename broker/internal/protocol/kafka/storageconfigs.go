@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/topicconfig"
 )
 
 const (
@@ -29,10 +31,24 @@ const (
 
 var storageConfigNames = []string{configCompression, configMinLag, configMaxLag, configTombstoneLifetime, configCompaction}
 
+// otherCodecs select Zstandard, the only codec with which brokers compress.
+var otherCodecs = []string{"gzip", "snappy", "lz4"}
+
+// compressionType returns the value that a client set, unless the stream's compression has since been changed natively.
+func compressionType(spec *catalog.StreamSpec) string {
+	set := topicconfig.Get(spec.TopicConfig, configCompression)
+	if set != "" && slices.Contains(otherCodecs, set) == (spec.StorageCompression == catalog.CompressionZstd) {
+		return set
+	}
+	return cmp.Or(string(spec.StorageCompression), "producer")
+}
+
 func cleanupPolicy(spec *catalog.StreamSpec) string {
-	switch {
+	switch set := topicconfig.Get(spec.TopicConfig, configCleanup); {
 	case spec.Retention.Compact:
 		return "compact"
+	case set == "compact,delete", set == "delete,compact":
+		return set
 	case spec.Compaction.Enabled:
 		return "compact,delete"
 	}
@@ -53,7 +69,7 @@ func storageConfigs(spec *catalog.StreamSpec) []config {
 	}
 	enabled := strconv.FormatBool(spec.Compaction.Enabled)
 	return []config{
-		topicConfig(configCompression, cmp.Or(string(spec.StorageCompression), "producer"), "producer", kmsg.ConfigTypeString),
+		topicConfig(configCompression, compressionType(spec), "producer", kmsg.ConfigTypeString),
 		millis(configMinLag, spec.Compaction.MinLag, 0),
 		millis(configMaxLag, spec.Compaction.MaxLag, forever),
 		millis(configTombstoneLifetime, spec.Compaction.TombstoneLifetime, defaultTombstoneLifetime),
@@ -64,7 +80,10 @@ func storageConfigs(spec *catalog.StreamSpec) []config {
 
 // configured returns a topic's settings with Kafka's settings applied. A nil value restores the default.
 func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*string, existing bool) (spec catalog.StreamSpec, err error) {
-	spec = *before
+	spec, settings = *before, c.withImpliedLimits(before, settings)
+	if !before.Retention.Compact { // a native update may have left inactive limits behind
+		spec.TopicConfig = topicconfig.Apply(spec.TopicConfig, configRetentionBytes+";"+configRetentionTime)
+	}
 	if spec.Retention, err = applyConfigs(before, settings); err != nil {
 		return spec, err
 	}
@@ -79,6 +98,9 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 	}
 	byDefault := supported && !spec.Compaction.OptOut && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics(existing)
 	if spec.Compaction.Enabled, err = compacts(before, settings, byDefault); err != nil {
+		return spec, err
+	}
+	if err := c.storeConfigs(&spec, settings); err != nil {
 		return spec, err
 	}
 	if err := spec.Validate(); err != nil {
@@ -97,7 +119,7 @@ func compacts(before *catalog.StreamSpec, settings map[string]*string, byDefault
 	allowed, enabled := strings.Contains(policy, "compact"), before.Compaction.Enabled
 	switch value := settings[configCompaction]; {
 	case value == nil:
-		return allowed && (enabled || byDefault && !before.Retention.Compact), nil
+		return allowed && (enabled || byDefault && cleanupPolicy(before) == "delete"), nil
 	case strings.EqualFold(*value, "false"):
 		return false, nil
 	case !strings.EqualFold(*value, "true"):

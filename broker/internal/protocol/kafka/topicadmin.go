@@ -17,7 +17,6 @@ import (
 
 var (
 	_ = handle(2, 7, (*conn).createTopics)
-	_ = handle(1, 5, (*conn).deleteTopics)
 	_ = handle(0, 3, (*conn).createPartitions)
 )
 
@@ -87,7 +86,7 @@ func (c *conn) logChange(message string, name catalog.Name) {
 
 // defaultSpec returns the settings of a topic that specifies none. In a cluster, topics are replicated.
 func (c *conn) defaultSpec(name catalog.Name) catalog.StreamSpec {
-	spec := catalog.StreamSpec{Name: name, Shards: 1, Durability: catalog.Durable}
+	spec := catalog.StreamSpec{Name: name, Shards: 1, Durability: catalog.Durable, Retention: catalog.Retention{MaxAge: c.srv.cfg.DefaultRetention}}
 	if c.srv.cfg.Cluster != nil {
 		spec.Durability = catalog.Quorum
 	}
@@ -194,24 +193,6 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.Name, Value: config.Value, ReadOnly: config.ReadOnly, Source: int8(config.Source)})
 	}
 	return nil
-}
-
-func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest) kmsg.Response {
-	ctx, cancel := c.adminContext(req.TimeoutMillis)
-	defer cancel()
-	resp := kmsg.NewPtrDeleteTopicsResponse()
-	for _, topic := range req.TopicNames {
-		e, only, err := c.changeable(ctx, topic)
-		if err == nil {
-			if err = c.srv.cfg.Topics.Delete(ctx, e.Spec.Name, only); err == nil {
-				c.logChange("stream deleted", e.Spec.Name)
-			}
-		}
-		t := kmsg.DeleteTopicsResponseTopic{Topic: &topic}
-		t.ErrorCode, t.ErrorMessage = adminResult(err)
-		resp.Topics = append(resp.Topics, t)
-	}
-	return resp
 }
 
 func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest) kmsg.Response {

@@ -34,9 +34,7 @@ func (c *rawConn) growTopic(topic string, count int32) int16 {
 
 func (c *rawConn) setConfig(topic, name, value string) int16 {
 	c.t.Helper()
-	return call[*kmsg.IncrementalAlterConfigsResponse](c, &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
-	}}}).Resources[0].ErrorCode
+	return c.editConfig(topic, name, kmsg.IncrementalAlterConfigOpSet, value)
 }
 
 // retention returns the values of cleanup.policy, retention.ms and retention.bytes.
@@ -89,7 +87,7 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "cache~t"}), kerr.InvalidTopicException)
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 257}), kerr.InvalidPartitions)
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", ReplicationFactor: 3}), kerr.InvalidReplicationFactor)
-		for _, config := range [][2]string{{"retention.ms", "soon"}, {"retention.ms", "5"}, {"cleanup.policy", "none"}, {"message.timestamp.type", "LogAppendTime"}, {"typo", "1"}} {
+		for _, config := range [][2]string{{"retention.ms", "soon"}, {"retention.ms", "5"}, {"cleanup.policy", "none"}, {"message.timestamp.type", "WallTime"}, {"typo", "1"}} {
 			wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: config[0], Value: &config[1]}}}), kerr.InvalidConfig)
 		}
 		dryRun := &kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}}
@@ -110,7 +108,7 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 }
 
 func TestLimitsThatWouldNotApplyAreRefused(t *testing.T) {
-	simulate(t, 1, func(t *testing.T, f *fixture) {
+	simulateUnfinalized(t, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		create := func(maxBytes string) int16 {
 			return c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", Configs: []kmsg.CreateTopicsRequestTopicConfig{
