@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"net"
+	"time"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
@@ -60,7 +61,7 @@ func (b *Broker) kafkaBackend() kafka.Backend {
 	backend := kafka.Backend{Topics: adminapi.Topics{API: b.api, Relay: b.relay != nil}, CompactsTopics: b.compactsTopics}
 	backend.TopicConfig = b.topicConfig
 	if b.member != nil {
-		backend.Cluster = &kafkaCluster{member: b.member}
+		backend.Cluster = &kafkaCluster{member: b.member, started: time.Now()}
 	}
 	backend.LogSizes = b.api.LogSizes
 	if host, _, _ := net.SplitHostPort(b.cfg.Kafka.Listen); b.cfg.Dev && isLoopback(host) {

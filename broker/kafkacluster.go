@@ -26,6 +26,7 @@ const (
 // so a broker that is down, shutting down or without a Kafka listener is never offered to clients.
 type kafkaCluster struct {
 	member  *member
+	started time.Time
 	refresh singleflight.Group
 	latest  atomic.Pointer[kafkaAddresses]
 

@@ -43,7 +43,7 @@ func (k *kafkaCluster) Replication() kafka.Replication {
 		if b.Up {
 			owned.InSync = owned.All
 		} else {
-			owned.Offline, owned.Leaderless = owned.All, time.Since(b.Heard) > kafkaLeaderGrace && addrs.byNode[b.NodeID] == ""
+			owned.Offline, owned.Leaderless = owned.All, min(time.Since(b.Heard), time.Since(k.started)) > kafkaLeaderGrace && addrs.byNode[b.NodeID] == ""
 		}
 		r.Nodes[b.NodeID] = kafka.Node{Addr: addrs.lastKnown[b.NodeID], Zone: b.Zone, Owned: owned}
 	}

@@ -44,7 +44,7 @@ func kafkaOutcomes(ctx context.Context, t *testing.T, b *broker.Broker, mechanis
 		testkit.Must(t, err)
 		got[2+i] = kerr.TypedErrorForCode(joined.ErrorCode)
 	}
-	deleted, err := (&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}).RequestWith(ctx, seed)
+	deleted, err := (&kmsg.DeleteTopicsRequest{TopicNames: []string{topic}}).RequestWith(ctx, seed)
 	testkit.Must(t, err)
 	got[4] = kerr.TypedErrorForCode(deleted.Topics[0].ErrorCode)
 	return got

@@ -51,7 +51,9 @@ func (ch Change) Apply(s StreamSpec) StreamSpec {
 		s.Shards = *ch.Shards
 	}
 	if ch.Retention != nil {
-		s.Retention = *ch.Retention
+		if s.Retention = *ch.Retention; !s.Retention.Compact { // the limits that a compact topic had postponed must not return
+			s.TopicConfig = topicconfig.Apply(s.TopicConfig, "retention.bytes;retention.ms")
+		}
 	}
 	if ch.Queue != nil {
 		s.Queue = *ch.Queue

@@ -122,7 +122,7 @@ func (c connection) topicScript() {
 	grow("unknown topic", "missing", 2, false)
 	c.do("added partitions", metadata(false, "admin"))
 
-	c.do("topics", &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("defaults")}, {Topic: new("missing")}, {Topic: new("bad name")}}, TimeoutMillis: 60_000})
+	c.do("topics", &kmsg.DeleteTopicsRequest{TopicNames: []string{"defaults", "missing", "bad name"}, TimeoutMillis: 60_000})
 	until(c, metadata(false, "defaults"), func(r *kmsg.MetadataResponse) bool { return r.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code })
 	c.do("deleted topic", createTopics(newTopic("defaults", 1, 1)))
 }

@@ -76,12 +76,12 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 }
 
 // withImpliedLimits returns settings with the retention limits that a change implies. A deleted retention.ms becomes the
-// broker's default, unless the topic has no limit. Limits that were set on a compact topic apply once its policy changes.
+// broker's default, unless that is shorter. Limits that were set on a compact topic apply once its policy changes.
 func (c *conn) withImpliedLimits(before *catalog.StreamSpec, settings map[string]*string) map[string]*string {
 	settings = maps.Clone(settings)
-	age := c.srv.cfg.DefaultRetention
-	if value, ok := settings[configRetentionTime]; ok && value == nil && age > 0 && before.Retention.MaxAge > 0 && orEmpty(settings[configCleanup]) != "compact" {
-		settings[configRetentionTime] = new(formatLimit(age.Milliseconds()))
+	age, compact := c.srv.cfg.DefaultRetention, strings.TrimSpace(orEmpty(settings[configCleanup])) == "compact"
+	if value, ok := settings[configRetentionTime]; ok && value == nil && age > 0 && before.Retention.MaxAge > 0 && !compact {
+		settings[configRetentionTime] = new(formatLimit(max(age, before.Retention.MaxAge).Milliseconds()))
 	}
 	for _, name := range []string{configRetentionTime, configRetentionBytes} {
 		if _, ok := settings[name]; !ok && inactiveLimit(before, name) != "" {

@@ -137,6 +137,9 @@ func (f *fetch) open(ctx context.Context) {
 			}
 			rs.closeAll()
 			f.first, f.count, rs.limited = f.first+f.count, 0, true
+			if time.Since(f.began) < service.MaxReaderWait { // on a mirror, opening each partition takes a round trip
+				locating = f.c.locating.get(f.c.ctx, locateTimeout)
+			}
 			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next))
 		}
 		if p.reader, f.count = r, f.count+1; err != nil {

@@ -81,9 +81,6 @@ func storageConfigs(spec *catalog.StreamSpec) []config {
 // configured returns a topic's settings with Kafka's settings applied. A nil value restores the default.
 func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*string, existing bool) (spec catalog.StreamSpec, err error) {
 	spec, settings = *before, c.withImpliedLimits(before, settings)
-	if !before.Retention.Compact { // a native update may have left inactive limits behind
-		spec.TopicConfig = topicconfig.Apply(spec.TopicConfig, configRetentionBytes+";"+configRetentionTime)
-	}
 	if spec.Retention, err = applyConfigs(before, settings); err != nil {
 		return spec, err
 	}

@@ -145,7 +145,7 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 			return strings.ReplaceAll(value, " ", ""), nil
 		}
 	case configRetentionTime, configRetentionBytes:
-		if spec.Retention.Compact && value != "-1" {
+		if spec.Retention.Compact && value != "-1" && (name == configRetentionBytes || parseLimit(value) >= 1000) { // a lower age could never apply
 			return value, nil
 		}
 	case configCompression:
@@ -161,6 +161,8 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 	switch {
 	case err != nil && !s.lenient:
 		return "", err
+	case err != nil:
+		return topicconfig.Get(spec.TopicConfig, name), nil
 	case s.enforced && value != s.unset && !c.storesConfigs():
 		return "", errorf(kerr.InvalidConfig, "%s %q: only %s is supported until format version %d is finalized", name, value, s.unset, capability.TopicConfig.Version())
 	case name == configMaxMessage && parseLimit(value) >= int64(c.svc.MaxBatchBytes):

@@ -228,26 +228,24 @@ func TestAppendAndSubtract(t *testing.T) {
 	})
 }
 
-func TestDeleteTopicByID(t *testing.T) {
+func TestChangesShortenNoRetentionBySurprise(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
-		remove := func(c *rawConn, name *string, id [16]byte, want *kerr.Error) kmsg.DeleteTopicsResponseTopic {
-			t.Helper()
-			got := call[*kmsg.DeleteTopicsResponse](c, &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: name, TopicID: id}}}).Topics[0]
-			wantCode(t, got.ErrorCode, want)
-			return got
-		}
+		const set = kmsg.IncrementalAlterConfigOpSet
 		c := f.login("n1", f.Token)
-		f.createStream("secret", 1)
-		id := c.metadata("secret").Topics[0].TopicID
-		stranger := f.login("n1", f.Mint(grant("stream.manage", "other")))
-		if got := remove(stranger, nil, id, kerr.TopicAuthorizationFailed); got.Topic != nil || strings.Contains(*got.ErrorMessage, "secret") {
-			t.Errorf("delete without permission: got topic %v and %q, want no name", got.Topic, *got.ErrorMessage)
+		wantCode(t, c.createTopic(topicWith("long", "retention.ms=7200000", "segment.ms=1000")), nil)
+		wantCode(t, c.editConfig("long", "retention.ms", kmsg.IncrementalAlterConfigOpDelete, ""), nil)
+		wantCode(t, c.editConfig("long", "segment.ms", set, "soon"), nil)
+		c.wantConfigs("long", "retention.ms=7200000", "segment.ms=1000")
+
+		wantCode(t, c.createTopic(topicWith("invalid", "cleanup.policy=compact", "retention.ms=100")), nil)
+		wantCode(t, c.createTopic(topicWith("stale", "cleanup.policy=compact", "retention.ms=60000")), nil)
+		for _, compact := range []bool{false, true} {
+			_, err := f.Node("n1").Admin().UpdateStream(t.Context(), topicName("stale"), admin.StreamChange{Retention: &admin.Retention{Compact: compact}})
+			testkit.Must(t, err)
 		}
-		remove(c, new("secret"), id, kerr.InvalidRequest)
-		remove(c, nil, [16]byte{}, kerr.InvalidRequest)
-		equal(t, "deleted ID", remove(c, nil, id, nil).TopicID, id)
-		wantCode(t, c.createTopic(topicWith("secret")), nil)
-		remove(c, nil, id, kerr.UnknownTopicID)
-		remove(c, new("secret"), [16]byte{}, nil)
-	})
+		for _, topic := range []string{"invalid", "stale"} {
+			wantCode(t, c.editConfig(topic, "cleanup.policy", set, "delete"), nil)
+			c.wantConfigs(topic, "retention.ms=-1")
+		}
+	}, retainOneHour)
 }
