@@ -28,6 +28,7 @@ func kafkaClients(v *view) []cell {
 	offset := produce()
 	v.published(v.dataSet, 0, record{Offset: uint64(offset), Payload: string(batch.Records[0].Value), sent: sent})
 	retryKafka(v, func(ctx context.Context) (any, error) { return nil, group.Commit(ctx, first, offset) })
+	recreated := false
 	fetches := func() {
 		v.eachShard(func(shard uint32, want []record) {
 			var got []record
@@ -37,7 +38,7 @@ func kafkaClients(v *view) []cell {
 				}
 			}
 			v.wantRecords(shard, got, want)
-			v.wantOutOfRange(c, shard)
+			v.wantOutOfRange(c, shard, recreated)
 		})
 	}
 	fetches()
@@ -55,7 +56,7 @@ func kafkaClients(v *view) []cell {
 		on(func() { deduplicates(); fetches(); wantCommit(offset) }, addShards, restore, failover, drain),
 		// A shard may forget a producer whose records it has removed.
 		on(func() { fetches(); wantCommit(offset) }, trim, ageLimit, sizeLimit, trimInGap),
-		on(func() { fetches(); wantCommit(-1) }, recreate, recreateMore, recreateFewer),
+		on(func() { recreated = true; fetches(); wantCommit(-1) }, recreate, recreateMore, recreateFewer),
 	}
 }
 
@@ -93,7 +94,7 @@ func (v *view) fetchAll(c *kafkatest.Client, shard uint32) (all []kafkatest.Reco
 	return all
 }
 
-func (v *view) wantOutOfRange(c *kafkatest.Client, shard uint32) {
+func (v *view) wantOutOfRange(c *kafkatest.Client, shard uint32, recreated bool) {
 	v.Helper()
 	for _, offset := range v.goneOffsets(shard) {
 		rejected := retryKafka(v, func(ctx context.Context) (bool, error) {
@@ -103,8 +104,8 @@ func (v *view) wantOutOfRange(c *kafkatest.Client, shard uint32) {
 			}
 			return false, err
 		})
-		if !rejected {
-			v.Errorf("shard %d accepted a fetch from the removed offset %d", shard, offset)
+		if want := !recreated || offset > 0; rejected != want { // offset 0 is the start of a recreated topic
+			v.Errorf("fetch the removed offset %d of shard %d: got rejected %t, want %t", offset, shard, rejected, want)
 		}
 	}
 }
