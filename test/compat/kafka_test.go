@@ -155,8 +155,8 @@ func TestKafkaFetchBehindAReleasedRelay(t *testing.T) {
 	defer cancel()
 	_, err = sub.Next(ctx)
 	testkit.Must(t, err)
-	await(fetcher, producer.Offsets[2], kerr.UnknownServerError)
-	await(connect(), producer.Offsets[2], kerr.UnknownServerError)
+	await(fetcher, producer.Offsets[2], kerr.PolicyViolation)
+	await(connect(), producer.Offsets[2], kerr.PolicyViolation)
 	testkit.Eventually(t, "the edge logs the remedy", func() bool { return strings.Contains(edge.process.Stderr(), "upgrade all brokers and relays") })
 
 	stop(t, syscall.SIGKILL, middle)

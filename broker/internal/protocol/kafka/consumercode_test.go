@@ -21,7 +21,7 @@ func TestConsumersGetCodesThatJavaHandles(t *testing.T) {
 		{errReaderLimit, kerr.NotLeaderForPartition},
 		{context.DeadlineExceeded, kerr.NotLeaderForPartition},
 		{service.DrainingError(), kerr.NotLeaderForPartition},
-		{&stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Message: "old upstream"}, kerr.UnknownServerError},
+		{&stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Message: "old upstream"}, kerr.PolicyViolation},
 		{stream.LostShardError(), kerr.UnknownServerError},
 		{service.Errorf(wire.CodeNotFound, "deleted"), kerr.UnknownTopicOrPartition},
 		{service.Errorf(wire.CodeForbidden, "denied"), kerr.TopicAuthorizationFailed},

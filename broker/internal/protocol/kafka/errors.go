@@ -71,14 +71,11 @@ func (c *conn) readErrorCode(topic string, err error) int16 {
 	return consumerCode(e.code, err).Code
 }
 
-// consumerCode replaces POLICY_VIOLATION, which ends a Java consumer although the cause can pass. Java, librdkafka and
-// franz-go retry NOT_LEADER_OR_FOLLOWER silently. They report UNKNOWN_SERVER_ERROR and fetch again.
+// consumerCode replaces the POLICY_VIOLATION of a limit, which would end a Java consumer. Java, librdkafka and franz-go
+// retry NOT_LEADER_OR_FOLLOWER silently.
 func consumerCode(code *kerr.Error, cause error) *kerr.Error {
-	switch {
-	case code != kerr.PolicyViolation:
-		return code
-	case service.AsError(cause).Code == wire.CodeLimitExceeded:
+	if code == kerr.PolicyViolation && service.AsError(cause).Code == wire.CodeLimitExceeded {
 		return kerr.NotLeaderForPartition
 	}
-	return kerr.UnknownServerError
+	return code
 }
