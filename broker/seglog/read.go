@@ -64,6 +64,7 @@ type Cursor struct {
 	readAhead int64
 
 	times *Times // buffer for Page.Times, reused by each Read; a pointer keeps Cursor comparable
+	wide  wideCache
 }
 
 // NewCursor returns a cursor that begins at the given offset.
@@ -315,7 +316,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 		}
 		switch {
 		case sparse:
-			if out, stop, err = c.readSparse(h.record(body), limit, maxBytes, out, page); err != nil {
+			if out, stop, err = c.readSparse(c.wide.expand(&h, body), limit, maxBytes, out, page); err != nil {
 				return 0, false, c.corruptionAt(r, err)
 			}
 			if c.next < h.next() {

@@ -9,6 +9,9 @@ import (
 // readSparse appends the runs of r at the cursor to the page's frames in out, and advances c.next past them. stop
 // reports that the next part lies beyond limit.
 func (c *Cursor) readSparse(r Record, limit uint64, maxBytes int, out []byte, page *Page) (_ []byte, stop bool, err error) {
+	if parseSparseHeader(r.Frame).frameBytes > maxSparseBytes { // a subscription may read a large page again after each write
+		maxBytes = min(maxBytes, maxSparseBytes/2)
+	}
 	if c.WithTimes {
 		page.Times = page.Times.Set(r.Base, r.TimeMicros)
 	}
