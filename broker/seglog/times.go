@@ -40,6 +40,14 @@ func (l *Log) findNewestTime() {
 		if x == nil {
 			var err error
 			if x, err = readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation); err != nil {
+				if s.following.Load() == nil || s.headerErr != nil { // the log is corrupt
+					continue
+				}
+				// Compaction deletes an index before it replaces the segment, so rebuild the index.
+				if newest, err := l.newestTimeOf(s); err == nil && newest > 0 {
+					l.newestTime.Store(newest)
+					return
+				}
 				continue // fall back to an older segment, whose time is a lower bound
 			}
 		}
