@@ -162,7 +162,7 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 	case err != nil && !s.lenient:
 		return "", err
 	case err != nil:
-		return topicconfig.Get(spec.TopicConfig, name), nil
+		return topicconfig.Get(spec.TopicConfig, name), nil //nolint:nilerr // see storedConfig.lenient
 	case s.enforced && value != s.unset && !c.storesConfigs():
 		return "", errorf(kerr.InvalidConfig, "%s %q: only %s is supported until format version %d is finalized", name, value, s.unset, capability.TopicConfig.Version())
 	case name == configMaxMessage && parseLimit(value) >= int64(c.svc.MaxBatchBytes):
@@ -176,9 +176,10 @@ func (c *conn) describeStored(spec *catalog.StreamSpec) []config {
 	configs := make([]config, len(storedConfigNames))
 	for i, name := range storedConfigNames {
 		s, value := storedConfigs[name], topicconfig.Get(spec.TopicConfig, name)
-		if name == configMaxMessage {
+		switch name {
+		case configMaxMessage:
 			s.unset = strconv.Itoa(c.svc.MaxBatchBytes)
-		} else if name == configMinInSync {
+		case configMinInSync:
 			s.unset = strconv.Itoa(c.writeQuorum(spec))
 		}
 		if configs[i] = topicConfig(name, cmp.Or(value, s.unset), s.unset, s.kind); value != "" {
