@@ -52,10 +52,13 @@ func (j *job) outcome(action wire.GroupAction) wire.GroupRange {
 	return wire.GroupRange{Action: action, Offset: j.Offset, Count: 1, Attempts: j.Attempts}
 }
 
+// headerOverhead is the size of a Header, which dominates a record of many small headers.
+const headerOverhead = 40
+
 func deliverySize(d *Delivery) int {
 	n := len(d.Payload)
 	if m := d.Metadata; m != nil {
-		n += len(m.Key) + len(m.Publisher)
+		n += len(m.Key) + len(m.Publisher) + headerOverhead*len(m.Headers)
 		for _, h := range m.Headers {
 			n += len(h.Name) + len(h.Value)
 		}

@@ -109,10 +109,8 @@ func NewMetadata(a wire.Attributes) *Metadata {
 	if a.TimeMicros != 0 {
 		m.Time = time.UnixMicro(a.TimeMicros)
 	}
-	for name, value := range slices.Clone(a.Headers).All() {
-		if a.NullHeaders>>len(m.Headers)&1 != 0 {
-			value = nil
-		}
+	m.Headers = slices.Grow(m.Headers, a.Headers.Count())
+	for name, value := range slices.Clone(a.Headers).WithNulls(a.NullHeaders) {
 		m.Headers = append(m.Headers, Header{string(name), value})
 	}
 	return m

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Limits on the metadata of one record.
+// Limits on the metadata of one record. The headers of a delivered record can exceed them; see Records.CheckShardPublish.
 const (
 	MaxKey        = 1<<16 - 1 // bytes in a key
 	MaxPublisher  = 255       // bytes of UTF-8 in a publisher's name

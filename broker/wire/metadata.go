@@ -38,6 +38,7 @@ type Attributes struct {
 	Key          []byte
 	Headers      Headers
 	// NullHeaders has bit i set if the value of header i is null. Such a value is empty in Headers.
+	// Headers.WithNulls also finds the nulls after the first 64 headers.
 	NullHeaders uint64
 	// Private is stored by the broker for its own use, and never sent to or accepted from a client.
 	Private []byte
@@ -276,7 +277,10 @@ func (r Records) CheckPublishMetadata() error {
 }
 
 // CheckPublishFields is like CheckPublishMetadata. If there is no error, it also returns the result of Meta.HasFields.
-func (r Records) CheckPublishFields() (hasFields bool, err error) {
+func (r Records) CheckPublishFields() (hasFields bool, err error) { return r.checkPublish(nil) }
+
+// checkPublish rejects wide headers if wide is nil, and otherwise reports them there.
+func (r Records) checkPublish(wide *bool) (hasFields bool, err error) {
 	if len(r.Meta) == 0 {
 		return false, nil
 	}
@@ -296,7 +300,10 @@ func (r Records) CheckPublishFields() (hasFields bool, err error) {
 			return false, fmt.Errorf("%w: a key has %d bytes, the limit is %d", ErrMetadataLimit, len(a.Key), MaxKey)
 		}
 		if err := a.Headers.Check(); err != nil {
-			return false, err
+			if wide == nil || !a.Headers.wellFormed() {
+				return false, err
+			}
+			*wide = true
 		}
 		hasFields, hasNulls = hasFields || fields&runExtended != 0, hasNulls || a.Null || a.NullHeaders != 0
 		expanded += int64(n) * int64(len(a.Key)+len(a.Headers))

@@ -35,7 +35,13 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 	if len(r.Meta) == 0 && !s.RecordPublishers {
 		return nil
 	}
-	switch hasFields, err := r.CheckPublishFields(); {
+	hasFields, hasWideHeaders, err := checkMetadata(p)
+	if err == nil && hasWideHeaders {
+		if e := s.checkWideHeaders(*r); e != nil {
+			return e
+		}
+	}
+	switch {
 	case err == nil && hasFields:
 		if e := s.checkFields(p); e != nil {
 			return e

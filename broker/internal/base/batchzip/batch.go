@@ -54,7 +54,8 @@ type Batch struct {
 	Meta      wire.Metadata
 	wholeMeta bool // if false, the metadata that Decode derives from Data follows Meta
 
-	irregular bool // whether Decode found a null whose length is not -1
+	irregular    bool // whether Decode found a null whose length is not -1
+	strictSnappy bool // whether Batch.Decompress found Snappy without extensions
 }
 
 // Digest returns the hash by which idempotent batches are compared. It covers only the payloads.

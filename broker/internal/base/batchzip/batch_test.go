@@ -101,7 +101,9 @@ func TestOnlyMinusOneIsAPortableNull(t *testing.T) {
 	for zigzagLength, want := range map[byte]bool{1: true, 3: false} {
 		record := []byte{12, 0, 0, 0, zigzagLength, 0, 0}
 		b := Batch{Codec: Snappy, Count: 1, Data: append([]byte{7, 6 << 2}, record...)} // one literal
-		_, err := b.Decode(nil, record)
+		raw, err := b.Decompress(make([]byte, len(record)))
+		testkit.Must(t, err)
+		_, err = b.Decode(nil, raw)
 		if got := b.Portable(); err != nil || got != want {
 			t.Errorf("Portable with the encoded key length %d: got %t, %v, want %t", zigzagLength, got, err, want)
 		}

@@ -15,8 +15,9 @@ import (
 func TestSnappyExtensionsAreAcceptedButNotPortable(t *testing.T) {
 	want := bytes.Repeat([]byte("a"), 5000)
 	for portable, data := range map[bool][]byte{true: s2.EncodeSnappy(nil, want), false: s2.Encode(nil, want)} {
-		got, err := Decompress(make([]byte, len(want)), Snappy, data)
-		if b := (Batch{Codec: Snappy, Data: data, RawBytes: len(want)}); err != nil || !bytes.Equal(got, want) || b.Portable() != portable {
+		b := Batch{Codec: Snappy, Data: data}
+		got, err := b.Decompress(make([]byte, len(want)))
+		if err != nil || !bytes.Equal(got, want) || b.Portable() != portable {
 			t.Errorf("decompress %x: got %d bytes, %v and portable %t, want %d bytes and %t", data, len(got), err, b.Portable(), len(want), portable)
 		}
 	}

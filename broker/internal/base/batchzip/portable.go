@@ -3,11 +3,10 @@ package batchzip
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
-
-	"felix.dev/felix/broker/bufpool"
 )
 
 // maxPortableWindow is the largest Zstandard window that libzstd accepts by default.
@@ -24,7 +23,7 @@ func (b *Batch) Portable() bool {
 		return len(b.Data) >= 4 && int64(binary.LittleEndian.Uint32(b.Data[len(b.Data)-4:])) == int64(b.RawBytes)
 	case Snappy:
 		versions, framed := bytes.CutPrefix(b.Data, []byte(xerialMagic))
-		return (!framed || bytes.HasPrefix(versions, []byte{0, 0, 0, 1, 0, 0, 0, 1})) && b.isStrictSnappy()
+		return (!framed || bytes.HasPrefix(versions, []byte{0, 0, 0, 1, 0, 0, 0, 1})) && b.strictSnappy
 	case LZ4:
 		return isOneLZ4Frame(b.Data)
 	case Zstd:
@@ -34,12 +33,16 @@ func (b *Batch) Portable() bool {
 	}
 }
 
-// isStrictSnappy reports whether the batch avoids the S2 extensions, which Decompress accepts.
-func (b *Batch) isStrictSnappy() bool {
-	buf := bufpool.Take(b.RawBytes)
-	defer buf.Give()
-	_, err := decodeSnappy(buf.B[:0], b.Data, snappy.DecodeStrict)
-	return err == nil
+// Decompress is like the function of that name for b.Data. It also notes for Portable whether Snappy data uses the S2
+// extensions.
+func (b *Batch) Decompress(buf []byte) ([]byte, error) {
+	if b.Codec == Snappy {
+		out, err := decodeSnappy(buf[:0], b.Data, snappy.DecodeStrict)
+		if b.strictSnappy = err == nil; b.strictSnappy || errors.Is(err, ErrBufferFull) {
+			return out, err
+		}
+	}
+	return Decompress(buf, b.Codec, b.Data)
 }
 
 // isOneLZ4Frame also requires independent blocks and no dictionary.

@@ -3,6 +3,7 @@ package batchzip
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
@@ -35,27 +36,14 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		if a.Keyed, a.Null = a.Key != nil, value == nil; !a.Keyed {
 			b.Keyless++
 		}
-		count := r.Varint()
-		if count > wire.MaxHeaders {
-			return wire.Records{}, fmt.Errorf("record %d has %d headers, and the limit is %d", i, count, wire.MaxHeaders)
-		}
-		headers = headers[:0]
-		for h := range count {
-			name, value := r.UnsafeVarintString(), b.readNullable(&r)
-			if headers = headers.Append(name, value); value == nil {
-				a.NullHeaders |= 1 << h
-			}
-		}
-		if !all.Ok() || !r.Ok() || len(r.Src) > 0 || count < 0 || offsetDelta != i {
+		a.Headers = headers[:0]
+		if !b.readHeaders(&r, &a) || !all.Ok() || offsetDelta != i {
 			return wire.Records{}, fmt.Errorf("record %d is malformed", i)
 		}
 		if len(a.Key) > wire.MaxKey {
 			return wire.Records{}, fmt.Errorf("record %d has a key of %d bytes, and the limit is %d", i, len(a.Key), wire.MaxKey)
 		}
-		if err := headers.Check(); err != nil {
-			return wire.Records{}, fmt.Errorf("record %d: %w", i, err)
-		}
-		a.Headers = headers
+		headers = a.Headers
 		meta.Add(&a)
 		values = wire.AppendRecord(values, value)
 	}
@@ -63,6 +51,19 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 		return wire.Records{}, errors.New("the batch has data after its last record")
 	}
 	return wire.Records{Count: b.Count, Bytes: values, Meta: meta.Metadata()}, nil
+}
+
+// readHeaders reads the rest of a record, and reports whether the record is well formed.
+func (b *Batch) readHeaders(r *kbin.Reader, a *wire.Attributes) bool {
+	count := int(r.Varint())
+	if count < 0 || count > len(r.Src)/2 { // a header has two lengths
+		return false
+	}
+	a.Headers = slices.Grow(a.Headers, len(r.Src)+count) // a null can grow by a byte
+	for i := range count {
+		a.AddHeader(i, r.Span(int(r.Varint())), b.readNullable(r))
+	}
+	return r.Ok() && len(r.Src) == 0
 }
 
 func (b *Batch) readNullable(r *kbin.Reader) []byte {
@@ -97,15 +98,10 @@ func appendLength(dst, field []byte, null bool) []byte {
 }
 
 func appendHeaders(dst []byte, headers wire.Headers, nulls uint64) []byte {
-	var count int32
-	for range headers.All() {
-		count++
-	}
-	dst = kbin.AppendVarint(dst, count)
-	for name, value := range headers.All() {
+	dst = kbin.AppendVarint(slices.Grow(dst, len(headers)), int32(headers.Count()))
+	for name, value := range headers.WithNulls(nulls) {
 		dst = append(appendLength(dst, name, false), name...)
-		dst = append(appendLength(dst, value, nulls&1 != 0), value...)
-		nulls >>= 1
+		dst = append(appendLength(dst, value, value == nil), value...)
 	}
 	return dst
 }

@@ -52,6 +52,7 @@ const (
 	CompressedBatches
 	Compaction
 	TopicConfig
+	WideHeaders
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -89,6 +90,7 @@ var table = [...]struct {
 	CompressedBatches: {"storage compression", 8},
 	Compaction:        {"key compaction", 8},
 	TopicConfig:       {"stored settings of Kafka topics", 8},
+	WideHeaders:       {"Kafka headers beyond the native limits", 8},
 	Test:              {"the test capability", testVersion},
 }
 

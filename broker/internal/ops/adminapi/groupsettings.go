@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/grouppolicy"
@@ -119,8 +120,8 @@ func deadLetterRecord(r *wire.GroupRecord) *admin.DeadLetterRecord {
 	if r.Keyed {
 		out.Key = append([]byte{}, r.Key...) // an empty key is not nil
 	}
-	for name, value := range r.Headers.All() {
-		out.Headers = append(out.Headers, admin.RecordHeader{Name: string(name), Value: value, Null: r.NullHeaders>>len(out.Headers)&1 != 0})
+	for name, value := range service.ListedHeaders(r.Headers, r.NullHeaders) {
+		out.Headers = append(out.Headers, admin.RecordHeader{Name: string(name), Value: value, Null: value == nil})
 	}
 	return out
 }

@@ -103,6 +103,9 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 			return resp, adminError(err)
 		}
 	}
+	if err := a.Capabilities.Require(capability.WideHeaders); err != nil && hasWideHeaders(req.Records) {
+		return resp, adminError(err)
+	}
 	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
 		resp = req.run(ctx, a.Registry)
 	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
@@ -127,6 +130,20 @@ func hasFields(page []byte) bool {
 	return slices.ContainsFunc(records, func(r seglog.Record) bool {
 		batch, _ := wire.FrameRecords(r.Frame) // the result is empty for a control record
 		return batch.Meta.HasFields()
+	})
+}
+
+func hasWideHeaders(page []byte) bool {
+	records, _ := logpage.Parse(page)
+	return slices.ContainsFunc(records, func(r seglog.Record) bool {
+		batch, _ := logpage.Events(&r)
+		attributes := batch.Meta.Reader(0)
+		for range batch.Count {
+			if attributes.Next().Headers.Check() != nil {
+				return true
+			}
+		}
+		return false
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -40,8 +41,8 @@ func recordOf(shard uint32, r *stream.Record) *record {
 	if r.Keyed {
 		out.Key, out.KeyBase64 = textOrBinary(r.Key)
 	}
-	for name, value := range r.Headers.All() {
-		h := header{Name: string(name), Null: r.NullHeaders>>len(out.Headers)&1 != 0}
+	for name, value := range service.ListedHeaders(r.Headers, r.NullHeaders) {
+		h := header{Name: string(name), Null: value == nil}
 		h.Value, h.ValueBase64 = textOrBinary(value)
 		out.Headers = append(out.Headers, h)
 	}

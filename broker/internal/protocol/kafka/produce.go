@@ -271,7 +271,7 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 		return rules.checkRecords(&contents, records, b.received)
 	}
 	if contents.Codec != batchzip.None {
-		err = c.withDecompressed(batch, expanded, decode)
+		err = c.withDecompressed(&contents, expanded, decode)
 		if !b.appendTime { // the compressed records contain the producer's times
 			b.p.Original = &service.OriginalBatch{Batch: contents, Derived: b.p.Records.Meta}
 		}
@@ -290,7 +290,7 @@ var errBatchTooLarge = errorf(kerr.MessageTooLarge, "the uncompressed batch exce
 
 // withDecompressed calls use with the uncompressed records of a batch. Their size is not known in advance, so it tries
 // growing buffers, each under the request budgets.
-func (c *conn) withDecompressed(batch *kmsg.RecordBatch, expanded *int, use func([]byte) error) error {
+func (c *conn) withDecompressed(batch *batchzip.Batch, expanded *int, use func([]byte) error) error {
 	attempt := func(size int) error {
 		if *expanded += size; *expanded > maxExpandedBytes {
 			return c.svc.Overloaded("request_queue_full", "the request decompresses to too many bytes")
@@ -302,7 +302,7 @@ func (c *conn) withDecompressed(batch *kmsg.RecordBatch, expanded *int, use func
 		defer c.session.ReleaseRequest(int64(size) * conversionFactor)
 		buf := bufpool.Take(size)
 		defer buf.Give()
-		records, err := batchzip.Decompress(buf.B[:0:size], batchzip.Codec(batch.Attributes&attributeCodec), batch.Records)
+		records, err := batch.Decompress(buf.B[:0:size])
 		switch {
 		case err == nil:
 			return use(records)
@@ -311,7 +311,7 @@ func (c *conn) withDecompressed(batch *kmsg.RecordBatch, expanded *int, use func
 		}
 		return errorf(kerr.InvalidRecord, "the batch cannot be decompressed: %v", err)
 	}
-	for size := max(32<<10, 8*len(batch.Records)); ; size *= 4 {
+	for size := max(32<<10, 8*len(batch.Data)); ; size *= 4 {
 		if err := attempt(min(size, wire.MaxPayload)); !errors.Is(err, batchzip.ErrBufferFull) {
 			return err
 		}

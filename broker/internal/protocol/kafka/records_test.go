@@ -137,6 +137,7 @@ func TestRecordsSurviveExactlyOnEveryPath(t *testing.T) {
 		{Millis: 5},
 		{Key: []byte{}, Value: []byte{}, Millis: 4_000_000_000_000},
 		{Key: []byte{0, 255}, Headers: []kgo.RecordHeader{{Key: "a", Value: []byte{0}}, {Key: "a"}, {Key: "b", Value: []byte{}}}, Millis: 1},
+		{Headers: wideHeaders(), Millis: 2},
 	}
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)

@@ -242,7 +242,9 @@ func (g *group) readDeadLetters(m *wire.GroupDeadLetterRead, reserve func(int64)
 				out.Record = new(withMetadata(r))
 				size += jsonSize(out.Record)
 			} else if r != nil {
-				out.OversizeBytes = uint64(len(r.Payload))
+				if out.OversizeBytes = uint64(len(r.Payload)); r.Headers.Check() != nil { // wide headers can be all of the record
+					out.OversizeBytes += uint64(len(r.Headers))
+				}
 			}
 		}
 		if i > 0 && bytes+size > maxPollBytes {
