@@ -25,6 +25,16 @@ type ReadOptions struct {
 	Keys wire.KeyFilter
 	// Horizon, if not 0, is a result of Shard.NextHorizon. The read then fails instead of omitting a needed tombstone.
 	Horizon wire.Horizon
+	// Batches, if not nil, makes the page end between two stored batches where possible.
+	Batches *PageBatches
+}
+
+// PageBatches relates a page to the batches in which its records are stored.
+type PageBatches struct {
+	// ExtraBytes is the amount by which the page may exceed MaxBytes to complete its last batch.
+	ExtraBytes int
+	// Starts receives the first offset of each batch.
+	Starts []uint64
 }
 
 // Size returns the bytes of the payload, key and headers.
@@ -50,6 +60,9 @@ func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record,
 	r := pageReader{
 		shard: s, mark: mark, next: o.From, end: min(cmp.Or(o.End, mark), mark),
 		maxRecords: cmp.Or(o.MaxRecords, math.MaxInt), bytesLeft: cmp.Or(o.MaxBytes, math.MaxInt), keys: o.Keys, horizon: o.Horizon,
+	}
+	if r.batches = o.Batches; o.Batches != nil {
+		r.extraBytes = o.Batches.ExtraBytes
 	}
 	defer r.release()
 	for steps := 0; r.next < r.end && (o.Keys.IsZero() || steps < maxFilteredSteps); steps++ {
@@ -97,6 +110,8 @@ type pageReader struct {
 	maxRecords, bytesLeft int
 	keys                  wire.KeyFilter
 	horizon               wire.Horizon
+	batches               *PageBatches
+	extraBytes            int
 	records               []Record
 	spare                 []byte // a page buffer that no record references
 }
@@ -165,6 +180,13 @@ func (r *pageReader) addFrames(frames []byte, timeAt func(base uint64) int64) er
 		if err != nil {
 			return err
 		}
+		if r.batches != nil {
+			if len(r.records) > 0 && int(info.Count) > r.maxRecords-len(r.records) && int(info.Count) <= r.maxRecords {
+				r.end = r.next
+				return nil
+			}
+			r.batches.Starts = append(r.batches.Starts, info.Base)
+		}
 		f := Frame{Base: info.Base, TimeMicros: timeAt(info.Base)}
 		if f.Records, err = wire.FrameRecords(frames[:info.Size]); err != nil {
 			return err
@@ -174,7 +196,9 @@ func (r *pageReader) addFrames(frames []byte, timeAt func(base uint64) int64) er
 				return nil
 			}
 		}
-		frames = frames[info.Size:]
+		if frames = frames[info.Size:]; r.bytesLeft <= 0 {
+			r.end = r.next
+		}
 	}
 	return nil
 }
@@ -186,7 +210,7 @@ func (r *pageReader) add(record *Record) bool {
 		r.next++
 		return r.next < r.end
 	}
-	fits := r.next < r.end && (len(r.records) == 0 || record.Size() <= r.bytesLeft)
+	fits := r.next < r.end && (len(r.records) == 0 || record.Size()-r.extraBytes <= r.bytesLeft)
 	if fits {
 		if !r.keys.IsZero() { // a few matches must not keep many chunks or pages in memory
 			record.Payload, record.Key, record.Headers = slices.Clone(record.Payload), slices.Clone(record.Key), slices.Clone(record.Headers)
@@ -196,7 +220,7 @@ func (r *pageReader) add(record *Record) bool {
 		r.bytesLeft -= record.Size()
 		r.next++
 	}
-	if !fits || len(r.records) >= r.maxRecords || r.bytesLeft <= 0 {
+	if !fits || len(r.records) >= r.maxRecords || r.bytesLeft <= -r.extraBytes {
 		r.end = r.next
 	}
 	return r.next < r.end

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"felix.dev/felix/broker/internal/base/timeindex"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/iolock"
 )
@@ -33,6 +34,10 @@ type Shard struct {
 
 	producerExpiry producerExpiry
 	cleaning       cleaning
+
+	searching    chan struct{} // full while SearchTimestamp uses the next two fields
+	timestamps   timeindex.Index
+	searchedFrom uint64 // the oldest offset at the last use of timestamps
 
 	idExpiry      idExpiry
 	retention     retention
@@ -77,7 +82,7 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 }
 
 func newShard(cfg Config) *Shard {
-	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
+	s := &Shard{cfg: cfg, closing: make(chan struct{}), searching: make(chan struct{}, 1), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
 	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)

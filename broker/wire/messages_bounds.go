@@ -13,6 +13,9 @@ type ShardBounds struct {
 	// Offset is the offset that ShardBoundsView.InGap and Resumable describe.
 	Offset    uint64 `json:"offset,omitempty"`
 	RequestID uint64 `json:"request_id"`
+	// SearchMillis requests the first record whose timestamp is at least this Unix time or, if it is negative, the highest.
+	// A timestamp is the producer time, or else the append time.
+	SearchMillis *int64 `json:"search_ms,omitempty"`
 }
 
 // MessageType returns "shard_bounds".
@@ -34,6 +37,17 @@ type ShardBoundsView struct {
 	// Resumable reports that the request's offset is below Oldest, but that no event lay between them.
 	Resumable bool   `json:"resumable,omitempty"`
 	RequestID uint64 `json:"request_id"`
+	// Match is the result for SearchMillis. It is nil if the leader, or a broker or relay on the way, does not support that.
+	Match *TimestampMatch `json:"match,omitempty"`
+}
+
+// TimestampMatch is the result of a search by timestamp.
+type TimestampMatch struct {
+	// Pending means that the search is incomplete. Repeating the request continues it.
+	Pending bool   `json:"pending,omitempty"`
+	Found   bool   `json:"found,omitempty"`
+	Offset  uint64 `json:"offset,omitempty"`
+	Millis  int64  `json:"timestamp_ms,omitempty"`
 }
 
 // MessageType returns "shard_bounds_view".

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"felix.dev/felix/broker/auth"
@@ -9,7 +10,18 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// searchBytes estimates the memory of a search by timestamp.
+const searchBytes = 1 << 20
+
 var _ = handle(TypedHandler[*wire.ShardBounds]{FeaturesHi: wire.FeatureHiRecordFields, Action: auth.StreamRead, Serve: shardBounds})
+
+// searchCost returns the memory to reserve if m searches by timestamp, and otherwise 0.
+func searchCost(m wire.ShardRequest) int64 {
+	if b, ok := m.(*wire.ShardBounds); ok && b.SearchMillis != nil {
+		return searchBytes
+	}
+	return 0
+}
 
 func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Message, error) {
 	if err := c.svc.confirmMarkBelow(ctx, c.Shard, m.Offset); err != nil {
@@ -19,10 +31,26 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	if err != nil {
 		return nil, err
 	}
-	return &wire.ShardBoundsView{
+	view := &wire.ShardBoundsView{
 		Oldest: b.Oldest, End: b.End, Mark: b.Mark, RequestID: m.RequestID,
 		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest) || m.Offset == 0 && c.startsLateAndComplete(b.Oldest),
-	}, nil
+	}
+	if m.SearchMillis != nil {
+		match, err := c.searchTimestamp(ctx, *m.SearchMillis)
+		if err != nil {
+			return nil, err
+		}
+		view.Match = &match
+	}
+	return view, nil
+}
+
+// searchTimestamp runs one turn of a search.
+func (c *Call) searchTimestamp(ctx context.Context, millis int64) (wire.TimestampMatch, error) {
+	if err := c.svc.confirmMarkBelow(ctx, c.Shard, math.MaxUint64); err != nil { // a stale mark could hide the match
+		return wire.TimestampMatch{}, err
+	}
+	return c.Shard.SearchTimestamp(ctx, millis)
 }
 
 // startsLateAndComplete reports whether the call's shard began above offset 0, as in a recreated stream, and has lost no

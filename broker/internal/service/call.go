@@ -64,7 +64,7 @@ type Call struct {
 func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 	return &Call{
 		Target: m.Target(), Offer: s.Offer, subject: s.principal.Subject, connOrder: s.conn.order, LeaderWait: leaderWait,
-		svc: s.svc, session: s, principal: s.principal, handler: h, request: m, size: size, cost: int64(size) + RequestOverhead + h.responseBytes,
+		svc: s.svc, session: s, principal: s.principal, handler: h, request: m, size: size, cost: int64(size) + RequestOverhead + h.responseBytes + searchCost(m),
 	}
 }
 

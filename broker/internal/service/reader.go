@@ -40,6 +40,14 @@ func (s *Session) OpenReader(name stream.Name, shard uint32) (*Reader, *stream.E
 	return r, nil
 }
 
+// AtTenantLimit reports whether the reader's tenant can open no further subscription.
+func (r *Reader) AtTenantLimit() bool {
+	t := r.src.opened.tenant
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.limit.Subscriptions != 0 && t.subscriptions >= t.limit.Subscriptions
+}
+
 // Close releases the reader's share of the limits.
 func (r *Reader) Close() {
 	r.src.opened.tenant.removeSubscription()

@@ -25,11 +25,8 @@ func (c *conn) checkDetour(r *partitionReader, topic string, partition int32) er
 	if c.isRelay() || !r.detour.due() {
 		return nil
 	}
-	st, err := c.findTopic(topic)
+	st, err := c.findPartition(topic, partition)
 	if err != nil {
-		return err
-	}
-	if err := c.checkPartition(st, partition); err != nil {
 		return err
 	}
 	view := c.brokers()

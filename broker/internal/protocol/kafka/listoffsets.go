@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,11 +14,30 @@ import (
 )
 
 // Special timestamps of a ListOffsets request.
-const latestTimestamp, earliestTimestamp = -1, -2
+const (
+	latestTimestamp = -1 - iota
+	earliestTimestamp
+	highestTimestamp
+	earliestLocalTimestamp
+	latestTieredTimestamp
+	earliestPendingUploadTimestamp
+)
 
-// Version 7 of ListOffsets would add the search for the highest producer timestamp, which has no index.
+// timestampVersions has the first version of ListOffsets that permits each special timestamp.
+var timestampVersions = map[int64]int16{
+	latestTimestamp: 0, earliestTimestamp: 0, highestTimestamp: 7, earliestLocalTimestamp: 8, latestTieredTimestamp: 9, earliestPendingUploadTimestamp: 11,
+}
+
+// searchMargin is the time before a request's deadline in which no turn of a search starts.
+const searchMargin = 2 * time.Second
+
+// errSearchPending has a code that Java, librdkafka and franz-go all retry. librdkafka would return
+// NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE to the application.
+var errSearchPending = errorf(kerr.LeaderNotAvailable, "the search by time is incomplete, and a retry continues it")
+
+// The timeout of ListOffsets version 10 applies only to tiered storage.
 var (
-	_ = handle(1, 6, (*conn).listOffsets).allowWide()
+	_ = handle(1, 11, (*conn).listOffsets).allowWide()
 	_ = handle(0, 2, (*conn).deleteRecords)
 )
 
@@ -29,7 +49,9 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, wanted := range topic.Partitions {
 			p := kmsg.ListOffsetsResponseTopicPartition{Partition: wanted.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
-			if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, &p); err != nil {
+			if since, ok := timestampVersions[wanted.Timestamp]; wanted.Timestamp < 0 && (!ok || req.Version < since) {
+				p.ErrorCode = c.readErrorCode(topic.Topic, errorf(kerr.UnsupportedVersion, "version %d does not support timestamp %d", req.Version, wanted.Timestamp))
+			} else if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, &p); err != nil {
 				p.ErrorCode = c.readErrorCode(topic.Topic, err)
 			}
 			t.Partitions = append(t.Partitions, p)
@@ -39,35 +61,69 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	return resp
 }
 
-// findPartition returns the name of the stream that has a partition.
-func (c *conn) findPartition(topic string, partition int32) (stream.Name, error) {
+// findPartition returns the stream that has a partition.
+func (c *conn) findPartition(topic string, partition int32) (*stream.Stream, error) {
 	st, err := c.findTopic(topic)
 	if err != nil {
-		return stream.Name{}, err
+		return nil, err
 	}
-	return st.Name, c.checkPartition(st, partition)
+	return st, c.checkPartition(st, partition)
 }
 
-// findOffset sets the offset and timestamp of p. They stay -1 if no record was appended at or after millis.
+// findOffset sets the offset and timestamp of p. They stay -1 if no record matches, and for the offsets of tiered storage.
 func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
-	name, err := c.findPartition(topic, p.Partition)
+	st, err := c.findPartition(topic, p.Partition)
 	if err != nil {
 		return err
+	}
+	isSearch := millis >= 0 || millis == highestTimestamp
+	if isSearch && !hasTimeToSearch(ctx) {
+		return errSearchPending
 	}
 	// A search by time does not use the bounds. It can take long, so they first show within locateTimeout whether the
 	// shard has a leader that has not been replaced.
-	b, err := c.leaderBounds(ctx, name, p.Partition, millis >= 0)
+	b, err := c.leaderBounds(ctx, st.Name, p.Partition, isSearch)
 	switch {
 	case err != nil:
 		return err
+	case isSearch:
+		return c.searchTimestamp(ctx, st.Name, millis, p)
 	case millis == latestTimestamp:
 		p.Offset = int64(b.End)
-		return nil
-	case millis == earliestTimestamp:
+	case millis == earliestTimestamp, millis == earliestLocalTimestamp:
 		p.Offset = int64(b.Oldest)
-		return nil
-	case millis < 0:
-		return errorf(kerr.UnsupportedVersion, "timestamp %d is not supported", millis)
+	}
+	return nil
+}
+
+func hasTimeToSearch(ctx context.Context) bool {
+	deadline, _ := ctx.Deadline()
+	return ctx.Err() == nil && time.Until(deadline) > searchMargin
+}
+
+// searchTimestamp runs the search on the partition's leader, which retains the progress.
+func (c *conn) searchTimestamp(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+	for hasTimeToSearch(ctx) {
+		view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: name.Ref(), Shard: uint32(p.Partition), SearchMillis: &millis})
+		switch {
+		case err != nil:
+			return err
+		case view.Match == nil:
+			return c.searchAppendTime(ctx, name, millis, p)
+		case view.Match.Found:
+			p.Offset, p.Timestamp = int64(view.Match.Offset), view.Match.Millis
+			return nil
+		case !view.Match.Pending:
+			return nil
+		}
+	}
+	return errSearchPending
+}
+
+// searchAppendTime gives the response of release 6f55db56, while the leader or a relay on the way still runs it.
+func (c *conn) searchAppendTime(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+	if millis < 0 {
+		return errorf(kerr.UnsupportedVersion, "the shard's leader or an upstream relay cannot find the highest timestamp; upgrade all brokers and relays")
 	}
 	shard := uint32(p.Partition)
 	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
@@ -136,10 +192,11 @@ func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest) kmsg.Response {
 
 // trim deletes the records below an offset, or all records if it is -1. It returns the new oldest offset.
 func (c *conn) trim(ctx context.Context, topic string, partition int32, before int64) (int64, error) {
-	name, err := c.findPartition(topic, partition)
+	st, err := c.findPartition(topic, partition)
 	if err != nil {
 		return -1, err
 	}
+	name := st.Name
 	if before == -1 {
 		b, err := c.session.LeaderBounds(ctx, name, uint32(partition))
 		if err != nil {

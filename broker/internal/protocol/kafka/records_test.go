@@ -100,7 +100,7 @@ func valuesOf(t *testing.T, p kmsg.FetchResponseTopicPartition) string {
 
 func (c *rawConn) listOffset(topic string, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
 	c.t.Helper()
-	return call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{
+	return call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 11, Topics: []kmsg.ListOffsetsRequestTopic{
 		{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}},
 	}}).Topics[0].Partitions[0]
 }
@@ -356,7 +356,7 @@ func TestFetchWaitsAndReportsOffsets(t *testing.T) {
 			c.send(req)
 			time.Sleep(3 * time.Second)
 			began = time.Now()
-			producer.produce("t", one("c"), nil)
+			producer.produce("t", one("c", func(b *kmsg.RecordBatch) { b.FirstTimestamp = began.UnixMilli() }), nil)
 			equal(t, node+": long poll", valuesOf(t, receive[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0]), "c")
 			if took := time.Since(began); took > 100*time.Millisecond {
 				t.Errorf("%s: the long poll ended %v after the commit", node, took)

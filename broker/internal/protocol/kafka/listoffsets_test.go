@@ -1,0 +1,143 @@
+package kafka_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/kafkatest"
+)
+
+// stamped returns a batch with one record for each timestamp. Timestamps with the same last digit have the same key.
+func stamped(times []int64, change ...func(*kmsg.RecordBatch)) []byte {
+	return newBatch(nil, append([]func(*kmsg.RecordBatch){func(b *kmsg.RecordBatch) {
+		b.NumRecords, b.LastOffsetDelta, b.FirstTimestamp = int32(len(times)), int32(len(times)-1), times[0]
+		for i, at := range times {
+			r := kmsg.Record{OffsetDelta: int32(i), TimestampDelta64: at - times[0], Key: fmt.Append(nil, at%10), Value: make([]byte, 300)}
+			r.Length = int32(len(r.AppendTo(nil)) - 1)
+			b.Records = r.AppendTo(b.Records)
+		}
+	}}, change...)...)
+}
+
+// wantSearchesMatchFetch compares searches around every timestamp with the fetched records.
+func (c *rawConn) wantSearchesMatchFetch(step, topic string, count int) {
+	c.t.Helper()
+	var records []*kgo.Record
+	for next, end := c.listOffset(topic, -2).Offset, c.listOffset(topic, -1).Offset; next < end; {
+		var p kgo.FetchPartition
+		p, next = kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: next}, new(c.fetch(topic, next)), kafkatest.Decompressor{}, nil)
+		testkit.Must(c.t, p.Err)
+		records = append(records, p.Records...)
+	}
+	equal(c.t, step+": records of "+topic, len(records), count)
+	targets := []int64{0, -3}
+	for _, r := range records {
+		targets = append(targets, max(r.Timestamp.UnixMilli(), 0), r.Timestamp.UnixMilli()+1)
+	}
+	for _, target := range targets {
+		want := [3]int64{0, -1, -1}
+		for _, r := range records {
+			if at := r.Timestamp.UnixMilli(); target == -3 && at > want[2] || target >= 0 && at >= target && want[1] < 0 {
+				want = [3]int64{0, r.Offset, at}
+			}
+		}
+		p := c.listOffset(topic, target)
+		equal(c.t, fmt.Sprintf("%s: code, offset and timestamp for %d in %s", step, target, topic), [3]int64{int64(p.ErrorCode), p.Offset, p.Timestamp}, want)
+	}
+}
+
+func TestSearchByTimeUsesFetchedTimestamps(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		const future = 9_000_000_000_000
+		f.AddRelay("relay", f.Members(), withKafka).Start()
+		c, native, topics := f.login("n1", f.Token), f.Node("n1").Client(), []string{"Quorum", "Durable", "Memory"}
+		for _, topic := range topics {
+			f.createStream(topic, 1, func(s *admin.StreamSpec) { s.Durability = topic })
+			c.wantSearchesMatchFetch("empty", topic, 0)
+			c.produce(topic, stamped([]int64{-1, 60, 21}, withZstd), nil)
+			c.produce(topic, stamped([]int64{42, 73, 54}), nil)
+			publisher, err := native.NewPublisher(client.Stream{Namespace: "default", Name: topic}, client.PublisherConfig{})
+			testkit.Must(t, err)
+			pending, err := publisher.Publish(t.Context(), client.Message{Payload: []byte("native")})
+			testkit.Must(t, err)
+			_, err = pending.Wait(t.Context())
+			testkit.Must(t, err)
+			c.produce(topic, stamped([]int64{future + 5, future + 6, 86, 13}, withZstd), nil)
+			for _, n := range f.Nodes() {
+				f.loginAs(n.Name, "kgo").wantSearchesMatchFetch(n.Name, topic, 11)
+			}
+		}
+		for _, topic := range topics[:2] {
+			call[*kmsg.DeleteRecordsResponse](c, &kmsg.DeleteRecordsRequest{Version: 2, Topics: []kmsg.DeleteRecordsRequestTopic{
+				{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.listOffset(topic, 60).Offset + 1}}},
+			}})
+			c.wantSearchesMatchFetch("trimmed", topic, 9)
+			_, err := f.Node("n1").Admin().UpdateStream(t.Context(), topicName(topic), admin.StreamChange{
+				Compaction: &admin.Compaction{Enabled: true, MaxLag: admin.Duration(time.Second)},
+			})
+			testkit.Must(t, err)
+		}
+		time.Sleep(90 * time.Second)
+		for _, topic := range topics[:2] {
+			c.wantSearchesMatchFetch("compacted", topic, 7)
+		}
+		for _, n := range f.Members() {
+			n.PowerOff()
+			n.Launch()
+		}
+		f.AwaitInSync()
+		for _, topic := range topics[:2] {
+			f.login("n2", f.Token).wantSearchesMatchFetch("restarted", topic, 7)
+		}
+	})
+}
+
+func TestSlowSearchByTimeKeepsItsProgress(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		c, old := f.login("n1", f.Token), one(strings.Repeat("x", 200<<10))
+		for range 24 {
+			c.produce("t", old, nil)
+		}
+		want := c.produce("t", stamped([]int64{7}), nil)
+		f.Node("n1").Disk().SetReadLatency(300 * time.Millisecond)
+		p := c.listOffset("t", 5)
+		wantCode(t, p.ErrorCode, kerr.LeaderNotAvailable)
+		for retries := 0; p.ErrorCode == kerr.LeaderNotAvailable.Code && retries < 10; retries++ {
+			equal(t, "offset of an incomplete search", p.Offset, -1)
+			p = f.login("n1", f.Token).listOffset("t", 5)
+		}
+		equal(t, "offset after retries", p.Offset, want)
+		equal(t, "offset for another time, without retries", c.listOffset("t", 6).Offset, want)
+		f.Node("n1").Disk().SetReadLatency(0)
+	})
+}
+
+func TestSpecialTimestampsNeedTheirVersions(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		c := f.login("n1", f.Token)
+		c.produce("t", stamped([]int64{1, 9, 9}), nil)
+		for _, tc := range []struct{ timestamp, since, offset int64 }{{-1, 1, 3}, {-2, 1, 0}, {-3, 7, 1}, {-4, 8, 0}, {-5, 9, -1}, {-6, 11, -1}, {-7, 12, -1}} {
+			for version := int16(1); version <= 11; version++ {
+				p := call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: version, Topics: []kmsg.ListOffsetsRequestTopic{
+					{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: tc.timestamp}}},
+				}}).Topics[0].Partitions[0]
+				want := [2]int64{0, tc.offset}
+				if int64(version) < tc.since {
+					want = [2]int64{int64(kerr.UnsupportedVersion.Code), -1}
+				}
+				equal(t, fmt.Sprintf("code and offset for %d in version %d", tc.timestamp, version), [2]int64{int64(p.ErrorCode), p.Offset}, want)
+			}
+		}
+	})
+}
