@@ -170,6 +170,8 @@ func (e resumeCursorError) advice(err error) string {
 	switch resume := continueAdvice(err, e.cursor.Available) + e.shardFlag; {
 	case e.cursor.Reason == wire.CursorPurged && e.shardFlag == "": // an offset alone would hide the same loss in another shard
 		return "every shard may be affected, so discard all keys and use --from earliest"
+	case e.cursor.Reason == wire.CursorPurged:
+		return "use --from earliest" + e.shardFlag + ", or " + skip
 	case !errors.Is(e.cursor, client.ErrTooOld):
 		return resume
 	case errors.As(err, new(shardPositionsError)):
@@ -237,6 +239,8 @@ func remedy(err error) string {
 		return resuming.advice(err)
 	case errors.As(err, &lost) && codeOf(err) == wire.CodeNotFound:
 		return ""
+	case errors.As(err, &cursor) && cursor.Reason == wire.CursorPurged:
+		return "use --from earliest, or pass --skip-lost to start here without those tombstones"
 	case errors.As(err, &cursor):
 		return fmt.Sprintf("use --from %d", cursor.Available)
 	case errors.As(err, &lagged):
@@ -276,6 +280,8 @@ func remedy(err error) string {
 		return ""
 	case errors.As(err, &adminErr) && strings.Contains(adminErr.Message, "HTTP request to an HTTPS server"):
 		return "use --admin https://HOST:PORT"
+	case errors.As(err, &adminErr) && strings.HasPrefix(adminErr.Message, "body: json: unknown field"):
+		return "the broker is older than this command and lacks that setting, so upgrade it first"
 	case errors.As(err, &adminErr):
 		switch adminErr.Retry {
 		case admin.RetryNow, admin.RetryAfter:

@@ -3,9 +3,13 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestExpiredTombstonesRestartEveryShard(t *testing.T) {
@@ -13,5 +17,35 @@ func TestExpiredTombstonesRestartEveryShard(t *testing.T) {
 	err := withShardPositions(resumeCursorError{error: cursor, cursor: cursor, shard: 1}, []uint64{7, 8})
 	if got := remedy(err); !strings.HasSuffix(got, "--from earliest") || strings.Contains(got, "--shard") {
 		t.Errorf("remedy: got %q, want a replay of all shards", got)
+	}
+}
+
+func TestSubRefusesAnOffsetBeforeExpiredTombstones(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.New(t, testkit.Seed(t))
+		c.AddStandalone("n1").Start()
+		start := func(args string) *simCommand { return startSimCommand(t, c, simcluster.ClientHost, args) }
+		for _, args := range []string{
+			"stream create s --compaction --compaction-max-lag 1s --tombstone-lifetime 1s",
+			"pub s --key a deleted", "pub s --key b kept", "pub s --key a --tombstone", "pub s --key c last",
+		} {
+			if cmd := start(args); <-cmd.status != 0 {
+				t.Fatalf("felix %s: %s", args, cmd.err.String())
+			}
+		}
+		time.Sleep(time.Minute)
+		for _, sub := range []string{"sub s --to-end", "sub s --to-end --shard 0"} {
+			start(sub+" --from 1").expect(t, time.Minute, exitFailure, "", "--from earliest", "--skip-lost")
+			start(sub+" --from 1 --skip-lost").expect(t, time.Minute, exitOK, "kept\nlast\n")
+			start(sub+" --from 0").expect(t, time.Minute, exitOK, "kept\nlast\n")
+			start(sub+" --from 3").expect(t, time.Minute, exitOK, "last\n")
+		}
+	})
+}
+
+func TestUnknownSettingSuggestsAnUpgrade(t *testing.T) {
+	err := &admin.Error{Retry: admin.RetryFatal, Message: `body: json: unknown field "compaction"`}
+	if got := remedy(err); !strings.Contains(got, "upgrade") {
+		t.Errorf("remedy: got %q, want an upgrade of the broker", got)
 	}
 }

@@ -31,6 +31,8 @@ type subOptions struct {
 
 	resumeTimeout time.Duration // 0 selects the client's default
 	unsharded     bool          // whether the broker predates sharding
+
+	horizons []client.Horizon // belongs to positions()
 }
 
 const keyOrderHelp = `Records are ordered within a shard. A key keeps its order across shards added in format version 8, but only
@@ -85,7 +87,7 @@ Output formats:
 	f.BoolVar(&o.toEnd, "to-end", false, "exit at the offset where the stream ended when the command started")
 	f.BoolVar(&o.noResume, "no-resume", false, "fail instead of resuming after a lost connection or a slow-subscriber disconnect")
 	addResumeTimeoutFlag(f, &o.resumeTimeout)
-	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one; does not apply to the start position")
+	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one; also allow --from OFFSET before expired tombstones, but not before the oldest record")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress notices, progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, err := parseStream(args[0])
@@ -94,6 +96,10 @@ Output formats:
 		}
 		if o.from, err = parseStart(*from); err != nil {
 			return err
+		}
+		if p := o.positions(); p != nil && p[0] > 0 && !o.skipLost {
+			o.horizons = []client.Horizon{wire.HorizonAt(0)} // an earlier command may have printed any record before the offset
+			o.from = client.Resume(p[0], o.horizons[0])
 		}
 		if f.Changed("since") {
 			if f.Changed("from") || f.Changed("group") {

@@ -160,7 +160,7 @@ func (r *subRun) notOpenedError(ctx context.Context) error {
 // streamConfig returns the configuration for reading a whole stream that has the given number of shards so far.
 func (r *subRun) streamConfig(shards uint32) client.StreamConfig {
 	cfg := client.StreamConfig{
-		SubscribeConfig: r.subscribeConfig(0), Positions: r.opts.positions(), ToEnd: r.opts.toEnd,
+		SubscribeConfig: r.subscribeConfig(0), Positions: r.opts.positions(), Horizons: r.opts.horizons, ToEnd: r.opts.toEnd,
 		ConfigureShard: func(cfg *client.SubscribeConfig) { *cfg = r.subscribeConfig(cfg.Shard) },
 		OnShardOpened: func(shard uint32, start, live uint64) {
 			if first := r.shardOpened(shard, start, live); first && shard >= shards {
