@@ -60,36 +60,31 @@ func contentsOf(b *kmsg.RecordBatch) batchzip.Batch {
 	}
 }
 
-// timestamp returns a record's time in Unix milliseconds: the producer's, or else the append time.
-func timestamp(r *stream.Record) int64 {
-	if r.HasProducerTime {
-		return r.ProducerTime
-	}
-	return r.TimeMicros / 1000
-}
-
 // appendBatch appends records with ascending offsets as one uncompressed batch.
-func appendBatch(dst []byte, records []stream.Record) []byte {
-	b := batchzip.Batch{Count: uint32(len(records)), FirstTime: timestamp(&records[0]), MaxTime: timestamp(&records[0])}
+func appendBatch(dst []byte, records []stream.Record, appendTime bool) []byte {
+	b := batchzip.Batch{Count: uint32(len(records)), FirstTime: records[0].Timestamp(), MaxTime: records[0].Timestamp()}
 	for i := range records {
-		b.MaxTime = max(b.MaxTime, timestamp(&records[i]))
+		b.MaxTime = max(b.MaxTime, records[i].Timestamp())
 	}
 	start := len(dst)
-	dst = beginBatch(dst, records[0].Offset, records[len(records)-1].Offset, &b)
+	dst = beginBatch(dst, records[0].Offset, records[len(records)-1].Offset, &b, appendTime)
 	var encoder batchzip.RecordEncoder
 	for i := range records {
 		r := &records[i]
-		dst = encoder.Append(dst, int(r.Offset-records[0].Offset), timestamp(r)-b.FirstTime, &r.Attributes, r.Payload)
+		dst = encoder.Append(dst, int(r.Offset-records[0].Offset), r.Timestamp()-b.FirstTime, &r.Attributes, r.Payload)
 	}
 	return finishBatch(dst, start)
 }
 
-// beginBatch appends the header of a batch without a producer ID, and b.Data.
-func beginBatch(dst []byte, first, last uint64, b *batchzip.Batch) []byte {
+// beginBatch appends the header of a batch without a producer ID, and b.Data. appendTime selects LogAppendTime.
+func beginBatch(dst []byte, first, last uint64, b *batchzip.Batch, appendTime bool) []byte {
 	batch := kmsg.RecordBatch{
 		FirstOffset: int64(first), PartitionLeaderEpoch: -1, Magic: batchMagic, Attributes: int16(b.Codec), LastOffsetDelta: int32(last - first),
 		FirstTimestamp: b.FirstTime, MaxTimestamp: b.MaxTime, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 		NumRecords: int32(b.Count), Records: b.Data,
+	}
+	if appendTime {
+		batch.Attributes |= attributeAppendTime
 	}
 	return batch.AppendTo(dst)
 }

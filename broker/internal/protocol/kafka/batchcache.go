@@ -29,7 +29,8 @@ type shardKey struct {
 	appendTime bool // whether records without a producer time are marked as LogAppendTime
 }
 
-// encodedBatch is an immutable record batch. It has all of the shard's records from offset from up to next.
+// encodedBatch is one compressed record batch or several uncompressed ones. It is immutable, and has all of the shard's
+// records from offset from up to next.
 type encodedBatch struct {
 	shard      shardKey
 	from, next uint64

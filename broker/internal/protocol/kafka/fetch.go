@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"math"
 	"net"
 	"time"
 
@@ -135,8 +136,8 @@ func (f *fetch) open(ctx context.Context) {
 			for n := range f.count {
 				f.inTurn(n).reader = nil
 			}
-			rs.closeAll()
-			f.first, f.count, rs.limited = f.first+f.count, 0, true
+			rs.endTurn()
+			f.first, f.count = f.first+f.count, 0
 			if time.Since(f.began) < service.MaxReaderWait { // on a mirror, opening each partition takes a round trip
 				locating = f.c.locating.get(f.c.ctx, locateTimeout)
 			}
@@ -239,7 +240,8 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		if err := r.CheckFields(ctx); err != nil {
 			return err
 		}
-		for _, b := range batches {
+		for _, whole := range batches {
+			b := whole.cut(p.next, f.cutAt(p))
 			size := len(b.data)
 			// The first batch of a response may exceed the limits, so that the client always makes progress.
 			if p.full = f.bytes > 0 && size > min(p.maxBytes-p.bytes, f.maxBytes-f.bytes); p.full {
@@ -261,9 +263,21 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			if r.mirrored {
 				r.detour.bytes += int64(size)
 			}
+			if p.full = b.next < whole.next; p.full {
+				return nil
+			}
 		}
 	}
 	return nil
+}
+
+// cutAt returns the size to which p's next batches are cut. Cutting copies them, so it is used only for a partition's first
+// batches, if the request's limits are too small for them.
+func (f *fetch) cutAt(p *fetchedPartition) int {
+	if p.bytes > 0 {
+		return math.MaxInt
+	}
+	return min(p.maxBytes, f.maxBytes)
 }
 
 // reserve charges bytes to the budgets for unread responses. The first charge includes the overhead, which the response's

@@ -17,6 +17,7 @@ type storedRead struct {
 	next      uint64 // offset after batches
 	batches   []*encodedBatch
 	plain     []stream.Record // the records that follow batches
+	starts    []uint64        // the first offsets of the stored batches in plain
 	bytesLeft int
 	need      int // expanded size of the batch that did not fit bytesLeft, or 0
 }
@@ -82,10 +83,8 @@ func (r *storedRead) add(record *seglog.Record) error {
 		b.FirstTime, b.MaxTime = record.TimeMicros/1000, record.TimeMicros/1000
 	}
 	r.flushPlain()
-	data := finishBatch(beginBatch(make([]byte, 0, batchHeaderBytes+len(b.Data)), record.Base, record.Next()-1, &b), 0)
-	if r.key.appendTime && !b.ProducerTimes {
-		markAppendTime(data)
-	}
+	data := make([]byte, 0, batchHeaderBytes+len(b.Data))
+	data = finishBatch(beginBatch(data, record.Base, record.Next()-1, &b, r.key.appendTime && !b.ProducerTimes), 0)
 	r.batches = append(r.batches, &encodedBatch{shard: r.key, from: min(r.next, record.Base), next: record.Next(), records: int(b.Count), data: data})
 	r.next, r.bytesLeft = record.Next(), r.bytesLeft-len(data)
 	return nil
@@ -100,8 +99,12 @@ func (r *storedRead) addPlain(stored *seglog.Record) error {
 	if f.Records, err = wire.FrameRecords(plain.Frame); err != nil {
 		return err
 	}
+	if len(r.plain)+int(f.Records.Count) > maxReadRecords {
+		r.flushPlain()
+	}
+	r.starts = append(r.starts, f.Base)
 	for record := range f.All() {
-		if r.isFull() && !stored.Compressed { // the rest of an expanded batch is cached, so that it is expanded once
+		if r.bytesLeft <= -encodedBatchBytes && !stored.Compressed { // the rest of an expanded batch is cached, so that it is expanded once
 			break
 		}
 		if len(r.plain) == maxReadRecords {
@@ -116,7 +119,7 @@ func (r *storedRead) addPlain(stored *seglog.Record) error {
 
 func (r *storedRead) flushPlain() {
 	if n := len(r.plain); n > 0 {
-		r.batches = append(r.batches, encodeBatches(r.key, r.next, r.plain)...)
-		r.next, r.plain = r.plain[n-1].Offset+1, r.plain[:0]
+		r.batches = append(r.batches, encodeBatches(r.key, r.next, r.plain, r.starts)...)
+		r.next, r.plain, r.starts = r.plain[n-1].Offset+1, r.plain[:0], r.starts[:0]
 	}
 }

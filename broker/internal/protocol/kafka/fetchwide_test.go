@@ -56,6 +56,19 @@ func TestPartitionsTakeTurnsAtTheTenantLimit(t *testing.T) {
 			}
 		}
 		equal(t, "partitions served by full responses", len(served), partitions)
+		_, rest, _ := strings.Cut(f.request(http.MethodGet, "http://"+f.Node("n1").Config.Admin.Listen+"/metrics", ""), `="tenant_subscriptions"} `)
+		equal(t, "counted rejections", strings.Fields(rest)[0], "1")
+
+		f.Net.Delay("n1", "n2", 20*time.Millisecond, 0)
+		f.Net.Delay("n1", "n3", 20*time.Millisecond, 0)
+		req.MaxWaitMillis = 0
+		for _, p := range call[*kmsg.FetchResponse](c, req).Topics[0].Partitions {
+			req.Topics[0].Partitions[p.Partition].FetchOffset = p.HighWatermark
+		}
+		call[*kmsg.FetchResponse](c, req)
+		began := time.Now()
+		call[*kmsg.FetchResponse](c, req)
+		equal(t, "simulated round trips to leaders in a continued fetch", int(time.Since(began)/(20*time.Millisecond)), 0)
 	}, func(cfg *broker.Config) { cfg.TenantLimits.Default.Subscriptions = 2 })
 }
 

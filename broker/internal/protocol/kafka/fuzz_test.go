@@ -17,7 +17,7 @@ func sampleBatch() []byte {
 	return appendBatch(nil, []stream.Record{
 		{Payload: []byte("value"), Attributes: wire.Attributes{Keyed: true, Key: []byte("key"), HasProducerTime: true, ProducerTime: 1000}},
 		{Offset: 1, Attributes: wire.Attributes{Null: true, Headers: wire.Headers(nil).Append("a", nil).Append("b", []byte{0}), NullHeaders: 1}},
-	})
+	}, false)
 }
 
 // FuzzBatch checks that accepted records are valid for storage, and that a fetched batch stores the same records again.
@@ -36,7 +36,7 @@ func FuzzBatch(f *testing.F) {
 		for r := range (&stream.Frame{Records: stored}).All() {
 			records = append(records, r)
 		}
-		fetched, err := parseBatch(appendBatch(nil, records))
+		fetched, err := parseBatch(appendBatch(nil, records, false))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"felix.dev/felix/broker/internal/service"
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -27,8 +26,6 @@ const (
 	recordBytes = 256
 	// framingBytes estimates the size of an encoded record without its key, value and headers.
 	framingBytes = 16
-	// encodedBatchBytes is the size at which a fetched batch ends.
-	encodedBatchBytes = 64 << 10
 )
 
 type topicPartition struct {
@@ -39,18 +36,16 @@ type topicPartition struct {
 // partitionReader is what a connection retains of a partition between fetches.
 type partitionReader struct {
 	*service.Reader
+	mirrorPosition
 
 	name      stream.Name
 	lastFetch int // value of partitionReaders.fetches at the last use
 	usedAt    time.Time
 
-	shard *stream.Shard
-	key   shardKey
-	// On a mirror, next continues a read whose start the leader confirmed, and leader has the bounds that it reported.
-	mirrored bool
-	next     uint64
-	leader   stream.Bounds
-	detour   detour
+	shard      *stream.Shard
+	key        shardKey
+	mirrored   bool
+	rulesFetch int // value of lastFetch when key.appendTime was set
 
 	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
 	waiter atomic.Pointer[longPoll] // nil unless a fetch is collecting records
@@ -76,14 +71,19 @@ func (r *partitionReader) setShard(shard *stream.Shard) {
 // partitionReaders are the partitions that a connection has fetched recently.
 type partitionReaders struct {
 	open    map[topicPartition]*partitionReader
-	limited bool // whether the partitions of the last fetch had to take turns
+	parked  map[topicPartition]mirrorPosition // nil unless partitions take turns
+	limited bool                              // whether the partitions of the last fetch had to take turns
 	fetches int
 	sweptAt time.Time
 }
 
 func (rs *partitionReaders) beginFetch() {
+	if !rs.limited {
+		rs.parked = nil
+	}
 	if rs.fetches++; time.Since(rs.sweptAt) > readerIdleTime {
 		rs.sweptAt = time.Now()
+		clear(rs.parked)
 		rs.closeIf(func(r *partitionReader) bool { return time.Since(r.usedAt) > readerIdleTime })
 	}
 }
@@ -126,17 +126,18 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 		return nil, errorf(kerr.InvalidRequest, "the request names a partition twice")
 	}
 	if r == nil {
-		if int64(len(rs.open))*service.ReaderBytes >= c.srv.maxReaderBytes.Current() {
+		if int64(len(rs.open))*service.ReaderBytes >= c.srv.maxReaderBytes.Current() || rs.turnIsFull() {
 			return nil, errReaderLimit
 		}
 		opened, e := c.session.OpenReader(name, uint32(partition))
 		if e != nil {
 			return nil, e
 		}
-		if r = (&partitionReader{Reader: opened, name: name}); rs.open == nil {
+		if r = (&partitionReader{Reader: opened, mirrorPosition: rs.parked[key], name: name}); rs.open == nil {
 			rs.open = make(map[topicPartition]*partitionReader)
 		}
 		rs.open[key] = r
+		delete(rs.parked, key)
 	}
 	r.lastFetch, r.usedAt = rs.fetches, time.Now()
 	return r, nil
@@ -174,7 +175,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	}
 	from := uint64(offset)
 	var leader stream.Bounds
-	if mirrored && (shard != r.shard || from != r.next) {
+	if mirrored && (shard != r.mirror.Value() || from != r.next) {
 		var readable bool
 		if leader, readable, err = c.session.CheckLeaderOffset(ctx, name, uint32(partition), from); err != nil {
 			return nil, err
@@ -189,7 +190,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if shard != r.shard {
 		r.setShard(shard)
 	}
-	r.mirrored, r.leader = mirrored, leader
+	r.mirrored, r.mirror, r.leader = mirrored, r.key.shard, leader
 	return r, nil
 }
 
@@ -215,12 +216,14 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 	if err != nil {
 		return nil, err
 	}
+	if r.rulesFetch != r.lastFetch {
+		r.rulesFetch, r.key.appendTime = r.lastFetch, c.rulesOf(r.name).appendTime
+	}
 	key := r.key
 	key.version = version
 	if r.shard.HasCompressed() { // otherwise all clients share one encoding
 		key.codecs = codecs
 	}
-	key.appendTime = c.rulesOf(r.name).appendTime
 	return c.srv.batches.get(ctx, position{key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
 		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
 		if end != 0 {
@@ -236,6 +239,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 			return nil, err
 		}
 		defer c.session.ReleaseRequest(cost)
+		o.Batches = &stream.PageBatches{ExtraBytes: encodedBatchBytes}
 		records, next, err := r.shard.Read(ctx, o)
 		if err == nil && len(records) == 0 && next > offset && next < b.End { // only skipped offsets precede the cached batch
 			o.End, o.MaxRecords = b.End, 1
@@ -244,13 +248,13 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 		if e, ok := errors.AsType[*stream.CursorError](err); ok && r.mirrored && e.Reason == stream.InFuture {
 			return nil, nil
 		}
-		return c.countEncoded(encodeBatches(key, offset, records)), err
+		return c.countEncoded(encodeBatches(key, offset, records, o.Batches.Starts)), err
 	})
 }
 
 // reserveRead charges the memory of a read to the request budgets. The caller must release the cost.
 func (c *conn) reserveRead(o stream.ReadOptions) (cost int64, _ error) {
-	cost = int64(2*o.MaxBytes) + int64(min(o.End-o.From, maxReadRecords))*recordBytes
+	cost = int64(2*(o.MaxBytes+encodedBatchBytes)) + int64(min(o.End-o.From, maxReadRecords))*recordBytes
 	c.session.Wait.Reset()
 	if e := c.session.ReserveRequest(cost); e != nil {
 		return 0, e
@@ -261,27 +265,6 @@ func (c *conn) reserveRead(o stream.ReadOptions) (cost int64, _ error) {
 func (c *conn) countEncoded(batches []*encodedBatch) []*encodedBatch {
 	for _, b := range batches {
 		c.svc.Metrics.Kafka.EncodedBytes.Add(float64(len(b.data)))
-	}
-	return batches
-}
-
-// encodeBatches encodes the records that a read from an offset returned. A batch continues across skipped offsets, as
-// in a compacted Kafka topic, but never across an offset gap.
-func encodeBatches(shard shardKey, from uint64, records []stream.Record) (batches []*encodedBatch) {
-	for len(records) > 0 {
-		n, size := 0, batchHeaderBytes
-		for n < len(records) && size < encodedBatchBytes && records[n].Offset-records[0].Offset < seglog.MinGap {
-			if shard.appendTime && !sharesAppendTime(&records[0], &records[n]) {
-				break
-			}
-			size += records[n].Size() + framingBytes
-			n++
-		}
-		b := &encodedBatch{shard: shard, from: from, next: records[n-1].Offset + 1, records: n, data: appendBatch(make([]byte, 0, size), records[:n])}
-		if shard.appendTime && !records[0].HasProducerTime {
-			markAppendTime(b.data)
-		}
-		batches, from, records = append(batches, b), b.next, records[n:]
 	}
 	return batches
 }

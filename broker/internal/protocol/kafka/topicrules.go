@@ -72,11 +72,5 @@ func (t *topicRules) checkRecords(b *batchzip.Batch, records []byte, received ti
 // sharesAppendTime reports whether two records of a LogAppendTime topic fit one batch, which has one type of timestamp
 // and at most one append time.
 func sharesAppendTime(a, b *stream.Record) bool {
-	return a.HasProducerTime == b.HasProducerTime && (a.HasProducerTime || timestamp(a) == timestamp(b))
-}
-
-// markAppendTime sets the timestamp type of an encoded batch to LogAppendTime.
-func markAppendTime(batch []byte) {
-	batch[batchCRCEnd+1] |= attributeAppendTime // the low byte of the attributes
-	finishBatch(batch, 0)
+	return a.HasProducerTime == b.HasProducerTime && (a.HasProducerTime || a.Timestamp() == b.Timestamp())
 }
