@@ -147,6 +147,8 @@ type KafkaOffsetCommit struct {
 	Offset   int64      `json:"offset"`
 	Metadata []byte     `json:"metadata,omitempty"`
 	Fence    KafkaFence `json:"fence,omitzero"`
+	// Simple is set if the client is not a member of the group. It is ignored before format version 8.
+	Simple bool `json:"simple,omitempty"`
 }
 
 // MessageType returns "kafka_offset_commit".
@@ -198,6 +200,8 @@ type KafkaOffset struct {
 	Group    string `json:"group"`
 	Offset   int64  `json:"offset"`
 	Metadata []byte `json:"metadata,omitempty"`
+	// Simple is set if all of the group's commits on the shard had KafkaOffsetCommit.Simple.
+	Simple bool `json:"simple,omitempty"`
 }
 
 // KafkaOffsets is the response to the requests for Kafka offsets.

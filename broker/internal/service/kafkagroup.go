@@ -211,20 +211,31 @@ func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Mes
 	}
 }
 
-// listKafkaGroups returns the groups that have members, or offsets on an available shard.
+// allKafkaGroups combines the coordinator's groups with those that have offsets, or returns a Kafka error code.
+func (s *Service) allKafkaGroups(ctx context.Context, m *wire.KafkaGroup, stored map[string]storedKafkaGroup) (map[string]wire.KafkaGroupInfo, int16) {
+	ns := kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace}
+	active, code := s.kafkaGroups.Active(ctx, ns)
+	all := s.kafkaGroups.Emptied(ns)
+	maps.Copy(all, active)
+	for name, g := range stored {
+		info, known := all[name]
+		if !known {
+			if info.Group, info.State = name, kafkagroups.StateEmpty; g.hadMembers {
+				info.ProtocolType = "consumer"
+			}
+		}
+		info.Streams = withStreamsOf(active[name].Streams, g.shards)
+		all[name] = info
+	}
+	return all, code
+}
+
+// listKafkaGroups returns the groups that have or recently had members, or have offsets on an available shard.
 func (s *Service) listKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
 	stored, unread := s.storedKafkaGroups(ctx, m)
-	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
+	all, code := s.allKafkaGroups(ctx, m, stored)
 	if code != 0 {
 		return &wire.KafkaGroupResult{Code: code}, nil
-	}
-	for name, shards := range stored {
-		info, active := all[name]
-		if !active {
-			info = wire.KafkaGroupInfo{Group: name, State: kafkagroups.StateEmpty, ProtocolType: "consumer"}
-		}
-		info.Streams = withStreamsOf(info.Streams, shards)
-		all[name] = info
 	}
 	r := &wire.KafkaGroupResult{Partial: len(unread) > 0}
 	if m.Group != "" {
@@ -250,22 +261,22 @@ func withStreamsOf(streams []string, shards []shardRef) []string {
 // deleteKafkaGroup deletes all offsets of a group without members.
 func (s *Service) deleteKafkaGroup(ctx context.Context, m *wire.KafkaGroup) (wire.Message, error) {
 	stored, unread := s.storedKafkaGroups(ctx, m)
-	all, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace})
-	info, active := all[m.Group]
-	shards := stored[m.Group]
-	switch need := kafkagroups.Need(m, withStreamsOf(info.Streams, shards)); {
+	all, code := s.allKafkaGroups(ctx, m, stored)
+	info, exists := all[m.Group]
+	switch need := kafkagroups.Need(m, info.Streams); {
 	case code != 0:
 		return &wire.KafkaGroupResult{Code: code}, nil
 	case need != nil:
 		return &wire.KafkaGroupResult{Need: need}, nil
-	case active:
+	case exists && info.State != kafkagroups.StateEmpty:
 		return &wire.KafkaGroupResult{Code: kafkagroups.CodeNonEmptyGroup}, nil
 	case len(unread) > 0: // an offset that remained would bring the group back
 		return &wire.KafkaGroupResult{Code: kafkagroups.CodeLoadInProgress}, nil
-	case len(shards) == 0:
+	case !exists:
 		return &wire.KafkaGroupResult{Code: kafkagroups.CodeGroupNotFound}, nil
 	}
-	return &wire.KafkaGroupResult{}, eachShard(shards, func(k shardRef) error {
+	s.kafkaGroups.Forget(kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace}, m.Group)
+	return &wire.KafkaGroupResult{}, eachShard(stored[m.Group].shards, func(k shardRef) error {
 		_, err := s.GroupRequest(ctx, &wire.KafkaOffsetDelete{GroupRef: k.group(m.Group)})
 		return err
 	})

@@ -66,7 +66,9 @@ func commitKafkaOffset(ctx context.Context, c *Call, m *wire.KafkaOffsetCommit) 
 		e.Reason = wire.ReasonNotDurable
 		return nil, e
 	}
-	return &wire.KafkaOffsets{}, kafkagroups.Commit(ctx, c.Shard, m)
+	commit := *m
+	commit.Simple = m.Simple && c.svc.Capabilities.Enabled(capability.SimpleKafkaGroups)
+	return &wire.KafkaOffsets{}, kafkagroups.Commit(ctx, c.Shard, &commit)
 }
 
 // shardRef names a shard.
@@ -140,13 +142,19 @@ func (s *Service) requestKafkaOffsets(ctx context.Context, m wire.ShardRequest) 
 	return r.Offsets, nil
 }
 
+// storedKafkaGroup describes the offsets of a group.
+type storedKafkaGroup struct {
+	shards     []shardRef
+	hadMembers bool
+}
+
 // storedKafkaGroups returns the shards that store an offset of each group in m's namespace, or only of m.Group if it is
 // set. It asks every shard of the namespace, and also returns those that it could not read, by stream.
-func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (stored map[string][]shardRef, unread map[string][]uint32) {
+func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (stored map[string]storedKafkaGroup, unread map[string][]uint32) {
 	ctx, cancel := context.WithTimeout(ctx, offsetSearchTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	stored, unread = make(map[string][]shardRef), make(map[string][]uint32)
+	stored, unread = make(map[string]storedKafkaGroup), make(map[string][]uint32)
 	read := func(k shardRef) error {
 		var request wire.ShardRequest = &wire.KafkaOffsetSweep{StreamRef: k.StreamRef, Shard: k.index}
 		if m.Group != "" {
@@ -156,7 +164,8 @@ func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (st
 		mu.Lock()
 		defer mu.Unlock()
 		for _, o := range offsets {
-			stored[o.Group] = append(stored[o.Group], k)
+			g := stored[o.Group]
+			stored[o.Group] = storedKafkaGroup{append(g.shards, k), g.hadMembers || !o.Simple}
 		}
 		if ignoreNotFound(err) != nil {
 			unread[k.Stream] = append(unread[k.Stream], k.index)

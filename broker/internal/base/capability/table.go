@@ -53,6 +53,7 @@ const (
 	Compaction
 	TopicConfig
 	WideHeaders
+	SimpleKafkaGroups
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -91,6 +92,7 @@ var table = [...]struct {
 	Compaction:        {"key compaction", 8},
 	TopicConfig:       {"stored settings of Kafka topics", 8},
 	WideHeaders:       {"Kafka headers beyond the native limits", 8},
+	SimpleKafkaGroups: {"the protocol type of Kafka groups without members", 8},
 	Test:              {"the test capability", testVersion},
 }
 

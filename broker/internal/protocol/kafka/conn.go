@@ -64,6 +64,7 @@ type conn struct {
 	outages  outages
 
 	memberStreams memberStreams
+	deleted       deletedTopics
 
 	requeriesStale bool     // the result of requeriesStalePartitions
 	codecs         codecSet // the result of codecsOf

@@ -1,6 +1,33 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxDeletedTopics limits deletedTopics to about 5 KiB.
+const maxDeletedTopics = 32
+
+// deletedTopics lists the last topics that a connection has deleted and not looked up since. That lookup must not create
+// the topic, or the deletion would seem to have failed. Apache Kafka creates a topic only after reporting it as unknown.
+type deletedTopics []string
+
+func (d *deletedTopics) add(topic string) {
+	if d.take(topic); len(*d) == maxDeletedTopics {
+		*d = slices.Delete(*d, 0, 1)
+	}
+	*d = append(*d, topic)
+}
+
+// take removes a topic, and reports whether it was listed.
+func (d *deletedTopics) take(topic string) bool {
+	i := slices.Index(*d, topic)
+	if i >= 0 {
+		*d = slices.Delete(*d, i, i+1)
+	}
+	return i >= 0
+}
 
 // Version 6 moves the names to another field. A program that sets only the old one would negotiate it and delete nothing.
 var _ = handle(1, 5, (*conn).deleteTopics)
@@ -14,6 +41,7 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest) kmsg.Response {
 		if err == nil {
 			if err = c.srv.cfg.Topics.Delete(ctx, e.Spec.Name, only); err == nil {
 				c.logChange("stream deleted", e.Spec.Name)
+				c.deleted.add(e.Spec.Name.Stream)
 			}
 		}
 		t := kmsg.DeleteTopicsResponseTopic{Topic: &topic}

@@ -57,8 +57,8 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest) kmsg.Response {
 		m.Protocols = append(m.Protocols, wire.KafkaBlob{Name: p.Name, Data: bytes.Clone(p.Metadata)})
 	}
 	r, resp := c.coordinate(m), kmsg.NewPtrJoinGroupResponse()
-	if r.Code == 0 && req.Version >= 9 && req.MemberID == "" && kafkagroups.MayHaveReplacedLeader(m.Member.Instance, r) {
-		r, resp.SkipAssignment = c.resumeLeadership(m, r)
+	if r.Code == 0 && req.MemberID == "" && kafkagroups.MayHaveReplacedLeader(m.Member.Instance, r) {
+		r, resp.SkipAssignment = c.resumeLeadership(m, r, req.Version >= 9)
 	}
 	if resp.ErrorCode, resp.MemberID = r.Code, cmp.Or(r.MemberID, req.MemberID); r.Code != 0 {
 		return resp
@@ -69,21 +69,6 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest) kmsg.Response {
 		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: k.ID, InstanceID: orNull(k.Instance), ProtocolMetadata: k.Metadata})
 	}
 	return resp
-}
-
-// resumeLeadership returns the result of a static member's first join, and reports whether the member leads a stable
-// group. Such a leader keeps the assignment, but needs all subscriptions to watch for added partitions (KIP-814). They
-// come from a description of the group, which coordinators and relays of every version provide.
-func (c *conn) resumeLeadership(join *wire.KafkaGroup, joined *wire.KafkaGroupResult) (_ *wire.KafkaGroupResult, leads bool) {
-	describe := c.groupRequest(wire.KafkaDescribe, join.Group)
-	describe.Granted = slices.Concat(join.Granted, join.Member.Streams)
-	switch r := c.coordinate(describe); {
-	case r.Code != 0: // the client repeats its first join
-		return r, false
-	case r.Info.State == kafkagroups.StateStable && r.Info.Generation == joined.Info.Generation && r.Info.Leader == joined.MemberID:
-		return &wire.KafkaGroupResult{MemberID: joined.MemberID, Info: r.Info}, true
-	}
-	return joined, false // the member is a follower, or its sync fails because of a rebalance
 }
 
 // logReason logs why a member joined or left, if the client has specified that (KIP-800).

@@ -15,6 +15,7 @@ import (
 // offsetEntryBytes estimates the memory of a topic or partition in an OffsetFetch response, without its strings.
 const offsetEntryBytes = 96
 
+// Version 10 replaces topic names with IDs. A program that sets only names would negotiate it and fail.
 var (
 	_ = handle(2, 9, (*conn).offsetCommit)
 	_ = handle(1, 9, (*conn).offsetFetch)
@@ -39,7 +40,7 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 				out.ErrorCode = kerr.OffsetMetadataTooLarge.Code
 			default:
 				calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest {
-					return &wire.KafkaOffsetCommit{GroupRef: ref, Offset: p.Offset, Metadata: []byte(metadata), Fence: accepted.Fence}
+					return &wire.KafkaOffsetCommit{GroupRef: ref, Offset: p.Offset, Metadata: []byte(metadata), Fence: accepted.Fence, Simple: req.Generation < 0}
 				}, func(_ []wire.KafkaOffset, code int16) { out.ErrorCode = code })
 			}
 		}

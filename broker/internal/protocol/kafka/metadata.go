@@ -51,7 +51,7 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		case wanted.Topic != nil && (*wanted.Topic != "" || id == [16]byte{}): // Java sends an empty name with an ID
 			if !seen[*wanted.Topic] {
 				seen[*wanted.Topic] = true
-				resp.Topics = append(resp.Topics, describe(*wanted.Topic, create))
+				resp.Topics = append(resp.Topics, describe(*wanted.Topic, !c.deleted.take(*wanted.Topic) && create))
 			}
 		case !seenIDs[id]:
 			if seenIDs[id] = true; names == nil {

@@ -67,6 +67,7 @@ type Coordinator struct {
 	backlog   *backlog // nil until the term's groups are loaded
 	wanted    bool     // whether a request has waited for the load
 	groups    map[groupKey]*entry
+	emptied   emptiedGroups
 	term      uint64
 	notBefore time.Time // end of the term's rejoinWindow
 	epoch     uint64    // the highest epoch so far
@@ -274,6 +275,10 @@ func (c *Coordinator) update(e *entry, now time.Time, change func()) {
 		c.backlog.add(e.key)
 		c.wakeWorker()
 	}
+	if e.lastStreams != nil {
+		c.emptied.add(&emptiedGroup{key: e.key, protocolType: e.protocolType, streams: e.lastStreams, at: now})
+		e.lastStreams = nil
+	}
 	if e.unused() {
 		c.drop(e)
 		return
@@ -325,7 +330,7 @@ func (c *Coordinator) drop(e *entry) {
 }
 
 func (c *Coordinator) dropAll() {
-	c.backlog = nil
+	c.backlog, c.emptied = nil, emptiedGroups{}
 	c.progress.Notify()
 	for _, e := range c.groups {
 		c.drop(e)

@@ -43,6 +43,8 @@ type group struct {
 	joined    int    // number of members with joined set
 	joins     uint64 // source of member.order
 	bytes     int64
+	// lastStreams is the subscription of the last member that was removed, until the coordinator takes it.
+	lastStreams []string
 
 	// notBefore is the earliest time at which a rebalance completes.
 	notBefore time.Time
@@ -65,7 +67,7 @@ func newGroup(notBefore time.Time) *group {
 func (g *group) unused() bool { return len(g.members) == 0 && len(g.issued) == 0 }
 
 func (g *group) add(k *member) {
-	g.members[k.ID] = k
+	g.members[k.ID], g.lastStreams = k, nil
 	if k.Instance != "" {
 		g.instances[k.Instance] = k.ID
 	}
@@ -75,7 +77,9 @@ func (g *group) add(k *member) {
 func (g *group) remove(k *member) {
 	delete(g.members, k.ID)
 	delete(g.instances, k.Instance)
-	g.count(k, -1)
+	if g.count(k, -1); len(g.members) == 0 {
+		g.lastStreams = k.Streams
+	}
 }
 
 func (g *group) count(k *member, n int) {

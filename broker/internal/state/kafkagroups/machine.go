@@ -16,6 +16,7 @@ const (
 	opDelete = 2
 	opTouch  = 3 // marks groups as used
 	opExpire = 4 // deletes groups that were last used before a cutoff
+	opSimple = 5 // a commit of a client that is not a member
 
 	// MaxGroupsPerShard limits the Kafka groups with an offset on one shard.
 	MaxGroupsPerShard = 10_000
@@ -24,6 +25,7 @@ const (
 	fenceLife = 5 * time.Minute
 
 	stampBytes = 24
+	simpleBit  = 1 << 63 // in the time of the stored value
 	table      = shardstate.TableKafkaOffsets
 )
 
@@ -34,6 +36,7 @@ type stored struct {
 	fence wire.KafkaFence
 	// used is the time of the last commit or touch in Unix microseconds. It is 0 after a restore.
 	used     int64
+	simple   bool // whether no member has committed this offset or an earlier one
 	metadata []byte
 }
 
@@ -42,11 +45,15 @@ func decodeStored(value []byte) stored {
 		return stored{}
 	}
 	u := binary.BigEndian.Uint64
-	return stored{wire.KafkaFence{Term: u(value), Epoch: u(value[8:])}, int64(u(value[16:])), value[stampBytes:]}
+	return stored{wire.KafkaFence{Term: u(value), Epoch: u(value[8:])}, int64(u(value[16:]) &^ simpleBit), u(value[16:])&simpleBit != 0, value[stampBytes:]}
 }
 
 func (s stored) encode() []byte {
-	return append(appendWords(make([]byte, 0, stampBytes+len(s.metadata)), s.fence.Term, s.fence.Epoch, uint64(s.used)), s.metadata...)
+	used := uint64(s.used)
+	if s.simple {
+		used |= simpleBit
+	}
+	return append(appendWords(make([]byte, 0, stampBytes+len(s.metadata)), s.fence.Term, s.fence.Epoch, used), s.metadata...)
 }
 
 func appendWords(b []byte, words ...uint64) []byte {
@@ -71,6 +78,8 @@ type command struct {
 	groups   []string
 }
 
+func (c *command) commits() bool { return c.op == opCommit || c.op == opSimple }
+
 func (c *command) encode() shardstate.Command {
 	b := appendWords([]byte{c.op}, uint64(c.operand), c.fence.Term, c.fence.Epoch)
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(c.metadata))), c.metadata...)
@@ -89,7 +98,7 @@ func parseCommand(b []byte) (c command, err error) {
 	}
 	u, n := binary.BigEndian.Uint64, int(binary.BigEndian.Uint16(b[headerBytes-2:]))
 	c = command{op: b[0], operand: int64(u(b[1:])), fence: wire.KafkaFence{Term: u(b[9:]), Epoch: u(b[17:])}}
-	if b = b[headerBytes:]; n > len(b) || c.op < opCommit || c.op > opExpire {
+	if b = b[headerBytes:]; n > len(b) || c.op < opCommit || c.op > opSimple {
 		return c, errMalformed
 	}
 	for c.metadata, b = b[:n], b[n:]; len(b) > 0; b = b[n:] {
@@ -110,20 +119,20 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 	for _, name := range c.groups {
 		entry, exists := tx.Get(table, name)
 		switch old := decodeStored(entry.Value); {
-		case c.op == opCommit && old.fences(c.fence, now):
+		case c.commits() && old.fences(c.fence, now):
 			return nil, &stream.Error{
 				Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: wire.ReasonKafkaFenced,
 				Message: "a later generation of the Kafka group has committed an offset",
 			}
-		case c.op == opCommit && !exists && tx.Len(table) >= MaxGroupsPerShard:
+		case c.commits() && !exists && tx.Len(table) >= MaxGroupsPerShard:
 			return nil, &stream.Error{
 				Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Reason: wire.ReasonTooManyKafkaGroups,
 				Message: fmt.Sprintf("a shard stores the offsets of at most %d Kafka groups; delete unused groups", MaxGroupsPerShard),
 			}
-		case c.op == opCommit:
-			tx.Put(table, name, stored{c.fence, now, c.metadata}.encode(), uint64(c.operand))
+		case c.commits():
+			tx.Put(table, name, stored{c.fence, now, c.op == opSimple && (!exists || old.simple), c.metadata}.encode(), uint64(c.operand))
 		case c.op == opTouch && exists: // keeping the fence would revive it
-			tx.Put(table, name, stored{used: now, metadata: old.metadata}.encode(), entry.Version)
+			tx.Put(table, name, stored{used: now, simple: old.simple, metadata: old.metadata}.encode(), entry.Version)
 		case c.op == opDelete, c.op == opExpire && old.used < c.operand:
 			tx.Delete(table, name)
 		}
@@ -132,7 +141,7 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 }
 
 func growth(s *shardstate.State, data []byte) (n int64) {
-	if c, err := parseCommand(data); err == nil && c.op == opCommit {
+	if c, err := parseCommand(data); err == nil && c.commits() {
 		for _, name := range c.groups {
 			n += shardstate.EntryMemory(len(name), stampBytes+len(c.metadata)) - s.KeyMemory(table, name)
 		}

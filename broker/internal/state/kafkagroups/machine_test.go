@@ -42,6 +42,22 @@ func TestOffsetFormat(t *testing.T) {
 	}
 }
 
+func TestSimpleOffsetFormat(t *testing.T) {
+	const fence, none = "0000000000000002" + "0000000000000003", "0000000000000000" + "0000000000000000"
+	b, c := new(shardstate.State).Begin(), commitOf("g", 7, 2, 3)
+	for i, step := range []struct {
+		op   byte
+		want string
+	}{{5, fence + "80"}, {3, none + "80"}, {5, fence + "80"}, {1, fence + "00"}, {5, fence + "00"}} {
+		c.op = step.op
+		run(b, c, 0)
+		entry, _ := b.Finish().Get(table, "g")
+		if got, want := hex.EncodeToString(entry.Value), step.want+"060a24181e4000"+"6d"; got != want || decodeStored(entry.Value).used != start.UnixMicro() {
+			t.Errorf("step %d, operation %d: got %s (%+v), want %s", i, step.op, got, decodeStored(entry.Value), want)
+		}
+	}
+}
+
 func TestOlderCommitsAreFenced(t *testing.T) {
 	b := new(shardstate.State).Begin()
 	for i, tt := range []struct {

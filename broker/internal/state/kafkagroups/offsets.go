@@ -32,6 +32,9 @@ func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit)
 		}
 	}
 	c := command{op: opCommit, operand: m.Offset, fence: m.Fence, metadata: m.Metadata, groups: []string{m.Group}}
+	if m.Simple {
+		c.op = opSimple
+	}
 	_, err := shard.Execute(ctx, c.encode())
 	return err
 }
@@ -40,7 +43,7 @@ func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) b
 	entry, exists := view.Get(table, m.Group)
 	old := decodeStored(entry.Value)
 	return exists && int64(entry.Version) == m.Offset && old.fence == m.Fence && bytes.Equal(old.metadata, m.Metadata) &&
-		now.UnixMicro()-old.used < touchInterval.Microseconds()
+		(m.Simple || !old.simple) && now.UnixMicro()-old.used < touchInterval.Microseconds()
 }
 
 // recentState returns a shard's state without I/O. It is empty if this broker does not serve the shard.
@@ -62,7 +65,8 @@ func readState(ctx context.Context, shard *stream.Shard) (shardstate.View, error
 func Fetch(ctx context.Context, shard *stream.Shard, group string) (offsets []wire.KafkaOffset, err error) {
 	view, err := readState(ctx, shard)
 	if entry, ok := view.Get(table, group); ok {
-		offsets = append(offsets, wire.KafkaOffset{Group: group, Offset: int64(entry.Version), Metadata: decodeStored(entry.Value).metadata})
+		s := decodeStored(entry.Value)
+		offsets = append(offsets, wire.KafkaOffset{Group: group, Offset: int64(entry.Version), Metadata: s.metadata, Simple: s.simple})
 	}
 	return offsets, err
 }
@@ -90,7 +94,7 @@ func Sweep(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetSweep) (
 		view, err = readState(ctx, shard)
 	}
 	for name, entry := range view.From(table, "") {
-		offsets = append(offsets, wire.KafkaOffset{Group: name, Offset: int64(entry.Version)})
+		offsets = append(offsets, wire.KafkaOffset{Group: name, Offset: int64(entry.Version), Simple: decodeStored(entry.Value).simple})
 	}
 	return offsets, err
 }

@@ -1,0 +1,82 @@
+package kafka_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestStaticLeaderAssignsPartitionsAddedWhileItWasDown(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.AddRelay("r1", f.Members(), withKafka).Start()
+		var partitions []int32
+		restart := func(node string, version int16) string {
+			m := f.groupMember(node, f.Token)
+			r := m.join(m.staticJoin(version, "pod", "orders"))
+			all := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "orders", Partitions: partitions}}}
+			wantCode(t, call[*kmsg.SyncGroupResponse](m.rawConn, &kmsg.SyncGroupRequest{
+				Version: 5, Group: "billing", MemberID: m.id, Generation: m.generation,
+				GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: m.id, MemberAssignment: all.AppendTo(nil)}},
+			}).ErrorCode, nil)
+			return fmt.Sprintf("generation %d, assigns %t", r.Generation, r.LeaderID == m.id && !r.SkipAssignment)
+		}
+		restart("n1", 9)
+		equal(t, "restart without the topic", restart("n1", 9), "generation 1, assigns false")
+		for i, node := range []string{"n1", "n2", "r1", "r1"} {
+			if partitions = append(partitions, int32(i)); i == 0 {
+				f.createStream("orders", 1)
+			} else {
+				grow := &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: int32(i + 1)}}}
+				wantCode(t, call[*kmsg.CreatePartitionsResponse](f.login("n1", f.Token), grow).Topics[0].ErrorCode, nil)
+			}
+			time.Sleep(2 * time.Second)
+			version := []int16{9, 5}[i%2]
+			equal(t, node+": restart after the addition", restart(node, version), fmt.Sprintf("generation %d, assigns true", i+2))
+			equal(t, node+": next restart", restart(node, version), fmt.Sprintf("generation %d, assigns false", i+2))
+		}
+	})
+}
+
+func (m *groupMember) stateAndType() string {
+	g := m.describe()
+	return g.State + "/" + g.ProtocolType
+}
+
+func TestGroupWithoutOffsetsOutlivesItsLastMember(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		m := f.groupMember("n1", f.Token)
+		m.joinAlone("orders")
+		m.leave()
+		equal(t, "after the leave", m.stateAndType(), "Empty/consumer")
+		equal(t, "listed groups", len(m.list()), 1)
+		wantCode(t, m.offsets("").ErrorCode, nil)
+		wantCode(t, m.deleteGroup(), nil)
+		wantCode(t, m.deleteGroup(), kerr.GroupIDNotFound)
+
+		m.joinAlone("orders")
+		m.leave()
+		time.Sleep(10 * time.Minute)
+		equal(t, "after 10 minutes", f.groupMember("n1", f.Token).stateAndType(), "Dead/")
+	})
+}
+
+func TestGroupHasNoProtocolTypeUntilItHasAMember(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 2)
+		m := f.groupMember("n1", f.Token)
+		wantCode(t, m.commit("orders", 0, 1, ""), nil)
+		wantCode(t, m.commit("orders", 1, 1, ""), nil)
+		equal(t, "description", m.stateAndType(), "Empty/")
+		equal(t, "listed type", m.list()[0].ProtocolType, "")
+
+		m.joinAlone("orders")
+		wantCode(t, m.commit("orders", 0, 1, ""), nil)
+		m.leave()
+		wantCode(t, m.commit("orders", 0, 0, ""), nil)
+		time.Sleep(10 * time.Minute)
+		equal(t, "after a member and a reset", f.groupMember("n1", f.Token).stateAndType(), "Empty/consumer")
+	})
+}
