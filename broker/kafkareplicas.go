@@ -31,6 +31,10 @@ func (k *kafkaCluster) Assignments(incarnation string) []catalog.ShardPlace {
 	return nil
 }
 
+func (k *kafkaCluster) LastEntry(name catalog.Name) *catalog.Entry {
+	return k.member.cluster.State().Lookup(name)
+}
+
 func (k *kafkaCluster) Replication() kafka.Replication {
 	if r := k.replication.Load(); r != nil && time.Now().Before(r.expiry) {
 		return r.Replication

@@ -23,6 +23,8 @@ type Cluster interface {
 	Replication() Replication
 	// Assignments returns the assignment of each shard of a stream, or nil if the stream does not exist.
 	Assignments(incarnation string) []catalog.ShardPlace
+	// LastEntry returns a stream's entry in this broker's copy of the catalog, which can be stale, or nil if there is none.
+	LastEntry(name catalog.Name) *catalog.Entry
 }
 
 // broker is a broker as clients know it.

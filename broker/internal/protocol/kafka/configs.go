@@ -203,7 +203,10 @@ func (c *conn) resourceConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 		return nil, denied
 	}
 	e, err := c.catalogEntry(ctx, catalog.Name(name))
-	if err != nil {
+	if code, _ := adminResult(err); code == kerr.RequestTimedOut.Code && c.srv.cfg.Cluster != nil {
+		e = c.srv.cfg.Cluster.LastEntry(catalog.Name(name)) // tools read the settings before they list unavailable partitions
+	}
+	if e == nil {
 		return nil, err
 	}
 	return c.topicConfigs(&e.Spec), nil

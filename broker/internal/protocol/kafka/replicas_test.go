@@ -80,6 +80,7 @@ func TestMetadataFollowsBrokerFailures(t *testing.T) {
 		}
 		f.Node("n3").PowerOff()
 		check("two down", replicaCounts{3, 0, 2})
+		c.wantConfigs("orders", "min.insync.replicas=2")
 		f.Node("n2").Start()
 		f.Node("n3").Start()
 		f.AwaitInSync()

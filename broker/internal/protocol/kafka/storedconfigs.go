@@ -180,7 +180,7 @@ func (c *conn) describeStored(spec *catalog.StreamSpec) []config {
 		case configMaxMessage:
 			s.unset = strconv.Itoa(c.svc.MaxBatchBytes)
 		case configMinInSync:
-			s.unset = strconv.Itoa(c.writeQuorum(spec))
+			s.unset = strconv.Itoa(c.replicationFactor(spec)/2 + 1)
 		}
 		if configs[i] = topicConfig(name, cmp.Or(value, s.unset), s.unset, s.kind); value != "" {
 			configs[i].Source = kmsg.ConfigSourceDynamicTopicConfig
@@ -189,8 +189,8 @@ func (c *conn) describeStored(spec *catalog.StreamSpec) []config {
 	return configs
 }
 
-// writeQuorum returns the number of replicas that must store a write. It ignores the extra replica of a group that is moving.
-func (c *conn) writeQuorum(spec *catalog.StreamSpec) int {
+// replicationFactor returns the number of a topic's replicas. It ignores the extra replica of a group that is moving.
+func (c *conn) replicationFactor(spec *catalog.StreamSpec) int {
 	replicas := 0
 	if cluster := c.srv.cfg.Cluster; cluster != nil && spec.Durability == catalog.Quorum {
 		for _, set := range cluster.Replication().Groups {
@@ -199,5 +199,5 @@ func (c *conn) writeQuorum(spec *catalog.StreamSpec) int {
 			}
 		}
 	}
-	return replicas/2 + 1
+	return max(replicas, 1)
 }

@@ -188,7 +188,7 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		c.logChange("stream created", name)
 		result.TopicID = topicID(t.Topic, e.Incarnation)
 	}
-	result.NumPartitions, result.ReplicationFactor = int32(spec.Shards), 1 // as in Metadata, which lists only the leader
+	result.NumPartitions, result.ReplicationFactor = int32(spec.Shards), int16(c.replicationFactor(&spec))
 	for _, config := range c.topicConfigs(&spec) {
 		result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.Name, Value: config.Value, ReadOnly: config.ReadOnly, Source: int8(config.Source)})
 	}

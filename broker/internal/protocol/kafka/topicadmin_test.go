@@ -56,7 +56,9 @@ func TestTopicLifecycle(t *testing.T) {
 		topic := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 2, ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{
 			{Name: "retention.bytes", Value: new("100000000")}, {Name: "segment.bytes", Value: new("1000000")},
 		}}
-		wantCode(t, a.createTopic(topic), nil)
+		created := call[*kmsg.CreateTopicsResponse](a, &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{topic}}).Topics[0]
+		wantCode(t, created.ErrorCode, nil)
+		equal(t, "replication factor", created.ReplicationFactor, 3)
 		wantCode(t, b.createTopic(topic), kerr.TopicAlreadyExists)
 		wantCode(t, b.setConfig("t", "retention.ms", "3600000"), nil)
 		wantCode(t, a.growTopic("t", 3), nil)
