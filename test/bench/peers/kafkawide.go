@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	widePartitions = 100 // of each topic
+	wideBacklog    = 10  // records in each partition when the consumer starts
+	wideRate       = 100 // records per second in the paced phase
+)
+
+// wideBench is one group consumer, with default settings, of all partitions of many topics.
+type wideBench struct {
+	kafkaServer
+
+	names              []string // of the topics
+	value              []byte
+	producer, consumer *kgo.Client
+	next               map[string]*[widePartitions]int64 // expected offsets by topic
+	commitRetries      int
+}
+
+var _ = register("wide-consumer", func(f *flag.FlagSet) scenario {
+	felix := f.String("felix", "bin/felix", "path of the felix binary")
+	topics := f.Int("topics", 50, "number of topics, each with 100 partitions")
+	return func(ctx context.Context, o options) (metrics, error) {
+		if *felix == "" || *topics < 1 {
+			return nil, errors.New("--felix is required, and --topics must be positive")
+		}
+		if err := os.Unsetenv("GOGC"); err != nil { // Felix would inherit it
+			return nil, err
+		}
+		b := wideBench{value: o.payload(), next: map[string]*[widePartitions]int64{}}
+		defer b.stop()
+		if err := b.start(ctx, o.dir, *felix, ""); err != nil {
+			return nil, err
+		}
+		for range *topics {
+			t := b.newTopic()
+			if err := t.create(ctx, widePartitions, 1, false); err != nil {
+				return nil, err
+			}
+			b.names, b.next[t.name] = append(b.names, t.name), new([widePartitions]int64)
+		}
+		return b.run(ctx, o.duration)
+	}
+})
+
+func (b *wideBench) run(ctx context.Context, duration time.Duration) (_ metrics, err error) {
+	if b.producer, err = kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+		return nil, err
+	}
+	defer b.producer.Close()
+	backlog := len(b.names) * widePartitions * wideBacklog
+	if err := b.produce(ctx, backlog, 0); err != nil {
+		return nil, err
+	}
+	before, err := b.usage()
+	if err != nil {
+		return nil, err
+	}
+	if b.consumer, err = kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.ConsumerGroup("wide"), kgo.ConsumeTopics(b.names...)); err != nil {
+		return nil, err
+	}
+	defer b.consumer.Close()
+	m, paced := metrics{}, int(duration.Seconds()*wideRate)
+	for _, phase := range []struct {
+		name string
+		run  func() error
+	}{
+		{"backlog", func() error { return b.consume(ctx, backlog) }},
+		{"idle", func() error { time.Sleep(duration); return nil }}, // the client fetches in the background
+		{"paced", func() error {
+			produced := make(chan error)
+			go func() { produced <- b.produce(ctx, paced, time.Second/wideRate) }()
+			return errors.Join(b.consume(ctx, paced), <-produced)
+		}},
+	} {
+		runErr := phase.run()
+		after, usageErr := b.usage()
+		if err := errors.Join(runErr, usageErr); err != nil {
+			return nil, fmt.Errorf("%s: %w", phase.name, err)
+		}
+		cpu, elapsed := (after.CPU - before.CPU).Seconds(), after.At.Sub(before.At).Seconds()
+		m[phase.name+".broker_cpu_s"], m[phase.name+".broker_cpu_percent"] = cpu, 100*cpu/elapsed
+		m[phase.name+".elapsed_s"], m[phase.name+".broker_rss_bytes"] = elapsed, float64(after.RSS)
+		before = after
+	}
+	peak, err := peakRSS(b.pid())
+	m["broker_peak_rss_bytes"], m["commit_retries"] = float64(peak), float64(b.commitRetries)
+	return m, err
+}
+
+// produce sends records to the partitions in turn, and waits for their acknowledgements.
+func (b *wideBench) produce(ctx context.Context, records int, interval time.Duration) error {
+	result, start := kgo.AbortingFirstErrPromise(b.producer), time.Now()
+	for i := range records {
+		time.Sleep(time.Until(start.Add(time.Duration(i) * interval)))
+		r := &kgo.Record{Topic: b.names[i%len(b.names)], Partition: int32(i / len(b.names) % widePartitions), Value: b.value}
+		b.producer.Produce(ctx, r, result.Promise())
+	}
+	return result.Err()
+}
+
+// consume reads and commits records. It fails on a gap or a duplicate.
+func (b *wideBench) consume(ctx context.Context, records int) error {
+	for records > 0 {
+		wait, cancel := context.WithTimeout(ctx, timeout)
+		fetches := b.consumer.PollFetches(wait)
+		cancel()
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("%d records are unread: %w", records, err)
+		}
+		for r := range fetches.RecordsAll() {
+			next := &b.next[r.Topic][r.Partition]
+			if r.Offset != *next {
+				return fmt.Errorf("partition %d of %s: got offset %d, want %d", r.Partition, r.Topic, r.Offset, *next)
+			}
+			*next++
+			records--
+		}
+	}
+	for { // the first commit creates files for each shard, which can outlast one request
+		if err := b.consumer.CommitUncommittedOffsets(ctx); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+			return err
+		}
+		b.commitRetries++
+	}
+}
