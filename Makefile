@@ -166,9 +166,16 @@ test-kafka: bin/felix ## Test the Kafka listener with kcat and franz-go, against
 	RACE=0 hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/protocol/kafka
 
 .PHONY: test-kafka-compare
-test-kafka-compare: bin/felix ## Compare the Kafka listener's responses with Apache Kafka's
+test-kafka-compare: bin/felix ## Compare the Kafka listener's responses with Apache Kafka's, on one broker and three
+	hack/need.sh kcat
 	test/kafka/install.sh apache
-	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 9m -run TestResponsesMatchApacheKafka ./test/kafka
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 14m -run TestResponsesMatchApacheKafka ./test/kafka
+
+.PHONY: test-kafka-apps
+test-kafka-apps: bin/felix ## Run Spring Kafka's retry topics and Kafka's own tools against a cluster that loses brokers
+	hack/need.sh kcat
+	test/kafka/install.sh apps
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 14m -run 'TestSpring|TestTools' ./test/kafka
 
 .PHONY: test-kafka-clients
 test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, JavaScript and Go clients, and with Kafka Connect and Streams

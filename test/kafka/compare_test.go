@@ -36,15 +36,22 @@ func TestResponsesMatchApacheKafka(t *testing.T) {
 	theirs := newTranscript(t, kafkaAddr)
 	theirs.versions = ours.versions
 	runScript(theirs)
+	compareTranscripts(t, ours, theirs, readDifferences(t, "testdata/differences.txt"))
+}
 
-	text, err := os.ReadFile("testdata/differences.txt")
-	testkit.Must(t, err)
+func readDifferences(t *testing.T, file string) map[string]bool {
+	t.Helper()
 	intended := make(map[string]bool)
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(testkit.ReadFile(t, file))) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 			intended[line] = true
 		}
 	}
+	return intended
+}
+
+func compareTranscripts(t *testing.T, ours, theirs *transcript, intended map[string]bool) {
+	t.Helper()
 	all := maps.Clone(ours.fields)
 	maps.Copy(all, theirs.fields)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
@@ -107,9 +114,15 @@ transaction.state.log.min.isr=1
 transaction.state.log.num.partitions=1
 group.initial.rebalance.delay.ms=0
 `, addr, testkit.FreeAddr(t), t.TempDir()))
-	proc.Runner{}.Run(t, "java", java("kafka-4", "kafka.tools.StorageTool", "format", "-t", "5L6g3nShT-eMCtK--X86sw", "-c", config)...)
-	proc.Runner{}.Start(t, "java", java("kafka-4", "kafka.Kafka", config)...)
+	launchApacheKafka(t, config)
 	return addr
+}
+
+// launchApacheKafka formats a broker's storage and starts the broker.
+func launchApacheKafka(t *testing.T, config string) *proc.Process {
+	t.Helper()
+	proc.Runner{}.Run(t, "java", java("kafka-4", "kafka.tools.StorageTool", "format", "-t", "5L6g3nShT-eMCtK--X86sw", "-c", config)...)
+	return proc.Runner{}.Start(t, "java", java("kafka-4", "kafka.Kafka", config)...)
 }
 
 func awaitBroker(t *testing.T, addr string) {
@@ -127,6 +140,7 @@ func awaitBroker(t *testing.T, addr string) {
 type transcript struct {
 	t        *testing.T
 	addr     string
+	cluster  *peerCluster    // nil for one broker
 	versions map[int16]int16 // the highest version of each request that Felix advertises
 	sent     map[int16]bool
 	steps    map[string]bool
@@ -136,8 +150,13 @@ type transcript struct {
 
 func newTranscript(t *testing.T, addr string) *transcript {
 	t.Helper()
+	return newClusterTranscript(t, addr, nil)
+}
+
+func newClusterTranscript(t *testing.T, addr string, cluster *peerCluster) *transcript {
+	t.Helper()
 	awaitBroker(t, addr)
-	s := &transcript{t: t, addr: addr, versions: map[int16]int16{}, sent: map[int16]bool{}, steps: map[string]bool{}, fields: map[string]string{}}
+	s := &transcript{t: t, addr: addr, cluster: cluster, versions: map[int16]int16{}, sent: map[int16]bool{}, steps: map[string]bool{}, fields: map[string]string{}}
 	for _, api := range as[*kmsg.ApiVersionsResponse](t, s.connect().do("", new(kmsg.ApiVersionsRequest))).ApiKeys {
 		s.versions[api.ApiKey] = api.MaxVersion
 	}
@@ -168,6 +187,9 @@ type connection struct {
 }
 
 func (s *transcript) connect() connection {
+	if s.cluster != nil {
+		return connection{s, &routedConn{script: s, open: map[string]connection{}}}
+	}
 	c, err := net.Dial("tcp", s.addr)
 	testkit.Must(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
@@ -181,6 +203,9 @@ func (c connection) send(req kmsg.Request) {
 		req.SetVersion(c.versions[req.Key()])
 	}
 	c.sent[req.Key()] = true
+	if routed, ok := c.Conn.(*routedConn); ok {
+		routed.selectBroker(req)
+	}
 	testkit.Must(c.t, c.SetDeadline(time.Now().Add(2*time.Minute)))
 	_, err := c.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("script")).AppendRequest(nil, req, 1))
 	testkit.Must(c.t, err)
@@ -230,7 +255,7 @@ func as[R kmsg.Response](t *testing.T, resp kmsg.Response) R {
 // ignored lists the fields that are not compared.
 var ignored = []string{
 	// Free text, and values that a broker generates.
-	"ErrorMessage", "ErrorRecords", "Brokers", "ClusterID", "ControllerID", "NodeID", "Port", "Leader", "Replicas", "ISR", "TopicID", "ProducerID",
+	"ErrorMessage", "ErrorRecords", "ClusterID", "ControllerID", "NodeID", "Port", "Leader", "TopicID", "ProducerID",
 	"Dir", "Size", "TotalBytes", "UsableBytes",
 	// Felix has no leader epochs, and its own requests and features.
 	"LeaderEpoch", "ApiKeys", "SupportedFeatures", "FinalizedFeatures", "FinalizedFeaturesEpoch",
@@ -254,6 +279,8 @@ func (s *transcript) record(path string, v reflect.Value) {
 			case !field.IsExported() || slices.Contains(ignored, name):
 			case name == "ErrorCode":
 				s.fields[path+"."+name] = "NONE"
+			case name == "Brokers" || name == "Replicas" || name == "ISR" || name == "OfflineReplicas": // brokers generate the IDs
+				s.fields[path+"."+name] = fmt.Sprint(value.Len(), " brokers")
 			case name == "RecordBatches":
 				s.fields[path+"."+name] = describeBatches(s.t, value.Bytes())
 			case strings.HasPrefix(path, "Produce") && name == "LogStartOffset": // Felix always reports -1, which means unknown

@@ -147,8 +147,11 @@ type testCluster struct {
 	kcat                kcat
 }
 
-// startTestCluster returns when the cluster has a Quorum stream "orders" with three shards.
-func startTestCluster(t *testing.T) testCluster {
+func rackOf(broker int) string { return fmt.Sprint("rack-", broker) }
+
+// startTestCluster returns when the cluster has a Quorum stream "orders" with three shards. Each broker gets the
+// flags.
+func startTestCluster(t *testing.T, flags ...string) testCluster {
 	t.Helper()
 	dir := t.TempDir()
 	_, err := run(t.Context(), "", felix, "dev-cluster", "--prepare", "--free-ports", "--data", dir)
@@ -161,7 +164,8 @@ func startTestCluster(t *testing.T) testCluster {
 	for i, config := range configs {
 		listen := testkit.FreeAddr(t)
 		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
-		brokers = append(brokers, serve(t, "--config", config, "--kafka", listen, "--kafka-advertise", addrs[i]))
+		args := []string{"--config", config, "--zone", rackOf(i), "--kafka", listen, "--kafka-advertise", addrs[i]}
+		brokers = append(brokers, serve(t, append(args, flags...)...))
 	}
 	contextFile := filepath.Join(dir, "context.yaml")
 	client := readContext(t, contextFile)

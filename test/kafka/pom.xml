@@ -1,4 +1,4 @@
-<!-- The jars that test/kafka/install.sh copies: Apache Kafka with its Java client, an older client, Streams, and Connect with Debezium. -->
+<!-- The jars that test/kafka/install.sh copies: Apache Kafka with its Java client, an older client, Streams, the tools, Spring, and Connect with Debezium. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.felix</groupId>
@@ -24,6 +24,18 @@
       <id>streams</id>
       <dependencies>
         <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>4.4.0</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>tools</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>4.4.0</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>spring</id>
+      <dependencies>
+        <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId><version>4.2.0</version></dependency>
       </dependencies>
     </profile>
     <profile>

@@ -62,7 +62,7 @@ func createTopics(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsReq
 }
 
 func (c connection) create(topic string, partitions int32) {
-	c.do(topic, createTopics(newTopic(topic, partitions, 1, "retention.ms", "-1")))
+	c.do(topic, createTopics(newTopic(topic, partitions, -1, "retention.ms", "-1")))
 	c.awaitPartitions(topic, partitions)
 }
 

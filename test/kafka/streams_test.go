@@ -24,11 +24,7 @@ func TestStreamsRebuildsStateFromCompactedChangelog(t *testing.T) {
 	})
 	t.Run("cluster that loses a broker", func(t *testing.T) {
 		c := startTestCluster(t)
-		app := balancesApp{t: t, kcat: c.kcat, settings: []string{
-			"bootstrap.servers=" + strings.Join(c.addrs, ","), "security.protocol=SASL_SSL", "sasl.mechanism=PLAIN",
-			"ssl.truststore.type=PEM", "ssl.truststore.location=" + c.caFile,
-			fmt.Sprintf(`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="dev" password=%q;`, c.token),
-		}}
+		app := balancesApp{t: t, kcat: c.kcat, settings: c.javaSettings()}
 		app.rebuildAfter(func() {
 			c.brokers[0].kill()
 			c.kcat[1] = c.addrs[1]
