@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -195,5 +196,30 @@ func TestGroupCountsExpiredTombstonesAsLost(t *testing.T) {
 		consume("new", 0, 2, 4)
 		consume("unstarted", 0, 1, 2, 4)
 		consume("slow", 1, 2, 4)
+	})
+}
+
+func TestGroupThatReadNothingMissesNoTombstone(t *testing.T) {
+	settings := eagerCompaction()
+	settings.TombstoneLifetime = admin.Duration(time.Second)
+	simulateCleaner(t, "Durable", settings, func(t *testing.T, f cleanerFixture) {
+		f.publish("a1")
+		g := f.Node("a").Client().Group(streamOf("s"), "late")
+		_, _, err := g.CreateWith(t.Context(), client.GroupConfig{Start: new(client.Latest())})
+		testkit.Must(t, err)
+		f.Node("a").Stop()
+		g = f.Node("a").Start().Client().Group(streamOf("s"), "late")
+		for _, round := range []struct {
+			publish, remaining string
+			lost               uint64
+		}{{"b1 b c1", "a1 c1", 0}, {"c d1", "a1 d1", 1}} {
+			f.publish(round.publish)
+			f.wantAfter(time.Minute, round.remaining)
+			d, err := g.Poll(t.Context(), 0, client.PollOptions{MaxRecords: 1, Wait: time.Second})
+			if err != nil || len(d) != 1 || d[0].Lost != round.lost {
+				t.Fatalf("poll after %q: got %+v, %v; want one record and %d lost", round.publish, d, err, round.lost)
+			}
+			testkit.Must(t, g.Ack(t.Context(), d[0]))
+		}
 	})
 }

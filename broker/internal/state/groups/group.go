@@ -49,6 +49,7 @@ type shardView struct {
 	stopwatch    stopwatch
 	oldest, tail uint64
 	cleaned      uint64 // see stream.Shard.Cleaned
+	compacts     bool   // whether compaction is enabled
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between    func(from, to uint64) uint64
 	controlRun span // the control records that end with the newest trim
@@ -90,7 +91,7 @@ type readResult struct {
 
 // create starts a missing group at the oldest record. The parent is the group on shard 0, and may be nil.
 func (g *group) create(parent *wire.GroupSettings) {
-	g.exists, g.next, g.horizon = true, g.at.oldest, g.at.cleaned
+	g.exists, g.next, g.horizon = true, g.at.oldest, g.at.initialHorizon(g.at.oldest)
 	g.createdShards = g.at.shards
 	if parent == nil || !parent.Exists || g.legacy {
 		return
@@ -166,6 +167,9 @@ func (g *group) countRemoved(offset uint64) {
 // skipRemoved passes over the unread records below offset, which retention has removed.
 func (g *group) skipRemoved(offset uint64) {
 	if offset > g.next {
+		if g.next <= g.at.first {
+			g.horizon = g.at.initialHorizon(offset)
+		}
 		records := g.recordsBetween(g.next, offset)
 		g.countLoss(records - min(records, g.dead.storedCopies(g.next, offset)))
 		g.skipTo(offset)
@@ -216,6 +220,10 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	if err != nil {
 		return err
 	}
+	horizon := g.at.cleaned
+	if !g.exists || g.horizon == unreadHorizon || offset == g.at.oldest {
+		horizon = g.at.initialHorizon(offset)
+	}
 	if !g.exists {
 		g.create(parent)
 		if start.Kind != wire.StartEarliest {
@@ -247,7 +255,7 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	if offset < g.next {
 		g.rewindHandover()
 	}
-	g.next, g.skipped, g.horizon = offset, 0, g.at.cleaned
+	g.next, g.skipped, g.horizon = offset, 0, horizon
 	return nil
 }
 

@@ -1,9 +1,27 @@
 package groups
 
+import "math"
+
+// unreadHorizon is the horizon of a group that has read no record, and so needs no tombstone.
+const unreadHorizon = math.MaxUint64
+
+// initialHorizon returns the horizon of a group at next that has read no record. A stored horizon needs format version 8,
+// so it is 0 without compaction, and if the position already shows that nothing was read.
+func (at *shardView) initialHorizon(next uint64) uint64 {
+	if at.cleaned > 0 || at.compacts && next > at.first {
+		return unreadHorizon
+	}
+	return 0
+}
+
 // readForDelivery reads records that the group may deliver, and updates its horizon.
 func (g *group) readForDelivery(from, end uint64, maxRecords, maxBytes int) (readResult, error) {
 	page, err := g.at.read(from, end, maxRecords, maxBytes)
-	if err == nil && (g.at.cleaned < g.horizon || g.next <= g.at.first) {
+	switch unread := g.horizon == unreadHorizon || g.next <= g.at.first; {
+	case err != nil:
+	case unread && len(page.records) == 0:
+		g.horizon = g.at.initialHorizon(page.next)
+	case unread || g.at.cleaned < g.horizon:
 		g.horizon = g.at.cleaned
 	}
 	return page, err

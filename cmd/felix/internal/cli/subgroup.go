@@ -52,7 +52,8 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	cfg.OnLost = func(shard uint32, records uint64) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.notice("the group lost %s of shard %d to retention, a trim or expired tombstones", term.Plural(records, "record"), shard)
+		r.notice("the group lost %s of shard %d to retention, a trim or expired tombstones; "+
+			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek the group to the start", term.Plural(records, "record"), shard)
 	}
 	var ready atomic.Int64 // number of shards that have been polled successfully
 	cfg.OnReady = func(uint32) {
