@@ -198,11 +198,15 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		if p.oldest <= at || p.next < f.upTo {
 			return errNoRecords
 		}
-		return f.reset(p.oldest)
+		if err := f.reset(p.oldest); err != nil || !f.done() {
+			return err
+		}
+		return f.fetchPage(ctx, c) // the empty log still needs the shard's newest time
 	case statusOK:
 	default:
 		return errNoRecords
 	}
+	newest := p.cutPlaceholder(at)
 	if p.next < f.upTo || len(p.records) == 0 && at < f.upTo {
 		return errNoRecords // the peer lacks the records too
 	}
@@ -214,6 +218,9 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		if err := f.reset(at); err != nil {
 			return err
 		}
+	}
+	if err := f.s.inheritNewestTime(newest); err != nil {
+		return err
 	}
 	switch restart, err := f.accept(&p); {
 	case err != nil:

@@ -110,6 +110,7 @@ func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 			p.status = statusUnreadable
 			g.cfg.Log.Warn("failed to read records requested by another broker", "shard", s.key, "from", q.from, "err", err)
 		}
+		p.addPlaceholder(q.from, new(s.log.Stats()))
 	}
 	g.cfg.Metrics.Sent(len(frames))
 	return p.append(out), frames

@@ -112,6 +112,10 @@ func (o *reopenableLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog
 	return o.log().Records(from, maxBytes, buf)
 }
 
+func (o *reopenableLog) CompactionMarks() seglog.CompactionMarks {
+	return stream.CompactionMarksOf(o.log())
+}
+
 // Close closes the log permanently.
 func (o *reopenableLog) Close() error {
 	o.mu.Lock()

@@ -13,8 +13,8 @@ type copyableLog interface {
 	AcceptCopy(source seglog.CompactionMarks, pageEnd uint64) (restart bool, err error)
 }
 
-func (s segments) StoredRecords(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
-	return s.l.StoredRecords(from, maxBytes, buf)
+func (s segments) RawRecords(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
+	return s.l.RawRecords(from, maxBytes, buf)
 }
 
 func (s segments) CompactionMarks() seglog.CompactionMarks { return s.l.CompactionMarks() }
@@ -57,7 +57,7 @@ func (s *shard) acceptCopy(p *page) (restart bool, _ error) {
 	return false, nil
 }
 
-// StoredPage is like Records, but leaves batches compressed.
+// StoredPage is like Records, but leaves batches compressed and sparse records packed.
 func (g *Group) StoredPage(key ShardKey, from uint64, maxBytes int) (Page, error) {
 	s := g.find(key)
 	if s == nil {

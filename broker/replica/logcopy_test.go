@@ -17,6 +17,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
@@ -280,4 +281,38 @@ func TestAdoptedRecordsReviveNoKey(t *testing.T) {
 			s.checkTable(k)
 		}
 	})
+}
+
+func TestInstallKeepsSparseRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newKeyedShard(t)
+		leader, absent := s.nodes[0], s.nodes[2]
+		absent.pause(true)
+		s.write(strings.Split("axbxcxdxexfxgxhxi", "")...)
+		s.purge(leader)
+		leader.snapshot()
+		testkit.Must(t, absent.install(leader))
+		want, _, err := s.logOf(leader).RawRecords(0, 1<<20, nil)
+		testkit.Must(t, err)
+		got, _, err := s.logOf(absent).RawRecords(0, 1<<20, nil)
+		if diff := cmp.Diff(want, got); diff != "" || err != nil || want[0].Kind != seglog.KindSparse {
+			t.Errorf("copy of a record of kind %d: %v (-want +got):\n%.2000s", want[0].Kind, err, diff)
+		}
+		absent.pause(false)
+		s.checkTable(absent)
+	})
+}
+
+func TestStagedCopyFormat(t *testing.T) {
+	t.Parallel()
+	c, source := &stagedCopy{fs: faultfs.New(1), path: "/" + seglog.StagedCopyName}, storedPage()
+	testkit.Must(t, c.create(1))
+	defer c.discard()
+	testkit.Must(t, c.append(source.records[:1], source.marks))
+	testkit.Must(t, c.append(source.records[1:], source.marks))
+	testkit.Must(t, c.commit())
+	file, err := vfs.ReadFile(c.fs, "/staged.copy")
+	testkit.Must(t, err)
+	golden(t, "staged-copy", file)
 }

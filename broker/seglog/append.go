@@ -42,7 +42,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 				return err
 			}
 		}
-		if r.Kind == KindCompacted {
+		if r.Kind == KindCompacted || r.Kind == KindSparse {
 			if err := l.requireCompacted(); err != nil {
 				return err
 			}
@@ -53,10 +53,6 @@ func (l *Log) append(recs []Record, logged bool) error {
 			}
 		}
 		next = r.Next()
-	}
-	recs = packCopied(recs)
-	for i := range recs {
-		r := &recs[i]
 		size += recordHeaderLen + int64(len(r.Frame))
 		if r.HasProducer {
 			size += producerLen
@@ -135,7 +131,7 @@ func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 		s.idxMu.Unlock()
 	}
 	saved := r.ExpandedSize() - len(r.Frame)
-	if r.Kind == kindSparse {
+	if r.Kind == KindSparse {
 		saved = sparseSavings(r.Frame)
 	}
 	if r.Compressed || saved > 0 {

@@ -52,6 +52,8 @@ type CompactOptions struct {
 	// Throttle is called with the size of each read and write, and with 0 before segments are replaced. It may block
 	// until ctx ends. An error ends the compaction.
 	Throttle func(ctx context.Context, bytes int) error
+	// Charge is called with the extra memory that rewriting a large record needs, and afterwards with its negative.
+	Charge func(bytes int64)
 	// Progress is called after segments are replaced and after each pass.
 	Progress func(CompactProgress)
 	// FS writes the new segments, so that they can have a lower claim on disk space than appends. It must be a view of

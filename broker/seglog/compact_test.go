@@ -218,7 +218,7 @@ func TestCompactionKeepsRecordKinds(t *testing.T) {
 			}
 			r := records[0]
 			size := r.ExpandedSize()
-			if r.Kind == kindSparse {
+			if r.Kind == KindSparse {
 				size, r.Compressed = parseSparseHeader(r.Frame).frameBytes, sparseSavings(r.Frame) > 0
 			}
 			if was.Kind != KindEvents && r.Kind != was.Kind || r.HasProducer != (at == point) || size > 1200 && r.Compressed != was.Compressed {

@@ -11,13 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // copyPage appends a page of src to dst under the copy rule, and reports whether dst had to restart instead.
 func copyPage(t *testing.T, dst, src *Log) (restart bool) {
 	t.Helper()
-	records, _, err := src.StoredRecords(dst.Next(), 300, nil)
+	records, _, err := src.RawRecords(dst.Next(), 300, nil)
 	if err == nil {
 		records, err = RecordsFrom(records, dst.Next())
 	}
@@ -145,7 +147,7 @@ func TestGoldenCompactedLog(t *testing.T) {
 	o := CompactOptions{Point: 6, Tombstones: 4}
 	mustCompact(t, l, o)
 	mustClose(t, l)
-	for _, name := range []string{segmentName(0), compactionName, segmentName(FeatureCompacted.base())} {
+	for _, name := range []string{segmentName(0), compactionName, spareStateName, segmentName(FeatureCompacted.base())} {
 		got, golden := []byte(hex.Dump(d.read(filepath.Join(diskDir, name)))), filepath.Join(goldenDir(compactedVersion), name+".hex")
 		if *update {
 			_ = os.MkdirAll(filepath.Dir(golden), dirPerm)
@@ -165,4 +167,23 @@ func FuzzCompactionMarks(f *testing.F) {
 			t.Fatalf("parse %x = %+v, which the input does not contain", b, m)
 		}
 	})
+}
+
+func TestPassReusesSpareState(t *testing.T) {
+	d, _, o := dirtyDisk(t, 1)
+	l, _ := mustOpen(t, d.compactConfig())
+	testkit.Must(t, l.Require(FeatureCompacted))
+	mustSeal(t, l)
+	d.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: faultfs.HasSuffix(spareStateName + ".tmp")})
+	if _, err := l.Compact(t.Context(), o); err != nil {
+		t.Errorf("compact after SaveState: got %v, want no second write of %s", err, spareStateName)
+	}
+}
+
+func TestInspectAcceptsReceipt(t *testing.T) {
+	d := goldenLog(t)
+	d.write(filepath.Join(diskDir, ReceiptName), []byte("{}"))
+	if report, err := Inspect(d.fs, diskDir); err != nil || len(report.Notes) > 0 {
+		t.Errorf("inspect: got the notes %q and %v, want none", report.Notes, err)
+	}
 }

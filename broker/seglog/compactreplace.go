@@ -68,10 +68,8 @@ func (w *replacement) encode(r *Record) {
 }
 
 func (w *replacement) add(ctx context.Context, r *Record) error {
-	if r.Kind != kindSparse || r.Base != w.next() { // checkRecord accepts only the kinds that callers may append
-		if err := checkRecord(r, w.next()); err != nil {
-			return err
-		}
+	if err := checkRecord(r, w.next()); err != nil {
+		return err
 	}
 	w.encodeSkipped()
 	if w.encode(r); len(w.buf) < compactPageBytes {

@@ -116,11 +116,14 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 	case r.Kind == KindCompacted:
 		w.skipTo(r.Next(), r.TimeMicros)
 		return nil
-	case r.Kind != KindEvents && r.Kind != kindSparse || r.Base >= c.end:
+	case r.Kind != KindEvents && r.Kind != KindSparse || r.Base >= c.end:
 		return w.add(ctx, r)
 	}
 	// A replay of only some of a producer's batches would rebuild a stale sequence.
 	r.HasProducer = false
+	if size := r.ExpandedSize(); size > maxSparseBytes {
+		defer c.charge(recodingCopies * size)()
+	}
 	s, err := c.encodeSurvivors(r, false)
 	if err != nil {
 		return err
@@ -129,7 +132,9 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 		return w.add(ctx, r)
 	}
 	if s.bytes > len(r.Frame)+max(len(r.Frame)/16, minWideSavings) { // the producer compressed harder, or more records together
+		release := c.charge(wideTableBytes + 2*min(r.ExpandedSize(), maxWideBytes))
 		wide, err := c.encodeSurvivors(r, true)
+		release()
 		if err != nil {
 			return err
 		}
@@ -148,12 +153,28 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 	return nil
 }
 
+const (
+	// recodingCopies estimates how many expanded copies of a record exist while it is rewritten.
+	recodingCopies = 3
+	// wideTableBytes estimates the wide encoder's memory besides its window, which is up to twice its input.
+	wideTableBytes = 5 << 20
+)
+
+// charge reports memory to CompactOptions.Charge until release is called.
+func (c *compactor) charge(bytes int) (release func()) {
+	if c.opts.Charge == nil {
+		return func() {}
+	}
+	c.opts.Charge(int64(bytes))
+	return func() { c.opts.Charge(-int64(bytes)) }
+}
+
 // minWideSavings is the growth of a record that justifies the memory and time of a second encoding.
 const minWideSavings = 4 << 10
 
 // encodeSurvivors returns the replacement of r. Its records are valid only if the pass removes an event.
 func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
-	s := &survivors{c: c, original: r, pending: sparseBuilder{wide: wide}}
+	s := &survivors{compressAll: c.compressAll, mayCompressBatch: c.l.Requires(FeatureCompressed), original: r, pending: sparseBuilder{wide: wide}}
 	err := visitParts(*r, func(part Record) error {
 		events, removed, err := c.selectSurvivors(&part)
 		s.removed += removed
@@ -161,7 +182,7 @@ func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
 		case err != nil:
 		case removed > 0:
 			sliceRuns(events, part.Base, c.kept, s.add)
-		case r.Kind == kindSparse && part.Kind == KindEvents:
+		case r.Kind == KindSparse && part.Kind == KindEvents:
 			if events, err = wire.FrameRecords(part.Frame); err == nil {
 				s.add(part.Base, events)
 			}

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 // storeSpareState durably stores a second copy of the newest state snapshot. Compacted records lack their producer
 // fields, so a replay cannot rebuild that snapshot. If it is already corrupt, the owner must call SaveState again.
+// The caller has synced the directory, so a copy that exists is durable.
 func (l *Log) storeSpareState() error {
 	if l.cfg.SnapshotState == nil || !l.Requires(FeatureCompacted) {
 		return nil
@@ -23,7 +25,10 @@ func (l *Log) storeSpareState() error {
 		return ErrNotSealed
 	}
 	if err == nil {
-		err = vfs.WriteFileAtomic(l.fs, filepath.Join(l.cfg.Dir, spareStateName), appendState(nil, base, l.cfg.Incarnation, state), filePerm)
+		path, spare := filepath.Join(l.cfg.Dir, spareStateName), appendState(nil, base, l.cfg.Incarnation, state)
+		if old, _ := vfs.ReadFile(l.fs, path); !bytes.Equal(old, spare) { // an unreadable copy is replaced
+			err = vfs.WriteFileAtomic(l.fs, path, spare, filePerm)
+		}
 	}
 	if err != nil {
 		return l.wrapNonFatal("copy the state snapshot", err)

@@ -36,8 +36,12 @@ func (r *Record) Compress() Record {
 	return out
 }
 
-// ExpandedSize returns the length of Frame after Expand.
+// ExpandedSize returns the length of Frame after Expand, or the size of a sparse record's parts.
 func (r *Record) ExpandedSize() int {
+	if r.Kind == KindSparse {
+		h := parseSparseHeader(r.Frame)
+		return max(h.frameBytes, h.rawBytes)
+	}
 	if r.Compressed {
 		return batchzip.FrameSize(r.Frame)
 	}
@@ -73,7 +77,7 @@ func (v *savings) add(pos int64, bytes int) {
 func (h *recordHeader) noteBody(body []byte) {
 	if h.compressed {
 		h.saved = batchzip.FrameSize(body) - len(body)
-	} else if h.kind == kindSparse {
+	} else if h.kind == KindSparse {
 		h.saved, h.sparseBody = sparseSavings(body), body
 	}
 }

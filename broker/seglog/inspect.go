@@ -215,7 +215,7 @@ func (row *SegmentReport) countRecords(sc *scanner, visit func(Record) error) er
 			return err
 		}
 		row.Records++
-		if h.kind != KindEvents && h.kind != kindSparse {
+		if h.kind != KindEvents && h.kind != KindSparse {
 			row.Hidden++
 		}
 		t := time.UnixMicro(h.time)
@@ -240,7 +240,7 @@ func (in *inspector) noteLeftovers() {
 		in.addNote("%s is incomplete", name)
 	}
 	for _, name := range in.listing.other {
-		if name != StateDirName {
+		if name != StateDirName && name != ReceiptName {
 			in.addNote("%s is not part of the log", name)
 		}
 	}

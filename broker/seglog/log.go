@@ -118,6 +118,9 @@ type Log struct {
 	rollBlocked atomic.Bool // whether the last roll that retention attempted failed on a full disk
 	head        headRecord  // cached first retained record, for age checks; guarded by trimMu
 
+	// removedTime is the newest time when the log was last emptied, and storedTime its durable value. Guarded by trimMu.
+	removedTime, storedTime int64
+
 	removedRun  skippedRun                 // control records at the end of the deleted part of the log; guarded by trimMu
 	lastSkipped atomic.Pointer[skippedRun] // the last result of Skips.Rewind
 

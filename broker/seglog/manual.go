@@ -135,6 +135,7 @@ func (l *Log) clearSegments(base uint64) {
 	l.compaction.marks.Store(nil)
 	l.compaction.copyEnd, l.compaction.covered = 0, nil
 	l.lastSkipped.Store(nil)
+	l.removedTime, l.storedTime = 0, 0
 	l.unlinking, l.badTail, l.head, l.removedRun = nil, false, headRecord{}, skippedRun{}
 	l.pendingRepair = &repair{purge: true}
 }

@@ -22,6 +22,7 @@ const (
 	spareStateName  = "compaction.state"
 	startName       = "start.mark"
 	skippedName     = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
+	newestName      = "newest" + vfs.TempSuffix      // likewise
 	newSegmentName  = "segment" + vfs.TempSuffix     // a segment that a roll is creating
 	replacementName = "compacted" + vfs.TempSuffix   // a segment that compaction is writing
 	preparedName    = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
@@ -31,6 +32,9 @@ const (
 // StagedCopyName is the file in a log's directory in which the owner may collect records that will replace the log's.
 // Reset leaves the file, and Remove deletes it.
 const StagedCopyName = "staged.copy"
+
+// ReceiptName is the file in a log's directory in which the owner records the moves that brought the log there.
+const ReceiptName = "RECEIVED"
 
 func segmentName(base uint64) string { return fmt.Sprintf("%0*d%s", baseDigits, base, segmentSuffix) }
 
@@ -51,6 +55,7 @@ type dirListing struct {
 	hasDurableMark bool
 	hasStartMark   bool
 	hasSkipped     bool
+	hasNewest      bool
 	hasCompaction  bool
 	hasSpareState  bool
 	hasStagedCopy  bool
@@ -62,6 +67,9 @@ func (ls *dirListing) auxiliaryFiles() []string {
 	names := slices.Clone(ls.keyRuns)
 	if ls.hasSkipped {
 		names = append(names, skippedName)
+	}
+	if ls.hasNewest {
+		names = append(names, newestName)
 	}
 	if ls.hasSpareState {
 		names = append(names, spareStateName)
@@ -109,6 +117,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasDurableMark = true
 		case name == skippedName:
 			ls.hasSkipped = true
+		case name == newestName:
+			ls.hasNewest = true
 		case name == compactionName:
 			ls.hasCompaction = true
 		case name == spareStateName:

@@ -58,6 +58,7 @@ func (l *Log) punchOldest() error {
 		default:
 			start = e
 			l.rememberSkipped(start.offset)
+			l.rememberNewestTime(s, start.offset)
 		}
 	}
 	// punchedPos is 0 after Open, so the last punch is repeated in case a crash interrupted it.

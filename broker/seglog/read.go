@@ -279,7 +279,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			// A limit that was chosen before the compaction can lie inside the record.
 			c.skipCompacted(min(h.next(), limit), len(out) == 0, page)
 		}
-		sparse := h.kind == kindSparse
+		sparse := h.kind == KindSparse
 		if h.next() > limit && !sparse {
 			return 0, true, nil
 		}
@@ -357,7 +357,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 
 // frameBytes returns the size of the frames in a compressed or sparse record, or 0 if too little of its body is given.
 func (h *recordHeader) frameBytes(body []byte) int {
-	if h.kind == kindSparse {
+	if h.kind == KindSparse {
 		return parseSparseHeader(body).frameBytes
 	}
 	return batchzip.FrameSize(body)

@@ -24,6 +24,9 @@ const (
 	KindGap Kind = 3
 	// KindCompacted skips offsets whose events compaction removed. It has no body.
 	KindCompacted Kind = 4
+	// KindSparse stores runs of events that share an append time, and the removed offsets between them. Only RawRecords
+	// yields it. Other reads yield its parts; see Record.EachPart.
+	KindSparse Kind = 5
 )
 
 // Record is one entry of the log: a batch of events or a control record.
@@ -36,8 +39,8 @@ type Record struct {
 	Producer    uint64
 	Sequence    uint64
 	Frame       []byte
-	// Compressed means that Frame is a compressed batch instead of a wire frame. Only StoredRecords, ScanStored and
-	// Config.OnRecover yield such records.
+	// Compressed means that Frame is a compressed batch instead of a wire frame. Only RawRecords, StoredRecords,
+	// ScanStored and Config.OnRecover yield such records.
 	Compressed bool
 }
 
@@ -47,7 +50,7 @@ func (r *Record) Next() uint64 { return nextOffset(r.Kind, r.Base, r.Count) }
 // HasMetadata reports whether the record is a batch with keys, headers or publishers.
 func (r *Record) HasMetadata() bool {
 	if r.Kind != KindEvents {
-		return false
+		return r.Kind == KindSparse // only keyed batches are compacted
 	}
 	if r.Compressed {
 		b, err := batchzip.Parse(r.Frame)
@@ -58,22 +61,35 @@ func (r *Record) HasMetadata() bool {
 }
 
 // Validate returns the error with which a log that ends at r.Base would reject the record, or nil.
-// Unlike an append, it also decompresses a compressed batch.
+// Unlike an append, it also decompresses a compressed batch or a sparse record.
 func (r *Record) Validate() error {
-	if err := checkRecord(r, r.Base); err != nil || !r.Compressed {
+	switch err := checkRecord(r, r.Base); {
+	case err != nil:
 		return err
+	case r.Kind == KindSparse:
+		return verifySparse(r)
+	case r.Compressed:
+		return batchzip.Verify(r.Frame)
 	}
-	return batchzip.Verify(r.Frame)
+	return nil
 }
 
 // RecordsFrom returns the suffix of records, which must be contiguous, that starts at offset. If offset is inside a
 // batch or a KindCompacted record, RecordsFrom modifies that element of records so that it contains only the rest.
+// The rest of a sparse record can be several records.
 func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	for len(records) > 0 && records[0].Next() <= offset {
 		records = records[1:]
 	}
 	if len(records) > 0 && records[0].Base < offset && records[0].Kind == KindCompacted {
 		records[0] = CompactedRecord(offset, uint32(records[0].Next()-offset), records[0].TimeMicros)
+	}
+	if len(records) > 0 && records[0].Base < offset && records[0].Kind == KindSparse {
+		rest, err := sliceSparse(&records[0], offset)
+		if err != nil {
+			return nil, err
+		}
+		return append(rest, records[1:]...), nil
 	}
 	if len(records) == 0 || records[0].Base >= offset || records[0].Kind != KindEvents {
 		return records, nil
@@ -204,7 +220,7 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 		return recordHeader{}, errBadHeader
 	}
 	if kind != KindEvents && (kind != KindGenerationStart || h.count != 1) && (kind != KindGap || !validGap(h.base, h.count)) &&
-		(kind != KindCompacted || bodyLen != 0 || flags != 0) && (kind != kindSparse || bodyLen <= sparseHeaderLen || flags != 0) {
+		(kind != KindCompacted || bodyLen != 0 || flags != 0) && (kind != KindSparse || bodyLen <= sparseHeaderLen || flags != 0) {
 		return recordHeader{}, errBadHeader
 	}
 	h.bodyLen = int(bodyLen)
@@ -264,6 +280,10 @@ func checkRecord(r *Record, want uint64) error {
 	case KindCompacted:
 		if r.Count == 0 || len(r.Frame) > 0 || r.HasProducer {
 			return fmt.Errorf("seglog: append: the compacted record at offset %d must span an offset and have no body or producer", r.Base)
+		}
+	case KindSparse:
+		if r.Count == 0 || r.HasProducer || len(r.Frame) <= sparseHeaderLen || parseSparseHeader(r.Frame).rawBytes == 0 {
+			return fmt.Errorf("seglog: append at offset %d: %w", r.Base, errBadSparse)
 		}
 	case KindGap:
 		if !validGap(r.Base, r.Count) {

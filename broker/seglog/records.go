@@ -22,6 +22,12 @@ func (l *Log) StoredRecords(from uint64, maxBytes int, buf []byte) ([]Record, []
 	return l.readRecords(from, maxBytes, buf, formStored)
 }
 
+// RawRecords is like StoredRecords, but does not unpack sparse records. A log that appends the result is no larger than
+// its source, which encoding the parts again could not ensure.
+func (l *Log) RawRecords(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
+	return l.readRecords(from, maxBytes, buf, formRaw)
+}
+
 // recordForm selects how far a read decodes records.
 type recordForm int
 
@@ -103,8 +109,8 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 			continue
 		}
 		size := len(body)
-		unpack := h.kind == kindSparse && form != formRaw
-		if unpack { // a page ends before the record if possible, so that a copy can pack all of its parts again
+		unpack := h.kind == KindSparse && form != formRaw
+		if unpack { // a page ends before the record if possible, so that it is decompressed only once
 			size = parseSparseHeader(body).frameBytes
 		} else if form == formExpanded {
 			size += h.saved

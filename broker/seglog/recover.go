@@ -53,7 +53,7 @@ func (l *Log) recover() (Recovery, error) {
 	} else if err := l.recoverSegments(segs, floor, &rec); err != nil {
 		return rec, err
 	}
-	if err := errors.Join(l.restoreOldest(&ls), l.restoreSkipped(&ls), l.restoreCompactionMarks(&ls)); err != nil {
+	if err := errors.Join(l.restoreOldest(&ls), l.restoreSkipped(&ls), l.restoreRemovedTime(&ls), l.restoreCompactionMarks(&ls)); err != nil {
 		return rec, err
 	}
 	l.synced.Store(l.next.Load())

@@ -65,7 +65,7 @@ func (l *Log) scanSkipped(s *segment, offset uint64) (from uint64, sawEvent bool
 	from = offset
 	reached := false
 	_, err = l.findRecord(s, func(e indexEntry) bool { return e.offset < offset }, func(h *recordHeader, _ int64) bool {
-		if from = min(from, h.base); h.kind == KindEvents || h.kind == kindSparse {
+		if from = min(from, h.base); h.kind == KindEvents || h.kind == KindSparse {
 			from, sawEvent = h.lastEventEnd(offset), true
 		}
 		reached = h.next() >= offset

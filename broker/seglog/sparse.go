@@ -10,12 +10,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A sparse record stores runs of events that share an append time, and the removed offsets between them. It never leaves
-// this package: readers receive its parts, which are plain batches and KindCompacted records. The layout is in
-// docs/internals/formats/compaction.md.
+// The layout of a sparse record is in docs/internals/formats/compaction.md.
 const (
-	kindSparse Kind = 5
-
 	sparseHeaderLen = 9
 	// maxSparseBytes limits the frames of a sparse record, because a read of any part decompresses all of them.
 	maxSparseBytes = 256 << 10
@@ -101,13 +97,13 @@ func (b *sparseBuilder) record(timeMicros int64, compressAbove int) Record {
 			body = small
 		}
 	}
-	return Record{Kind: kindSparse, Base: b.base, Count: uint32(b.next - b.base), TimeMicros: timeMicros, Frame: body}
+	return Record{Kind: KindSparse, Base: b.base, Count: uint32(b.next - b.base), TimeMicros: timeMicros, Frame: body}
 }
 
 // eachPart visits the parts of a sparse record that end after from, until the callback returns false or an error. A
 // part's frame is valid only during the call. Any other record is its own only part.
 func (r *Record) eachPart(from uint64, visit func(Record) (more bool, err error)) error {
-	if r.Kind != kindSparse {
+	if r.Kind != KindSparse {
 		_, err := visit(*r)
 		return err
 	}

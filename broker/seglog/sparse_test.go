@@ -37,7 +37,9 @@ func TestScatteredRemovalsShrinkLogAndCopy(t *testing.T) {
 		parts, _, err := l.StoredRecords(0, 1<<20, nil)
 		testkit.Must(t, err)
 		copied, _ := mustOpen(t, d.config())
-		mustAppend(t, copied, parts...)
+		raw, _, err := l.RawRecords(0, 1<<20, nil)
+		testkit.Must(t, err)
+		mustAppend(t, copied, raw...)
 		t.Logf("%s: %d bytes became %d, and %d in a copy", name, before, l.size(), copied.size())
 		for _, l := range []*Log{l, copied} {
 			if l.size() > before {
@@ -65,15 +67,52 @@ func TestScatteredRemovalsShrinkLogAndCopy(t *testing.T) {
 	}
 }
 
-// sparseParts returns records that an append packs into one sparse record of 7 offsets.
+// sparseParts returns records that fit in one sparse record of 7 offsets.
 func sparseParts(base uint64) []Record {
 	return []Record{compressibleBatch(base, 2), CompactedRecord(base+2, 3, 1), compressibleBatch(base+5, 2)}
+}
+
+// pack returns the batches among parts as one sparse record.
+func pack(t testing.TB, parts ...Record) Record {
+	var b sparseBuilder
+	for _, r := range parts {
+		if r.Kind == KindEvents {
+			run, err := wire.FrameRecords(r.Frame)
+			testkit.Must(t, err)
+			b.add(r.Base, run)
+		}
+	}
+	return b.record(parts[0].TimeMicros, 0)
+}
+
+func unpack(t *testing.T, records ...Record) (parts []Record) {
+	for _, r := range records {
+		testkit.Must(t, r.Validate())
+		testkit.Must(t, r.EachPart(func(part Record) error {
+			part.Frame = bytes.Clone(part.Frame)
+			parts = append(parts, part)
+			return nil
+		}))
+	}
+	return parts
+}
+
+func TestSparseRecordIsSlicedLikeItsParts(t *testing.T) {
+	for from := range uint64(8) {
+		want, err := RecordsFrom(append(sparseParts(0), generation(7)), from)
+		testkit.Must(t, err)
+		got, err := RecordsFrom([]Record{pack(t, sparseParts(0)...), generation(7)}, from)
+		testkit.Must(t, err)
+		if diff := cmp.Diff(want, unpack(t, got...), cmp.Comparer(bytes.Equal)); diff != "" {
+			t.Errorf("records from %d (-want +got):\n%s", from, diff)
+		}
+	}
 }
 
 func TestSparseRecordReadsLikeItsParts(t *testing.T) {
 	packed, _ := mustOpen(t, newDisk(t).config())
 	apart, _ := mustOpen(t, Config{FS: newDisk(t).fs, Dir: diskDir})
-	mustAppend(t, packed, sparseParts(0)...)
+	mustAppend(t, packed, pack(t, sparseParts(0)...))
 	for _, r := range sparseParts(0) {
 		mustAppend(t, apart, r)
 	}
@@ -96,7 +135,7 @@ func TestSparseRecordReadsLikeItsParts(t *testing.T) {
 
 // Only the header of the second record shows that the corrupt first record was durable.
 func TestCorruptionBeforeCompressedRecordIsNotTornTail(t *testing.T) {
-	for name, r := range map[string]Record{"compressed": new(compressibleBatch(1, 5)).Compress(), "sparse": packCopied(sparseParts(1))[0]} {
+	for name, r := range map[string]Record{"compressed": new(compressibleBatch(1, 5)).Compress(), "sparse": pack(t, sparseParts(1)...)} {
 		d, seed := newDisk(t), seedOf(testIncarnation, 0)
 		l, _ := mustOpen(t, d.config())
 		mustClose(t, l)
@@ -115,7 +154,7 @@ func FuzzSparseRecord(f *testing.F) {
 	var b sparseBuilder
 	b.add(0, wire.RecordsOf([]byte("a")))
 	b.add(6, wire.RecordsOf([]byte("b")))
-	for _, body := range [][]byte{b.record(1, maxSparseBytes).Frame, packCopied(sparseParts(0))[0].Frame} {
+	for _, body := range [][]byte{b.record(1, maxSparseBytes).Frame, pack(f, sparseParts(0)...).Frame} {
 		f.Add(body)
 		for i := range body {
 			f.Add(body[:i])
@@ -124,7 +163,7 @@ func FuzzSparseRecord(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var next uint64
-		err := visitParts(Record{Kind: kindSparse, Count: 7, Frame: body}, func(part Record) error {
+		err := visitParts(Record{Kind: KindSparse, Count: 7, Frame: body}, func(part Record) error {
 			if part.Base != next || part.Count == 0 || part.Next() > 7 {
 				t.Fatalf("part = [%d, %d), want a start of [%d, 7)", part.Base, part.Next(), next)
 			}
@@ -134,13 +173,18 @@ func FuzzSparseRecord(f *testing.F) {
 		if err == nil && next != 7 {
 			t.Fatalf("the parts end at %d, want 7", next)
 		}
+		if r := (Record{Kind: KindSparse, Count: 7, Frame: body}); r.Validate() == nil {
+			if rest, sliceErr := RecordsFrom([]Record{r}, 1); err != nil || sliceErr != nil || rest[0].Base != 1 {
+				t.Fatalf("read and slice a valid record: got %v and %v, want no errors and offset 1", err, sliceErr)
+			}
+		}
 	})
 }
 
-func TestCopyCompressesRunAfterFullSparseRecord(t *testing.T) {
+func TestCursorAsksBeforeExpandingSparseRecord(t *testing.T) {
 	l, _ := mustOpen(t, newDisk(t).config())
 	last := compressibleBatch(402, 200)
-	mustAppend(t, l, compressibleBatch(0, 200), CompactedRecord(200, 1, 1), compressibleBatch(201, 200), CompactedRecord(401, 1, 1), last)
+	mustAppend(t, l, pack(t, compressibleBatch(0, 200), compressibleBatch(201, 200)), CompactedRecord(401, 1, 1), pack(t, last))
 	if got, limit := l.size(), int64(len(last.Frame)/2); got > limit {
 		t.Errorf("size after the append = %d, want at most %d", got, limit)
 	}

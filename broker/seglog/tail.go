@@ -118,7 +118,7 @@ func searchLaterHeaders(f vfs.File, from, size int64, seed uint32, next uint64) 
 // headerAt returns the valid header at the start of b, unless its base is below the given offset. It rejects most
 // positions without computing a checksum.
 func headerAt(b []byte, seed uint32, next uint64) (recordHeader, bool) {
-	if kind := Kind(b[16]); kind > kindSparse || b[17]&^(flagProducer|flagCompressed) != 0 || b[18]|b[19] != 0 {
+	if kind := Kind(b[16]); kind > KindSparse || b[17]&^(flagProducer|flagCompressed) != 0 || b[18]|b[19] != 0 {
 		return recordHeader{}, false
 	}
 	if binary.BigEndian.Uint64(b[20:]) < next {

@@ -1,9 +1,6 @@
 package seglog
 
-import (
-	"slices"
-	"sort"
-)
+import "sort"
 
 // Times maps the offsets of consecutive batches to their append times.
 type Times []timeChange
@@ -31,29 +28,4 @@ func (t Times) At(offset uint64) int64 {
 		return 0
 	}
 	return t[i-1].micros
-}
-
-// findNewestTime sets newestTime after recovery, from the newest segment that has records.
-func (l *Log) findNewestTime() {
-	for _, s := range slices.Backward(*l.segs.Load()) {
-		x := s.idx
-		if x == nil {
-			var err error
-			if x, err = readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation); err != nil {
-				if s.following.Load() == nil || s.headerErr != nil { // the log is corrupt
-					continue
-				}
-				// Compaction deletes an index before it replaces the segment, so rebuild the index.
-				if newest, err := l.newestTimeOf(s); err == nil && newest > 0 {
-					l.newestTime.Store(newest)
-					return
-				}
-				continue // fall back to an older segment, whose time is a lower bound
-			}
-		}
-		if x.records > 0 {
-			l.newestTime.Store(x.newest)
-			return
-		}
-	}
 }

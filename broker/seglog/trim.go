@@ -35,10 +35,15 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 		}
 		s := (*l.segs.Load())
 		if len(s) < 2 || s[1].base > min(offset, l.synced.Load(), l.stateFrom.Load()) {
-			return removed, l.punchOldest()
+			err := l.punchOldest()
+			if err := l.storeRemovedTime(); err != nil {
+				l.log.Debug("failed to store the newest time; retrying at the next trim", "dir", l.cfg.Dir, "err", err)
+			}
+			return removed, err
 		}
 		oldest := s[0]
 		l.rememberSkipped(s[1].base)
+		l.rememberNewestTime(oldest, s[1].base)
 		l.detachOldest()
 		oldest.retire(true)
 		l.unlinking = oldest

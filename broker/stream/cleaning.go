@@ -92,3 +92,22 @@ func (s *Subscription) forgetRemovedLag() {
 		s.shard.blockers.signal()
 	}
 }
+
+// CompactionMarksOf returns log.Stats().Compaction. It prefers the log's CompactionMarks method, which is cheaper.
+func CompactionMarksOf(log Log) seglog.CompactionMarks {
+	if l, ok := log.(interface{ CompactionMarks() seglog.CompactionMarks }); ok {
+		return l.CompactionMarks()
+	}
+	return log.Stats().Compaction
+}
+
+// compactionMarks returns the marks of the local log, or the zero value if there is none.
+func (s *Shard) compactionMarks() seglog.CompactionMarks {
+	switch store := s.store.(type) {
+	case *durableShard:
+		return CompactionMarksOf(store.log)
+	case *replicaShard:
+		return CompactionMarksOf(store.log)
+	}
+	return seglog.CompactionMarks{}
+}

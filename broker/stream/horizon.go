@@ -25,7 +25,7 @@ func (s *Shard) Cleaned() uint64 {
 	if s.store.isRemote() {
 		return s.cleaning.sourceCleaned.Load()
 	}
-	marks := s.store.logStats().Compaction
+	marks := s.compactionMarks()
 	if before := s.cleaning.cleanedBeforePass.Load(); before != nil { // memory can still have the removed values
 		marks.Cleaned = min(marks.Cleaned, *before)
 	}
@@ -33,7 +33,7 @@ func (s *Shard) Cleaned() uint64 {
 }
 
 // Purged returns the offset below which the local log may lack tombstones. Call it after the read that it describes.
-func (s *Shard) Purged() uint64 { return s.store.logStats().Compaction.Purged }
+func (s *Shard) Purged() uint64 { return s.compactionMarks().Purged }
 
 // AdoptHorizon raises a mirror's Cleaned to a horizon that its source has issued. Earlier offsets are then read from the
 // source.

@@ -114,7 +114,7 @@ func (a *appender) advancePastImport(records []seglog.Record) {
 	for _, r := range records {
 		a.producers.replay(r)
 		a.next = r.Next()
-		if r.Kind == seglog.KindEvents {
+		if r.Kind == seglog.KindEvents || r.Kind == seglog.KindSparse {
 			a.staging.end = a.next // the ring must not report these offsets as skipped
 		}
 	}

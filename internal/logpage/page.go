@@ -96,7 +96,11 @@ func Split(b []byte) (records []seglog.Record, _ error) {
 }
 
 // Events returns the events of a record, and decompresses them if necessary. A control record has none.
+// The caller must unpack a sparse record first.
 func Events(r *seglog.Record) (wire.Records, error) {
+	if r.Kind == seglog.KindSparse {
+		return wire.Records{}, errors.New("the events of a sparse record are not contiguous")
+	}
 	if r.Kind != seglog.KindEvents {
 		return wire.Records{}, nil
 	}
@@ -140,7 +144,7 @@ func validate(r *seglog.Record) error {
 	if r.Count == 0 || r.ExpandedSize() > wire.OffsetFrameOverhead+wire.MaxRecordsBytes {
 		return fmt.Errorf("invalid size: %d offsets in %d bytes", r.Count, r.ExpandedSize())
 	}
-	if err := r.Validate(); err != nil {
+	if err := r.Validate(); err != nil || r.Kind == seglog.KindSparse {
 		return err
 	}
 	_, err := Events(r)

@@ -68,11 +68,11 @@ type Log struct {
 	PlainValues, Removals int // values outside compressed batches, and compacted offsets
 }
 
-func (l *Log) add(r *seglog.Record) error {
+func (l *Log) add(r seglog.Record) error {
 	if r.Kind == seglog.KindCompacted {
 		l.Removals += int(r.Count)
 	}
-	events, err := logpage.Events(r)
+	events, err := logpage.Events(&r)
 	attributes := events.Meta.Reader(0)
 	for _, value := range events.All() {
 		a := attributes.Next()
@@ -102,7 +102,7 @@ func (k *Table) read(ctx context.Context, api *admin.Client) (Log, error) {
 		}
 		records, err := logpage.Parse(page.Records)
 		for i := 0; err == nil && i < len(records); i++ {
-			from, err = records[i].Next(), log.add(&records[i])
+			from, err = records[i].Next(), records[i].EachPart(log.add)
 		}
 		if err != nil {
 			return log, err

@@ -179,6 +179,10 @@ type monitoredLog struct {
 	onClose func()
 }
 
+func (w monitoredLog) CompactionMarks() seglog.CompactionMarks {
+	return stream.CompactionMarksOf(w.Log)
+}
+
 func (w monitoredLog) Close() error {
 	if w.onClose != nil {
 		defer w.onClose()

@@ -57,6 +57,7 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 	s.Cleaning().SetStatus(s.status)
 	err = s.Clean(ctx, s.Segments, o.Point, func(ctx context.Context) error {
 		o.Throttle = c.throttle(s)
+		o.Charge = func(n int64) { c.Memory.Charge(memory.Replication, n) } // a rejection would stall every pass at that record
 		done, err := s.Segments.Compact(ctx, o)
 		s.status.RemovedBytes += max(done.FreedBytes, 0)
 		return err

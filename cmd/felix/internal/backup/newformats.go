@@ -13,7 +13,7 @@ import (
 
 // explainRejectedRecords adds the remedy to the error of an import. Earlier releases reject newer formats as malformed.
 func explainRejectedRecords(err error, records []seglog.Record) error {
-	if isInvalidRequest(err) && slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind == seglog.KindCompacted }) {
+	if isInvalidRequest(err) && slices.ContainsFunc(records, logpage.IsCompacted) {
 		return needsVersion(8, err, "compacted logs")
 	}
 	if isInvalidRequest(err) && slices.ContainsFunc(records, func(r seglog.Record) bool {

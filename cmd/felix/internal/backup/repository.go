@@ -141,9 +141,12 @@ func (r *Repository) readChunk(ctx context.Context, c chunk) ([]seglog.Record, e
 // countEvents returns the number of records that subscribers would receive.
 func countEvents(records ...seglog.Record) (n int) {
 	for i := range records {
-		if records[i].Kind == seglog.KindEvents {
-			n += int(records[i].Count)
-		}
+		_ = records[i].EachPart(func(part seglog.Record) error { // the records were validated when they were read
+			if part.Kind == seglog.KindEvents {
+				n += int(part.Count)
+			}
+			return nil
+		})
 	}
 	return n
 }

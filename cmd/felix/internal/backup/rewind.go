@@ -139,16 +139,19 @@ func (t shardTable) undoTrims(next uint64, earlier shardTable) {
 // undoByOffset returns the encoded changes that undo each commit among records.
 func undoByOffset(records []seglog.Record) (map[uint64][]byte, error) {
 	undo := make(map[uint64][]byte)
-	for i := range records {
-		events, err := logpage.Events(&records[i])
-		if err != nil {
-			return nil, err
-		}
+	collect := func(r seglog.Record) error {
+		events, err := logpage.Events(&r)
 		attributes := events.Meta.Reader(0)
 		for n := range uint64(events.Count) {
 			if a := attributes.Next(); len(a.Private) > 0 {
-				undo[records[i].Base+n] = a.Private
+				undo[r.Base+n] = slices.Clone(a.Private)
 			}
+		}
+		return err
+	}
+	for i := range records {
+		if err := records[i].EachPart(collect); err != nil {
+			return nil, err
 		}
 	}
 	return undo, nil

@@ -78,7 +78,7 @@ func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	switch c := p.Compaction; {
 	case max(from, p.OldestOffset) < c.Point:
 		result.marks = compactionMarks{Point: c.Point, Cleaned: c.Cleaned, Purged: c.Purged}
-	case slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind == seglog.KindCompacted }):
+	case slices.ContainsFunc(records, logpage.IsCompacted):
 		err = errors.New("the response has compacted records but no Felix-Compaction header for them; check that no proxy removes it")
 	}
 	return result, err
@@ -218,7 +218,10 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 // tailDigest identifies the last offset of a record by its position, time and payload. It does not
 // depend on how a replica grouped events into records.
 func tailDigest(r seglog.Record) (string, error) {
-	r, err := r.Expand()
+	r, err := r.PartAt(r.Next() - 1)
+	if err == nil {
+		r, err = r.Expand()
+	}
 	if err != nil {
 		return "", err
 	}

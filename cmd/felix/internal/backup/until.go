@@ -314,6 +314,9 @@ func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (r
 	if err == nil {
 		records, err = seglog.RecordsFrom(records, offset)
 	}
+	if err == nil {
+		records[0], err = records[0].PartAt(offset)
+	}
 	if err != nil {
 		return recordID{}, err
 	}

@@ -177,6 +177,10 @@ type spaceCheckedLog struct {
 	memory *statemem.Pool
 }
 
+func (l spaceCheckedLog) CompactionMarks() seglog.CompactionMarks {
+	return stream.CompactionMarksOf(l.Log)
+}
+
 func (l spaceCheckedLog) checkSpace() error {
 	if err := l.memory.CheckWAL(); err != nil {
 		return err

@@ -149,8 +149,8 @@ func (l replicaLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Rec
 	return l.segments.Records(from, maxBytes, buf)
 }
 
-func (l replicaLog) StoredRecords(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
-	return l.segments.StoredRecords(from, maxBytes, buf)
+func (l replicaLog) RawRecords(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
+	return l.segments.RawRecords(from, maxBytes, buf)
 }
 
 func (l replicaLog) CompactionMarks() seglog.CompactionMarks { return l.segments.CompactionMarks() }
@@ -160,3 +160,7 @@ func (l replicaLog) AcceptCopy(source seglog.CompactionMarks, pageEnd uint64) (r
 }
 
 func (l replicaLog) Err() error { return l.segments.Err() }
+
+func (l replicaLog) InheritNewestTime(micros int64) error {
+	return l.segments.InheritNewestTime(micros)
+}
