@@ -140,3 +140,23 @@ func TestReplicaAbsentBeyondTheTombstoneLifetime(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactedShardMovesBackAfterChainedMoves(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		table := f.fillCompacted()
+		m := f.moveAndStopFormerOwner(func(testMove) {})
+		f.purge(table, "31")
+		third := f.Members()[slices.IndexFunc(f.Members(), func(n *simcluster.Node) bool { return n != m.from && n != m.to })]
+		time.Sleep(10 * time.Second) // the stopped broker may have led the metadata group
+		f.beginTo(third)
+		f.await("the third owner serves", func() bool { return f.shard(third) != nil })
+		m.from.Start()
+		f.AwaitInSync()
+		f.beginTo(m.from)
+		f.settle()
+		if f.owner() != m.from {
+			t.Errorf("owner after the move back: got %s, want %s", f.owner().Name, m.from.Name)
+		}
+		table.Verify(m.from.Admin())
+	})
+}

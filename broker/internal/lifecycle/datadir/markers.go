@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 )
 
@@ -22,7 +25,7 @@ const (
 	// not modify its copy, even after a restart.
 	transferMarkerFile = "HANDED"
 	// receiptFile is the transfer marker that made this broker the owner of a compacted shard.
-	receiptFile = "RECEIVED"
+	receiptFile = seglog.ReceiptName
 )
 
 // MarkDeleted writes the deletion marker into a stream's directory.
@@ -63,6 +66,15 @@ type Transfer struct {
 	To    string `json:"to"`
 	// Extent describes the shard at the handover. Earlier releases neither write nor read it.
 	Extent *Extent `json:"extent,omitempty"`
+	// Handovers has the extent that each former owner of a compacted shard last handed over. It passes from owner to
+	// owner, because an old copy can outlast several moves.
+	Handovers map[string]Extent `json:"handovers,omitempty"`
+}
+
+// Includes reports whether the shard that t transferred descends from a copy with the records of x.
+func (t Transfer) Includes(x Extent) bool {
+	same := func(handed Extent) bool { return handed.End == x.End && handed.Last == x.Last }
+	return t.Extent != nil && same(*t.Extent) || slices.ContainsFunc(slices.Collect(maps.Values(t.Handovers)), same)
 }
 
 // Extent describes how far a copy of a shard reaches.
@@ -75,9 +87,9 @@ type Extent struct {
 	Revision uint64 `json:"revision,omitempty"`
 }
 
-// MarkTransferred records that the shard in dir was transferred to the given broker during an owner epoch.
-func MarkTransferred(fsys vfs.FS, dir string, epoch uint64, to string, extent Extent) error {
-	b, err := json.Marshal(Transfer{Epoch: epoch, To: to, Extent: &extent})
+// MarkTransferred records that the shard in dir was transferred.
+func MarkTransferred(fsys vfs.FS, dir string, t Transfer) error {
+	b, err := json.Marshal(t)
 	if err == nil {
 		err = vfs.WriteFileAtomic(fsys, filepath.Join(dir, transferMarkerFile), b, 0o640)
 	}
@@ -112,7 +124,7 @@ func readMarker(fsys vfs.FS, path string) (t Transfer, _ error) {
 // marker of any other move, or keeps it as the receipt if it proves which records the owner of a compacted shard received.
 func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool, error) {
 	t, err := ReadTransfer(fsys, dir)
-	if err != nil || t == (Transfer{}) {
+	if err != nil || t.To == "" {
 		return false, err
 	}
 	switch p := &e.Places[shard]; {

@@ -1,6 +1,8 @@
 package datadir
 
 import (
+	"path/filepath"
+	"reflect"
 	"testing"
 
 	"felix.dev/felix/broker/catalog"
@@ -12,15 +14,19 @@ import (
 func TestReceivedShardDoesNotCountAsTransferred(t *testing.T) {
 	dir, e := t.TempDir(), &catalog.Entry{Places: []catalog.ShardPlace{{Owner: "b", Epoch: 2}}}
 	e.Spec.Compaction.Enabled = true
-	testkit.Must(t, MarkTransferred(vfs.OS, dir, 1, "b", Extent{End: 7}))
+	testkit.Must(t, MarkTransferred(vfs.OS, dir, Transfer{Epoch: 1, To: "b", Extent: &Extent{End: 7, Last: 8, Revision: 9}, Handovers: map[string]Extent{"z": {End: 3, Last: 4}}}))
 	if transferred, err := WasTransferred(vfs.OS, dir, e, 0); transferred || err != nil || !mayHaveLog(vfs.OS, dir) {
 		t.Fatalf("open as the owner: got transferred %t, error %v and a log %t, want false, nil and true", transferred, err, mayHaveLog(vfs.OS, dir))
 	}
 	if got, err := ReadReceipt(vfs.OS, dir); err != nil || got.Extent == nil || got.Extent.End != 7 {
 		t.Fatalf("read the receipt: got %+v and %v, want the end 7", got, err)
 	}
+	const golden = `{"epoch":1,"to":"b","extent":{"end":7,"last":8,"revision":9},"handovers":{"z":{"end":3,"last":4}}}`
+	if got := string(testkit.ReadFile(t, filepath.Join(dir, "RECEIVED"))); got != golden {
+		t.Errorf("receipt: got %s, want %s", got, golden)
+	}
 	testkit.Must(t, RemoveTransferMarker(vfs.OS, dir))
-	if got, err := ReadReceipt(vfs.OS, dir); err != nil || got != (Transfer{}) {
+	if got, err := ReadReceipt(vfs.OS, dir); err != nil || !reflect.ValueOf(got).IsZero() {
 		t.Fatalf("read a removed receipt: got %+v and %v, want none", got, err)
 	}
 }

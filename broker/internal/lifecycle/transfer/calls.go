@@ -55,6 +55,8 @@ type statusResponse struct {
 	// Producers is a snapshot of the idempotent producers that covers the offsets below ProducersAt.
 	Producers   []byte `json:"producers,omitempty"`
 	ProducersAt uint64 `json:"producers_at,omitempty"`
+	// Handovers is datadir.Transfer.Handovers. It is sent if pageRequest.Producers is set.
+	Handovers map[string]datadir.Extent `json:"handovers,omitempty"`
 }
 
 type changesResponse struct {

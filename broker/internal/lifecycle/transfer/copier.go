@@ -64,6 +64,8 @@ type copier struct {
 
 	// Compaction strips the producer fields below strippedBelow, so the owner's producer state must be at least that recent.
 	producersAt, strippedBelow uint64
+
+	handovers map[string]datadir.Extent // from the owner's receipt
 }
 
 // run copies the shard in rounds while the owner serves it, and then performs the handover.
@@ -127,8 +129,9 @@ func (c *copier) endsLikeOwner(ctx context.Context) (bool, error) {
 	if err != nil || len(have) == 0 || len(page.Records) == 0 {
 		return false, err
 	}
-	a, b := &have[0], &page.Records[0]
-	return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count && a.TimeMicros == b.TimeMicros && bytes.Equal(a.Frame, b.Frame), nil
+	a := have[0]
+	b, err := page.Records[0].PartAt(log.Next() - 1)
+	return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count && a.TimeMicros == b.TimeMicros && bytes.Equal(a.Frame, b.Frame), err
 }
 
 func (c *copier) copyRound(ctx context.Context) error {
@@ -191,7 +194,7 @@ func (c *copier) handOver(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := c.dst.Finish(); err != nil {
+	if err := c.dst.Finish(c.handovers); err != nil {
 		return err
 	}
 	c.Env.Metrics.Moves.Handover.Observe(time.Since(began).Seconds())
@@ -407,6 +410,9 @@ func (c *copier) refreshStatus(ctx context.Context) error {
 	c.appended, c.logBytes = st.Appended, st.LogBytes
 	if !c.tracking {
 		c.stateBytes, c.stateMemory = st.StateBytes, max(st.StateMemory, st.StateBytes)
+	}
+	if st.Handovers != nil {
+		c.handovers = st.Handovers
 	}
 	if st.Producers == nil {
 		return nil

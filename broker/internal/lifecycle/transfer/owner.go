@@ -28,7 +28,7 @@ func (s *Service) Register(fetches *replica.Fetches) {
 	})
 	s.handle(methodPage, s.onPage)
 	s.handle(methodFence, s.onFence)
-	s.handle(methodStatus, onStatus)
+	s.handle(methodStatus, s.onStatus)
 	s.handle(methodChanges, onChanges)
 	s.handle(methodVerify, s.onVerify)
 }
@@ -103,13 +103,19 @@ const (
 	producersPoll    = time.Millisecond
 )
 
-func onStatus(_ context.Context, c *call) (any, error) {
+func (s *Service) onStatus(_ context.Context, c *call) (any, error) {
 	k := c.shard
 	response := statusResponse{
 		LogBytes: k.Segments.BytesAfter(max(c.From, k.Oldest())), StateBytes: k.Tables().Size(), Appended: k.Segments.Stats().AppendedBytes,
 		StateMemory: k.Tables().Memory(),
 	}
 	if c.Producers {
+		response.Handovers = s.Local.Handovers(k)
+		for node := range response.Handovers {
+			if _, member := s.Cluster.State().Broker(node); !member {
+				delete(response.Handovers, node)
+			}
+		}
 		snapshot, at := k.ProducerSnapshot()
 		for began := time.Now(); k.Mark() < at && time.Since(began) < producersTimeout; {
 			time.Sleep(producersPoll)

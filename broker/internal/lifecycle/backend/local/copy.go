@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/statemem"
@@ -249,15 +250,20 @@ func (c *Copy) ApplyChanges(encoded []byte, revision uint64) error {
 	return c.stateLog.Amend(revision, changes)
 }
 
-// Finish makes the copy durable and marks it as complete.
-func (c *Copy) Finish() error {
+// Finish makes the copy durable and marks it as complete. handovers is the owner's result of Backend.Handovers.
+func (c *Copy) Finish(handovers map[string]datadir.Extent) error {
 	extent := extentOf(c.log, c.log.Next(), c.state)
 	if err := errors.Join(c.log.Sync(), c.closeFiles()); err != nil {
 		return err
 	}
 	marker := c.marker()
+	if marker.Extent = &extent; c.entry.EverCompacted() {
+		marker.Handovers = make(map[string]datadir.Extent)
+		maps.Copy(marker.Handovers, handovers)
+		marker.Handovers[c.entry.Places[c.shard].Owner] = extent
+	}
 	c.slot.copied = &copiedState{epoch: marker.Epoch + 1, state: c.state}
-	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker.Epoch, marker.To, extent)
+	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker)
 }
 
 // Discard deletes a copy that is not complete, unless confirm returns an error for its extent.

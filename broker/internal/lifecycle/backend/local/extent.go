@@ -103,7 +103,14 @@ const verifyBufferBytes = 256 << 10
 // records, so a volume that was rolled back to lack them also lacks the receipt.
 func (b *Backend) wasHanded(k *Shard, want datadir.Extent) bool {
 	marker, err := datadir.ReadReceipt(b.cfg.Volume, k.dir)
-	return err == nil && marker.Extent != nil && marker.Extent.End == want.End && marker.Extent.Last == want.Last
+	return err == nil && marker.Includes(want)
+}
+
+// Handovers returns datadir.Transfer.Handovers of the shard's receipt. An unreadable receipt has none, which only retains
+// old copies.
+func (b *Backend) Handovers(k *Shard) map[string]datadir.Extent {
+	receipt, _ := datadir.ReadReceipt(b.cfg.Volume, k.dir)
+	return receipt.Handovers
 }
 
 // mayBeRewritten reports whether compaction can have changed a record, by removing it or the start of its batch.
