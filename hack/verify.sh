@@ -4,6 +4,8 @@
 set -uo pipefail
 cd "$(dirname "$0")/.."
 . hack/env.sh
+# Fewer collections save the compiler and the linter CPU time.
+export GOGC=${GOGC:-400} GOMEMLIMIT=${GOMEMLIMIT:-8GiB}
 
 failed=()
 
