@@ -27,12 +27,16 @@ RACED_CLUSTER_TESTS = ThreeBrokersServeOneStream PlainPublisherSurvivesLeaderSto
 	BrokerRebuildsAfterMajorityRollback RandomFaults Replace LeaderFailsDuringARemoval WipedVolume MoveAndTransfer \
 	FailoversUnderLoad CatchUpIsResumed CorruptionIsRepaired
 # `make test-controllers` runs the concurrent controller packages with the race detector. The others start no goroutines.
-NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house
+NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house ./broker/placement ./broker/wire
 # These run twice, because the race detector changes allocations and needs smaller cases.
-FULL_SIZE = ./broker/seglog ./broker/wal
+FULL_SIZE = ./broker/seglog ./broker/wal ./broker/internal/state/groups
+# These long tests of FULL_SIZE call the code from one goroutine, so they run only without the race detector.
+SEQUENTIAL_TESTS = RoutedGroupKeepsKeyOrderWithAnyClocks FullShardsKeepKeyOrder RunsMatchModel GroupMatchesModel \
+	PublishersThatAdoptACountLateKeepKeyOrder RedrivenRecordsNeverRunBesideTheirKey CopyRuleNeverRevivesKeys \
+	CompactionSurvivesPowerLossAtEachStep CompactionSurvivesErrorAtEachStep
 # go test starts packages in order, so the slowest come first.
-SLOWEST = ./broker/server ./cmd/felix/internal/cli ./client ./broker/seglog ./cmd/felix/internal/backup ./cmd/felix/internal/bench \
-	./cmd/kubectl-felix/internal/cli ./broker/catalog ./cmd/felix/internal/demo
+SLOWEST = ./broker/internal/protocol/kafka ./broker/server ./cmd/felix/internal/cli ./client ./broker/seglog ./cmd/felix/internal/backup ./cmd/felix/internal/bench \
+	./cmd/kubectl-felix/internal/cli ./broker/catalog ./cmd/felix/internal/demo ./broker/stream ./test/consume
 # Tests also wait, so it takes more packages than CPUs to keep the host busy. Many more starve the clusters on slow CPUs.
 AT_ONCE = $$(( $$(getconf _NPROCESSORS_ONLN) * 2 ))
 
@@ -86,7 +90,8 @@ test sim sim-bugs sim-limits: export GOGC ?= 400
 test: ## Run the unit tests with the race detector, and the simulated clusters
 	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(CLUSTERS) $(FULL_SIZE) $(filter-out $(CLUSTERS),$(filter $(NO_RACE),$(PACKAGES)))
 	hack/test.sh -count=1 -run "^Test($$(tr ' ' '|' <<<'$(RACED_CLUSTER_TESTS)'))$$" $(filter ./broker%,$(CLUSTERS))
-	hack/test.sh -p $(AT_ONCE) -parallel 4 -count=1 -timeout 20m $(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
+	hack/test.sh -p $(AT_ONCE) -parallel 4 -count=1 -timeout 20m -skip "^Test($$(tr ' ' '|' <<<'$(SEQUENTIAL_TESTS)'))$$" \
+		$(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
 
 .PHONY: sim
 sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a random first SEED; SIM=Growth adds shards, SIM=Storage compacts)
