@@ -27,6 +27,7 @@ func runScript(s *transcript) {
 	s.connect().do("without SASL", &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
 	s.connect().do("without SASL", &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00user\x00password")})
 	c.topicScript()
+	c.placementScript()
 	c.configScript()
 	c.produceScript()
 	c.idempotenceScript()
