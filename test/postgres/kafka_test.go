@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/wire"
@@ -29,11 +30,25 @@ func TestKafkaClientsUsePostgresStreamsWithoutIdempotence(t *testing.T) {
 		t.Fatalf("an idempotent batch: got %v, want INVALID_RECORD", err)
 	}
 	cl := newClient(kgo.DisableIdempotentWrite(), kgo.ConsumeTopics(topic))
+	var highest *kgo.Record
 	for _, value := range []string{"first", "second"} {
 		testkit.Must(t, cl.ProduceSync(bounded(t), kgo.KeyStringRecord("key", value)).FirstErr())
 		fetches := cl.PollFetches(bounded(t))
 		if got := fetches.Records(); len(got) != 1 || string(got[0].Key) != "key" || string(got[0].Value) != value {
 			t.Fatalf("got %v and error %v, want the record %q", got, fetches.Err(), value)
+		}
+		if r := fetches.Records()[0]; highest == nil || r.Timestamp.After(highest.Timestamp) {
+			highest = r
+		}
+		at := highest.Timestamp.UnixMilli()
+		for target, want := range map[int64][2]int64{-3: {highest.Offset, at}, at: {highest.Offset, at}, at + 1: {-1, -1}} {
+			resp, err := (&kmsg.ListOffsetsRequest{Topics: []kmsg.ListOffsetsRequestTopic{
+				{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: target}}},
+			}}).RequestWith(bounded(t), cl)
+			testkit.Must(t, err)
+			if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 || [2]int64{p.Offset, p.Timestamp} != want {
+				t.Errorf("search for time %d: got %+v, want offset and timestamp %d", target, p, want)
+			}
 		}
 	}
 }
