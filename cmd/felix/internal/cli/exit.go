@@ -194,7 +194,8 @@ func continueAdvice(err error, offset uint64) string {
 	if e, ok := errors.AsType[shardPositionsError](err); ok {
 		return "run one command for each shard, with " + strings.Join(e.flags, ", ")
 	}
-	return fmt.Sprintf("use --from %d", offset)
+	e, _ := errors.AsType[horizonError](err)
+	return "use --from " + formatPosition(offset, e.horizon)
 }
 
 // isPending reports whether the broker continues the failed change of a stream in the background.

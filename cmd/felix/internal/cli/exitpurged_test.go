@@ -14,7 +14,7 @@ import (
 
 func TestExpiredTombstonesRestartEveryShard(t *testing.T) {
 	cursor := &client.CursorError{Reason: wire.CursorPurged}
-	err := withShardPositions(resumeCursorError{error: cursor, cursor: cursor, shard: 1}, []uint64{7, 8})
+	err := withShardPositions(resumeCursorError{error: cursor, cursor: cursor, shard: 1}, []uint64{7, 8}, nil)
 	if got := remedy(err); !strings.HasSuffix(got, "--from earliest") || strings.Contains(got, "--shard") {
 		t.Errorf("remedy: got %q, want a replay of all shards", got)
 	}
@@ -36,7 +36,12 @@ func TestSubRefusesAnOffsetBeforeExpiredTombstones(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, sub := range []string{"sub s --to-end", "sub s --to-end --shard 0"} {
 			start(sub+" --from 1").expect(t, time.Minute, exitFailure, "", "--from earliest", "--skip-lost")
-			start(sub+" --from 1 --skip-lost").expect(t, time.Minute, exitOK, "kept\nlast\n")
+			start(sub+" --from 1 --skip-lost").expect(t, time.Minute, exitOK, "kept\nlast\n", "removed tombstones")
+			page := start(sub + " --from earliest -n 1")
+			page.expect(t, time.Minute, exitOK, "kept\n", "next offset 2~")
+			_, next, _ := strings.Cut(page.err.String(), "next offset ")
+			start(sub+" --from "+next).expect(t, time.Minute, exitOK, "last\n")
+			start(sub+" --from latest~3").expect(t, time.Minute, exitUsage, "", "OFFSET~HORIZON")
 			start(sub+" --from 0").expect(t, time.Minute, exitOK, "kept\nlast\n")
 			start(sub+" --from 3").expect(t, time.Minute, exitOK, "last\n")
 		}

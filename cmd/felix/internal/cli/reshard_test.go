@@ -87,7 +87,7 @@ func TestLostPositionAdviceCoversTheShardsThatWereRead(t *testing.T) {
 		{1, "too_old", nil, "use --from 9 --shard 1, or pass --skip-lost to continue after such a loss"},
 	} {
 		r := &subRun{opts: &subOptions{shard: tc.shard}}
-		err := withShardPositions(r.explainReadError(&client.CursorError{Reason: tc.reason, Available: 9}, 1), tc.positions)
+		err := withShardPositions(r.explainReadError(&client.CursorError{Reason: tc.reason, Available: 9}, 1), tc.positions, nil)
 		if got := remedy(err); got != tc.want {
 			t.Errorf("advice for %s with --shard %d: got %q, want %q", tc.reason, tc.shard, got, tc.want)
 		}

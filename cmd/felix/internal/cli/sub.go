@@ -94,12 +94,8 @@ Output formats:
 		if err != nil {
 			return err
 		}
-		if o.from, err = parseStart(*from); err != nil {
+		if err := o.setFrom(*from); err != nil {
 			return err
-		}
-		if p := o.positions(); p != nil && p[0] > 0 && !o.skipLost {
-			o.horizons = []client.Horizon{wire.HorizonAt(0)} // an earlier command may have printed any record before the offset
-			o.from = client.Resume(p[0], o.horizons[0])
 		}
 		if f.Changed("since") {
 			if f.Changed("from") || f.Changed("group") {
@@ -188,7 +184,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	r.sharded.Store(len(shards) > 1)
 	if o.group != "" {
 		err = r.consume(ctx, c, len(shards))
-	} else {
+	} else if err = r.run(ctx, c, uint32(len(shards))); r.skipPurged(err) {
 		err = r.run(ctx, c, uint32(len(shards)))
 	}
 	r.finish()

@@ -41,7 +41,8 @@ type subRun struct {
 	opts      *subOptions
 	app       *app
 	begin     time.Time
-	endReason string // the reason that reading ended, for error messages
+	endReason string                    // the reason that reading ended, for error messages
+	horizons  map[uint32]client.Horizon // by shard, when reading ended
 
 	end     context.CancelCauseFunc // stops reading; set by run
 	retries retryNotices
@@ -66,7 +67,7 @@ type subRun struct {
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
 	r := &subRun{
 		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, live: map[uint32]uint64{},
-		out: term.NewBuffered(a.env.Stdout), printer: newPrinter(o.output),
+		out: term.NewBuffered(a.env.Stdout), printer: newPrinter(o.output), horizons: map[uint32]client.Horizon{},
 	}
 	r.retries.print = r.notice
 	return r
@@ -106,7 +107,11 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error
 	defer func() { _ = all.Close() }() // Close never fails
 	r.subscribed()
 	err = r.classifyEnd(ctx, r.readStream(ctx, all))
-	return withShardPositions(err, all.Positions())
+	positions := all.Positions()
+	for shard, h := range all.Horizons() {
+		r.horizons[uint32(shard)] = h
+	}
+	return withShardPositions(err, positions, r.horizons)
 }
 
 func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) error {
@@ -117,13 +122,15 @@ func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) e
 	defer func() { _ = s.Close() }() // Close never fails
 	r.shardOpened(shard, s.StartOffset(), s.LiveOffset())
 	r.subscribed()
-	return r.classifyEnd(ctx, r.explainReadError(r.readShard(ctx, c, s), shard))
+	err = r.classifyEnd(ctx, r.explainReadError(r.readShard(ctx, c, s), shard))
+	r.horizons[shard] = s.Horizon()
+	return withHorizon(err, s.Horizon())
 }
 
 // withShardPositions adds each shard's position to err if there are several, because --from then needs --shard.
-func withShardPositions(err error, positions []uint64) error {
+func withShardPositions(err error, positions []uint64, horizons map[uint32]client.Horizon) error {
 	if err == nil || len(positions) < 2 {
-		return err
+		return withHorizon(err, horizons[0])
 	}
 	e := shardPositionsError{error: err}
 	lost, isLost := errors.AsType[resumeCursorError](err)
@@ -131,7 +138,7 @@ func withShardPositions(err error, positions []uint64) error {
 		if isLost && shard == int(lost.shard) {
 			position = lost.cursor.Available
 		}
-		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %d", shard, position))
+		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %s", shard, formatPosition(position, horizons[uint32(shard)])))
 	}
 	return e
 }
@@ -394,11 +401,11 @@ func (r *subRun) finish() {
 	}
 }
 
-func formatNextOffset(shard uint32, next uint64) string {
+func formatNextOffset(shard uint32, next string) string {
 	if shard > 0 {
-		return fmt.Sprintf(", next offset %d of shard %d", next, shard)
+		return fmt.Sprintf(", next offset %s of shard %d", next, shard)
 	}
-	return fmt.Sprintf(", next offset %d", next)
+	return ", next offset " + next
 }
 
 func (r *subRun) summary() string {
@@ -408,7 +415,7 @@ func (r *subRun) summary() string {
 		formatStream(r.stream.Namespace, r.stream.Name), term.Duration(took))
 	if len(r.next) == 1 {
 		for shard, next := range r.next {
-			b.WriteString(formatNextOffset(shard, next))
+			b.WriteString(formatNextOffset(shard, formatPosition(next, r.horizons[shard])))
 		}
 	}
 	if gaps := r.gaps.Load(); gaps > 0 {
