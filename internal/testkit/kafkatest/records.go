@@ -30,6 +30,7 @@ type Batch struct {
 	Producer int64
 	Sequence int32
 	Records  []Record
+	Headers  []kmsg.Header // of every record
 	// Compressor compresses the records unless it is nil.
 	Compressor kgo.Compressor
 }
@@ -40,7 +41,7 @@ func (b Batch) Message() *kmsg.RecordBatch {
 	out := kmsg.RecordBatch{Magic: 2, ProducerID: b.Producer, FirstSequence: b.Sequence, NumRecords: n, LastOffsetDelta: n - 1}
 	out.FirstTimestamp = b.Records[0].TimeMillis
 	for i, r := range b.Records {
-		encoded := kmsg.Record{OffsetDelta: int32(i), TimestampDelta64: r.TimeMillis - out.FirstTimestamp, Key: r.Key, Value: r.Value}
+		encoded := kmsg.Record{OffsetDelta: int32(i), TimestampDelta64: r.TimeMillis - out.FirstTimestamp, Key: r.Key, Value: r.Value, Headers: b.Headers}
 		encoded.Length = int32(len(encoded.AppendTo(nil)) - 1)
 		out.Records, out.MaxTimestamp = encoded.AppendTo(out.Records), max(out.MaxTimestamp, r.TimeMillis)
 	}
