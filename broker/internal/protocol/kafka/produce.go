@@ -351,12 +351,13 @@ func produceError(err error) *codedError {
 	}
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
+	case service.IsOutcomeUnknown(err):
+		return errorf(kerr.RequestTimedOut, "%s", service.AsError(err).Message)
 	case !ok:
-	case service.IsOutcomeUnknown(e):
-		return errorf(kerr.RequestTimedOut, "%s", e.Message)
 	case e.Code == wire.CodeUnauthenticated: // the token expired during the request, and the client will present a new one
 		return errorf(kerr.NotEnoughReplicas, "%s", e.Message)
-	case e.Reason == wire.ReasonTooLarge:
+	case e.Reason == wire.ReasonTooLarge,
+		e.Code == wire.CodeLimitExceeded && e.Retry == wire.RetryFatal && e.Reason == "": // the size of a Raft entry
 		return errorf(kerr.MessageTooLarge, "%s", e.Message)
 	case e.Retry == wire.RetryFatal && (e.Code == wire.CodeInvalidRequest || e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled):
 		return errorf(kerr.InvalidRecord, "%s", e.Message)

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 var (
@@ -40,6 +41,9 @@ func adminResult(err error) (code int16, message *string) {
 		e = errorf(kerr.UnknownTopicOrPartition, "%v", err)
 	case errors.Is(err, catalog.ErrLimit), errors.Is(err, catalog.ErrConflict):
 		e = errorf(kerr.PolicyViolation, "%v", err)
+	case errors.Is(err, catalog.ErrImporting), errors.Is(err, catalog.ErrStale), errors.Is(err, catalog.ErrPlacement),
+		errors.Is(err, context.DeadlineExceeded), service.AsError(err).Code == wire.CodeUnauthenticated: // the client will renew its token
+		e = errorf(kerr.RequestTimedOut, "%v", err)
 	}
 	return e.code.Code, &e.message
 }
@@ -232,6 +236,21 @@ func (c *conn) updateTopic(ctx context.Context, e *catalog.Entry, change catalog
 	err := c.srv.cfg.Topics.Update(ctx, e.Spec.Name, change)
 	if err == nil {
 		c.logChange("stream changed", e.Spec.Name)
+		return nil
+	}
+	return updateError(ctx, c.srv.cfg.Topics, e.Spec.Name, change.Shards, err)
+}
+
+// updateError returns the error that a failed update would have had after the concurrent change that made it fail.
+// Instances of an application that start together expect INVALID_PARTITIONS if another has added the partitions.
+func updateError(ctx context.Context, topics Topics, name catalog.Name, shards *uint32, err error) error {
+	if errors.Is(err, catalog.ErrDeleting) {
+		return errorf(kerr.UnknownTopicOrPartition, "%v", err)
+	}
+	if _, invalid := errors.AsType[*catalog.InvalidError](err); shards != nil && (invalid || errors.Is(err, catalog.ErrConflict)) {
+		if now, _ := topics.Get(ctx, name); now != nil && now.Spec.Shards >= *shards { // otherwise err stands
+			return errorf(kerr.InvalidPartitions, "the topic already has %d partitions", now.Spec.Shards)
+		}
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (u *unconfirmedBatches) report(id service.SequencedBatch, code int16) int16
 		return code
 	}
 	timedOut := code == kerr.RequestTimedOut.Code
-	if !timedOut && kerr.IsRetriable(kerr.ErrorForCode(code)) {
+	if !timedOut && kerr.IsRetriable(kerr.ErrorForCode(code)) && code != kerr.CorruptMessage.Code { // only Java retries that
 		return code
 	}
 	*u = slices.DeleteFunc(*u, func(b unconfirmedBatch) bool { return b.id == id || time.Since(b.at) >= confirmationWait })
