@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"cmp"
+	"log/slog"
 	"maps"
 	"math"
 	"regexp"
@@ -167,6 +168,9 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 		return "", errorf(kerr.InvalidConfig, "%s %q: only %s is supported until format version %d is finalized", name, value, s.unset, capability.TopicConfig.Version())
 	case name == configMaxMessage && parseLimit(value) >= int64(c.svc.MaxBatchBytes):
 		return "", nil
+	case name == configMinInSync && parseLimit(value) > int64(c.replicationFactor(spec)/2+1): // earlier releases accept it, and acknowledge writes
+		c.svc.Log.Warn("min.insync.replicas exceeds the copies that a write waits for, and reads back as that number",
+			slog.String("stream", spec.Name.String()), slog.String("requested", value), slog.Int("copies", c.replicationFactor(spec)/2+1))
 	}
 	return value, nil
 }
@@ -180,7 +184,9 @@ func (c *conn) describeStored(spec *catalog.StreamSpec) []config {
 		case configMaxMessage:
 			s.unset = strconv.Itoa(c.svc.MaxBatchBytes)
 		case configMinInSync:
-			s.unset = strconv.Itoa(c.replicationFactor(spec)/2 + 1)
+			if s.unset = strconv.Itoa(c.replicationFactor(spec)/2 + 1); value != "" && parseLimit(value) > parseLimit(s.unset) {
+				value = s.unset // never report more copies than an acknowledged write has
+			}
 		}
 		if configs[i] = topicConfig(name, cmp.Or(value, s.unset), s.unset, s.kind); value != "" {
 			configs[i].Source = kmsg.ConfigSourceDynamicTopicConfig

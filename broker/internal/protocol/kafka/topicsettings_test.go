@@ -77,7 +77,7 @@ func TestAcceptedSettingsReadBack(t *testing.T) {
 		c.wantConfigs("t", "segment.ms=604800000", "max.message.bytes=2000")
 		for _, pair := range []string{
 			"compression.type=uncompressed", "compression.type=gzip", "compression.type=snappy", "compression.type=zstd", "compression.type=lz4",
-			"min.insync.replicas=2", "cleanup.policy=compact,delete", "cleanup.policy=compact", "retention.ms=60000", "cleanup.policy=delete,compact",
+			"flush.messages=2", "cleanup.policy=compact,delete", "cleanup.policy=compact", "retention.ms=60000", "cleanup.policy=delete,compact",
 		} {
 			name, value, _ := strings.Cut(pair, "=")
 			wantCode(t, c.setConfig("t", name, value), nil)
@@ -91,12 +91,25 @@ func TestAcceptedSettingsReadBack(t *testing.T) {
 		}
 		_, err := f.Node("n1").Admin().UpdateStream(t.Context(), topicName("t"), admin.StreamChange{StorageCompression: new("none")})
 		testkit.Must(t, err)
-		c.wantConfigs("t", "compression.type=producer", "min.insync.replicas=2", "retention.ms=60000")
+		c.wantConfigs("t", "compression.type=producer", "flush.messages=2", "retention.ms=60000")
 
 		repeated := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"}
 		req := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{repeated, repeated}}
 		equal(t, "descriptions of a repeated topic", len(call[*kmsg.DescribeConfigsResponse](c, req).Resources), 1)
 	}, func(cfg *broker.Config) { cfg.Limits.MaxBatchBytes = 2000 })
+}
+
+func TestUnmetMinInSyncIsLoweredAndLogged(t *testing.T) {
+	logged, count := captureLog(t)
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		for _, copies := range []string{"1", "2"} {
+			wantCode(t, c.createTopic(topicWith(copies, "min.insync.replicas="+copies)), nil)
+			c.wantConfigs(copies, "min.insync.replicas=1")
+			c.produce(copies, one("a"), nil)
+		}
+		equal(t, "warnings", count("min.insync.replicas exceeds"), 1)
+	}, logged)
 }
 
 func TestEnforcedSettingsRequireFinalizing(t *testing.T) {
@@ -117,6 +130,11 @@ func TestTopicLimitsRejectBatches(t *testing.T) {
 		value := strings.Repeat("v", 200)
 		wantCode(t, f.login("n1", f.Token).createTopic(topicWith("t", fmt.Sprint("max.message.bytes=", len(one(value))),
 			"max.decompressed.message.bytes=500", "message.timestamp.before.max.ms=3600000", "message.timestamp.after.max.ms=60000")), nil)
+		for _, values := range [][2]string{{"1", "1"}, {"2", "2"}, {"3", "2"}} {
+			c := f.login("n1", f.Token)
+			wantCode(t, c.setConfig("t", "min.insync.replicas", values[0]), nil)
+			c.wantConfigs("t", "min.insync.replicas="+values[1])
+		}
 		f.AddRelay("relay", f.Nodes(), withKafka).Start()
 		for _, node := range []string{"n1", "n2", "relay"} {
 			c := f.login(node, f.Token)
