@@ -54,6 +54,7 @@ type conn struct {
 	client    *service.Conn
 	session   service.Session
 	namespace string // contains the connection's topics
+	tenant    string // set once, so any goroutine may read it after authentication
 	sasl      saslState
 	header    requestHeader // of the current request
 

@@ -58,8 +58,8 @@ func (c *conn) logRejection(request kmsg.Key, e *codedError, subject ...slog.Att
 	}
 	r := rejection{request: request, code: e.code.Code}
 	r.host, _, _ = net.SplitHostPort(c.client.Remote)
-	var attrs []slog.Attr
-	var values []string
+	attrs := []slog.Attr{slog.String("tenant", c.tenant), slog.String("namespace", c.namespace)}
+	values := []string{c.tenant, c.namespace}
 	for _, a := range subject {
 		value := service.Truncate(a.Value.String(), maxLoggedBytes)
 		attrs, values = append(attrs, slog.String(a.Key, value)), append(values, value)

@@ -28,7 +28,7 @@ func TestHiddenRejectionsAreLoggedOnceAMinute(t *testing.T) {
 			}
 			for text, lines := range map[string]int{
 				"does not support transactions": 2, "exactly one record batch": 1, "session timeout must be": 1,
-				"code=GROUP_AUTHORIZATION_FAILED": 1, "rejected a Kafka": 5,
+				"code=GROUP_AUTHORIZATION_FAILED": 1, "rejected a Kafka": 5, "tenant=dev namespace=default topic=orders": 1,
 			} {
 				equal(t, "lines with "+text, count(text), lines*minute)
 			}

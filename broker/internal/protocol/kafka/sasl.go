@@ -40,6 +40,13 @@ type credentials struct{ tenant, namespace, token string }
 
 func (c *conn) authenticated() bool { return c.session.Principal() != nil }
 
+// setNamespace completes the first authentication. A later one cannot change the tenant or the namespace.
+func (c *conn) setNamespace(namespace string) {
+	if c.namespace == "" {
+		c.tenant, c.namespace = c.session.Principal().Tenant, namespace
+	}
+}
+
 func (c *conn) requireAuthentication() error {
 	switch anonymous := c.srv.cfg.Anonymous; {
 	case c.authenticated():
@@ -49,7 +56,7 @@ func (c *conn) requireAuthentication() error {
 		if e := c.session.Assume(anonymous); e != nil {
 			return e
 		}
-		c.namespace = catalog.DefaultNamespace
+		c.setNamespace(catalog.DefaultNamespace)
 	}
 	return nil
 }
@@ -128,7 +135,7 @@ func (c *conn) useCredentials(creds credentials) error {
 	}
 	switch e := c.session.Renew(creds.tenant, creds.token); {
 	case e == nil:
-		c.namespace = namespace
+		c.setNamespace(namespace)
 		c.readers.closeAll() // the new token may grant less
 		return nil
 	case e.Code == wire.CodeUnauthenticated:

@@ -95,3 +95,12 @@ func TestWideHeadersCountTowardSizeLimits(t *testing.T) {
 		c.produce("t", withHeaders(1, kmsg.Header{Key: "within the native limits", Value: make([]byte, 5000)}), nil)
 	}, func(cfg *broker.Config) { cfg.Limits.MaxRecordBytes, cfg.Limits.MaxBatchBytes = 1000, 2000 })
 }
+
+func TestWideHeadersRequireFinalizing(t *testing.T) {
+	logged, count := captureLog(t)
+	simulateUnfinalized(t, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		f.login("n1", f.Token).produce("t", withHeaders(1, kmsg.Header{Key: "trace", Value: make([]byte, 70_000)}), kerr.InvalidRecord)
+		equal(t, "log lines with the reason", count("Kafka headers beyond the native limits"), 1)
+	}, logged)
+}
