@@ -401,7 +401,7 @@ components:
         time: {type: string, format: date-time, description: Time at which the record was appended.}
         key: {type: string}
         key_base64: {type: string, format: byte}
-        headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
+        headers: {type: array, items: {$ref: "#/components/schemas/Header"}, description: "If a Kafka record has too many, a final header felix-headers-omitted counts the rest."}
         payload: {type: string}
         payload_base64: {type: string, format: byte}
         "null": {type: boolean, description: Set for a tombstone or another null value. The payload is then empty.}
