@@ -37,7 +37,7 @@ func (d *deployment) kafkaThroughRelay(t *testing.T, upstream string) *kafkatest
 func TestReleasesReadWideHeaders(t *testing.T) {
 	t.Parallel()
 	headers := append(make([]kmsg.Header, 70), kmsg.Header{Key: strings.Repeat("n", 300), Value: bytes.Repeat([]byte("v"), 100_000)},
-		kmsg.Header{Key: "\xff", Value: []byte{}}, kmsg.Header{Key: "last", Value: []byte("header")})
+		kmsg.Header{Key: "é", Value: []byte{}}, kmsg.Header{Key: "last", Value: []byte("header")})
 	batch := kafkatest.Batch{Producer: 1, Records: []kafkatest.Record{{Key: []byte("k"), Value: []byte("wide")}, {Value: []byte("next")}}, Headers: headers}
 	source, target, orders := newStandalone(t, current), t.TempDir(), kafkatest.Partition{Topic: "orders"}
 	source.startAll(t, current)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"strconv"
+	"unicode/utf8"
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
@@ -16,6 +17,9 @@ const (
 	maxListedNameBytes = 256 << 10
 	omittedHeadersName = "felix-headers-omitted"
 )
+
+// headerOverhead is what a header costs beyond its name and value, in JSON or in a Go client's memory.
+const headerOverhead = 40
 
 // checkMetadata validates the metadata of p. Only a publish that names its shard may have wide headers.
 func checkMetadata(p *stream.Publish) (hasFields, hasWideHeaders bool, err error) {
@@ -39,15 +43,26 @@ func (s *Service) checkWideHeaders(r wire.Records) *stream.Error {
 		if err := s.Capabilities.Require(capability.WideHeaders); err != nil {
 			return stream.MetadataError(wire.CodeFeatureNotEnabled, fmt.Sprintf("record %d: %v; %v", i, cause, err))
 		}
-		if size := len(payload) + len(headers); size > s.MaxRecordBytes {
+		cost := len(headers) + headerOverhead*max(headers.Count()-wire.MaxHeaders, 0)
+		if size := len(payload) + cost; size > s.MaxRecordBytes {
 			return tooLargeError("record %d has %d bytes with its headers, and the limit is %d; nothing was written", i, size, s.MaxRecordBytes)
 		}
-		total += len(headers)
+		for name := range headers.All() {
+			if !utf8.Valid(name) { // Kafka defines a name as a string, and JSON would alter it
+				return stream.MetadataError(wire.CodeInvalidRequest, fmt.Sprintf("record %d has a header name that is not UTF-8", i))
+			}
+		}
+		total += cost
 	}
 	if total > s.MaxBatchBytes {
 		return tooLargeError("the batch has %d bytes with its headers, and the limit is %d; nothing was written", total, s.MaxBatchBytes)
 	}
 	return nil
+}
+
+// ListedHeadersOverhead estimates the bytes that the JSON form adds to the headers.
+func ListedHeadersOverhead(h wire.Headers) int {
+	return headerOverhead * min(h.Count(), maxListedHeaders)
 }
 
 // ListedHeaders yields the headers for the JSON form of a record, with nil for a null value. If there are too many, a

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"strconv"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -72,7 +73,9 @@ func (s jsonShape) appendEvent(dst []byte, r *stream.Record) ([]byte, error) {
 	return appendID(dst, r.Offset+1, s.tag), nil
 }
 
-func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }
+func (jsonShape) EncodedSize(r stream.Record) int {
+	return jsonOverhead + r.Size() + service.ListedHeadersOverhead(r.Headers)
+}
 
 // appendID appends the id line that ends an event. The id is last, so shardWriter finds it at a write's end.
 func appendID(dst []byte, next uint64, tag string) []byte {

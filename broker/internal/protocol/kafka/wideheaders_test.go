@@ -20,7 +20,7 @@ import (
 
 // wideHeaders exceeds every limit of a native publish. A third of the values are null, and a third are empty.
 func wideHeaders() []kgo.RecordHeader {
-	headers := []kgo.RecordHeader{{}, {Key: strings.Repeat("n", 300), Value: bytes.Repeat([]byte("trace "), 12_000)}, {Key: "\xff"}}
+	headers := []kgo.RecordHeader{{}, {Key: strings.Repeat("n", 300), Value: bytes.Repeat([]byte("trace "), 12_000)}, {Key: "é"}}
 	for i := range 99 {
 		headers = append(headers, kgo.RecordHeader{Key: fmt.Sprint("h", i%7), Value: [][]byte{nil, {}, {byte(i)}}[i%3]})
 	}
@@ -91,6 +91,8 @@ func TestWideHeadersCountTowardSizeLimits(t *testing.T) {
 		c := f.login("n1", f.Token)
 		c.produce("t", withHeaders(1, kmsg.Header{Value: make([]byte, 1000)}), kerr.MessageTooLarge)
 		c.produce("t", withHeaders(3, kmsg.Header{Value: make([]byte, 900)}), kerr.MessageTooLarge)
+		c.produce("t", withHeaders(1, make([]kmsg.Header, 100)...), kerr.MessageTooLarge)
+		c.produce("t", withHeaders(1, kmsg.Header{Key: "\xff"}), kerr.InvalidRecord)
 		equal(t, "offset of the first batch that fits", c.produce("t", withHeaders(2, kmsg.Header{Value: make([]byte, 900)}), nil), 0)
 		c.produce("t", withHeaders(1, kmsg.Header{Key: "within the native limits", Value: make([]byte, 5000)}), nil)
 	}, func(cfg *broker.Config) { cfg.Limits.MaxRecordBytes, cfg.Limits.MaxBatchBytes = 1000, 2000 })
