@@ -185,7 +185,14 @@ test-kafka-apps: bin/felix ## Run Spring Kafka's retry topics and Kafka's own to
 .PHONY: test-kafka-clients
 test-kafka-clients: bin/felix ## Test the Kafka listener with the Java, Python, JavaScript and Go clients, and with Kafka Connect and Streams
 	test/kafka/install.sh clients
-	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestFranzGoSuite|TestConnect|TestStreams' ./test/kafka
+	RACE=0 hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 19m -run 'TestClients|TestConnect|TestStreams' ./test/kafka
+
+.PHONY: test-kafka-suites
+test-kafka-suites: bin/felix ## Run the test suites of kafka-go and franz-go against Felix and Apache Kafka
+	hack/need.sh netns
+	test/kafka/install.sh apache
+	test/kafka/install-suites.sh
+	RACE=0 TEST_FORMAT=standard-verbose hack/test.sh -tags kafka,kafkapeers -count=1 -timeout 25m -run TestSuitesMatchApacheKafka ./test/kafka
 
 .PHONY: test-kafka-faults
 test-kafka-faults: bin/felix ## Run idempotent librdkafka and Java producers through 50 pauses, kills and leader changes

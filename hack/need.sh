@@ -10,6 +10,7 @@
 #   hack/need.sh nodejs    Node.js 20.19 or later and npm, for the JavaScript checks and the browser tests
 #   hack/need.sh browser   Chromium and nginx
 #   hack/need.sh link      the tools that delay packets between network namespaces, for test/bench/link.sh
+#   hack/need.sh netns     the tools that create a network namespace, for the suites of Kafka clients
 #   hack/need.sh kcat      a Kafka client, for the Kafka tests
 #   hack/need.sh java      a JDK and Maven, for Apache Kafka and its Java client
 #   hack/need.sh curl
@@ -25,6 +26,7 @@ has() {
 	browser) command -v chromium && { command -v nginx || command -v /usr/sbin/nginx; } ;;
 	shellcheck | curl | kcat) command -v "$1" ;;
 	link) command -v vde_switch && command -v wirefilter && command -v ip && command -v nsenter ;;
+	netns) command -v ip && command -v unshare ;;
 	pgbouncer) command -v pgbouncer || command -v /usr/sbin/pgbouncer ;;
 	postgres) compgen -G '/usr/lib/postgresql/*/bin/initdb' || command -v initdb ;;
 	node)
@@ -36,7 +38,7 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|kcat|java|curl|shellcheck}
+what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|netns|kcat|java|curl|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
@@ -45,9 +47,10 @@ java) packages=(default-jdk-headless maven) ;;
 browser) packages=(chromium fonts-liberation nginx) ;;
 shellcheck | curl | pgbouncer | kcat) packages=("$what") ;;
 link) packages=(vde-switch vde-wirefilter iproute2 util-linux) ;;
+netns) packages=(iproute2 util-linux) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, kcat, java, curl or shellcheck" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, netns, kcat, java, curl or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-apps kafka-clients kafka-faults chaos memory stalled ageing dist controllers e2e)
+all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-apps kafka-clients kafka-suites kafka-faults chaos memory stalled ageing dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -31,6 +31,7 @@ for name; do
 	kafka-compare) step kafka-compare 20 make test-kafka-compare ;;
 	kafka-apps) step kafka-apps 20 make test-kafka-apps ;;
 	kafka-clients) step kafka-clients 30 make test-kafka-clients ;;
+	kafka-suites) step kafka-suites 30 make test-kafka-suites ;;
 	kafka-faults) step kafka-faults 30 make test-kafka-faults ;;
 	chaos) step chaos 125 env CHAOS_FOR="${CHAOS_FOR:-20m}" make test-chaos ;;
 	memory) step memory 20 env OVERLOAD_FOR="${OVERLOAD_FOR:-2m}" make test-memory ;;

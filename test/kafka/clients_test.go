@@ -95,20 +95,3 @@ func byKey(lines []string) map[string][]string {
 	}
 	return groups
 }
-
-// TestFranzGoSuite runs franz-go's own tests. TestGroupETL detects records that are lost or repeated in rebalances.
-// TestConsumeRegex requires the topic __consumer_offsets.
-func TestFranzGoSuite(t *testing.T) {
-	tests := []string{
-		"TestGroupETL", "TestGroupSimple", "TestAddRemovePartitions", "TestUnknownGroupOffsetFetchPinned", "TestDirectPartitionPurge",
-		"TestPauseIssue489", "TestIssue325", "TestIssue337", "TestIssue434", "TestIssue523", "TestIssue648", "TestIssue810", "TestIssue865",
-		"TestClient_Produce", "TestClient_ProduceLargeMessages",
-	}
-	runner := proc.Runner{Env: []string{"KGO_SEEDS=" + startFelix(t), "KGO_TEST_RF=1", "KGO_TEST_RECORDS=2000", "KGO_TEST_MAX_TOPIC_PARTS=3"}}
-	out, err := runner.Try(t.Context(), installed+"/kgo.test", "-test.v", "-test.timeout=5m", "-test.run=^("+strings.Join(tests, "|")+")$")
-	for _, name := range tests {
-		if err != nil || !strings.Contains(out, "--- PASS: "+name+" ") {
-			t.Fatalf("%s did not pass: %v\n%s", name, err, out[max(len(out)-8000, 0):])
-		}
-	}
-}

@@ -48,4 +48,3 @@ npm install --prefix "$out" --silent --ignore-scripts --no-audit --no-fund kafka
 cp clients/kafkajs.mjs "$out" # Node.js looks for packages beside the script
 
 go build -C clients/sarama -buildvcs=false -o "$out/sarama" .
-go test -vet=off -c -o "$out/kgo.test" github.com/twmb/franz-go/pkg/kgo
