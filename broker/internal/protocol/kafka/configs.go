@@ -113,7 +113,7 @@ func (c *conn) checkLimitsApply(r catalog.Retention, settings map[string]*string
 		}
 	}
 	if value := settings[configMaxMessage]; value != nil && *value != strconv.Itoa(c.svc.MaxBatchBytes) {
-		return errorf(kerr.InvalidConfig, "%s has no effect on one topic; the broker's limits.max_batch_bytes of %d applies", configMaxMessage, c.svc.MaxBatchBytes)
+		return errorf(kerr.InvalidConfig, "%s has no effect on one topic until 'felix cluster finalize' enables format version 8; the broker's limits.max_batch_bytes of %d applies", configMaxMessage, c.svc.MaxBatchBytes)
 	}
 	return nil
 }
