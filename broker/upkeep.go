@@ -20,8 +20,8 @@ const (
 	sizeCheckSubject      = "the size limits of streams"
 )
 
-// startUpkeep starts the goroutines that complete additions of shards, compact logs, and keep streams with a raised shard
-// limit within their size limits.
+// startUpkeep starts the goroutines that complete additions of shards, compact and index logs, and keep streams with a
+// raised shard limit within their size limits.
 func (b *Broker) startUpkeep(ctx context.Context) error {
 	if b.relay != nil {
 		return nil
@@ -43,6 +43,9 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 	tasks.Go(func() {
 		cleaner.Run(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes})
 	})
+	if b.cfg.Kafka != nil {
+		tasks.Go(func() { cleaner.IndexTimestamps(ctx, cleaner.Config{Env: b.env, Streams: b.streams}) })
+	}
 	b.stopUpkeep = func() {
 		cancel()
 		tasks.Wait()

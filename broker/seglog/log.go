@@ -21,8 +21,8 @@ const (
 
 // Log is an open segmented log. One goroutine at a time may append. Other methods are safe for concurrent use.
 //
-// The lock order is appendMu, compactionState.running, maintainMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu,
-// prefillState.mu, mu (see docs/internals/locks.md). listMu and mu are never held across disk I/O.
+// The lock order is appendMu, compactionState.running, maintainMu, syncMu, trimMu, timeIndexMu, listMu, segment.idxMu,
+// segment.mu, prefillState.mu, mu (see docs/internals/locks.md). listMu and mu are never held across disk I/O.
 // Cursors never take appendMu or trimMu.
 type Log struct {
 	cfg Config // the configuration passed to Open; later changes are in the limits, policy and segmentBytes fields
@@ -104,6 +104,9 @@ type Log struct {
 	syncMu    iolock.Mutex // serializes Sync and Reset
 	trimMu    iolock.Mutex // serializes retention
 	unlinking *segment     // segment removed from segs whose file is not yet durably deleted; guarded by trimMu
+
+	timeIndexMu  iolock.Mutex // held while the time index file is read, written or invalidated
+	hasTimeIndex bool         // whether that file may describe the current records; guarded by timeIndexMu
 
 	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll
@@ -244,6 +247,7 @@ func (l *Log) Close() error {
 	l.finalFlush(&l.flushState)
 	l.maintainer.stop()
 	l.stopKeyIndexer()
+	l.forgetTimeIndex()
 	background.Forget(l.log, l.cfg.Dir)
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()

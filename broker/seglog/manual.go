@@ -108,6 +108,9 @@ func (l *Log) Reset(base uint64) error {
 
 // clearSegments empties the log in memory and schedules a repair that deletes the files.
 func (l *Log) clearSegments(base uint64) {
+	l.timeIndexMu.Lock()
+	defer l.timeIndexMu.Unlock()
+	l.hasTimeIndex = false
 	l.listMu.Lock()
 	old := *l.segs.Load()
 	l.segs.Store(new([]*segment))

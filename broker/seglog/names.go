@@ -23,6 +23,7 @@ const (
 	startName       = "start.mark"
 	skippedName     = "skipped" + vfs.TempSuffix     // the suffix makes releases that do not know the file delete it
 	newestName      = "newest" + vfs.TempSuffix      // likewise
+	timeIndexName   = "times" + vfs.TempSuffix       // likewise
 	newSegmentName  = "segment" + vfs.TempSuffix     // a segment that a roll is creating
 	replacementName = "compacted" + vfs.TempSuffix   // a segment that compaction is writing
 	preparedName    = "prepared-%d" + vfs.TempSuffix // a zero-filled file for the next roll
@@ -56,6 +57,7 @@ type dirListing struct {
 	hasStartMark   bool
 	hasSkipped     bool
 	hasNewest      bool
+	hasTimeIndex   bool
 	hasCompaction  bool
 	hasSpareState  bool
 	hasStagedCopy  bool
@@ -70,6 +72,9 @@ func (ls *dirListing) auxiliaryFiles() []string {
 	}
 	if ls.hasNewest {
 		names = append(names, newestName)
+	}
+	if ls.hasTimeIndex {
+		names = append(names, timeIndexName)
 	}
 	if ls.hasSpareState {
 		names = append(names, spareStateName)
@@ -119,6 +124,8 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 			ls.hasSkipped = true
 		case name == newestName:
 			ls.hasNewest = true
+		case name == timeIndexName:
+			ls.hasTimeIndex = true
 		case name == compactionName:
 			ls.hasCompaction = true
 		case name == spareStateName:

@@ -18,6 +18,7 @@ func (l *Log) recover() (Recovery, error) {
 	for f, required := range ls.features {
 		l.features[f].Store(required)
 	}
+	l.hasTimeIndex = ls.hasTimeIndex
 	floor := uint64(0)
 	if ls.hasDurableMark {
 		floor = readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation)

@@ -25,6 +25,9 @@ type repair struct {
 // runRepair performs the pending repair. After an error the repair remains pending and can be retried, unless
 // the log was poisoned.
 func (l *Log) runRepair() error {
+	if err := l.removeInvalidTimeIndex(); err != nil {
+		return l.wrapNonFatal("remove the time index", err)
+	}
 	r := l.pendingRepair
 	if r.seg == nil {
 		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {

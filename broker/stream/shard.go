@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/broker/internal/base/timeindex"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/iolock"
 )
@@ -34,10 +33,7 @@ type Shard struct {
 
 	producerExpiry producerExpiry
 	cleaning       cleaning
-
-	searching    chan struct{} // full while SearchTimestamp uses the next two fields
-	timestamps   timeindex.Index
-	searchedFrom uint64 // the oldest offset at the last use of timestamps
+	times          timeIndex
 
 	idExpiry      idExpiry
 	retention     retention
@@ -82,13 +78,14 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 }
 
 func newShard(cfg Config) *Shard {
-	s := &Shard{cfg: cfg, closing: make(chan struct{}), searching: make(chan struct{}, 1), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
+	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
 	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
 	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.progress = make(chan struct{}, 1)
+	s.times.inUse = make(chan struct{}, 1)
 	s.subs.queue = cfg.Queue
 	return s
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	// searchTurn is how long a call of SearchTimestamp waits for other searches, and then how long it reads.
-	searchTurn = 500 * time.Millisecond
+	searchTurn = 100 * time.Millisecond
 	// searchPageRecords limits a page that a search reads from memory.
 	searchPageRecords = 4096
 )
@@ -35,38 +35,35 @@ func (s *Shard) SearchTimestamp(ctx context.Context, millis int64) (wire.Timesta
 		return s.searchAppendTime(ctx, millis)
 	}
 	select {
-	case s.searching <- struct{}{}:
-		defer func() { <-s.searching }()
+	case s.times.inUse <- struct{}{}:
+		defer func() { <-s.times.inUse }()
 	case <-time.After(searchTurn):
 		return wire.TimestampMatch{Pending: true}, nil
 	}
-	read := func(p *timeindex.Page) (uint64, int, error) { return s.readTimestamps(ctx, p) }
+	log := s.segmentLog()
+	read := func(p *timeindex.Page) (uint64, int, error) { return s.readTimestamps(ctx, log, p) }
 	for began, mark := time.Now(), s.Mark(); ; {
 		oldest := s.Oldest()
 		if err := s.checkCleaned(oldest); err != nil {
 			return wire.TimestampMatch{}, err
 		}
-		if oldest < s.searchedFrom { // a replica has received older records
-			s.timestamps = timeindex.Index{}
-		}
-		s.searchedFrom = oldest
-		m, done, err := s.timestamps.Step(max(millis, timeindex.Highest), oldest, mark, read)
+		s.times.attach(log)
+		m, done, err := s.times.index.Step(max(millis, timeindex.Highest), oldest, mark, read)
 		if done || err != nil {
 			return wire.TimestampMatch{Found: m.Found, Offset: m.Offset, Millis: m.Time}, err
 		}
 		if time.Since(began) >= searchTurn {
+			s.times.urgent.Store(true)
 			return wire.TimestampMatch{Pending: true}, nil
 		}
 	}
 }
 
-// readTimestamps is the shard's timeindex.ReadFunc.
-func (s *Shard) readTimestamps(ctx context.Context, p *timeindex.Page) (next uint64, bytes int, _ error) {
-	if history, ok := s.store.history(); ok {
-		if c := cursorOf(history.Reader(0)); c != nil {
-			if next, bytes = readStoredTimestamps(c.Log(), p); next > p.From {
-				return next, bytes, nil
-			}
+// readTimestamps is the shard's timeindex.ReadFunc. log is the result of segmentLog.
+func (s *Shard) readTimestamps(ctx context.Context, log *seglog.Log, p *timeindex.Page) (next uint64, bytes int, _ error) {
+	if log != nil {
+		if next, bytes = readStoredTimestamps(log, p); next > p.From {
+			return next, bytes, nil
 		}
 	}
 	records, next, err := s.read(ctx, ReadOptions{From: p.From, End: p.End, MaxRecords: searchPageRecords, MaxBytes: timeindex.PageBytes}, s.Mark())
@@ -113,12 +110,17 @@ func addTimestamps(p *timeindex.Page, stored *seglog.Record) error {
 	if err != nil {
 		return err
 	}
-	f := Frame{Base: plain.Base, TimeMicros: plain.TimeMicros}
-	if f.Records, err = wire.FrameRecords(plain.Frame); err != nil {
+	if info, err := wire.PeekOffsetFrame(plain.Frame); err != nil || !info.HasMetadata && plain.Next() > p.From && p.Skip(plain.TimeMicros/1000) {
 		return err
 	}
-	for r := range f.All() {
-		p.Add(r.Offset, r.Timestamp())
+	records, err := wire.FrameRecords(plain.Frame)
+	if err != nil {
+		return err
+	}
+	attributes := records.Meta.Reader(plain.TimeMicros)
+	for i := range uint64(records.Count) {
+		r := Record{Attributes: attributes.Next()}
+		p.Add(plain.Base+i, r.Timestamp())
 	}
 	return nil
 }

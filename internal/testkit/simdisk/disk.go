@@ -23,6 +23,7 @@ type Disk struct {
 	capacity    atomic.Int64
 	latency     atomic.Int64
 	readLatency atomic.Int64
+	bytesRead   atomic.Int64
 }
 
 // New returns an empty disk.
@@ -51,6 +52,9 @@ func (d *Disk) SetSyncLatency(latency time.Duration) { d.latency.Store(int64(lat
 
 // SetReadLatency sets the duration of later reads, which is 0 on a healthy disk.
 func (d *Disk) SetReadLatency(latency time.Duration) { d.readLatency.Store(int64(latency)) }
+
+// BytesRead returns the total size of all reads.
+func (d *Disk) BytesRead() int64 { return d.bytesRead.Load() }
 
 // SetFree sets the free space, as if another program had used the rest.
 func (d *Disk) SetFree(bytes int64) { d.setCapacity(d.Used() + bytes) }
@@ -103,6 +107,7 @@ func (f file) Datasync() error {
 
 func (f file) ReadAt(p []byte, offset int64) (int, error) {
 	time.Sleep(time.Duration(f.disk.readLatency.Load()))
+	f.disk.bytesRead.Add(int64(len(p)))
 	return f.File.ReadAt(p, offset)
 }
 

@@ -61,13 +61,44 @@ type span struct {
 
 // Index belongs to one log. The zero value is ready for use.
 type Index struct {
-	spans []span
+	oldest uint64 // the start of the first span
+	spans  []span
+}
+
+// End returns the offset after the last indexed record.
+func (x *Index) End() uint64 {
+	if len(x.spans) == 0 {
+		return x.oldest
+	}
+	return x.spans[len(x.spans)-1].end
+}
+
+// Extend indexes one more page of the records from offset oldest up to end. done is true if there was none.
+func (x *Index) Extend(oldest, end uint64, read ReadFunc) (bytes int, done bool, err error) {
+	x.startAt(oldest)
+	p := Page{From: x.End(), End: end, target: math.MaxInt64, highest: math.MinInt64}
+	if p.From >= end {
+		return 0, true, nil
+	}
+	next, bytes, err := read(&p)
+	if err == nil {
+		x.insert(len(x.spans), span{min(next, end), p.highest, int64(bytes)})
+	}
+	return bytes, false, err
+}
+
+// startAt moves the start of the index. A restart can lower it, which adds unknown records to the first span.
+func (x *Index) startAt(oldest uint64) {
+	if oldest < x.oldest && len(x.spans) > 0 {
+		x.spans[0].highest = math.MaxInt64
+	}
+	x.oldest, x.spans = oldest, slices.DeleteFunc(x.spans, func(s span) bool { return s.end <= oldest })
 }
 
 // Step advances the search for the first record from offset oldest up to end whose timestamp is at least target. It reads
-// at most one page. Repeat it until done is true. oldest must never decrease.
+// at most one page. Repeat it until done is true.
 func (x *Index) Step(target int64, oldest, end uint64, read ReadFunc) (m Match, done bool, err error) {
-	x.spans = slices.DeleteFunc(x.spans, func(s span) bool { return s.end <= oldest })
+	x.startAt(oldest)
 	if target == Highest {
 		target = x.highestBefore(oldest, end)
 	}

@@ -3,4 +3,6 @@
 // A shard's leader commits which records may be removed, and every broker removes them from its own log.
 // One goroutine, which calls [Run], does both for all of a broker's shards, with one pass at a time.
 // A shard without new records or due tombstones costs no I/O. See docs/internals/storage.md.
+//
+// [IndexTimestamps] maintains the indexes for searches by time, with the same pacing.
 package cleaner

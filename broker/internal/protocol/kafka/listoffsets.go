@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"math"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,13 +27,6 @@ var timestampVersions = map[int64]int16{
 	latestTimestamp: 0, earliestTimestamp: 0, highestTimestamp: 7, earliestLocalTimestamp: 8, latestTieredTimestamp: 9, earliestPendingUploadTimestamp: 11,
 }
 
-// searchMargin is the time before a request's deadline in which no turn of a search starts.
-const searchMargin = 2 * time.Second
-
-// errSearchPending has a code that Java, librdkafka and franz-go all retry. librdkafka would return
-// NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE to the application.
-var errSearchPending = errorf(kerr.LeaderNotAvailable, "the search by time is incomplete, and a retry continues it")
-
 // The timeout of ListOffsets version 10 applies only to tiered storage.
 var (
 	_ = handle(1, 11, (*conn).listOffsets).allowWide()
@@ -45,19 +37,21 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrListOffsetsResponse()
+	var searches []timeSearch
 	for _, topic := range req.Topics {
-		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
-		for _, wanted := range topic.Partitions {
-			p := kmsg.ListOffsetsResponseTopicPartition{Partition: wanted.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic, Partitions: make([]kmsg.ListOffsetsResponseTopicPartition, len(topic.Partitions))}
+		for i, wanted := range topic.Partitions {
+			p := &t.Partitions[i]
+			p.Partition, p.Timestamp, p.Offset, p.LeaderEpoch = wanted.Partition, -1, -1, -1
 			if since, ok := timestampVersions[wanted.Timestamp]; wanted.Timestamp < 0 && (!ok || req.Version < since) {
 				p.ErrorCode = c.readErrorCode(topic.Topic, errorf(kerr.UnsupportedVersion, "version %d does not support timestamp %d", req.Version, wanted.Timestamp))
-			} else if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, &p); err != nil {
+			} else if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, p, &searches); err != nil {
 				p.ErrorCode = c.readErrorCode(topic.Topic, err)
 			}
-			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
+	c.runSearches(searches)
 	return resp
 }
 
@@ -70,16 +64,13 @@ func (c *conn) findPartition(topic string, partition int32) (*stream.Stream, err
 	return st, c.checkPartition(st, partition)
 }
 
-// findOffset sets the offset and timestamp of p. They stay -1 if no record matches, and for the offsets of tiered storage.
-func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+// findOffset sets the offset of p, or adds p to searches. The offsets of tiered storage stay -1.
+func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition, searches *[]timeSearch) error {
 	st, err := c.findPartition(topic, p.Partition)
 	if err != nil {
 		return err
 	}
 	isSearch := millis >= 0 || millis == highestTimestamp
-	if isSearch && !hasTimeToSearch(ctx) {
-		return errSearchPending
-	}
 	// A search by time does not use the bounds. It can take long, so they first show within locateTimeout whether the
 	// shard has a leader that has not been replaced.
 	b, err := c.leaderBounds(ctx, st.Name, p.Partition, isSearch)
@@ -87,54 +78,13 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	case err != nil:
 		return err
 	case isSearch:
-		return c.searchTimestamp(ctx, st.Name, millis, p)
+		*searches = append(*searches, timeSearch{topic, st.Name, millis, p})
 	case millis == latestTimestamp:
 		p.Offset = int64(b.End)
 	case millis == earliestTimestamp, millis == earliestLocalTimestamp:
 		p.Offset = int64(b.Oldest)
 	}
 	return nil
-}
-
-func hasTimeToSearch(ctx context.Context) bool {
-	deadline, _ := ctx.Deadline()
-	return ctx.Err() == nil && time.Until(deadline) > searchMargin
-}
-
-// searchTimestamp runs the search on the partition's leader, which retains the progress.
-func (c *conn) searchTimestamp(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
-	for hasTimeToSearch(ctx) {
-		view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: name.Ref(), Shard: uint32(p.Partition), SearchMillis: &millis})
-		switch {
-		case err != nil:
-			return err
-		case view.Match == nil:
-			return c.searchAppendTime(ctx, name, millis, p)
-		case view.Match.Found:
-			p.Offset, p.Timestamp = int64(view.Match.Offset), view.Match.Millis
-			return nil
-		case !view.Match.Pending:
-			return nil
-		}
-	}
-	return errSearchPending
-}
-
-// searchAppendTime gives the response of release 6f55db56, while the leader or a relay on the way still runs it.
-func (c *conn) searchAppendTime(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
-	if millis < 0 {
-		return errorf(kerr.UnsupportedVersion, "the shard's leader or an upstream relay cannot find the highest timestamp; upgrade all brokers and relays")
-	}
-	shard := uint32(p.Partition)
-	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
-	if err != nil || at.Offset == nil {
-		return err
-	}
-	page, err := callLeader[*wire.StreamRecords](ctx, c, &wire.StreamRead{StreamRef: name.Ref(), Shard: shard, From: *at.Offset, MaxRecords: 1})
-	if err == nil && len(page.Records) > 0 {
-		p.Offset, p.Timestamp = int64(page.Records[0].Offset), int64(page.Records[0].TimestampMicros/1000)
-	}
-	return err
 }
 
 // leaderBounds returns a partition's bounds. It waits only briefly for a leader. With confirm, it fails if that leader has

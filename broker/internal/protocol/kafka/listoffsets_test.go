@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -101,25 +102,71 @@ func TestSearchByTimeUsesFetchedTimestamps(t *testing.T) {
 	})
 }
 
-func TestSlowSearchByTimeKeepsItsProgress(t *testing.T) {
+func TestSlowSearchByTimeUsesAppendTimesUntilIndexed(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
+		f.createStream("small", 1)
 		c, old := f.login("n1", f.Token), one(strings.Repeat("x", 200<<10))
-		for range 24 {
+		for range 48 {
 			c.produce("t", old, nil)
 		}
-		want := c.produce("t", stamped([]int64{7}), nil)
+		time.Sleep(time.Second)
+		now := time.Now().UnixMilli()
+		first := c.produce("t", stamped([]int64{7, now}), nil)
+		c.produce("small", stamped([]int64{7, now}), nil)
 		f.Node("n1").Disk().SetReadLatency(300 * time.Millisecond)
-		p := c.listOffset("t", 5)
-		wantCode(t, p.ErrorCode, kerr.LeaderNotAvailable)
-		for retries := 0; p.ErrorCode == kerr.LeaderNotAvailable.Code && retries < 10; retries++ {
-			equal(t, "offset of an incomplete search", p.Offset, -1)
-			p = f.login("n1", f.Token).listOffset("t", 5)
-		}
-		equal(t, "offset after retries", p.Offset, want)
-		equal(t, "offset for another time, without retries", c.listOffset("t", 6).Offset, want)
+		wantCode(t, c.listOffset("t", -3).ErrorCode, kerr.LeaderNotAvailable)
+		partitions := []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: now}}
+		topics := call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 11, Topics: []kmsg.ListOffsetsRequestTopic{
+			{Topic: "t", Partitions: partitions}, {Topic: "small", Partitions: partitions},
+		}}).Topics
+		equal(t, "offset by append time", topics[0].Partitions[0].Offset, first)
+		equal(t, "exact offset in the next partition", topics[1].Partitions[0].Offset, 1)
+		time.Sleep(2 * time.Minute)
+		equal(t, "offset after indexing", c.listOffset("t", now).Offset, first+1)
+		equal(t, "offset of the highest timestamp", c.listOffset("t", -3).Offset, first+1)
 		f.Node("n1").Disk().SetReadLatency(0)
 	})
+}
+
+func TestSearchByTimeReadsLittleAfterRestartOrFailover(t *testing.T) {
+	for name, brokers := range map[string]int{"restart": 1, "failover": 3} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, brokers, func(t *testing.T, f *fixture) {
+				f.createStream("t", 1)
+				c, old := f.login("n1", f.Token), one(strings.Repeat("x", 500<<10))
+				for range 34 {
+					c.produce("t", old, nil)
+				}
+				want := c.produce("t", stamped([]int64{3, 7}), nil) + 1
+				time.Sleep(6 * time.Second)
+				n := f.Node("n1")
+				if brokers == 1 {
+					n.PowerOff()
+					n.Start()
+				} else {
+					st, err := n.Admin().Stream(t.Context(), topicName("t"))
+					testkit.Must(t, err)
+					n = f.Node(st.Shards[0].Leader)
+					n.Stop()
+					n = f.Members()[(slices.Index(f.Members(), n)+1)%brokers]
+				}
+				bytesRead := func() (total int64) {
+					for _, node := range f.Nodes() {
+						total += node.Disk().BytesRead()
+					}
+					return total
+				}
+				c = f.login(n.Name, f.Token)
+				equal(t, "latest offset", c.listOffset("t", -1).Offset, want+1)
+				before := bytesRead()
+				equal(t, "offset for a time", c.listOffset("t", 5).Offset, want)
+				if got, limit := bytesRead()-before, int64(1<<20); got > limit {
+					t.Errorf("search: read %d bytes, want at most %d", got, limit)
+				}
+			})
+		})
+	}
 }
 
 func TestSpecialTimestampsNeedTheirVersions(t *testing.T) {

@@ -1,0 +1,52 @@
+package cleaner
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/sleep"
+)
+
+// IndexTimestamps maintains the time indexes of all local logs, including those of followers, until ctx ends. It is
+// separate from Run, in which one pass can take minutes.
+func IndexTimestamps(ctx context.Context, cfg Config) {
+	c := &cleaner{Config: cfg}
+	for sleep.For(ctx, defaultInterval) == nil {
+		for unfinished := true; unfinished; {
+			unfinished = c.indexShards(ctx)
+		}
+	}
+}
+
+// indexShards gives each shard one turn, and reports whether any needs another.
+func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
+	var shards []*backend.Shard
+	for st := range c.Streams.All() {
+		for _, k := range st.LocalShards() {
+			if k.Segments != nil {
+				shards = append(shards, k)
+			}
+		}
+	}
+	p := newPacer(c.measureTraffic)
+	pace := func(bytes int, urgent bool) error {
+		if urgent {
+			p.rests = shortRests
+		}
+		return p.wait(ctx, bytes)
+	}
+	for _, k := range shards {
+		more, err := k.IndexTimestamps(ctx, pace)
+		if ctx.Err() != nil {
+			return false
+		}
+		if err != nil && !errors.Is(err, seglog.ErrClosed) {
+			k.Health.Log.Warn("failed to update the shard's time index; retrying", slog.Any("error", err))
+		}
+		unfinished = unfinished || more
+	}
+	return unfinished
+}

@@ -1,0 +1,114 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// exactSearchTime is the time after which a request starts no more turns of its searches.
+const exactSearchTime = 4 * time.Second
+
+// errSearchPending has a code that Java, librdkafka and franz-go all retry. librdkafka would return
+// NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE to the application.
+var errSearchPending = errorf(kerr.LeaderNotAvailable, "the search by time is incomplete, and a retry continues it")
+
+// timeSearch is the search by time in one partition. The result's offset and timestamp stay -1 if no record matches.
+type timeSearch struct {
+	topic  string
+	name   stream.Name
+	millis int64
+	result *kmsg.ListOffsetsResponseTopicPartition
+}
+
+// runSearches runs the searches in turns, so that a slow one cannot use the time of the others. Those that remain
+// incomplete use append times, which need only a binary search.
+func (c *conn) runSearches(queue []timeSearch) {
+	var unreadable []timeSearch
+	for began := time.Now(); len(queue) > 0 && time.Since(began) < exactSearchTime && c.ctx.Err() == nil; queue = queue[1:] {
+		s := queue[0]
+		switch err := c.searchOneTurn(s); {
+		case err == nil:
+		case errors.Is(err, errSearchPending):
+			queue = append(queue, s)
+		case s.millis >= 0 && isHistoryUnreadable(err):
+			unreadable = append(unreadable, s)
+		default:
+			s.result.ErrorCode = c.readErrorCode(s.topic, err)
+		}
+	}
+	c.approximateSearches(append(queue, unreadable...))
+}
+
+// isHistoryUnreadable reports whether err may concern only old records, which are corrupt or await compaction.
+func isHistoryUnreadable(err error) bool {
+	e := service.AsError(err)
+	return e.Code == wire.CodeStorage || e.Reason == stream.ReasonNotReady
+}
+
+// searchOneTurn continues a search on the partition's leader, which retains the progress.
+func (c *conn) searchOneTurn(s timeSearch) error {
+	ctx, cancel := context.WithTimeout(c.ctx, locateTimeout)
+	defer cancel()
+	view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: s.name.Ref(), Shard: uint32(s.result.Partition), SearchMillis: &s.millis})
+	switch {
+	case err != nil:
+	case view.Match == nil: // the leader or a relay on the way runs release 6f55db56
+		err = c.searchAppendTime(ctx, s.name, s.millis, s.result)
+	case view.Match.Found:
+		s.result.Offset, s.result.Timestamp = int64(view.Match.Offset), view.Match.Millis
+	case view.Match.Pending:
+		return errSearchPending
+	}
+	if err != nil && ctx.Err() != nil {
+		return errSearchPending
+	}
+	return err
+}
+
+// approximateSearches completes searches by append time. The highest timestamp has no such approximation.
+func (c *conn) approximateSearches(searches []timeSearch) {
+	// One partition can use the time of a whole request and still leave some for the others.
+	all, cancelAll := context.WithTimeout(c.ctx, 2*service.RequestTimeout)
+	defer cancelAll()
+	for _, s := range searches {
+		var err error = errSearchPending
+		if s.millis >= 0 {
+			ctx, cancel := context.WithTimeout(all, service.RequestTimeout)
+			err = c.searchAppendTime(ctx, s.name, s.millis, s.result)
+			cancel()
+		}
+		if err != nil {
+			s.result.ErrorCode = c.readErrorCode(s.topic, err)
+			continue
+		}
+		c.svc.Log.Warn("a Kafka search by time used append times because the search by producer timestamps did not finish",
+			slog.String("stream", s.name.String()), slog.Int("shard", int(s.result.Partition)))
+	}
+}
+
+// searchAppendTime finds the first record that was appended at or after millis.
+func (c *conn) searchAppendTime(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+	if millis < 0 {
+		return errorf(kerr.UnsupportedVersion, "the shard's leader or an upstream relay cannot find the highest timestamp; upgrade all brokers and relays")
+	}
+	shard := uint32(p.Partition)
+	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
+	if err != nil || at.Offset == nil {
+		return err
+	}
+	page, err := callLeader[*wire.StreamRecords](ctx, c, &wire.StreamRead{StreamRef: name.Ref(), Shard: shard, From: *at.Offset, MaxRecords: 1})
+	if err == nil && len(page.Records) > 0 {
+		p.Offset, p.Timestamp = int64(page.Records[0].Offset), int64(page.Records[0].TimestampMicros/1000)
+	}
+	return err
+}
