@@ -23,7 +23,7 @@ func (c *conn) resumeLeadership(join *wire.KafkaGroup, joined *wire.KafkaGroupRe
 		return r, false
 	case r.Info.State != kafkagroups.StateStable || r.Info.Generation != joined.Info.Generation || r.Info.Leader != joined.MemberID:
 		// The member is a follower, or its sync fails because of a rebalance.
-	case c.hasAddedPartitions(&r.Info): // the leader would notice only later additions
+	case c.hasOutdatedAssignment(&r.Info): // the leader would notice only later changes
 		join.Member.ID = joined.MemberID
 		return c.coordinate(join), false // the leader's second join starts a rebalance
 	case canSkip:
@@ -32,8 +32,8 @@ func (c *conn) resumeLeadership(join *wire.KafkaGroup, joined *wire.KafkaGroupRe
 	return joined, false
 }
 
-// hasAddedPartitions reports whether a topic of a stable group may have partitions beyond the last one that is assigned.
-func (c *conn) hasAddedPartitions(group *wire.KafkaGroupInfo) bool {
+// hasOutdatedAssignment reports whether a topic of a stable group may not end at its last assigned partition.
+func (c *conn) hasOutdatedAssignment(group *wire.KafkaGroupInfo) bool {
 	if group.ProtocolType != consumerProtocol {
 		return false
 	}
@@ -59,6 +59,6 @@ func (c *conn) hasAddedPartitions(group *wire.KafkaGroupInfo) bool {
 		if err != nil {
 			return errors.Is(topicError(err, kerr.LeaderNotAvailable).code, kerr.LeaderNotAvailable)
 		}
-		return len(st.Places()) > assigned[topic]
+		return len(st.Places()) != assigned[topic]
 	})
 }
