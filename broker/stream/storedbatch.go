@@ -96,14 +96,10 @@ func (s *Shard) noteBypass(g *writeGroup) {
 // CompressedLog returns the shard's log if HasCompressed is true, and otherwise nil.
 // The caller may only read the log, and only within the shard's Bounds.
 func (s *Shard) CompressedLog() *seglog.Log {
-	history, ok := s.store.history()
-	if !ok || !s.HasCompressed() {
+	if !s.HasCompressed() {
 		return nil
 	}
-	if c := cursorOf(history.Reader(0)); c != nil {
-		return c.Log()
-	}
-	return nil
+	return s.segmentLog()
 }
 
 // HasCompressed reports whether the local log has ever stored a compressed batch.

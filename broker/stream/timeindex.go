@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ type timeIndex struct {
 	// The caller of IndexTimestamps owns the remaining fields.
 	idleAt  indexTarget // the last target that needed no more work
 	retryAt time.Time
+	failed  bool // whether the last attempt failed
 }
 
 // indexTarget identifies the records to index.
@@ -88,12 +90,12 @@ func (s *Shard) IndexTimestamps(ctx context.Context, pace func(bytes int, urgent
 		return false, nil
 	}
 	target := indexTarget{log.TimeIndexFile(), min(s.Mark(), log.Next())}
-	if t.urgent.Load() || target != t.idleAt && s.isTimeIndexDue(log) {
-		if unfinished, err = s.extendTimeIndex(ctx, log, target.end, pace); err == nil {
-			err = t.store(log)
+	if t.failed || t.urgent.Load() || target != t.idleAt && s.isTimeIndexDue(log) {
+		if unfinished, err = s.extendTimeIndex(ctx, log, target.end, pace); ctx.Err() == nil {
+			err = cmp.Or(err, t.store(log)) // the progress before a corrupt record is valid
 		}
 	}
-	if err != nil {
+	if t.failed = err != nil; t.failed {
 		t.retryAt = time.Now().Add(indexRetryDelay)
 		return false, err
 	}
@@ -103,6 +105,9 @@ func (s *Shard) IndexTimestamps(ctx context.Context, pace func(bytes int, urgent
 	}
 	return unfinished, nil
 }
+
+// TimeIndexUrgent reports whether a search was left incomplete and the index has not caught up since.
+func (s *Shard) TimeIndexUrgent() bool { return s.times.urgent.Load() }
 
 func (s *Shard) isTimeIndexDue(log *seglog.Log) bool {
 	if log.Stats().Bytes < unindexedBytes {

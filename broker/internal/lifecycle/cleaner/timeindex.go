@@ -21,7 +21,8 @@ func IndexTimestamps(ctx context.Context, cfg Config) {
 	}
 }
 
-// indexShards gives each shard one turn, and reports whether any needs another.
+// indexShards gives each shard one turn, and reports whether any needs another. Shards that a search needs get a
+// further turn after each long one.
 func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
 	var shards []*backend.Shard
 	for st := range c.Streams.All() {
@@ -38,15 +39,26 @@ func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
 		}
 		return p.wait(ctx, bytes)
 	}
-	for _, k := range shards {
-		more, err := k.IndexTimestamps(ctx, pace)
+	turn := func(k *backend.Shard) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		if err != nil && !errors.Is(err, seglog.ErrClosed) {
+		more, err := k.IndexTimestamps(ctx, pace)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) {
 			k.Health.Log.Warn("failed to update the shard's time index; retrying", slog.Any("error", err))
 		}
-		unfinished = unfinished || more
+		return more
 	}
-	return unfinished
+	for _, k := range shards {
+		if !turn(k) {
+			continue
+		}
+		unfinished = true
+		for _, searched := range shards {
+			if searched.TimeIndexUrgent() {
+				turn(searched)
+			}
+		}
+	}
+	return unfinished && ctx.Err() == nil
 }

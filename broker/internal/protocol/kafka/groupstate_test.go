@@ -37,7 +37,7 @@ func TestStaticLeaderAssignsPartitionsAddedWhileItWasDown(t *testing.T) {
 			equal(t, node+": restart after the addition", restart(node, version), fmt.Sprintf("generation %d, assigns true", i+2))
 			equal(t, node+": next restart", restart(node, version), fmt.Sprintf("generation %d, assigns false", i+2))
 		}
-		remove := &kmsg.DeleteTopicsRequest{TopicNames: []string{"orders"}, TimeoutMillis: 10_000}
+		remove := &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"orders"}, TimeoutMillis: 10_000}
 		wantCode(t, call[*kmsg.DeleteTopicsResponse](f.login("n1", f.Token), remove).Topics[0].ErrorCode, nil)
 		f.createStream("orders", 2)
 		equal(t, "restart after a recreation with fewer partitions", restart("n1", 9), "generation 6, assigns true")

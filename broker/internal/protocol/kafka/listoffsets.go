@@ -78,7 +78,7 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 	case err != nil:
 		return err
 	case isSearch:
-		*searches = append(*searches, timeSearch{topic, st.Name, millis, p})
+		*searches = append(*searches, timeSearch{topic: topic, name: st.Name, millis: millis, result: p})
 	case millis == latestTimestamp:
 		p.Offset = int64(b.End)
 	case millis == earliestTimestamp, millis == earliestLocalTimestamp:

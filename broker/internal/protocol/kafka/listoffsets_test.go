@@ -129,6 +129,25 @@ func TestSlowSearchByTimeUsesAppendTimesUntilIndexed(t *testing.T) {
 	})
 }
 
+func TestWideSearchByTimeIsExactOrRetriable(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c, req := f.login("n1", f.Token), &kmsg.ListOffsetsRequest{Version: 11}
+		for i := range 16 {
+			topic := fmt.Sprint("t", i)
+			f.createStream(topic, 1)
+			c.produce(topic, stamped([]int64{3, 7}), nil)
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: 5}}})
+		}
+		f.Node("n1").Disk().SetReadLatency(time.Second)
+		defer f.Node("n1").Disk().SetReadLatency(0)
+		outcomes := map[string]bool{}
+		for _, topic := range call[*kmsg.ListOffsetsResponse](c, req).Topics {
+			outcomes[fmt.Sprintf("offset %d, code %d", topic.Partitions[0].Offset, topic.Partitions[0].ErrorCode)] = true
+		}
+		equal(t, "outcomes", outcomes, map[string]bool{"offset 1, code 0": true, "offset -1, code 5": true})
+	})
+}
+
 func TestSearchByTimeReadsLittleAfterRestartOrFailover(t *testing.T) {
 	for name, brokers := range map[string]int{"restart": 1, "failover": 3} {
 		t.Run(name, func(t *testing.T) {

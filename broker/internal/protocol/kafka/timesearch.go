@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// exactSearchTime is the time after which a request starts no more turns of its searches.
-const exactSearchTime = 4 * time.Second
+// A request starts searches for firstTurnsTime, and continues incomplete ones for exactSearchTime.
+const firstTurnsTime, exactSearchTime = 12 * time.Second, 4 * time.Second
 
 // errSearchPending has a code that Java, librdkafka and franz-go all retry. librdkafka would return
 // NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE to the application.
@@ -28,25 +28,36 @@ type timeSearch struct {
 	name   stream.Name
 	millis int64
 	result *kmsg.ListOffsetsResponseTopicPartition
+
+	pending bool // whether a turn left the search incomplete
 }
 
-// runSearches runs the searches in turns, so that a slow one cannot use the time of the others. Those that remain
-// incomplete use append times, which need only a binary search.
+// runSearches runs the searches in turns, so that a slow one cannot use the time of the others. A search uses append
+// times only if its own leader could not complete it. A search that had no turn is left to the client's retry.
 func (c *conn) runSearches(queue []timeSearch) {
-	var unreadable []timeSearch
-	for began := time.Now(); len(queue) > 0 && time.Since(began) < exactSearchTime && c.ctx.Err() == nil; queue = queue[1:] {
-		s := queue[0]
+	var approximate []timeSearch
+	for began := time.Now(); len(queue) > 0; queue = queue[1:] {
+		s, elapsed := queue[0], time.Since(began)
+		if s.pending && elapsed >= exactSearchTime {
+			approximate = append(approximate, s)
+			continue
+		}
+		if elapsed >= firstTurnsTime {
+			s.result.ErrorCode = c.readErrorCode(s.topic, errSearchPending)
+			continue
+		}
 		switch err := c.searchOneTurn(s); {
 		case err == nil:
 		case errors.Is(err, errSearchPending):
+			s.pending = true
 			queue = append(queue, s)
 		case s.millis >= 0 && isHistoryUnreadable(err):
-			unreadable = append(unreadable, s)
+			approximate = append(approximate, s)
 		default:
 			s.result.ErrorCode = c.readErrorCode(s.topic, err)
 		}
 	}
-	c.approximateSearches(append(queue, unreadable...))
+	c.approximateSearches(approximate)
 }
 
 // isHistoryUnreadable reports whether err may concern only old records, which are corrupt or await compaction.
@@ -57,7 +68,7 @@ func isHistoryUnreadable(err error) bool {
 
 // searchOneTurn continues a search on the partition's leader, which retains the progress.
 func (c *conn) searchOneTurn(s timeSearch) error {
-	ctx, cancel := context.WithTimeout(c.ctx, locateTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
 	defer cancel()
 	view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: s.name.Ref(), Shard: uint32(s.result.Partition), SearchMillis: &s.millis})
 	switch {
@@ -67,9 +78,6 @@ func (c *conn) searchOneTurn(s timeSearch) error {
 	case view.Match.Found:
 		s.result.Offset, s.result.Timestamp = int64(view.Match.Offset), view.Match.Millis
 	case view.Match.Pending:
-		return errSearchPending
-	}
-	if err != nil && ctx.Err() != nil {
 		return errSearchPending
 	}
 	return err
