@@ -180,6 +180,7 @@ func (g *Group) Close(ctx context.Context) error {
 	g.closeOnce.Do(func() {
 		g.stop()
 		g.pause()
+		g.unfollow()
 		g.proposer.close()
 		g.tasks.Wait()
 		for _, s := range g.shardsBySlot() {

@@ -68,6 +68,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 	}
 	g.installing.Store(true)
 	defer g.installing.Store(false)
+	g.unfollow()
 	err := g.restore(index, b, from)
 	if statemem.NotLoaded(err) && g.unloadAll(err) { // the new state may fit without the old state
 		err = g.restore(index, b, from)

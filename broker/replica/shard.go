@@ -157,6 +157,7 @@ func (s *shard) markForRepair(err error) {
 		s.g.cfg.Metrics.Broken()
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
+	s.Unfollow()
 	sleep.Wake(s.g.repairWake)
 }
 

@@ -72,7 +72,7 @@ func (g *Group) proposeTrims() {
 		}
 	}
 	// Records that expired by age must also leave the in-memory tail ring. A trim entry does not record which limit
-	// caused it, so only the leader, which serves the subscribers, expires them. ExpireTail never goes past the applied
+	// caused it, so each replica that has subscribers expires them itself. ExpireTail never goes past the applied
 	// trim.
 	for s, offset := range expired {
 		s.ExpireTail(offset)
@@ -126,6 +126,7 @@ func (s *shard) saveTrim() {
 
 // trimLog removes the segments below the shard's oldest offset. reclaimLoop retries after a failure.
 func (s *shard) trimLog() {
+	s.expireFollowerTail()
 	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
 	s.report(background.Retention, err)
 	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {

@@ -56,6 +56,7 @@ func (s *shard) markUnloaded(revision uint64, cause error) {
 	if s.unloaded.Swap(&failure{cause}) == nil && !s.streamDeleted() {
 		s.g.cfg.Log.Error("shard state does not fit in memory; this replica does not serve the shard until it fits", "shard", s.key, "err", cause)
 	}
+	s.Unfollow()
 	sleep.Wake(s.g.repairWake)
 }
 

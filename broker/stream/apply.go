@@ -36,7 +36,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		s.advanceMark(r.next, g.stateBatch)
 		return nil
 	}
-	ring := r.serving.Load()
+	ring := r.fillsRing()
 	if ring && r.staging.end != r.next { // the ring lacks the records applied while this replica was a follower
 		s.tail.clear()
 		r.staging = stagingCursor{end: r.next, position: s.tail.position()}

@@ -26,6 +26,9 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	s.compress.Store(cfg.Compress)
 	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.subs.mu.Unlock()
+	if cfg.Queue.OnFull == Block {
+		s.Unfollow()
+	}
 	s.blockers.signal()
 	if s.tail.tracksArrivals {
 		s.setTailMaxAge(cfg.MaxAge)

@@ -121,6 +121,9 @@ func (s *Subscription) checkEnd() (Status, bool) {
 func (s *Subscription) finish(r EndReason, err error) Status {
 	if s.end.Reason == 0 {
 		s.end = End{Reason: r, Next: s.next.Load(), Err: err}
+		if r == EndFailed && s.opts.Following != nil {
+			s.opts.Following.ReadFailed()
+		}
 		if r == EndMoved {
 			s.end.Moved = s.moved.Load()
 		}

@@ -5,7 +5,9 @@ func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if e := s.asExternalWriter(); !e.serving.Load() {
-		s.tail.clear() // the ring is stale, because it was not filled while the replica was a follower
+		if !s.HasFollowerSubscriptions() {
+			s.tail.clear() // the ring is stale, because it was not filled while the replica was a follower
+		}
 		e.serving.Store(true)
 	}
 	s.state.epoch.Add(1)
@@ -22,7 +24,7 @@ func (s *Shard) Pause() {
 
 // Unlead rejects new subscriptions and ends the existing ones with reason. With EndMoved, subscribers are redirected to
 // the given broker, and a live subscription first receives the records committed so far. A subscription that is reading
-// history ends at its cursor, as does every subscription with EndDeposed.
+// history ends at its cursor, as does every subscription with EndDeposed. The subscriptions of a Following continue.
 func (s *Shard) Unlead(reason EndReason, to *Moved) {
 	s.Spread(reason, []*Moved{to})
 }
@@ -34,6 +36,9 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	mark := s.mark.Load()
 	all := make([]*Subscription, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {
+		if sub.opts.Following != nil {
+			continue
+		}
 		sub.prepareRedirect(mark, to[len(all)%len(to)])
 		all = append(all, sub)
 	}
@@ -44,7 +49,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	for _, sub := range all {
 		sub.Stop(reason)
 	}
-	if wasServing {
+	if wasServing && !s.HasFollowerSubscriptions() {
 		s.tail.clear()
 	}
 }

@@ -33,12 +33,14 @@ func (s *Subscription) prepareRedirect(mark uint64, to *Moved) {
 	s.moved.Store(to)
 }
 
-// GroupByConn adds the shard's subscriptions to groups, under their SubscribeOptions.Conn.
+// GroupByConn adds the shard's subscriptions to groups, under their SubscribeOptions.Conn. It omits those of a Following.
 func (s *Shard) GroupByConn(groups map[string][]*Subscription) {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
-		groups[sub.opts.Conn] = append(groups[sub.opts.Conn], sub)
+		if sub.opts.Following == nil {
+			groups[sub.opts.Conn] = append(groups[sub.opts.Conn], sub)
+		}
 	}
 }
 

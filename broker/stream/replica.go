@@ -66,6 +66,8 @@ type replicaShard struct {
 	term      uint64
 	publishes []Publish // slice that Apply reuses to avoid allocations
 
+	follower followerState
+
 	generationStarts atomic.Pointer[[]uint64] // copy-on-write
 }
 
@@ -138,6 +140,9 @@ func (s *Shard) Restore(st ReplicaState) error {
 	}
 	if r.serving.Load() && !s.Leads() { // a former leader's subscribers would skip the records that bypass the ring
 		s.Unlead(EndDeposed, nil)
+	}
+	if s.Unfollow(); s.following() != nil && !r.serving.Load() { // a later period would find the ring incomplete
+		s.tail.clear()
 	}
 	r.first = st.First
 	r.firstReadable.Store(max(st.Oldest, st.First))

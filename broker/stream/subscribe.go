@@ -36,6 +36,8 @@ type SubscribeOptions struct {
 	Skipped uint64
 	// HistoryEnd, if set, limits the live offset. Records committed since the start was chosen then count as live.
 	HistoryEnd *uint64
+	// Following, if set, makes the subscription last for that period instead of the shard's leadership.
+	Following *Following
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string
 }
@@ -56,7 +58,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if s.subs.end != 0 {
 		return nil, closedError(s.subs.end)
 	}
-	if !s.subs.leading {
+	if !s.accepts(o.Following) {
 		return nil, notLeaderError()
 	}
 	sub.setQueue(s.subs.queue)
@@ -94,6 +96,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		s.subs.byID = make(map[uint64]*Subscription)
 	}
 	s.subs.byID[o.ID] = sub
+	if o.Following != nil {
+		o.Following.subscriptions.Add(1)
+	}
 	sub.initReadContext()
 	if !o.Keys.IsZero() {
 		if at := sub.joinFeed(); start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
@@ -156,7 +161,11 @@ func (s *Shard) unregister(sub *Subscription) {
 	s.subs.mu.Lock()
 	if s.subs.byID[sub.opts.ID] == sub {
 		delete(s.subs.byID, sub.opts.ID)
-		s.subs.endedBytes += sub.deliveredBytes.Load()
+		if f := sub.opts.Following; f != nil {
+			f.subscriptions.Add(-1)
+		} else {
+			s.subs.endedBytes += sub.deliveredBytes.Load()
+		}
 	}
 	s.subs.mu.Unlock()
 	s.blockers.remove(sub)
@@ -189,7 +198,9 @@ func (s *Shard) Subscriptions() []SubscriptionInfo {
 	s.subs.mu.Lock()
 	all := make([]SubscriptionInfo, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {
-		all = append(all, sub.Info())
+		i := sub.Info()
+		i.Follower = sub.opts.Following != nil && !s.subs.leading
+		all = append(all, i)
 	}
 	s.subs.mu.Unlock()
 	sort.Slice(all, func(i, j int) bool { return all[i].ID < all[j].ID })

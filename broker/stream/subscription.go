@@ -177,4 +177,5 @@ type SubscriptionInfo struct {
 	LagRecords, LagEntries, LagBytes uint64
 	Delivered, Dropped               uint64 // numbers of records delivered and dropped
 	Since                            time.Time
+	Follower                         bool // whether a follower serves the subscription; set only by Shard.Subscriptions
 }

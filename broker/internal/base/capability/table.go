@@ -54,6 +54,7 @@ const (
 	TopicConfig
 	WideHeaders
 	SimpleKafkaGroups
+	FollowerReads
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -93,6 +94,7 @@ var table = [...]struct {
 	TopicConfig:       {"stored settings of Kafka topics", 8},
 	WideHeaders:       {"Kafka headers beyond the native limits", 8},
 	SimpleKafkaGroups: {"the protocol type of Kafka groups without members", 8},
+	FollowerReads:     {"reads from followers", 8},
 	Test:              {"the test capability", testVersion},
 }
 

@@ -1,0 +1,41 @@
+package followers
+
+import (
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+func TestRank(t *testing.T) {
+	followers := []catalog.Broker{{NodeID: "1", Zone: "a"}, {NodeID: "2", Zone: "b"}, {NodeID: "3", Zone: "b"}, {NodeID: "4", Zone: "c", Draining: true}, {NodeID: "5"}}
+	for r, want := range map[reader]string{{"", 0}: "", {"a", 0}: "", {"b", 0}: "23", {"b", 7}: "32", {"c", 0}: "", {"d", 0}: ""} {
+		var got []byte
+		for _, b := range rank(r, catalog.Broker{Zone: "a"}, followers) {
+			got = append(got, b.NodeID...)
+		}
+		if string(got) != want {
+			t.Errorf("rank for %+v: got %q, want %q", r, got, want)
+		}
+	}
+}
+
+func TestIsCurrent(t *testing.T) {
+	members := []catalog.Member{{Node: "self", Voter: true}, {Node: "a", Voter: true}, {Node: "b", Voter: true}, {Node: "learner"}}
+	old, recent := time.Now().Add(-maxLag), time.Now().Add(time.Hour)
+	for name, c := range map[string]struct {
+		others []sample
+		want   bool
+	}{
+		"isolated":               {nil, false},
+		"reaches only a learner": {[]sample{{"learner", 5, old}}, false},
+		"one voter is down":      {[]sample{{"a", 5, old}}, true},
+		"slightly behind":        {[]sample{{"a", 5, old}, {"a", 9, recent}, {"b", 9, recent}}, true},
+		"behind":                 {[]sample{{"a", 6, old}, {"b", 6, old}}, false},
+		"behind with a majority": {[]sample{{"a", 5, old}, {"b", 6, old}}, false},
+	} {
+		if got := isCurrent(5, members, append(c.others, sample{"self", 5, old})); got != c.want {
+			t.Errorf("isCurrent, %s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
