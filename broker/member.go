@@ -21,6 +21,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend/local"
 	"felix.dev/felix/broker/internal/lifecycle/backend/raft"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
+	"felix.dev/felix/broker/internal/lifecycle/followers"
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/lifecycle/transfer"
@@ -55,6 +56,7 @@ type member struct {
 	mirrors   *relay.Relay // mirrors the shards that this broker proxies
 	replicas  *raft.Backend
 	transfers *transfer.Service
+	followers *followers.Service
 
 	consistency *consistency.Service
 
@@ -131,6 +133,9 @@ func (m *member) open(ctx context.Context) error {
 	})
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
+	m.followers = followers.New(followers.Config{
+		Self: m.self.Node, Peers: m.peers, Cluster: m.cluster, Replica: m.replicas.Replica, Leaving: b.leaving.Load,
+	})
 	m.serveKafkaAddress()
 	adminapi.ClusterSubscriptions{Streams: b.api}.Register()
 	return nil
@@ -234,6 +239,7 @@ func (m *member) start(ctx context.Context) error {
 	m.stop = stop
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
 	m.tasks.Go(func() { m.watchCluster(running) })
+	m.tasks.Go(func() { m.followers.Run(running) })
 	m.tasks.Go(func() { m.transfers.Run(running) })
 	m.tasks.Go(func() { m.cluster.WatchStateMemory(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
@@ -301,7 +307,7 @@ func (m *member) brokers() []wire.Broker {
 func (m *member) configureServer(cfg *server.Config) {
 	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
 	cfg.Forward, cfg.KafkaCoordinator = m.mirrors.Forward, m.kafkaCoordinator
-	cfg.KafkaStore = m.kafkaStore()
+	cfg.KafkaStore, cfg.Followers = m.kafkaStore(), m.followers
 }
 
 // kafkaCoordinator implements server.Config.KafkaCoordinator. The metadata leader coordinates all Kafka groups.

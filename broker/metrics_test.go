@@ -98,6 +98,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_cluster_removed_directories",
 		// TestClientAndRelayRenewWithoutInterruption checks this one.
 		"felix_credentials_ended_total",
+		// TestReadersStayInTheirZone in test/sim checks this one.
+		"felix_follower_reads_started_total",
 		// TestFailingOIDCIssuerIsCounted checks this one.
 		"felix_oidc_failing_issuers",
 		// TestFailingBackgroundWorkIsReportedUntilItSucceeds checks this one.

@@ -38,6 +38,8 @@ type Upstream struct {
 	Addrs []string `json:"addrs,omitempty"`
 	// Transport is "prefer-tcp", "tcp", "quic" or "auto". Defaults to "prefer-tcp".
 	Transport client.Transport `json:"transport,omitempty"`
+	// Zone is the relay's availability zone. Its subscriptions prefer an upstream replica there.
+	Zone string `json:"zone,omitempty"`
 	// CAFile contains the upstream's CA certificates. Defaults to the system roots. ServerName is the name in the
 	// upstream's certificate. It defaults to the host of the address.
 	CAFile     string `json:"ca_file,omitempty"`
@@ -125,7 +127,7 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 	}
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
-		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
+		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network, Zone: u.Zone,
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 		// All of the relay's subscribers depend on these connections, so a busy upstream must not slow their probes.
 		KeepAlive: client.DefaultKeepAlive, IdleTimeout: client.DefaultIdleTimeout,

@@ -62,6 +62,9 @@ type Config struct {
 	//
 	// A device therefore takes up to 45s to notice that an idle connection has failed.
 	Device bool
+	// Zone is the client's availability zone. Subscriptions to Quorum streams then prefer a replica in that zone, with the
+	// same guarantees. If it is empty, leaders serve all subscriptions.
+	Zone string
 	// NoDirectPublish makes publishers send all records through the broker that the client is connected to. By default,
 	// a publisher with acknowledgements connects to each shard's leader if that leader is reachable.
 	NoDirectPublish bool
@@ -261,7 +264,7 @@ const (
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
 		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch |
 		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiRecordFields | wire.FeatureHiFollow |
-		wire.FeatureHiPublisherEpoch | wire.FeatureHiGroupRuns | wire.FeatureHiHorizon
+		wire.FeatureHiPublisherEpoch | wire.FeatureHiGroupRuns | wire.FeatureHiHorizon | wire.FeatureHiZone
 )
 
 var offeredExtensions = offeredFeaturesHi.ExtensionNames()

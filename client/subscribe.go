@@ -122,7 +122,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	}
 	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
 	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
-	t.seals = cfg.OnSealed != nil
+	t.seals, t.zone = cfg.OnSealed != nil, c.cfg.Zone
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err

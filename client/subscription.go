@@ -20,6 +20,8 @@ import (
 // Read-ahead is limited to one buffer plus the receive window, Config.StreamWindow. A stalled subscription does not
 // block others on the same connection.
 type Subscription struct {
+	zoneProbeDelay atomic.Int64 // the latest interval of probeZone, in nanoseconds
+
 	client      *Client
 	target      subscribeTarget
 	cfg         SubscribeConfig
@@ -185,7 +187,11 @@ func (s *Subscription) fill(ctx context.Context) error {
 		return s.finish(io.EOF)
 	}
 	if leader := s.current.leader.Load(); leader != nil {
-		s.detach(&interruption{cause: errLeaderReachable, graceful: true, addr: *leader})
+		cause := errLeaderReachable
+		if s.current.outOfZone {
+			cause = errZoneReadable
+		}
+		s.detach(&interruption{cause: cause, graceful: true, addr: *leader})
 		return nil
 	}
 	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err)})

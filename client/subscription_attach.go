@@ -29,6 +29,9 @@ type subscribeTarget struct {
 	noProxy         bool
 	includeMetadata bool
 	seals           bool
+	// zone lets the leader select a follower, and atFollower asks that follower to serve the subscription.
+	zone       string
+	atFollower bool
 	// turn, if set, can postpone a dial.
 	turn *redialTurn
 	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
@@ -50,8 +53,10 @@ type attachment struct {
 	horizon     Horizon
 	// missedTombstones is set if the broker rejected the previous horizon.
 	missedTombstones bool
+	// atFollower is set if the leader selected the broker, and outOfZone if it may select one later.
+	atFollower, outOfZone bool
 
-	// closed is closed by the close method, which stops the leader probe. It is nil unless the subscription is proxied.
+	// closed is closed by the close method, which stops the probe. It is nil unless the subscription is proxied or out of zone.
 	closed chan struct{}
 	// leader is set to the leader's address once a proxied subscription can reach the leader directly.
 	leader atomic.Pointer[string]
@@ -127,6 +132,9 @@ func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, a
 	if a == nil {
 		c.pool.Release(&cn.Conn)
 	}
+	if moved != nil && moved.Follower && t.zone != "" {
+		return c.attachAtFollower(ctx, t, start, cn.Addr, moved.Addr)
+	}
 	return a, cn.Addr, moved, err
 }
 
@@ -142,6 +150,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	if cn.featuresHi.Has(wire.FeatureHiHorizon) {
 		request.Horizon = start.horizon
 	}
+	if cn.featuresHi.Has(wire.FeatureHiZone) {
+		request.Zone, request.Follower = t.zone, t.atFollower
+	}
 	if !cn.supportsSelection(request) {
 		return nil, nil, errNoKeyFilters
 	}
@@ -153,6 +164,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	case *wire.Subscribed:
 		a := &attachment{conn: cn, id: m.SubscriptionID, firstOffset: m.FirstOffset, incarnation: m.Incarnation, opened: time.Now()}
 		a.sealedEpoch, a.horizon = m.SealedEpoch, m.Horizon
+		if m.OutOfZone {
+			a.markOutOfZone()
+		}
 		if m.StartOffset != nil {
 			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {
@@ -290,6 +304,10 @@ func (s *Subscription) startLeaderProbe(a *attachment) {
 	}
 	t := s.target
 	t.noProxy = true
+	if a.outOfZone {
+		s.client.goBackground(func() { s.probeZone(a, t) })
+		return
+	}
 	s.client.goBackground(func() {
 		for delays := sleep.Doubling(minProbeInterval, maxProbeInterval); ; {
 			select {

@@ -60,6 +60,9 @@ func (s *Subscription) detach(l *interruption) {
 	l.turn = redialTurn{lost: s.current.conn, since: l.since}
 	if l.since.Sub(s.current.opened) >= stableAfter {
 		s.retry.Reset()
+		if !s.current.outOfZone {
+			s.zoneProbeDelay.Store(0)
+		}
 	}
 	s.mu.Lock()
 	a := s.attached

@@ -295,6 +295,8 @@ type Subscription struct {
 	Dropped uint64 `json:"dropped"`
 	// Start time.
 	Since time.Time `json:"since"`
+	// Whether a follower serves the subscription.
+	Follower bool `json:"follower,omitempty"`
 	// Node id of the broker that serves the subscription. Only in a cluster-wide list.
 	Node string `json:"node,omitempty"`
 }

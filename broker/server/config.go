@@ -112,6 +112,8 @@ type Config struct {
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 	// KafkaStore stores the members of Kafka groups. If it is nil, they must rejoin when the coordinator changes.
 	KafkaStore *kafkagroups.Store
+	// Followers routes readers that state a zone. If it is nil, only leaders serve readers.
+	Followers service.Followers
 
 	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits those
 	// of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections. Further connections are rejected.
@@ -310,6 +312,7 @@ func (c *Config) serviceConfig() *service.Config {
 		IngressShare: c.ingressShare, PartialFrameShare: c.partialFrameShare,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
 		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry, KafkaCoordinator: c.KafkaCoordinator, KafkaStore: c.KafkaStore,
+		Followers:   c.Followers,
 		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.forTenant(tenant)) },
 	}
 	if c.Describe != nil {

@@ -32,6 +32,7 @@ var extensions = [...]struct {
 	{FeatureHiRecordFields, "record_fields"},
 	{FeatureHiRecordMetadata, "record_metadata"},
 	{FeatureHiResharding, "resharding"},
+	{FeatureHiZone, "zone"},
 }
 
 // ExtensionNames returns the names of the extensions in f, separated by spaces.

@@ -1,5 +1,8 @@
 package wire
 
+// FeatureHiZone enables Subscribe.Zone and Subscribe.Follower. It is an extension to the base protocol.
+const FeatureHiZone FeaturesHi = 0x0040_0000
+
 // Subscribe requests the events of one shard.
 type Subscribe struct {
 	TenantID       string  `json:"tenant_id"`
@@ -26,6 +29,10 @@ type Subscribe struct {
 	Seals bool `json:"seals,omitempty"`
 	// Horizon is the last Subscribed.Horizon of a subscriber that resumes at an offset. It requires FeatureHiHorizon.
 	Horizon Horizon `json:"horizon,omitempty"`
+	// Zone lets the leader redirect the subscriber to a follower in that zone. It requires FeatureHiZone.
+	Zone string `json:"zone,omitempty"`
+	// Follower asks the follower that such a redirect named to serve the subscription. It requires FeatureHiZone.
+	Follower bool `json:"follower,omitempty"`
 }
 
 // Position returns the start position that Start, Last and Horizon specify.
@@ -58,6 +65,8 @@ type Subscribed struct {
 	SealedEpoch uint32 `json:"sealed_epoch,omitempty"`
 	// Horizon is the value to resume with. It requires FeatureHiHorizon.
 	Horizon Horizon `json:"horizon,omitempty"`
+	// OutOfZone reports that no replica in Subscribe.Zone is readable now, but that one may be later.
+	OutOfZone bool `json:"out_of_zone,omitempty"`
 }
 
 // MessageType returns "subscribed".
@@ -157,6 +166,8 @@ type NotLeader struct {
 	NodeID     string `json:"node_id"`
 	Addr       string `json:"addr,omitempty"`
 	Generation uint64 `json:"generation"`
+	// Follower reports that the sender is the leader, and has selected this follower for Subscribe.Zone.
+	Follower bool `json:"follower,omitempty"`
 }
 
 // MessageType returns "not_leader".

@@ -1924,6 +1924,9 @@ components:
           description: Lag in records.
           type: integer
           format: uint64
+        follower:
+          description: Whether a follower serves the subscription.
+          type: boolean
         lag_entries:
           description: Lag in frames.
           type: integer

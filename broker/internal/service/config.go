@@ -30,6 +30,7 @@ type Config struct {
 		Available() bool
 		Mirror(ctx context.Context, st *stream.Stream, shard uint32) (stream.Place, error)
 	}
+	Followers  Followers
 	KeyRouting KeyRouting
 	Inspector  interface {
 		InspectShard(*wire.ShardInspect) (wire.ShardView, error)

@@ -67,7 +67,7 @@ func (s *Service) MoveSubscribers(ctx context.Context, limit time.Duration, to [
 	}
 }
 
-// awaitsRedirect reports whether the subscription is on a former leader's replica, which redirects it in turn.
+// awaitsRedirect reports whether the subscription is on a follower or a former leader, which redirects it in turn.
 func awaitsRedirect(sub *Subscription) bool { return !sub.Shard().Leads() }
 
 // needsThisBroker reports whether no other broker can serve the subscription's shard without this one.

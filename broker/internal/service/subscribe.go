@@ -118,6 +118,9 @@ type Subscription struct {
 	*stream.Subscription
 	readAccess // after Start, only Service.CheckCredentials may use the principal
 
+	// OutOfZone is set by the protocol if a follower in the subscriber's zone may become readable.
+	OutOfZone bool
+
 	egress   *egress.Conn
 	position int // 1 + the index in Service.checked, or 0; guarded by its mutex
 }

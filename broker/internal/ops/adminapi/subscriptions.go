@@ -79,7 +79,7 @@ func subscriptionView(i *stream.SubscriptionInfo) admin.Subscription {
 		ID:    i.ID,
 		Name:  admin.Name{Tenant: i.Stream.Tenant, Namespace: i.Stream.Namespace, Stream: i.Stream.Stream},
 		Shard: i.Shard, Remote: i.Conn, Principal: i.Principal, State: i.State.String(), OnFull: i.OnFull.String(),
-		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes,
+		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes, Follower: i.Follower,
 		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since,
 	}
 }

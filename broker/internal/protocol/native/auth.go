@@ -70,6 +70,9 @@ func Advertised(svc *service.Service) *wire.AuthOK {
 	if svc.Proxy != nil {
 		ok.ServerFeaturesHi |= wire.FeatureHiProxy
 	}
+	if svc.Followers != nil {
+		ok.ServerFeaturesHi |= wire.FeatureHiZone
+	}
 	if svc.Inspector != nil {
 		ok.ServerFeaturesHi |= wire.FeatureHiInspect
 	}

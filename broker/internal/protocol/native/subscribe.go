@@ -30,14 +30,16 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 		return s.respond(nil, e)
 	}
 	unwatch := s.endOnAddedShards(st, sub.Subscription)
+	ended := resetIfStuck(sub.Following(), out)
 	var writer egress.Writer = out
 	var response wire.Message
 	if watch == nil {
-		response = s.subscribedResponse(m, st, sub.Subscription)
+		response = s.subscribedResponse(m, st, sub)
 	} else {
 		writer, response = &watchWriter{out, watch, s.Offer.Features.Has(wire.FeatureShardMoved)}, &watch.Started
 	}
 	sub.Start(writer, func() { _ = s.respond(response, nil) }, func(stream.End) {
+		ended()
 		unwatch()
 		watch.Release()
 	})
@@ -71,11 +73,24 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	if err != nil {
 		return nil, nil, s.errorMessage(service.AsError(err))
 	}
+	if !s.Offer.FeaturesHi.Has(wire.FeatureHiZone) || s.alwaysProxied() {
+		m.Zone, m.Follower = "", false
+	}
 	if at.Shard == nil {
+		if m.Follower {
+			if sub := src.RegisterOnFollower(at, s.subscribeOptions(m)); sub != nil {
+				return sub, st, nil
+			}
+		}
 		return nil, nil, s.redirect(at.Leader)
+	}
+	follower, outOfZone := s.conn.SelectFollower(&at, m.Zone)
+	if follower != nil {
+		return nil, nil, &wire.NotLeader{NodeID: follower.NodeID, Addr: follower.Addr, Generation: follower.Generation, Follower: true}
 	}
 	sub, err := src.Register(&at, s.subscribeOptions(m), watch)
 	if err == nil {
+		sub.OutOfZone = outOfZone
 		return sub, st, nil
 	}
 	if errors.Is(err, stream.ErrNotLeader) { // the shard has moved since it was resolved
@@ -111,8 +126,8 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	return o
 }
 
-func (s *session) subscribedResponse(request *wire.Subscribe, st *stream.Stream, sub *stream.Subscription) *wire.Subscribed {
-	m := &wire.Subscribed{SubscriptionID: sub.ID()}
+func (s *session) subscribedResponse(request *wire.Subscribe, st *stream.Stream, sub *service.Subscription) *wire.Subscribed {
+	m := &wire.Subscribed{SubscriptionID: sub.ID(), OutOfZone: sub.OutOfZone}
 	if s.Offer.Flags.Has(wire.FlagEventOffsets) {
 		m.StartOffset, m.LiveOffset = new(sub.StartOffset()), new(sub.LiveOffset())
 	}

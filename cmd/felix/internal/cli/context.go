@@ -53,6 +53,9 @@ Select a context file with --context or FELIX_CONTEXT. The default is ` + settin
 		if s.Transport.From != "" {
 			shown = append(shown, shownSetting{"transport", s.Transport.Value, s.Transport.From})
 		}
+		if s.Zone.From != "" {
+			shown = append(shown, shownSetting{"zone", s.Zone.Value, s.Zone.From})
+		}
 		if s.Device.From != "" {
 			shown = append(shown, shownSetting{"device", s.Device.Value, s.Device.From})
 		}

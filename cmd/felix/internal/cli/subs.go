@@ -160,7 +160,11 @@ func subscriberTable(list admin.SubscriptionList, style term.Style) *term.Table 
 		if s.LagRecords > 0 && s.LagEntries == 0 {
 			batches, bytes = "-", "-"
 		}
-		t.Row(formatStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(paintState(style, s.State)), s.LagRecords,
+		state := paintState(style, s.State)
+		if s.Follower {
+			state += ",follower"
+		}
+		t.Row(formatStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(state), s.LagRecords,
 			term.Painted(dropped), s.Principal, s.Remote,
 			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, formatAge(s.Since))
 	}

@@ -33,6 +33,7 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 	cfg := client.Config{
 		Addrs:      addrs,
 		Transport:  client.Transport(s.Transport.Value),
+		Zone:       s.Zone.Value,
 		Device:     s.IsDevice(),
 		Tenant:     s.Tenant.Value,
 		Token:      s.Token.Value,

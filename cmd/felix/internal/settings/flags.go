@@ -18,6 +18,7 @@ const (
 	EnvTokenFile = "FELIX_TOKEN_FILE"
 	EnvCAFile    = "FELIX_CA_FILE"
 	EnvTransport = "FELIX_TRANSPORT"
+	EnvZone      = "FELIX_ZONE"
 	EnvDevice    = "FELIX_DEVICE"
 	EnvCertFile  = "FELIX_CERT_FILE"
 	EnvKeyFile   = "FELIX_KEY_FILE"
@@ -39,6 +40,7 @@ type Flags struct {
 	KeyFile    string
 	ServerName string
 	Transport  string
+	Zone       string
 	Device     string // "true", "false", or "" if the flag is not given
 	Context    string
 }
@@ -58,9 +60,10 @@ func (f *Flags) Register(set *pflag.FlagSet) {
 	set.StringVar(&f.KeyFile, "key-file", "", "PEM private key of --cert-file (env "+EnvKeyFile+")")
 	set.StringVar(&f.ServerName, "server-name", "", "override the name used to verify the broker's certificate")
 	set.StringVar(&f.Transport, "transport", "", "transport for records: quic, tcp, auto (QUIC, then TCP) or prefer-tcp (TCP, then QUIC) (env "+EnvTransport+"; default quic, or auto with --device)")
+	set.StringVar(&f.Zone, "zone", "", "availability zone of this client; subscriptions prefer a replica there (env "+EnvZone+")")
 	set.VarPF((*optionalBool)(&f.Device), "device", "", "use defaults for a mobile or unreliable network, and never stop resuming (env "+EnvDevice+")").NoOptDefVal = "true"
 	set.StringVar(&f.Context, "context", "", "context file with default connection settings (env "+EnvContext+"; default "+DevContext+", then felix/context.yaml in your user configuration directory)")
-	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "cert-file", "key-file", "server-name", "transport", "device", "context"} {
+	for _, name := range []string{"addr", "admin", "tenant", "token", "token-file", "ca-file", "cert-file", "key-file", "server-name", "transport", "zone", "device", "context"} {
 		_ = set.SetAnnotation(name, Annotation, []string{"true"}) // fails only for a flag that does not exist
 	}
 }

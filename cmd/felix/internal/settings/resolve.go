@@ -30,7 +30,7 @@ type Value struct {
 type Settings struct {
 	Addr, AdminAddr, Tenant, Token, CAFile Value
 	CertFile, KeyFile                      Value
-	Transport                              Value
+	Transport, Zone                        Value
 	Device                                 Value // "true", "false" or ""
 	ServerName                             string
 	// TokenFile is the file from which the token is read and reloaded, or "" if there is none.
@@ -112,6 +112,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		CertFile:   pick("--cert-file", f.CertFile, EnvCertFile, file.CertFile),
 		KeyFile:    pick("--key-file", f.KeyFile, EnvKeyFile, file.KeyFile),
 		Transport:  pick("--transport", f.Transport, EnvTransport, file.Transport),
+		Zone:       pick("--zone", f.Zone, EnvZone, ""),
 		ServerName: f.ServerName,
 		Context:    path,
 		searched:   searched,
