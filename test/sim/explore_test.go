@@ -100,8 +100,10 @@ type run struct {
 }
 
 func newRun(t *testing.T, seed uint64) *run {
+	c := simcluster.New(t, seed)
+	c.Zones = zonesOf(t)
 	return &run{
-		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: simcluster.New(t, seed),
+		t: t, rand: rand.New(rand.NewPCG(seed, 0)), c: c,
 		leaving: map[string]bool{}, removing: map[string]bool{}, snapshots: map[string]*faultfs.FS{},
 		raft: &raftWatch{t: t, model: raftModel{}},
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +37,10 @@ const (
 
 // Cluster is a set of nodes that share a network, a CA and a token key.
 type Cluster struct {
+	// Zones, if not 0, is the number of zones that later members and clients are assigned to in turn.
+	Zones   int
+	clients atomic.Int64
+
 	Net *simnet.Network
 	// Token grants all stream and cache permissions in Tenant, and node.view and tenant.manage on the cluster.
 	Token string
@@ -117,6 +122,7 @@ func (c *Cluster) Add(name string, change ...func(*broker.Config)) *Node {
 	c.t.Helper()
 	paths := c.issue(name)
 	own := &broker.Cluster{Listen: c.Net.FreeAddr(name), CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key}
+	own.Zone = c.zone(len(c.Members()))
 	for _, n := range c.Members() {
 		own.Join = append(own.Join, n.Config.Cluster.Listen)
 		if n.Config.Cluster.Join != nil { // the first member keeps an empty Join, so that it bootstraps the cluster
@@ -126,6 +132,16 @@ func (c *Cluster) Add(name string, change ...func(*broker.Config)) *Node {
 	return c.add(name, func(cfg *broker.Config) { cfg.Cluster = own }, change)
 }
 
+func (c *Cluster) zone(i int) string {
+	if c.Zones == 0 {
+		return ""
+	}
+	return fmt.Sprint("zone-", i%c.Zones)
+}
+
+// NextZone returns the zone for a new client, or "" if the cluster has no zones.
+func (c *Cluster) NextZone() string { return c.zone(int(c.clients.Add(1))) }
+
 // AddStandalone adds a standalone broker without starting it.
 func (c *Cluster) AddStandalone(name string, change ...func(*broker.Config)) *Node {
 	return c.add(name, func(*broker.Config) {}, change)
@@ -133,7 +149,7 @@ func (c *Cluster) AddStandalone(name string, change ...func(*broker.Config)) *No
 
 // AddRelay adds a relay without starting it.
 func (c *Cluster) AddRelay(name string, upstream []*Node, change ...func(*broker.Config)) *Node {
-	relay := &broker.Relay{Upstream: broker.Upstream{Addrs: addrs(upstream), CAFile: c.CAFile, TokenFile: c.path("token")}}
+	relay := &broker.Relay{Upstream: broker.Upstream{Addrs: addrs(upstream), CAFile: c.CAFile, TokenFile: c.path("token"), Zone: c.NextZone()}}
 	return c.add(name, func(cfg *broker.Config) { cfg.DataDir, cfg.Relay = "", relay }, change)
 }
 
@@ -182,7 +198,7 @@ func addrs(nodes []*Node) []string {
 func (c *Cluster) ClientConfig(nodes ...*Node) client.Config {
 	return client.Config{
 		Addrs: addrs(nodes), Tenant: Tenant, Token: c.Token, CAFile: c.CAFile,
-		Transport: client.Transport(testkit.Transport()), Network: c.Net.Host(ClientHost),
+		Transport: client.Transport(testkit.Transport()), Network: c.Net.Host(ClientHost), Zone: c.NextZone(),
 	}
 }
 

@@ -111,6 +111,7 @@ func (c *conn) Write(p []byte) (written int, _ error) {
 			n.wait(&c.writable, reset, c.writeDeadline)
 		default:
 			data := bytes.Clone(p[written:min(len(p), written+free)])
+			n.sent[c.outbound()] += len(data)
 			delay, lost := n.transit(c.outbound())
 			if lost {
 				c.fail(syscall.ECONNRESET)

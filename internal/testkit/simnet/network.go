@@ -35,6 +35,7 @@ type Network struct {
 	backoff        bool
 	windowBytes    int
 	writes         map[string]int // by host name
+	sent           map[link]int   // in bytes
 }
 
 // New returns a network without faults. The seed determines jitter and losses.
@@ -43,8 +44,15 @@ func New(seed uint64) *Network {
 		rand:  rand.New(rand.NewPCG(seed, 0)), //nolint:gosec // it must be repeatable
 		hosts: map[string]*Host{}, links: map[link]rule{}, isolated: map[string]bool{}, lastPort: firstPort, owners: map[int]string{},
 		listeners: map[int]*listener{}, sockets: map[int]*packetConn{}, conns: map[*conn]struct{}{},
-		windowBytes: windowBytes, writes: map[string]int{},
+		windowBytes: windowBytes, writes: map[string]int{}, sent: map[link]int{},
 	}
+}
+
+// Bytes returns the size of the datagrams and TCP writes that one host has sent to another.
+func (n *Network) Bytes(from, to string) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.sent[link{from, to}]
 }
 
 // Writes returns the number of datagrams and TCP writes that a host has sent.

@@ -100,6 +100,7 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 		return 0, opError("write", "udp", syscall.EINVAL)
 	}
 	there := link{c.host.name, n.owners[addr.Port]}
+	n.sent[there] += len(p)
 	delay, lost := n.transit(there)
 	delay += delayNoise()
 	switch receiver := n.sockets[addr.Port]; {
