@@ -28,6 +28,9 @@ type Kafka struct {
 	// FetchCompression selects the consumers that receive compressed batches as they are stored: "auto" for client
 	// libraries that are known to have the codec, "always" or "never". Defaults to "auto".
 	FetchCompression string `json:"fetch_compression,omitempty"`
+	// FollowerFetching sends consumers to a replica whose zone is their client.rack. It is off by default, because some
+	// clients wait minutes for a follower that is down.
+	FollowerFetching bool `json:"follower_fetching,omitempty"`
 	// Compaction enables compaction on a topic when a client gives it a compact cleanup.policy. Defaults to true, unless
 	// the deployment was created by a release without compaction.
 	Compaction *bool `json:"compaction,omitempty"`
@@ -111,6 +114,7 @@ func (s *Server) listenKafka(ctx context.Context) error {
 	cfg := &kafka.Config{
 		Backend: s.cfg.KafkaBackend, Advertise: s.kafkaAdvertise(socket.Addr()), AutoCreateTopics: k.AutoCreateTopics != nil && *k.AutoCreateTopics,
 		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout, FetchCompression: k.FetchCompression,
+		FollowerFetching: k.FollowerFetching,
 		DefaultRetention: k.defaultRetention(),
 	}
 	if !k.Plaintext {

@@ -59,6 +59,7 @@ func drawKafka(r *run, seed uint64) *kafkaClients {
 func (k *kafkaClients) configure(cfg *broker.Config) {
 	if k != nil {
 		simcluster.WithKafka(cfg)
+		cfg.Kafka.FollowerFetching = k.r.c.Zones > 0
 		cfg.Kafka.FetchCompression = "always" // the test client does not name its software
 	}
 }
@@ -118,7 +119,7 @@ func (k *kafkaClients) step() {
 // random node.
 func (k *kafkaClients) repeat(tasks *tasks, name string, f func(context.Context, *kafkatest.Client, *rand.Rand) error) {
 	rng := k.r.fork()
-	c := &kafkatest.Client{User: simcluster.Tenant, Token: k.r.c.Token, Dial: func(ctx context.Context) (net.Conn, error) {
+	c := &kafkatest.Client{User: simcluster.Tenant, Token: k.r.c.Token, Rack: k.r.c.NextZone(), Dial: func(ctx context.Context) (net.Conn, error) {
 		k.mu.Lock()
 		addr := k.addrs[rng.IntN(len(k.addrs))]
 		k.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 // Followers routes readers to the followers of Quorum shards. Package followers documents the methods.
 type Followers interface {
+	Zone() string
 	Select(ctx context.Context, st *stream.Stream, shard uint32, zone, client string) (to *stream.Elsewhere, later bool)
 	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }

@@ -18,9 +18,15 @@ const ReaderBytes = subscriptionBytes
 // Reader is access to one shard for a protocol whose clients poll. It counts as one of its tenant's subscriptions, but
 // has no position, so lag limits do not apply to it.
 type Reader struct {
+	// Zone is the client's zone. If it is this broker's, Shard prefers the local replica to a mirror.
+	Zone string
+
 	src   Source
 	index uint32
 	at    Location // of the last call to Shard
+
+	period      *stream.Following // nil unless at is a follower
+	followAfter time.Time
 }
 
 // OpenReader returns a Reader if the session may read every key of the stream. The caller must close it.
@@ -55,7 +61,7 @@ func (r *Reader) Close() {
 }
 
 // Shard checks the authorization again and returns the shard, or its mirror if another broker leads it. Call it for each
-// poll, which also keeps a mirror updated.
+// poll, which also keeps a mirror updated. A follower counts as mirrored, because it can lag too.
 func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool, err error) {
 	conn := r.src.opened.conn
 	if conn.svc.Draining() {
@@ -71,6 +77,10 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	if r.index >= uint32(len(st.Places())) { // the client may have learned of added shards from another broker
 		conn.svc.RefreshShards(st.Name)
 		return nil, false, Errorf(wire.CodeNotFound, "stream %s has no shard %d", st.Name, r.index)
+	}
+	if r.follow(ctx, st) {
+		conn.notePoll(st.Name, r.index, "", MaxReaderWait)
+		return r.at.Shard, true, nil
 	}
 	at, err := conn.Resolve(st, r.index, func(string) bool { return true })
 	switch {
@@ -90,9 +100,12 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	return at.Shard, mirrored, err
 }
 
-// CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. Call
-// it after reading them.
+// CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. It also
+// fails if a follower has stopped being readable. Call it after reading the records.
 func (r *Reader) CheckFields(ctx context.Context) error {
+	if r.period != nil && r.period.Ended() {
+		return notServedError(r.at.NewLeader())
+	}
 	if p, ok := r.at.Place.(stream.FieldChecker); ok {
 		return p.CheckFields(ctx)
 	}

@@ -19,6 +19,8 @@ type Client struct {
 	Dial func(context.Context) (net.Conn, error)
 	// User and Token are sent with SASL PLAIN.
 	User, Token string
+	// Rack is sent with fetches. The client does not follow a preferred read replica.
+	Rack string
 
 	conn net.Conn
 }

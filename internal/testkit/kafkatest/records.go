@@ -96,7 +96,7 @@ func (c *Client) Fetch(ctx context.Context, p Partition, offset int64, wait time
 func (c *Client) FetchRaw(ctx context.Context, p Partition, offset int64, wait time.Duration) (*kmsg.FetchResponseTopicPartition, error) {
 	const maxBytes = 1 << 20
 	response, err := Call[*kmsg.FetchResponse](ctx, c, &kmsg.FetchRequest{
-		Version: 12, ReplicaID: -1, MaxWaitMillis: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: maxBytes,
+		Version: 12, Rack: c.Rack, ReplicaID: -1, MaxWaitMillis: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: maxBytes,
 		Topics: []kmsg.FetchRequestTopic{
 			{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{{Partition: p.Index, FetchOffset: offset, PartitionMaxBytes: maxBytes}}},
 		},

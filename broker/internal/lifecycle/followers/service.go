@@ -76,6 +76,12 @@ func handle[Request, Response any](peers *peer.Transport, method string, serve f
 	})
 }
 
+// Zone returns this broker's zone.
+func (s *Service) Zone() string {
+	self, _ := s.cfg.Cluster.State().Broker(s.cfg.Self)
+	return self.Zone
+}
+
 // entry returns the catalog's entry for a stream, or nil unless followers may serve the shard.
 func (s *Service) entry(st *stream.Stream, shard uint32) *catalog.Entry {
 	e := s.cfg.Cluster.State().ByIncarnation(st.Incarnation)

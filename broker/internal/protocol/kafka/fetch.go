@@ -40,6 +40,9 @@ type fetchedPartition struct {
 	code   int16
 	bounds stream.Bounds
 
+	preferred int32 // the preferred read replica, or -1
+	selected  bool  // whether preferred is final
+
 	next     uint64 // offset after the collected batches
 	batches  []*encodedBatch
 	shard    *stream.Shard // source of the batches
@@ -55,6 +58,9 @@ func (f *fetch) fail(p *fetchedPartition, err error) {
 	}
 	if p.reader != nil {
 		p.reader.waiter.Store(nil)
+		if !isOutOfRange(err) {
+			p.reader.AvoidFollower()
+		}
 	}
 	if p.reader = nil; len(p.batches) == 0 { // otherwise the next fetch reports the error
 		p.code = f.c.readErrorCode(p.topic, err)
@@ -66,6 +72,7 @@ type fetch struct {
 	c          *conn
 	partitions []fetchedPartition // in the order of the request
 	began      time.Time
+	rack       string
 	codecs     codecSet // the codecs that the response may contain
 
 	bytes, maxBytes int
@@ -84,7 +91,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp
 	}
-	f := &fetch{c: c, began: time.Now(), codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	f := &fetch{c: c, began: time.Now(), rack: req.Rack, codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
 	defer func() {
 		if f.reserved > 0 {
 			c.session.ReleaseResponse(f.reserved)
@@ -97,6 +104,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		wait = min(wait, turnWait)
 	}
 	f.poll(ctx, int(req.MinBytes), wait)
+	f.handBack()
 	if f.respond(req) != nil {
 		return nil
 	}
@@ -112,7 +120,7 @@ func (f *fetch) list(req *kmsg.FetchRequest) {
 	f.partitions, f.overhead = make([]fetchedPartition, 0, count), f.overhead+64+48*count
 	for _, topic := range req.Topics {
 		for _, wanted := range topic.Partitions {
-			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes)}
+			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes), preferred: -1}
 			f.partitions = append(f.partitions, p)
 		}
 	}
@@ -130,7 +138,7 @@ func (f *fetch) open(ctx context.Context) {
 	}
 	for range f.partitions {
 		p := f.inTurn(f.count)
-		r, err := f.c.openPartition(locating, p.topic, p.index, int64(p.next))
+		r, err := f.c.openPartition(locating, p.topic, p.index, int64(p.next), f.zone())
 		if err != nil && isReaderLimit(err) && len(rs.open) > 0 {
 			f.collect(ctx)
 			for n := range f.count {
@@ -141,7 +149,7 @@ func (f *fetch) open(ctx context.Context) {
 			if time.Since(f.began) < service.MaxReaderWait { // on a mirror, opening each partition takes a round trip
 				locating = f.c.locating.get(f.c.ctx, locateTimeout)
 			}
-			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next))
+			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next), f.zone())
 		}
 		if p.reader, f.count = r, f.count+1; err != nil {
 			f.fail(p, err)
@@ -228,7 +236,10 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 	if err != nil {
 		return err
 	}
-	for p.bounds = bounds; p.next < min(bounds.End, bounds.Mark); {
+	if p.bounds = bounds; f.preferFollower(p) {
+		return nil
+	}
+	for p.next < min(bounds.End, bounds.Mark) {
 		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
 		if p.full = f.full || room <= 0 && f.bytes > 0; p.full {
 			return nil
@@ -260,7 +271,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			if b.vectored() {
 				f.vectoredBytes += size
 			}
-			if r.mirrored {
+			if r.mirrored && !r.OnFollower() {
 				r.detour.bytes += int64(size)
 			}
 			if p.full = b.next < whole.next; p.full {
@@ -333,7 +344,7 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 				out = kbin.AppendInt64(out, oldest)
 			}
 			if out = appendLen(out, 0); v >= 11 { // aborted transactions
-				out = kbin.AppendInt32(out, -1) // preferred read replica
+				out = kbin.AppendInt32(out, p.preferred)
 			}
 			if out = appendLen(out, p.bytes); isTCP && f.c.srv.cfg.TLS == nil {
 				f.c.srv.batches.files.noteFetch(p.batches)

@@ -147,7 +147,7 @@ var errOutOfRange = errorf(kerr.OffsetOutOfRange, "the offset is outside the log
 
 // openPartition returns the reader for a fetch from offset. A mirror may lag and does not learn of deleted records, so
 // the leader checks each offset that does not continue the previous fetch.
-func (c *conn) openPartition(ctx context.Context, topic string, partition int32, offset int64) (*partitionReader, error) {
+func (c *conn) openPartition(ctx context.Context, topic string, partition int32, offset int64, zone string) (*partitionReader, error) {
 	name, err := c.streamName(topic)
 	if err != nil {
 		return nil, err
@@ -162,6 +162,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if err := c.checkDetour(r, topic, partition); err != nil {
 		return nil, err
 	}
+	r.Zone = zone
 	shard, mirrored, err := r.Shard(ctx)
 	if err != nil {
 		if r.shard == nil && service.AsError(err).Code == wire.CodeNotFound { // unknown names must not use up the limits
@@ -188,7 +189,9 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 		leader = r.leader
 	}
 	if shard != r.shard {
-		r.setShard(shard)
+		if r.setShard(shard); r.OnFollower() {
+			c.brokers() // learns the addresses that handBack needs once this broker is isolated
+		}
 	}
 	r.mirrored, r.mirror, r.leader = mirrored, r.key.shard, leader
 	return r, nil
@@ -196,7 +199,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 
 // bounds returns the bounds to report for a fetch from offset. Mark is the local one, so End can exceed it on a mirror.
 func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bounds, error) {
-	if !r.shard.Leads() {
+	if !r.OnFollower() && !r.shard.Leads() {
 		return stream.Bounds{}, errorf(kerr.NotLeaderForPartition, "the shard's leader has changed")
 	}
 	b, err := r.shard.Bounds(ctx)

@@ -46,6 +46,8 @@ type Config struct {
 	AutoCreateTopics bool
 	// FetchCompression selects the clients that receive stored batches compressed. Defaults to FetchCompressionAuto.
 	FetchCompression string
+	// FollowerFetching lets a replica in a consumer's rack serve it.
+	FollowerFetching bool
 	// DefaultRetention is the default of retention.ms, or 0 for no limit.
 	DefaultRetention time.Duration
 	// TLS is nil for plaintext.

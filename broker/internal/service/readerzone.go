@@ -1,0 +1,50 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+)
+
+// followerRetryDelay is how long a Reader uses a mirror after the local replica has failed it.
+const followerRetryDelay = 10 * time.Second
+
+// follow reports whether the local replica serves the reader as a follower. If so, r.at is that replica.
+func (r *Reader) follow(ctx context.Context, st *stream.Stream) bool {
+	svc, period := r.src.opened.conn.svc, r.period
+	if r.period = nil; r.Zone == "" || svc.Followers == nil || r.Zone != svc.Followers.Zone() || time.Now().Before(r.followAfter) {
+		return false
+	}
+	place := st.Places()[r.index]
+	if led, _ := place.Here(); led != nil {
+		return false
+	}
+	if period == nil || period.Ended() || r.at.Stream.Incarnation != st.Incarnation {
+		var err error
+		if period, err = svc.Followers.Open(ctx, st, r.index); err != nil {
+			r.followAfter = time.Now().Add(followerRetryDelay)
+			return false
+		}
+		svc.Metrics.Subscriptions.OnFollower.Inc()
+	}
+	r.period, r.at = period, Location{Stream: st, Index: r.index, Place: place, Shard: period.Shard()}
+	return true
+}
+
+// OnFollower reports whether the last result of Shard is a follower that is still readable.
+func (r *Reader) OnFollower() bool { return r.period != nil && !r.period.Ended() }
+
+// AvoidFollower makes the next polls use a mirror if a follower served the last one. Call it after a failed read, because
+// the leader may send the client back.
+func (r *Reader) AvoidFollower() {
+	if r.period != nil {
+		r.followAfter = time.Now().Add(followerRetryDelay)
+	}
+}
+
+// PreferredFollower returns the follower that should serve the reader, or nil. The last result of Shard must be the leader.
+func (r *Reader) PreferredFollower() *stream.Elsewhere {
+	to, _ := r.src.opened.conn.SelectFollower(&r.at, r.Zone)
+	return to
+}
