@@ -112,7 +112,7 @@ type Config struct {
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 	// KafkaStore stores the members of Kafka groups. If it is nil, they must rejoin when the coordinator changes.
 	KafkaStore *kafkagroups.Store
-	// Followers routes readers that state a zone. If it is nil, only leaders serve readers.
+	// Followers routes subscribers that state a zone. If it is nil, only leaders serve subscribers.
 	Followers service.Followers
 
 	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits those

@@ -295,3 +295,20 @@ func TestZoneIsIgnoredUntilAllBrokersSupportIt(t *testing.T) {
 		}
 	})
 }
+
+func TestZoneSubscriberUsesTheFollowerInsteadOfAProxy(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		z.c.Net.Cut("near-"+z.follower.Name, z.leader.Name)
+		z.c.Net.Cut("near-"+z.follower.Name, z.other.Name)
+		r := z.read(z.clientNear(z.follower))
+		z.publish(3, 0)
+		z.awaitRecords(r, time.Second)
+		z.awaitServed(z.follower, 1)
+		z.awaitServed(z.leader, 0)
+		z.follower.Disk().SetSyncLatency(6 * time.Second)
+		z.publish(3, 0)
+		z.awaitRecords(r, time.Minute)
+		z.follower.Disk().Heal()
+		z.settle()
+	})
+}

@@ -42,6 +42,8 @@ type Conn struct {
 	subscriptions int               // open subscriptions, started or not
 	egress        *egress.Conn      // nil until the first subscription
 	principals    []*auth.Principal // recent authentications, newest first; replaced, never modified
+
+	admissions admissionPacer // of Readers to followers
 }
 
 // Connect registers a connection whose context is ctx. It fails during a shutdown. The caller must call Conn.Close.

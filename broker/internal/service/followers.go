@@ -6,14 +6,19 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// Followers routes readers to the followers of Quorum shards. Package followers documents the methods.
+// Followers routes subscribers to the followers of Quorum shards. Package followers documents the methods.
 type Followers interface {
-	Zone() string
+	Eligible(st *stream.Stream, shard uint32, zone string) bool
 	Select(ctx context.Context, st *stream.Stream, shard uint32, zone, client string) (to *stream.Elsewhere, later bool)
 	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }
 
-// SelectFollower returns the follower that should serve a reader in zone instead of at.Shard, or nil if there is none. In
+// MayFollow reports whether a replica on this broker, if readable, may serve a subscriber in zone as a follower.
+func (s *Service) MayFollow(st *stream.Stream, shard uint32, zone string) bool {
+	return zone != "" && s.Followers != nil && s.Followers.Eligible(st, shard, zone)
+}
+
+// SelectFollower returns the follower that should serve a subscriber in zone instead of at.Shard, or nil if there is none. In
 // that case, later reports whether another attempt may find one.
 func (c *Conn) SelectFollower(at *Location, zone string) (to *stream.Elsewhere, later bool) {
 	if zone == "" || c.svc.Followers == nil || c.IsPeer() || !at.Shard.AllowsFollowers() {

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -10,10 +11,28 @@ import (
 // followerRetryDelay is how long a Reader uses a mirror after the local replica has failed it.
 const followerRetryDelay = 10 * time.Second
 
+// After an admission that took slowAdmission, a connection attempts no other for admissionPause.
+const slowAdmission, admissionPause = 250 * time.Millisecond, 3 * time.Second
+
+// admissionPacer keeps a lagging follower from using up the deadline that the partitions of a fetch share.
+type admissionPacer struct{ slowAt atomic.Pointer[time.Time] }
+
+// try calls admit unless a recent admission was slow, and reports whether it did.
+func (p *admissionPacer) try(admit func()) bool {
+	if at := p.slowAt.Load(); at != nil && time.Since(*at) < admissionPause {
+		return false
+	}
+	began := time.Now()
+	if admit(); time.Since(began) >= slowAdmission {
+		p.slowAt.Store(new(time.Now()))
+	}
+	return true
+}
+
 // follow reports whether the local replica serves the reader as a follower. If so, r.at is that replica.
 func (r *Reader) follow(ctx context.Context, st *stream.Stream) bool {
 	svc, period := r.src.opened.conn.svc, r.period
-	if r.period = nil; r.Zone == "" || svc.Followers == nil || r.Zone != svc.Followers.Zone() || time.Now().Before(r.followAfter) {
+	if r.period = nil; !svc.MayFollow(st, r.index, r.Zone) || time.Now().Before(r.followAfter) {
 		return false
 	}
 	place := st.Places()[r.index]
@@ -22,7 +41,10 @@ func (r *Reader) follow(ctx context.Context, st *stream.Stream) bool {
 	}
 	if period == nil || period.Ended() || r.at.Stream.Incarnation != st.Incarnation {
 		var err error
-		if period, err = svc.Followers.Open(ctx, st, r.index); err != nil {
+		if !r.src.opened.conn.admissions.try(func() { period, err = svc.Followers.Open(ctx, st, r.index) }) {
+			return false
+		}
+		if err != nil {
 			r.followAfter = time.Now().Add(followerRetryDelay)
 			return false
 		}

@@ -1,7 +1,9 @@
 package followers
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -9,7 +11,7 @@ import (
 
 func TestRank(t *testing.T) {
 	followers := []catalog.Broker{{NodeID: "1", Zone: "a"}, {NodeID: "2", Zone: "b"}, {NodeID: "3", Zone: "b"}, {NodeID: "4", Zone: "c", Draining: true}, {NodeID: "5"}}
-	for r, want := range map[reader]string{{"", 0}: "", {"a", 0}: "", {"b", 0}: "23", {"b", 7}: "32", {"c", 0}: "", {"d", 0}: ""} {
+	for r, want := range map[subscriber]string{{"", 0}: "", {"a", 0}: "", {"b", 0}: "23", {"b", 7}: "32", {"c", 0}: "", {"d", 0}: ""} {
 		var got []byte
 		for _, b := range rank(r, catalog.Broker{Zone: "a"}, followers) {
 			got = append(got, b.NodeID...)
@@ -38,4 +40,32 @@ func TestIsCurrent(t *testing.T) {
 			t.Errorf("isCurrent, %s: got %t, want %t", name, got, c.want)
 		}
 	}
+}
+
+func TestLaggingFollowerDelaysOneSelection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var healthy bool
+		c := newChecker(func(ctx context.Context, _ replicaID) bool {
+			if !healthy {
+				<-ctx.Done()
+			}
+			return healthy
+		})
+		for pass, want := range []struct{ timeouts, readable int }{{1, 0}, {0, 0}, {0, 0}, {0, 8}} {
+			healthy = pass >= 2
+			began, readable := time.Now(), 0
+			for group := range uint32(8) {
+				if c.canServe(t.Context(), replicaID{group, "a"}) {
+					readable++
+				}
+			}
+			if got := int(time.Since(began) / callTimeout); got != want.timeouts || readable != want.readable {
+				t.Errorf("pass %d over 8 groups: got %d timeouts and %d readable, want %+v", pass, got, readable, want)
+			}
+			for len(c.background) > 0 {
+				c.check(t.Context(), <-c.background)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
 }

@@ -21,11 +21,11 @@ const (
 	electionTime = 3 * time.Second
 	// leaveTime is the time over which an intact follower moves its subscribers.
 	leaveTime = 1500 * time.Millisecond
-	// idleTime is how long a period without readers lasts after its latest admission.
+	// idleTime is how long a period without subscribers lasts after its latest admission.
 	idleTime = 10 * time.Second
 )
 
-// admission reports that a replica was current at a time, and has a new reader.
+// admission reports that a replica was current at a time, and has a new subscriber.
 type admission struct {
 	group  uint32
 	period *stream.Following
@@ -46,7 +46,7 @@ type pollResult struct {
 	at      time.Time
 }
 
-// followedGroup is a local replica that has readers.
+// followedGroup is a local replica that has subscribers.
 type followedGroup struct {
 	periods    map[*stream.Following]time.Time // the latest admission to each
 	admittedAt time.Time
@@ -54,7 +54,7 @@ type followedGroup struct {
 	leaveBy    time.Time // zero unless the replica is leaving
 }
 
-// Run hands on the readers of replicas that fall behind or leave. When ctx ends, it hands on all readers and returns.
+// Run hands on the subscribers of replicas that fall behind or leave. When ctx ends, it hands on all subscribers and returns.
 func (s *Service) Run(ctx context.Context) {
 	m := monitor{Service: s, groups: map[uint32]*followedGroup{}, polling: map[string]bool{}, results: make(chan pollResult)}
 	defer m.calls.Wait()
@@ -66,6 +66,8 @@ func (s *Service) Run(ctx context.Context) {
 		select {
 		case a := <-s.admitted:
 			m.admit(a)
+		case id := <-s.checker.background:
+			m.calls.Go(func() { s.checker.check(ctx, id) })
 		case r := <-m.results:
 			m.record(r)
 		case <-tick:
@@ -149,7 +151,7 @@ func (m *monitor) record(r pollResult) {
 	}
 }
 
-// check hands on the readers that a replica can no longer serve, and reports whether any may remain.
+// check hands on the subscribers that a replica can no longer serve, and reports whether any may remain.
 func (m *monitor) check(id uint32, g *followedGroup) bool {
 	maps.DeleteFunc(g.periods, func(f *stream.Following, admitted time.Time) bool {
 		if !f.InUse() && time.Since(admitted) > idleTime {
@@ -171,7 +173,7 @@ func (m *monitor) check(id uint32, g *followedGroup) bool {
 }
 
 // progress returns the index to compare with other voters. During an election that is the last stored entry, because the
-// old leader may have announced its last commit to only some followers, and no other broker could take the readers.
+// old leader may have announced its last commit to only some followers, and no other broker could take the subscribers.
 func progress(st quorum.State) uint64 {
 	if st.Applied >= st.Commit && !st.LeaderKnown && time.Since(st.LastContact) < electionTime {
 		return st.Last

@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/singleflight"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
@@ -31,7 +28,7 @@ const (
 	callTimeout = 500 * time.Millisecond
 )
 
-var errUnreadable = fmt.Errorf("this replica cannot serve readers: %w", stream.ErrNotLeader)
+var errUnreadable = fmt.Errorf("this replica cannot serve subscribers: %w", stream.ErrNotLeader)
 
 // Config configures a Service. All fields are required.
 type Config struct {
@@ -47,14 +44,17 @@ type Service struct {
 	cfg      Config
 	barriers [catalog.MaxDataGroups + 1]*sharedcall.Group
 	admitted chan admission
-
-	checks   singleflight.Group
-	verdicts sync.Map // group and node to the latest verdict
+	checker  *checker
 }
 
 // New returns a Service that responds to other brokers. The caller must start Run.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, admitted: make(chan admission)}
+	s.checker = newChecker(func(ctx context.Context, id replicaID) bool {
+		var readable bool
+		err := cfg.Peers.Call(ctx, id.node, methodCheck, id.group, &readable)
+		return err == nil && readable
+	})
 	for i := range s.barriers {
 		s.barriers[i] = sharedcall.New()
 	}
@@ -76,25 +76,25 @@ func handle[Request, Response any](peers *peer.Transport, method string, serve f
 	})
 }
 
-// Zone returns this broker's zone.
-func (s *Service) Zone() string {
+// Eligible reports whether zone is this broker's, and the shard is of a kind that followers serve.
+func (s *Service) Eligible(st *stream.Stream, shard uint32, zone string) bool {
 	self, _ := s.cfg.Cluster.State().Broker(s.cfg.Self)
-	return self.Zone
+	return zone == self.Zone && s.entry(st, shard) != nil
 }
 
 // entry returns the catalog's entry for a stream, or nil unless followers may serve the shard.
 func (s *Service) entry(st *stream.Stream, shard uint32) *catalog.Entry {
 	e := s.cfg.Cluster.State().ByIncarnation(st.Incarnation)
-	if e == nil || e.Spec.Durability != catalog.Quorum || e.Spec.Name.IsCache() || shard >= uint32(len(e.Places)) || !s.cfg.Cluster.Serves(capability.FollowerReads) {
+	if e == nil || e.Spec.Durability != catalog.Quorum || e.Spec.Name.IsCache() || shard >= uint32(len(e.Places)) {
 		return nil
 	}
 	return e
 }
 
-// Open admits a reader to this broker's replica of a shard. An error wraps stream.ErrNotLeader.
+// Open admits a subscriber to this broker's replica of a shard. An error wraps stream.ErrNotLeader.
 func (s *Service) Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error) {
 	e := s.entry(st, shard)
-	if e == nil {
+	if e == nil || !s.cfg.Cluster.Serves(capability.FollowerReads) {
 		return nil, errUnreadable
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

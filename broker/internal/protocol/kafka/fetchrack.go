@@ -5,7 +5,7 @@ import "github.com/twmb/franz-go/pkg/kerr"
 // zone returns the consumer's client.rack. It is empty while partitions take turns, because a follower would have to admit
 // each of them again in every fetch.
 func (f *fetch) zone() string {
-	if f.c.readers.limited || !f.c.srv.cfg.FollowerFetching {
+	if f.c.readers.parked != nil || !f.c.srv.cfg.FollowerFetching {
 		return ""
 	}
 	return f.rack
@@ -31,16 +31,20 @@ func (f *fetch) handBack() {
 			if view == nil {
 				view = f.c.clusterView()
 			}
-			p.preferred = view.fallback(leader.NodeID)
+			p.preferred = view.fallback(leader.NodeID, f.c.svc.MayFollow(st, uint32(p.index), f.rack))
 		}
 	}
 }
 
 // fallback returns the ID of the leader or, if that is unknown, of another broker that can proxy. It prefers brokers that
-// respond, but an isolated broker has none. It returns -1 if no other address is known.
-func (v *clusterView) fallback(leader string) int32 {
+// respond, but an isolated broker has none. It returns -1 if no other address is known. Unless this broker may be the
+// consumer's follower, only a leader that responds qualifies, because brokers without a leader would name each other.
+func (v *clusterView) fallback(leader string, asFollower bool) int32 {
 	best, bestScore := int32(-1), -1
 	for name, node := range v.Nodes {
+		if !asFollower && (name != leader || v.others[name] == "") {
+			continue
+		}
 		score := 0
 		if v.others[name] != "" {
 			score = 2

@@ -4,7 +4,9 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 // handOnGrace is how long a feeder may take to end a subscription that its follower has handed on.
@@ -28,4 +30,17 @@ func resetIfStuck(period *stream.Following, out *eventStream) (ended func()) {
 		stop()
 		close(done)
 	}
+}
+
+// followInsteadOfProxying serves a request for proxying from the local replica, if that is a readable follower in the
+// subscriber's zone. Otherwise it returns nil.
+func (s *session) followInsteadOfProxying(src *service.Source, st *stream.Stream, index uint32, m *wire.Subscribe) *service.Subscription {
+	if m.ProxyFor == "" || !s.svc.MayFollow(st, index, m.Zone) {
+		return nil
+	}
+	at, err := s.conn.Resolve(st, index, nil)
+	if err != nil || at.Shard != nil {
+		return nil
+	}
+	return src.RegisterOnFollower(at, s.subscribeOptions(m))
 }

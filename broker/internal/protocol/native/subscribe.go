@@ -59,6 +59,9 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	if m.Shard != nil {
 		index = *m.Shard
 	}
+	if !s.Offer.FeaturesHi.Has(wire.FeatureHiZone) || s.alwaysProxied() {
+		m.Zone, m.Follower = "", false
+	}
 	var at service.Location
 	st, err := src.Stream()
 	if err == nil {
@@ -68,13 +71,13 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		err = s.conn.AwaitNewShard(st, index)
 	}
 	if err == nil {
+		if sub := s.followInsteadOfProxying(&src, st, index, m); sub != nil {
+			return sub, st, nil
+		}
 		at, err = s.conn.Resolve(st, index, func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() })
 	}
 	if err != nil {
 		return nil, nil, s.errorMessage(service.AsError(err))
-	}
-	if !s.Offer.FeaturesHi.Has(wire.FeatureHiZone) || s.alwaysProxied() {
-		m.Zone, m.Follower = "", false
 	}
 	if at.Shard == nil {
 		if m.Follower {

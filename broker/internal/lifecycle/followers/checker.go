@@ -1,0 +1,89 @@
+package followers
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"felix.dev/felix/broker/catalog"
+)
+
+const (
+	// verdictTTL is how long the leader reuses a follower's response to methodCheck. It is below maxLag, so a follower
+	// that has just handed on its subscribers is checked again.
+	verdictTTL = 500 * time.Millisecond
+	// refusalTTL is the shortest time between two checks of a follower that cannot serve.
+	refusalTTL = 3 * time.Second
+)
+
+type replicaID struct {
+	group uint32
+	node  string
+}
+
+type verdict struct {
+	readable bool
+	expiry   time.Time
+}
+
+// checker asks followers whether they are readable. The leader knows only what a follower has stored, not what it has applied.
+type checker struct {
+	ask        func(context.Context, replicaID) bool
+	background chan replicaID // Service.Run calls check for each
+
+	calls    singleflight.Group
+	verdicts sync.Map // replicaID to the latest verdict
+	failedAt sync.Map // node to the time at which it last failed a check that a subscriber waited for
+}
+
+func newChecker(ask func(context.Context, replicaID) bool) *checker {
+	return &checker{ask: ask, background: make(chan replicaID, catalog.MaxDataGroups)}
+}
+
+// canServe reports whether a follower is readable. A failing check can take callTimeout, so a replica that has failed is
+// checked in the background until it passes. For refusalTTL, so are the other replicas on its broker.
+func (c *checker) canServe(ctx context.Context, id replicaID) bool {
+	result, _, _ := c.calls.Do(fmt.Sprint(id), func() (any, error) {
+		cached, _ := c.verdicts.Load(id)
+		v, known := cached.(verdict)
+		if time.Now().Before(v.expiry) {
+			return v.readable, nil
+		}
+		if known && !v.readable || c.failedRecently(id.node) {
+			c.verdicts.Store(id, verdict{expiry: time.Now().Add(refusalTTL)})
+			select {
+			case c.background <- id:
+			default: // a call after refusalTTL tries again
+			}
+			return false, nil
+		}
+		readable := c.check(context.WithoutCancel(ctx), id)
+		if !readable {
+			c.failedAt.Store(id.node, time.Now())
+		}
+		return readable, nil
+	})
+	readable, _ := result.(bool)
+	return readable
+}
+
+func (c *checker) failedRecently(node string) bool {
+	stored, _ := c.failedAt.Load(node)
+	at, ok := stored.(time.Time)
+	return ok && time.Since(at) < refusalTTL
+}
+
+// check asks a follower and stores the verdict.
+func (c *checker) check(ctx context.Context, id replicaID) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	v := verdict{readable: true, expiry: time.Now().Add(verdictTTL)}
+	if !c.ask(ctx, id) {
+		v = verdict{expiry: time.Now().Add(refusalTTL)}
+	}
+	c.verdicts.Store(id, v)
+	return v.readable
+}
