@@ -227,6 +227,7 @@ func TestZoneReaderLeavesAHungRead(t *testing.T) {
 		z.awaitRecords(r, 4*time.Second)
 		z.follower.Disk().Heal()
 		z.follower.Disk().SetReadLatency(0)
+		z.settle() // a broker that closes during a hung sync abandons its replica's goroutines
 	})
 }
 
