@@ -87,7 +87,7 @@ func (s *Shard) segmentLog() *seglog.Log {
 func (s *Shard) IndexTimestamps(ctx context.Context, pace func(bytes int, urgent bool) error) (unfinished bool, err error) {
 	t, log := &s.times, s.segmentLog()
 	if log == nil || log.Err() != nil || time.Now().Before(t.retryAt) {
-		return false, nil
+		return false, nil //nolint:nilerr // a failed log is reported and repaired elsewhere
 	}
 	target := indexTarget{log.TimeIndexFile(), min(s.Mark(), log.Next())}
 	if t.failed || t.urgent.Load() || target != t.idleAt && s.isTimeIndexDue(log) {
