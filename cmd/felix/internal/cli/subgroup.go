@@ -53,7 +53,7 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.notice("the group lost %s of shard %d to retention, a trim or expired tombstones; "+
-			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek the group to the start", term.Plural(records, "record"), shard)
+			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek to the start", term.Plural(records, "record"), shard)
 	}
 	var ready atomic.Int64 // number of shards that have been polled successfully
 	cfg.OnReady = func(uint32) {
