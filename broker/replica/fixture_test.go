@@ -73,6 +73,8 @@ type node struct {
 
 	manifest   []byte // newest snapshot, and how many entries it covers
 	manifestAt int
+
+	transferEnds time.Time // Ready fails until then, as it does during a leadership transfer
 }
 
 func newFixture(t *testing.T, n int, change func(*Config)) *fixture {

@@ -75,10 +75,11 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 			g.startServing(ctx, term)
 			return
 		}
-		if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
-			return // leadership was lost, and OnLeader is called again
+		if errors.Is(err, quorum.ErrClosed) {
+			return
 		}
-		if ctx.Err() == nil {
+		// ErrNotLeader is retried, because it also reports a transfer, which can fail. A real loss cancels ctx.
+		if ctx.Err() == nil && !errors.Is(err, quorum.ErrNotLeader) {
 			g.cfg.Log.Warn("the leader cannot serve yet", "err", err)
 		}
 		_ = sleep.For(ctx, 50*time.Millisecond)

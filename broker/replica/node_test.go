@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"time"
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
@@ -159,6 +160,9 @@ func (k *node) State() quorum.State {
 
 // Ready implements raft.
 func (k *node) Ready(ctx context.Context) error {
+	if time.Now().Before(k.transferEnds) {
+		return quorum.ErrNotLeader
+	}
 	b := k.b
 	stop := context.AfterFunc(ctx, b.cond.Broadcast)
 	defer stop()

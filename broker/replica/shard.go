@@ -166,7 +166,8 @@ func (s *shard) onCorruption(err error) { s.markForRepair(err) }
 // leadIfReady lets the shard act as leader if the group is serving and the shard has all of its data. The caller must
 // hold g.mu.
 func (s *shard) leadIfReady() {
-	if s.g.serving.Load() && !s.lostState.Load() && s.notLoaded() == nil && s.log.Next() >= s.Mark() {
+	mark := s.Mark() // read before the log's end, because a concurrent Apply advances both
+	if s.g.serving.Load() && !s.lostState.Load() && s.notLoaded() == nil && s.log.Next() >= mark {
 		s.Lead()
 	}
 }
