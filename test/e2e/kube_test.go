@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -238,9 +239,20 @@ func (w *kubeCluster) saveDiagnostics(name string) {
 				file += ".previous"
 			}
 			_ = os.WriteFile(filepath.Join(dir, file), text, 0o644)
+			printNotableLines(file, string(text))
 		}
 	}
-	fmt.Fprintln(os.Stderr, "what there was at the failure is in", dir)
+	fmt.Fprintln(os.Stderr, "the objects and logs at the failure are in", dir)
+}
+
+var notableLine = regexp.MustCompile(`(?m)^.*("level":"(WARN|ERROR)"|leader).*$`)
+
+// printNotableLines prints a log's last warnings and leader changes, because CI may not retain the artifacts.
+func printNotableLines(name, log string) {
+	lines := notableLine.FindAllString(log, -1)
+	for _, line := range lines[max(0, len(lines)-10):] {
+		fmt.Fprintf(os.Stderr, "%s: %.300s\n", name, line)
+	}
 }
 
 func (w *kubeCluster) log(ctx context.Context, namespace, pod string, previous bool) ([]byte, error) {
