@@ -68,7 +68,7 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 	case !utf8.ValidString(filter.Prefix):
 		return errCacheKey
 	}
-	cfg.ResumeTimeout = c.client.resumeTimeout(cfg.ResumeTimeout)
+	cfg.ResumeTimeout = c.client.withDeviceDefault(cfg.ResumeTimeout)
 	var count uint32
 	err := c.client.lookUp(ctx, cfg.ResumeTimeout == ResumeForever, func() (err error) {
 		count, err = c.shards(ctx)
@@ -175,7 +175,7 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 			restarted, policy.unknownSince = time.Now(), time.Time{}
 		case err == io.EOF, isA[*LostError](err): //nolint:errorlint // a wrapped EOF is a lost connection
 			return err
-		case restarted.IsZero() || time.Since(restarted) > w.cfg.ResumeTimeout || !policy.allows(err, time.Now()):
+		case restarted.IsZero() || time.Since(restarted) > w.cache.client.resumeTimeout(w.cfg.ResumeTimeout) || !policy.allows(err, time.Now()):
 			return err
 		}
 		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {

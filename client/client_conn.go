@@ -58,7 +58,7 @@ func (c *Client) serveConn(cn *conn) {
 	c.redialTimeout.Store(0)
 	cn.acceptEvents()
 	if c.extendsDials {
-		c.redialTimeout.Store(int64(max(cn.ProbeInterval(), cn.RedialSpread())))
+		c.redialTimeout.Store(int64(max(cn.ProbeInterval(), min(cn.RedialSpread(), wire.MaxProbeInterval))))
 	}
 }
 

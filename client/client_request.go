@@ -23,7 +23,11 @@ func (c *Client) streamRef(s Stream) wire.StreamRef {
 
 // call sends request with Client.Request and returns a response of type R. It converts other responses to errors.
 func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequest) (R, error) {
-	m, err := c.Request(ctx, request, nil)
+	return callInTurn[R](ctx, c, request, nil)
+}
+
+func callInTurn[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequest, turn *redialTurn) (R, error) {
+	m, err := c.requestInTurn(ctx, request, nil, turn)
 	response, ok := m.(R)
 	if ok || err != nil {
 		return response, err
@@ -45,7 +49,8 @@ type shardRequest struct {
 	target   wire.Target
 	frame    multiplex.Frame
 	route    requestRoute
-	lastAddr string // the broker of the last attempt, or "" if none was connected
+	turn     *redialTurn // nil unless the request is a poll of Consume
+	lastAddr string      // the broker of the last attempt, or "" if none was connected
 	// deadline is when the request times out. A context is not used, because creating one costs more than encoding a
 	// request.
 	deadline time.Time
@@ -55,6 +60,9 @@ type shardRequest struct {
 func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) {
 	if cn, ok := r.client.pool.Established(addr); ok && ctx.Err() == nil && time.Until(r.deadline) > 0 {
 		return cn, nil
+	}
+	if r.turn.postponesPoll(addr) {
+		return nil, errNotRedialTurn
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, r.deadline, errRequestTimeout)
 	defer cancel()
@@ -75,6 +83,9 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 		}
 		r.lastAddr, r.frame.Proxy = cn.Addr, r.route.useProxy
 		response, err := cn.roundTrip(ctx, r.frame, &r.target, r.deadline)
+		if r.turn != nil {
+			*r.turn = redialTurn{lost: cn, since: time.Now()}
+		}
 		moved, ok := response.(*wire.ShardRedirect)
 		if !ok {
 			return response, err

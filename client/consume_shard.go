@@ -28,6 +28,8 @@ type shardConsumer struct {
 	queued    *shardQueue
 	settleErr error
 	hasPolicy bool // the last poll returned a policy; used only by pollLoop
+	// redial paces the polls that claim records. Acknowledgements never wait, because their claims would expire.
+	redial redialTurn
 }
 
 // pollLoop claims records until ctx ends. Polls use the second context, so that the last poll can finish after that.
@@ -35,7 +37,7 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	// The first poll claims nothing. It returns the stream's incarnation and the group's policy. Its attempt limit keeps
 	// a broker without policies from creating dead letters with its own, lower default.
 	first := &wire.GroupPoll{MaxAttempts: cmp.Or(s.cfg.MaxAttempts, math.MaxUint32)}
-	if err := s.retry(ctx, func() error { return s.poll(requests, first) }); err != nil {
+	if err := s.retry(ctx, func() error { return s.poll(requests, first, nil) }); err != nil {
 		s.fail(err)
 		return
 	}
@@ -51,6 +53,9 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 
 // claim waits until the handlers have capacity, and polls once.
 func (s *shardConsumer) claim(ctx, requests context.Context) error {
+	if err := s.redial.await(ctx); err != nil {
+		return err
+	}
 	turn, err := s.queue.awaitTurn(ctx, s.queued)
 	if err != nil {
 		return err
@@ -66,13 +71,13 @@ func (s *shardConsumer) claim(ctx, requests context.Context) error {
 	if s.hasPolicy && turn.runLength > 1 {
 		request.MaxRun = uint32(turn.runLength)
 	}
-	return s.poll(requests, request)
+	return s.poll(requests, request, &s.redial)
 }
 
 // poll claims records and queues them. It returns an error if the stream has been recreated since the first poll.
-func (s *shardConsumer) poll(ctx context.Context, request *wire.GroupPoll) error {
+func (s *shardConsumer) poll(ctx context.Context, request *wire.GroupPoll, turn *redialTurn) error {
 	request.GroupRef = s.ref()
-	deliveries, response, err := s.group.poll(ctx, request)
+	deliveries, response, err := s.group.poll(ctx, request, turn)
 	if err == nil {
 		err = s.checkIncarnation(response.Incarnation)
 	}
@@ -242,6 +247,8 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 			return fmt.Errorf("no confirmation from the broker: %w", ErrOutcomeUnknown)
 		}
 		switch code := codeOf(err); {
+		case errors.Is(err, errNotRedialTurn):
+			continue
 		case isUnknownShard(err) && identified:
 			// The request named the incarnation, and a stream never loses shards, so the broker's catalog lags.
 			unknownSince, reported = time.Time{}, true

@@ -149,7 +149,7 @@ func ceilMillis(d time.Duration) uint64 {
 func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delivery, error) {
 	request := o.request()
 	request.GroupRef = g.ref(shard)
-	deliveries, response, err := g.poll(ctx, request)
+	deliveries, response, err := g.poll(ctx, request, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -169,8 +169,8 @@ func (o PollOptions) request() *wire.GroupPoll {
 }
 
 // poll sends a poll and decodes the records of its response.
-func (g *Group) poll(ctx context.Context, request *wire.GroupPoll) ([]Delivery, *wire.GroupRecords, error) {
-	response, err := call[*wire.GroupRecords](ctx, g.client, request)
+func (g *Group) poll(ctx context.Context, request *wire.GroupPoll, turn *redialTurn) ([]Delivery, *wire.GroupRecords, error) {
+	response, err := callInTurn[*wire.GroupRecords](ctx, g.client, request, turn)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -104,15 +105,25 @@ func (c *Client) Describe(ctx context.Context, s Stream, via []string) (Descript
 // It retries for up to Config.RequestTimeout, but never resends a write that may have been applied. The error of such a
 // write matches ErrOutcomeUnknown.
 func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
-	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
+	return c.requestInTurn(ctx, request, origin, nil)
+}
+
+// requestInTurn implements Request. If turn is not nil, it fails instead of dialing before that turn.
+func (c *Client) requestInTurn(ctx context.Context, request wire.ShardRequest, origin *wire.Origin, turn *redialTurn) (wire.Message, error) {
+	r := shardRequest{client: c, turn: turn, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
 	r.route = c.requestRoutes.get(&r.target)
 	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
+	var previous error    // the error of the previous attempt
 	var unavailable error // the last response that the shard is unavailable
 	for delays := sleep.Doubling(minRequestRetryDelay, maxRequestRetryDelay); ; {
 		response, err := r.attempt(ctx)
 		if err == nil {
 			return response, nil
 		}
+		if errors.Is(err, errNotRedialTurn) {
+			return nil, cmp.Or(previous, err)
+		}
+		previous = err
 		if ctx.Err() == nil && (shouldFailOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
 			r.failOver(err)
 		}

@@ -13,7 +13,8 @@ import (
 
 // Values of SubscribeConfig.ResumeTimeout and WatchConfig.ResumeTimeout.
 const (
-	// DefaultResumeTimeout is the default, unless Config.Device is set.
+	// DefaultResumeTimeout is the default, unless Config.Device is set. If the timeout is unset, the time over which a
+	// crowded broker spreads its subscribers' reconnects is added.
 	DefaultResumeTimeout = 30 * time.Second
 	// ResumeForever retries until the context ends or an error is permanent, even before the subscription has opened.
 	// It also waits for Config.TokenSource or TokenFile to replace an expired token.
@@ -120,7 +121,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if err := checkSelection(cfg.Keys, cfg.Start.wire().Last()); err != nil {
 		return nil, err
 	}
-	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
+	cfg.ResumeTimeout = c.withDeviceDefault(cfg.ResumeTimeout)
 	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
 	t.seals, t.zone = cfg.OnSealed != nil, c.cfg.Zone
 	a, err := c.attachWithRetry(ctx, t, cfg)

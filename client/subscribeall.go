@@ -90,7 +90,7 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 	if err := checkSelection(cfg.Keys, cfg.Start.wire().Last()); err != nil {
 		return nil, err
 	}
-	cfg.ResumeTimeout = c.resumeTimeout(cfg.ResumeTimeout)
+	cfg.ResumeTimeout = c.withDeviceDefault(cfg.ResumeTimeout)
 	a := &StreamSubscription{client: c, stream: s, cfg: &cfg, ready: make(chan struct{}, 1), limits: map[uint32]uint64{}}
 	a.lifetime, a.end = context.WithCancelCause(context.Background())
 	if err := a.open(ctx); err != nil {

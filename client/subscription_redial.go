@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -46,6 +47,34 @@ func (r *redialTurn) wait(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	return nil
+}
+
+// await waits for a turn that postpones has recorded, if any. The caller's next attempt may then dial.
+func (r *redialTurn) await(ctx context.Context) error {
+	if r.at.IsZero() {
+		return nil
+	}
+	return r.wait(ctx)
+}
+
+// postponesPoll is postpones for a consumer, which calls await before each poll. A consumer leaves a draining broker
+// without waiting, because that broker has not yet reported how many clients remain.
+func (r *redialTurn) postponesPoll(addr string) bool {
+	if r == nil || r.lost == nil {
+		return false
+	}
+	awaited := !r.at.IsZero()
+	r.at = time.Time{}
+	return !awaited && !r.lost.Alive() && r.postpones(addr)
+}
+
+// resumeLimit returns how long the subscription tries to end its current interruption.
+func (s *Subscription) resumeLimit() time.Duration {
+	limit := DefaultResumeTimeout
+	if lost := s.interruption.turn.lost; lost != nil {
+		limit += lost.RedialSpread()
+	}
+	return cmp.Or(s.cfg.ResumeTimeout, limit)
 }
 
 // reattach makes one attempt to subscribe at the current position. If the attempt needs a dial, it waits for its turn

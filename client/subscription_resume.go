@@ -96,7 +96,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 	earlier := s.interruption.timeSpent
 	if s.cfg.ResumeTimeout != ResumeForever {
 		var cancel context.CancelFunc
-		s.interruption.turn.deadline = began.Add(s.cfg.ResumeTimeout - earlier)
+		s.interruption.turn.deadline = began.Add(s.resumeLimit() - earlier)
 		ctx, cancel = context.WithDeadlineCause(ctx, s.interruption.turn.deadline, ErrResumeTimeout)
 		defer cancel()
 	}
@@ -233,7 +233,7 @@ func (s *Subscription) lostError(timedOut bool) error {
 		err = fmt.Errorf("%w; resuming: %w", err, s.client.explainExpiry(last))
 	}
 	if timedOut {
-		err = fmt.Errorf("%w after %v: %w", ErrResumeTimeout, s.cfg.ResumeTimeout, err)
+		err = fmt.Errorf("%w after %v: %w", ErrResumeTimeout, s.resumeLimit(), err)
 	}
 	return &LostError{Position: s.Position(), Resumable: s.dec.hasExpected, Err: err, cache: s.target.stream.isCacheLog()}
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -20,13 +21,16 @@ const unknownShardGrace = DefaultResumeTimeout
 
 // resumeTimeout returns the configured timeout, or the client's default if it is 0.
 func (c *Client) resumeTimeout(configured time.Duration) time.Duration {
-	switch {
-	case configured != 0:
-		return configured
-	case c.cfg.Device:
+	return cmp.Or(c.withDeviceDefault(configured), DefaultResumeTimeout)
+}
+
+// withDeviceDefault is like resumeTimeout, but leaves the timeout of other clients unset, so that a redial spread can
+// extend it.
+func (c *Client) withDeviceDefault(timeout time.Duration) time.Duration {
+	if timeout == 0 && c.cfg.Device {
 		return ResumeForever
 	}
-	return DefaultResumeTimeout
+	return timeout
 }
 
 // retryPolicy decides which errors a subscriber retries during one outage.
@@ -79,7 +83,7 @@ func (c *Client) retryFor(ctx context.Context, timeout time.Duration, shard uint
 	policy, began := c.newRetryPolicy(timeout, shard), time.Now()
 	for r := backoff.New(); ; {
 		err := request()
-		if err == nil || !policy.allows(err, time.Now()) || time.Since(began) > timeout {
+		if err == nil || !policy.allows(err, time.Now()) || time.Since(began) > c.resumeTimeout(timeout) {
 			return err
 		}
 		if err := r.Wait(ctx, retryAfterOf(err)); err != nil {

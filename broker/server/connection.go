@@ -121,6 +121,7 @@ func (c *connection) closeIfUnauthenticated() {
 func (c *connection) Authenticated() {
 	c.authOnce.Do(func() {
 		c.srv.windows.add(c.Conn)
+		c.srv.probes.CountArrival()
 		close(c.authenticated)
 		c.stopAuthDeadline()
 	})

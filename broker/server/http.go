@@ -51,7 +51,7 @@ func (s *Server) HTTPAddr() net.Addr {
 }
 
 func (s *Server) startHTTP(ctx context.Context) (err error) {
-	s.httpHandler = httpapi.NewHandler(s.svc, s.cfg.IdleTimeout/3)
+	s.httpHandler = httpapi.NewHandler(s.svc, s.cfg.IdleTimeout/3, s.probes)
 	h := s.cfg.HTTP
 	if h == nil {
 		return nil

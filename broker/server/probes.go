@@ -8,6 +8,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
@@ -55,13 +56,17 @@ func missedProbesTimeout(interval time.Duration) time.Duration {
 
 // probeSchedule assigns probe intervals and redial spreads to the connections whose clients ask for an interval.
 type probeSchedule struct {
-	longest time.Duration // the longest interval that precedes the server's own keep-alive
+	longest   time.Duration          // the longest interval that precedes the server's own keep-alive
+	clients   func() []*service.Conn // the connections of all protocols
+	fixedCost time.Duration          // Tuning.RedialCost
 
 	mu        sync.Mutex // guards the fields below and those of each probeState
 	interval  time.Duration
 	conns     map[*connection]*probeState
 	swept     int // the number of connections at the last sweep
 	paused    int // the number of sweeps until announcements continue
+	meter     costMeter
+	visited   int // the number of clients when spread was computed
 	spread    time.Duration
 	spreadAge int  // the number of sweeps since spread was computed
 	stopping  bool // see beginShutdown
@@ -80,7 +85,7 @@ type probeState struct {
 }
 
 func newProbeSchedule(idleTimeout time.Duration) *probeSchedule {
-	return &probeSchedule{longest: idleTimeout / 3 * 25 / 26, conns: map[*connection]*probeState{}}
+	return &probeSchedule{longest: idleTimeout / 3 * 25 / 26, conns: map[*connection]*probeState{}, meter: newCostMeter()}
 }
 
 // intervalFor returns the interval that a connection should use now. The caller holds mu.
@@ -141,7 +146,8 @@ func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 		p.paused = growthPause
 	}
 	p.swept = len(p.conns)
-	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(len(p.conns)/spreadConnsPerSweep, maxSpreadAge)) {
+	p.meter.sample(time.Now())
+	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(p.visited/spreadConnsPerSweep, maxSpreadAge)) {
 		p.spread, p.spreadAge = p.currentSpread(), 0
 	}
 	if p.settled && p.interval == interval && p.spread == spread && !hasQUIC {

@@ -1,31 +1,23 @@
 package server
 
 import (
-	"cmp"
 	"time"
 
-	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/broker/internal/protocol/httpapi"
 	"felix.dev/felix/internal/transport"
 )
 
-// tcpRedialCost and quicRedialCost are the time on one core that is reserved for a handshake, an authentication and a
-// subscription. They include a margin for garbage collection, because a backlog makes each handshake cost more.
-const tcpRedialCost, quicRedialCost = time.Millisecond, 2 * time.Millisecond
+const (
+	// minRedialSpread is the spread up to which all subscribers reconnect at once.
+	minRedialSpread = 500 * time.Millisecond
+	maxRedialSpread = time.Minute
+	// harmlessBacklog is the work that may queue up before handshakes time out and have to be repeated.
+	harmlessBacklog = 5 * time.Second
+)
 
-// minRedialSpread is the spread up to which all subscribers reconnect at once.
-const minRedialSpread = 500 * time.Millisecond
-
-// redialCost returns what the connection adds to the spread, if the given number of cores compute handshakes.
-func (c *connection) redialCost(cores int) time.Duration {
-	if c.native.Subscriptions() == 0 {
-		return 0
-	}
-	cost := tcpRedialCost
-	if _, ok := c.Conn.(transport.QUIC); ok {
-		cost = quicRedialCost
-	}
-	return cmp.Or(c.srv.cfg.Tuning.RedialCost, cost/time.Duration(cores))
-}
+// spreadFor returns the spread for reconnects that keep the broker busy for the given time. Only the work beyond a
+// harmless backlog gets a margin, so that a small crowd returns as fast as the broker can serve it.
+func spreadFor(work time.Duration) time.Duration { return work + max(work-harmlessBacklog, 0)/2 }
 
 // spreadOutdated reports whether two spreads differ by more than a third of the larger.
 func spreadOutdated(assigned, current time.Duration) bool {
@@ -35,15 +27,37 @@ func spreadOutdated(assigned, current time.Duration) bool {
 
 // currentSpread returns the time over which the current subscribers should reconnect. The caller holds mu.
 func (p *probeSchedule) currentSpread() time.Duration {
-	var spread time.Duration
-	cores := handshakeTurns()
-	for c := range p.conns {
-		spread += c.redialCost(cores)
+	conns := p.clients()
+	p.visited = len(conns)
+	var crowd time.Duration
+	for _, conn := range conns {
+		c, _ := conn.Transport.(*connection)
+		if (p.conns[c] != nil || httpapi.IsWebSocket(conn)) && conn.Consumes() {
+			crowd++
+		}
+	}
+	spread := crowd * p.fixedCost
+	if p.fixedCost == 0 && crowd >= minBurst {
+		spread = spreadFor(crowd * p.meter.cost() / time.Duration(handshakeTurns()))
 	}
 	if spread <= minRedialSpread {
 		return 0
 	}
-	return min(spread, wire.MaxRedialSpread).Round(time.Millisecond)
+	return min(spread, maxRedialSpread).Round(time.Millisecond)
+}
+
+// CountArrival implements httpapi.RedialPacer.
+func (p *probeSchedule) CountArrival() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.meter.arrivals++
+}
+
+// RedialSpread implements httpapi.RedialPacer.
+func (p *probeSchedule) RedialSpread() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.spread
 }
 
 // beginShutdown ends the announcements, and fixes the spread that closed connections receive. That is 0 while the
@@ -53,6 +67,7 @@ func (p *probeSchedule) beginShutdown(gradual bool) {
 	defer p.mu.Unlock()
 	p.stopping, p.spread = true, 0
 	if !gradual {
+		p.meter.sample(time.Now())
 		p.spread = p.currentSpread()
 	}
 }

@@ -60,6 +60,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.svc = service.New(cfg.serviceConfig())
+	s.probes.clients, s.probes.fixedCost = s.svc.Conns, cfg.Tuning.RedialCost
 	s.native = &native.Protocol{Service: s.svc, AlwaysProxy: cfg.AlwaysProxy, AnswerTimeout: cfg.AnswerTimeout, EventStreamWait: cfg.EventStreamWait}
 	if err = s.listenKafka(ctx); err == nil {
 		err = s.startHTTP(ctx)

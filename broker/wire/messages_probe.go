@@ -9,7 +9,7 @@ const (
 	MaxProbeInterval = 25 * time.Second
 )
 
-// MaxRedialSpread is the limit of AuthOK.RedialSpreadMS.
+// MaxRedialSpread is the longest AuthOK.RedialSpreadMS that all clients follow. Newer ones follow up to a minute.
 const MaxRedialSpread = 25 * time.Second
 
 // ProbeInterval changes AuthOK.ProbeIntervalMS and AuthOK.RedialSpreadMS. The broker sends it as the only message of a

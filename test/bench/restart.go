@@ -24,7 +24,7 @@ var _ = addCases(func(s settings, p *plan) {
 	}
 })
 
-// reconnectCases compares the time in which all clients resume with that of NATS, and with that of a tenth as many.
+// reconnectCases compares the time in which all clients resume with that of NATS.
 func (s settings) reconnectCases(p *plan) {
 	const name, elapsed = comparePrefix + "reconnect", "elapsed_s"
 	few, most := s.idleSubscribers/10, s.idleSubscribers
@@ -47,11 +47,4 @@ func (s settings) reconnectCases(p *plan) {
 		}
 	}
 	p.addGroup(name, commands...)
-	for _, t := range transports {
-		p.cells = append(p.cells, cell{
-			group: name, name: fmt.Sprintf("time for %d clients to reconnect, relative to %d, %s", most, few, t), unit: "s",
-			product: metricRef{command: run(t, most), key: elapsed}, reference: &metricRef{command: run(t, few), key: elapsed},
-			relation: alwaysAtMost, limit: 12, unplotted: true,
-		})
-	}
 }

@@ -3,6 +3,7 @@ package faults_test
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,8 +24,13 @@ const (
 // newCrowdedBroker returns a fixture whose broker assigns redialSpread to redialCrowd subscribers.
 func newCrowdedBroker(t *testing.T, transport client.Transport) (*linkFixture, *simcluster.Node) {
 	t.Helper()
+	return newBrokerWithSpread(t, transport, redialSpread)
+}
+
+func newBrokerWithSpread(t *testing.T, transport client.Transport, spread time.Duration) (*linkFixture, *simcluster.Node) {
+	t.Helper()
 	f := &linkFixture{Cluster: simcluster.New(t, testkit.Seed(t)), t: t, transport: transport}
-	n := f.AddStandalone("n1", func(c *broker.Config) { c.Tuning.RedialCost = redialSpread / redialCrowd }).Start()
+	n := f.AddStandalone("n1", func(c *broker.Config) { c.Tuning.RedialCost = spread / redialCrowd }).Start()
 	_, _, err := n.Admin().CreateStream(t.Context(), admin.StreamSpec{
 		Name: admin.Name{Tenant: simcluster.Tenant, Namespace: linkStream.Namespace, Stream: linkStream.Name},
 	}, "")
@@ -176,4 +182,58 @@ func TestSubscribersResumeOnThePublishersConnection(t *testing.T) {
 			f.await(r, redialSpread/4-time.Since(begin))
 		}
 	})
+}
+
+func TestRedialSpreadExtendsTheDefaultResumeTimeout(t *testing.T) {
+	t.Parallel()
+	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
+		f, n := newBrokerWithSpread(t, transport, time.Minute)
+		took := f.resumeTimes(client.SubscribeConfig{}, func() {
+			n.Stop()
+			n.Start()
+		})
+		if last := took[redialCrowd-1]; last < client.DefaultResumeTimeout {
+			t.Errorf("subscribers resumed after %v, want them spread over a minute", took)
+		}
+	})
+}
+
+func TestConsumersSpreadTheirRedials(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*simcluster.Node){
+		"crash/":       (*simcluster.Node).Kill,
+		"long outage/": func(n *simcluster.Node) { n.Stop(); time.Sleep(redialSpread * 3 / 2) },
+	} {
+		simulateEachTransport(t, name, func(t *testing.T, transport client.Transport) {
+			f, n := newCrowdedBroker(t, transport)
+			var consumers sync.WaitGroup
+			received := make([]time.Time, redialCrowd)
+			for i := range received {
+				c := f.dialFrom(simcluster.ClientHost)
+				consumers.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), 6*redialSpread)
+					defer cancel()
+					err := c.Consume(ctx, linkStream, "g"+strconv.Itoa(i), client.ConsumeConfig{}, func(context.Context, client.Delivery) error {
+						received[i] = time.Now()
+						cancel()
+						return nil
+					})
+					if received[i].IsZero() {
+						t.Errorf("Consume returned %v, want a record first", err)
+					}
+				})
+			}
+			time.Sleep(3 * time.Second)
+			stop(n)
+			n.Start()
+			begin := time.Now()
+			f.publisher = f.dialFrom("publisher")
+			f.publish(1)
+			consumers.Wait()
+			slices.SortFunc(received, time.Time.Compare)
+			if first, last := received[0].Sub(begin), received[redialCrowd-1].Sub(begin); last-first < redialSpread/3 || last > redialSpread*3/2 {
+				t.Errorf("consumers resumed after %v to %v, want them spread over %v", first, last, redialSpread)
+			}
+		})
+	}
 }

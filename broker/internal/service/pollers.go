@@ -66,6 +66,16 @@ func (c *Conn) expirePollers(now time.Time) {
 	maps.DeleteFunc(c.pollers, func(_ pollerID, p *poller) bool { return now.After(p.expires) })
 }
 
+// Consumes reports whether the connection has a subscription or a poller.
+func (c *Conn) Consumes() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.pollers) > 0 {
+		c.expirePollers(time.Now())
+	}
+	return c.subscriptions > 0 || len(c.pollers) > 0
+}
+
 // Pollers returns the number of pollers by the full name of their stream.
 func (s *Service) Pollers() map[string]int {
 	s.mu.Lock()

@@ -6,10 +6,12 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
+
+// maxRedialSpread limits the spread that a broker can ask for.
+const maxRedialSpread = time.Minute
 
 // RedialSpread returns the time over which the broker wants its subscribers to reconnect after it has stopped.
 func (cn *Conn) RedialSpread() time.Duration {
@@ -17,7 +19,7 @@ func (cn *Conn) RedialSpread() time.Duration {
 	if !ok {
 		spread = cn.activity.snapshot().spread
 	}
-	return min(spread, wire.MaxRedialSpread)
+	return min(spread, maxRedialSpread)
 }
 
 // RedialDelay returns how long a subscriber should wait before it gets a connection to target. It has had no stream on

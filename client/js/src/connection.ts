@@ -5,6 +5,7 @@ import { claimsOf, fetchToken, renewalDelay } from "./token.js";
 import { backoff, Condition, until } from "./wait.js";
 
 const CONNECT_TIMEOUT_MS = 15_000;
+const MAX_SPREAD_MS = 60_000;
 /** Operations fail after the broker has rejected this many consecutive tokens from the callback. */
 const MAX_REJECTIONS = 3;
 
@@ -34,6 +35,14 @@ export class Connection {
   /** The number of the renewal that the latest call of renewToken awaits. */
   #latestRequested = 0;
   #current: Socket | undefined;
+  /** The previous socket, whose redial spread applies until the client is connected again. */
+  #lost: Socket | undefined;
+  /** The position of this client's turn in the redial spread. */
+  readonly #phase = Math.random();
+  /** The number of operations that wait for a socket and ignore the redial spread. */
+  #urgent = 0;
+  /** Ends the wait for a turn. */
+  readonly #hurry = new Condition();
   #connecting = false;
   #failures = 0;
   #connectedAt = Infinity;
@@ -72,13 +81,22 @@ export class Connection {
     }
   }
 
-  async socket(signal: AbortSignal): Promise<Socket> {
+  /** Returns the socket. Only a paced caller waits for the client's turn to reconnect. */
+  async socket(signal: AbortSignal, paced = false): Promise<Socket> {
     signal.throwIfAborted();
     while (!this.#current || this.#requestedRenewals > 0) {
       if (!this.#current && !this.#connecting) {
         void this.#connect();
       }
-      await this.#changed.wait(signal);
+      if (!paced) {
+        this.#urgent++;
+        this.#hurry.notify();
+      }
+      try {
+        await this.#changed.wait(signal);
+      } finally {
+        this.#urgent -= paced ? 0 : 1;
+      }
       signal.throwIfAborted();
     }
     return this.#current;
@@ -121,6 +139,10 @@ export class Connection {
   /** Replaces a socket if the error shows that its token has ended or its broker is shutting down. */
   observe(socket: Socket, error: FelixError): void {
     if (socket === this.#current && ["unauthenticated", "draining"].includes(error.code)) {
+      socket.draining = error.code === "draining";
+      if (socket.draining && socket.spread !== undefined) {
+        socket.start({ op: "ping" }).ended.catch(() => undefined); // the response has the final spread
+      }
       this.#disconnect(socket, error);
       void this.#retire(socket, error.message);
     }
@@ -141,6 +163,8 @@ export class Connection {
 
   #onOnline(): void {
     this.#failures = 0;
+    this.#lost = undefined;
+    this.#hurry.notify();
     this.#reachable.notify();
     this.#sockets.forEach((socket) => socket.probe()); // a socket from the previous network may be dead
   }
@@ -177,15 +201,21 @@ export class Connection {
   async #connect(): Promise<void> {
     this.#connecting = true;
     const { signal } = this.#closer;
+    let unreachable = false;
     for (let rejections = 0; !this.#current && this.#operations.size > 0 && !signal.aborted; this.#failures++) {
       try {
         if (this.#failures > 0) {
           await this.pause(backoff(this.#failures - 1), signal);
+          // A script cannot tell a crash from a fault of its own network, so it tries once before it takes turns.
+          if (unreachable || this.#lost?.draining) {
+            await this.#awaitTurn(signal);
+          }
         }
         await this.#serialize(async () => (this.#current ? undefined : this.#presentNewToken()));
       } catch (thrown) {
         const error = (this.lastError = asError(thrown));
         this.report(error);
+        unreachable = error instanceof FelixError && ["disconnected", "draining"].includes(error.code);
         const rejected = error instanceof FelixError && error.retry === "fatal";
         if (rejected && (typeof this.#options.token === "string" || ++rejections >= MAX_REJECTIONS)) {
           this.#abortOperations(error);
@@ -196,6 +226,17 @@ export class Connection {
     }
     this.#connecting = false;
     this.#changed.notify();
+  }
+
+  /** Waits for a turn that recurs once per spread, so that clients arrive at a constant rate whenever the broker returns. */
+  async #awaitTurn(signal: AbortSignal): Promise<void> {
+    while (this.#lost?.spread && this.#lost.busy && !this.#urgent) {
+      await this.#hurry.wait(signal, 50); // the final spread may be shorter
+    }
+    const spread = Math.min(this.#lost?.spread ?? 0, MAX_SPREAD_MS);
+    if (spread > 0 && !this.#urgent) {
+      await this.#hurry.wait(signal, spread - ((Date.now() + this.#phase * spread) % spread));
+    }
   }
 
   /** Fetches a token, and authenticates with it on the current socket or, failing that, on a new one. */
@@ -238,6 +279,8 @@ export class Connection {
       clearTimeout(timer);
     }
     this.#current = socket;
+    this.#lost = undefined;
+    this.#hurry.notify();
     this.#connectedAt = Date.now();
     this.lastError = undefined;
     queueMicrotask(() => this.#options.onConnect?.());
@@ -302,6 +345,7 @@ export class Connection {
     }
     this.#current = undefined;
     clearTimeout(this.#renewalTimer);
+    this.#lost = socket;
     this.lastError = cause;
     // A connection that ends soon after it opened does not reset the backoff.
     if (Date.now() - this.#connectedAt > 10_000) {

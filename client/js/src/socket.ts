@@ -3,7 +3,7 @@ import { clientError, type ErrorBody, FelixError } from "./errors.js";
 
 /** @internal */
 export interface Request {
-  op: "auth" | "GET" | "POST" | "PUT" | "DELETE";
+  op: "auth" | "ping" | "GET" | "POST" | "PUT" | "DELETE";
   path?: string;
   headers?: Record<string, string | undefined>;
   credit?: number;
@@ -22,6 +22,7 @@ export interface End {
   expires_at?: string;
   subject?: string;
   features?: string[];
+  redial_spread_ms?: number;
 }
 
 /** @internal */
@@ -52,6 +53,8 @@ const MAX_LINE = 96 * 1024;
 const MAX_IN_FLIGHT = 100;
 /** A quiet connection gets a ping after one whole interval, and is closed after another. */
 const PING_INTERVAL_MS = 15_000;
+/** A connection that is never quiet asks for the redial spread after this many intervals. */
+const SPREAD_INTERVALS = 4;
 const PROBE_TIMEOUT_MS = 5000;
 
 /** @internal One WebSocket. It matches responses to requests, and neither retries nor reconnects. */
@@ -60,6 +63,10 @@ export class Socket {
   readonly closed: AbortSignal;
   /** The protocol features that the broker listed in its response to `auth`. */
   features: string[] = [];
+  /** The milliseconds over which subscribers should reconnect if the broker stops. Older brokers report none. */
+  spread: number | undefined;
+  /** Whether the broker has reported that it is shutting down. */
+  draining = false;
   readonly #closer = new AbortController();
   readonly #ws: WebSocket;
   readonly #pending = new Map<number, Pending>();
@@ -70,6 +77,7 @@ export class Socket {
   #probeTimer: number | undefined;
   #lastId = 0;
   #quietIntervals = 0;
+  #spreadAge = 0;
 
   constructor(url: string) {
     this.closed = this.#closer.signal;
@@ -178,7 +186,9 @@ export class Socket {
     } else if (type === END) {
       const end = parseExact(toText(rest)) as End;
       this.#pending.delete(id);
+      this.spread = end.redial_spread_ms ?? this.spread;
       if (id === 0) {
+        this.draining ||= end.error?.code === "draining";
         this.close(`the broker closed the connection: ${end.error?.message}`);
       } else if (end.error) {
         pending?.reject(new FelixError(end.error, end.status));
@@ -194,7 +204,8 @@ export class Socket {
   #checkLiveness(): void {
     if (++this.#quietIntervals > 2) {
       this.close("the broker does not respond");
-    } else if (this.#quietIntervals === 2) {
+    } else if (this.#quietIntervals === 2 || (this.spread !== undefined && ++this.#spreadAge >= SPREAD_INTERVALS)) {
+      this.#spreadAge = 0;
       this.#ping();
     }
   }

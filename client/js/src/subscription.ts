@@ -152,7 +152,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       while (this.#queue.length > 0) {
         await this.#changed.wait(signal);
       }
-      const socket = await this.#connection.socket(signal);
+      const socket = await this.#connection.socket(signal, true);
       const starts = this.#starts;
       const renewalsBefore: number | undefined = renewed ? undefined : this.#connection.renewals;
       renewed = false;

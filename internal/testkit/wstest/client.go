@@ -38,6 +38,7 @@ type End struct {
 		Code, Message, Retry string
 		Detail               struct{ Reason string }
 	}
+	RedialSpreadMS int `json:"redial_spread_ms"`
 }
 
 // Client is one connection. It is safe for concurrent use.

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/base/cputime"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
@@ -116,7 +117,7 @@ func (c *Collector) Report() admin.BrokerFacts {
 		out.UDP = admin.UDPBuffers{Wanted: n.WantedBuffer, Receive: n.ReadBuffer, Send: n.WriteBuffer}
 		out.Load = &admin.Load{
 			At: time.Now().UTC(), IngressBytes: c.metrics.Publish.Bytes.Total(), EgressBytes: k.egress.Stats().Bytes,
-			CPUSeconds: cpuTime().Seconds(), QueueFill: last.queueFill,
+			CPUSeconds: cputime.Used().Seconds(), QueueFill: last.queueFill,
 		}
 	}
 	return out

@@ -24,6 +24,7 @@ type handler struct {
 	svc          *service.Service
 	keepAlive    time.Duration // time between keep-alive comments on an idle event stream
 	writeTimeout time.Duration // time limit of one write to a subscriber
+	pacer        RedialPacer
 }
 
 // operation is one method of a path in docs/reference/http-api.openapi.yaml.
@@ -58,8 +59,8 @@ var routes = map[string]map[string]operation{
 
 // NewHandler returns the API's routes, without CORS. The routes set their own deadlines. An idle event stream receives
 // a comment at the keepAlive interval, or every 10 s if that is shorter.
-func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
-	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout()}, http.NewServeMux()
+func NewHandler(svc *service.Service, keepAlive time.Duration, pacer RedialPacer) http.Handler {
+	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout(), pacer}, http.NewServeMux()
 	for path, methods := range routes {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if err := h.dispatch(w, r, methods); err != nil {

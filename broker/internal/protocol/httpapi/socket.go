@@ -112,7 +112,7 @@ func (s *socket) close(code ws.StatusCode, cause error) {
 	}
 	var end []byte
 	if cause != nil {
-		end = failedEnd(cause)
+		end = s.withSpread(endOf(cause))
 	}
 	s.out.SendClose(code, end)
 	s.cancel()
@@ -256,12 +256,12 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 	case m.Truncated:
 		return s.respond(r.ID, s.svc.Overloaded(reasonQueueFull, "the broker has no memory for the message"))
 	case r.Op == wsapi.OpPing:
-		return s.respond(r.ID, nil)
+		return s.sendEnd(r.ID, s.withSpread(socketEnd{Status: http.StatusOK}))
 	case r.Op == wsapi.OpAuth:
 		e := s.authenticate(r.Tenant, r.Token)
 		if e == nil {
 			end := socketEnd{Status: http.StatusOK, Subject: s.principal.Load().Subject, Features: []string{wsapi.FeatureBatch, wsapi.FeatureAfter}}
-			return s.sendEnd(r.ID, end.encode())
+			return s.sendEnd(r.ID, s.withSpread(end))
 		}
 		err := s.respond(r.ID, e)
 		if s.principal.Load() == nil {
@@ -276,14 +276,8 @@ func (s *socket) serveRequest(r *wsapi.Request, m wsapi.Message) error {
 	return nil
 }
 
-// respond ends a request that has no body. e is nil for success.
-func (s *socket) respond(id uint32, e *stream.Error) error {
-	end := socketEnd{Status: http.StatusOK}.encode()
-	if e != nil {
-		end = failedEnd(e)
-	}
-	return s.sendEnd(id, end)
-}
+// respond ends a request with an error.
+func (s *socket) respond(id uint32, e *stream.Error) error { return s.sendEnd(id, failedEnd(e)) }
 
 func (s *socket) sendEnd(id uint32, end []byte) error {
 	return s.reply(func() error { return s.out.Send(s.ctx, wsapi.End, id, end) })
@@ -297,6 +291,7 @@ func (s *socket) authenticate(tenant, token string) *stream.Error {
 	}
 	if s.principal.Store(s.session.Principal()); first {
 		s.admitted.authenticated.Store(true)
+		s.pacer.CountArrival()
 		s.scheduleTick()
 	}
 	return nil

@@ -29,6 +29,8 @@ type socketEnd struct {
 	// Subject and Features are set in the response to a successful auth.
 	Subject  string   `json:"subject,omitempty"`
 	Features []string `json:"features,omitempty"`
+	// RedialSpreadMS is set in the responses to auth and ping, and before the connection closes.
+	RedialSpreadMS *int64 `json:"redial_spread_ms,omitempty"`
 }
 
 func (e socketEnd) encode() []byte {
@@ -36,9 +38,11 @@ func (e socketEnd) encode() []byte {
 	return text
 }
 
-func failedEnd(err error) []byte {
+func failedEnd(err error) []byte { return endOf(err).encode() }
+
+func endOf(err error) socketEnd {
 	body, _ := json.Marshal(bodyOf(err)) // cannot fail, because the body contains only strings and numbers
-	return socketEnd{Status: statusOf(classify(err)), Error: body}.encode()
+	return socketEnd{Status: statusOf(classify(err)), Error: body}
 }
 
 type socketCallKey struct{}

@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd
 
-package nodeinfo
+package cputime
 
 import (
 	"time"
@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func cpuTime() time.Duration {
+// Used returns the user and system time of all threads so far, or 0 if it is unavailable.
+func Used() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
 		return 0
