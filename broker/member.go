@@ -135,6 +135,7 @@ func (m *member) open(ctx context.Context) error {
 	b.api.Peers.Register(b.streams)
 	m.followers = followers.New(followers.Config{
 		Self: m.self.Node, Peers: m.peers, Cluster: m.cluster, Replica: m.replicas.Replica, Leaving: b.leaving.Load,
+		SpreadThreshold: b.cfg.Tuning.SpreadThreshold,
 	})
 	m.serveKafkaAddress()
 	adminapi.ClusterSubscriptions{Streams: b.api}.Register()

@@ -100,6 +100,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_credentials_ended_total",
 		// TestReadersStayInTheirZone in test/sim checks this one.
 		"felix_follower_reads_started_total",
+		// TestSubscribersAreSpreadOverReplicas in test/sim checks this one.
+		"felix_follower_subscriptions",
 		// TestFailingOIDCIssuerIsCounted checks this one.
 		"felix_oidc_failing_issuers",
 		// TestFailingBackgroundWorkIsReportedUntilItSucceeds checks this one.

@@ -180,7 +180,13 @@ func TestFormerLeaderMovesSubscribersGradually(t *testing.T) {
 	for _, change := range []string{"stop", "drain"} {
 		t.Run(change, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				c, ctx := startCluster(t), bounded(t)
+				c, ctx := newCluster(t), bounded(t)
+				for _, name := range []string{"a", "b", "z"} {
+					n := addMember(c, name)
+					n.Config.Tuning.SpreadThreshold = crowdSize // the leader serves all subscribers
+					n.Start()
+				}
+				c.AwaitInSync()
 				all := c.Members()
 				createStream(t, all[0], admin.StreamSpec{Name: named("s"), Durability: "Quorum"})
 				var shard *backend.Shard

@@ -43,7 +43,7 @@ type SubscribeConfig struct {
 	// broker is too old to send them.
 	Metadata bool
 	// NoReconnect disables retries and automatic resumption. After an interruption, Next returns a *LaggedError or a
-	// *LostError.
+	// *LostError. The shard's leader serves such a subscription, regardless of Config.Zone.
 	NoReconnect bool
 	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s, or to
 	// ResumeForever if Config.Device is set.
@@ -63,6 +63,7 @@ type SubscribeConfig struct {
 	// that the broker did not deliver. The subscription resumes at position, unless NoReconnect is set.
 	OnLagged func(resumeFrom, position uint64)
 	// OnLost is called with the cause of any other interruption, such as a lost connection or a leader change.
+	// A switch to or from a follower is not an interruption, unless the first attempt fails.
 	OnLost func(err error)
 	// OnResumeError is called with the error of each failed attempt to resume that will be retried.
 	OnResumeError func(err error)
@@ -91,6 +92,8 @@ type SubscribeConfig struct {
 	// a recreated stream, or because that stream lacks the shard. They precede OnRecreated and OnShardRemoved.
 	onRebased func(position uint64)
 	onRemoved func()
+	// onAttached reports each new event stream after the first, even if OnResumed does not. It precedes OnResumed.
+	onAttached func()
 }
 
 func (cfg *SubscribeConfig) retriesForever() bool {
@@ -123,7 +126,10 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	}
 	cfg.ResumeTimeout = c.withDeviceDefault(cfg.ResumeTimeout)
 	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
-	t.seals, t.zone = cfg.OnSealed != nil, c.cfg.Zone
+	t.seals = cfg.OnSealed != nil
+	if !cfg.NoReconnect { // a follower can end a subscription at any time
+		t.zone, t.spread = c.cfg.Zone, true
+	}
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err

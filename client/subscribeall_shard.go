@@ -58,7 +58,7 @@ func (r *shardReader) config() SubscribeConfig {
 	cfg.Metadata = cfg.Metadata || r.ranked
 	cfg.OnPosition = inOrder(func(position uint64) { r.update(func() { r.position = position }) }, cfg.OnPosition)
 	cfg.OnSealed = inOrder(func(wire.ShardSealed) { r.update(r.observe) }, cfg.OnSealed)
-	cfg.OnResumed = inOrder(func(Resumed) { r.resumed() }, cfg.OnResumed)
+	cfg.onAttached = r.resumed
 	cfg.onRebased = func(uint64) { r.rebased = true }
 	cfg.onRemoved = func() {
 		r.all.replan(r, "", true)

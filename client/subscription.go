@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quic-go/quic-go"
+
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
 )
@@ -187,14 +189,15 @@ func (s *Subscription) fill(ctx context.Context) error {
 		return s.finish(io.EOF)
 	}
 	if leader := s.current.leader.Load(); leader != nil {
-		cause := errLeaderReachable
-		if s.current.outOfZone {
-			cause = errZoneReadable
+		l := &interruption{cause: errLeaderReachable, graceful: true, addr: *leader, toFollower: s.current.lateFollower != ""}
+		if l.toFollower || s.current.outOfZone {
+			l.cause, l.unreported = errFollowerAvailable, true
 		}
-		s.detach(&interruption{cause: cause, graceful: true, addr: *leader})
+		s.detach(l)
 		return nil
 	}
-	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err)})
+	evicted := s.current.atFollower && isA[*quic.StreamError](err)
+	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err), unreported: evicted})
 	return nil
 }
 

@@ -29,9 +29,9 @@ type subscribeTarget struct {
 	noProxy         bool
 	includeMetadata bool
 	seals           bool
-	// zone lets the leader select a follower, and atFollower asks that follower to serve the subscription.
-	zone       string
-	atFollower bool
+	// zone and spread let the leader select a follower, and atFollower asks that follower to serve the subscription.
+	zone               string
+	spread, atFollower bool
 	// turn, if set, can postpone a dial.
 	turn *redialTurn
 	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
@@ -55,8 +55,10 @@ type attachment struct {
 	missedTombstones bool
 	// atFollower is set if the leader selected the broker, and outOfZone if it may select one later.
 	atFollower, outOfZone bool
+	// lateFollower is the address of a selected follower that did not accept a connection in time.
+	lateFollower string
 
-	// closed is closed by the close method, which stops the probe. It is nil unless the subscription is proxied or out of zone.
+	// closed is closed by the close method, which stops the probe. It is nil unless the subscription may switch brokers.
 	closed chan struct{}
 	// leader is set to the leader's address once a proxied subscription can reach the leader directly.
 	leader atomic.Pointer[string]
@@ -75,6 +77,7 @@ func (a *attachment) close() {
 // lastAddr is the last broker tried, or empty if no broker was reachable.
 func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, addr string) (a *attachment, lastAddr string, err error) {
 	a, lastAddr, moved, err := c.attachAt(ctx, t, start, addr)
+	t.atFollower = false
 	seen := map[string]bool{}
 	for redirects := 0; moved != nil; redirects++ {
 		switch {
@@ -132,7 +135,7 @@ func (c *Client) attachAt(ctx context.Context, t subscribeTarget, start Start, a
 	if a == nil {
 		c.pool.Release(&cn.Conn)
 	}
-	if moved != nil && moved.Follower && t.zone != "" {
+	if moved != nil && moved.Follower && t.spread {
 		return c.attachAtFollower(ctx, t, start, cn.Addr, moved.Addr)
 	}
 	return a, cn.Addr, moved, err
@@ -152,6 +155,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	}
 	if cn.featuresHi.Has(wire.FeatureHiZone) {
 		request.Zone, request.Follower = t.zone, t.atFollower
+		request.Spread = t.spread && t.proxyFor == ""
 	}
 	if !cn.supportsSelection(request) {
 		return nil, nil, errNoKeyFilters
@@ -163,7 +167,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	switch m := m.(type) {
 	case *wire.Subscribed:
 		a := &attachment{conn: cn, id: m.SubscriptionID, firstOffset: m.FirstOffset, incarnation: m.Incarnation, opened: time.Now()}
-		a.sealedEpoch, a.horizon = m.SealedEpoch, m.Horizon
+		a.sealedEpoch, a.horizon, a.atFollower = m.SealedEpoch, m.Horizon, request.Follower
 		if m.OutOfZone {
 			a.markOutOfZone()
 		}
@@ -300,6 +304,10 @@ func (c *Client) attachProxied(ctx context.Context, t subscribeTarget, start Sta
 // stream, so that the subscription resumes at the leader.
 func (s *Subscription) startLeaderProbe(a *attachment) {
 	if a.closed == nil || s.cfg.NoReconnect {
+		return
+	}
+	if a.lateFollower != "" {
+		s.client.goBackground(func() { s.client.awaitFollower(a) })
 		return
 	}
 	t := s.target

@@ -21,7 +21,9 @@ func (s *Subscription) attachAtPosition(ctx context.Context, addr string) (a *at
 		a, lastAddr, err = s.client.attach(ctx, t, Earliest(), addr)
 		return a, lastAddr, true, err
 	}
-	a, lastAddr, err = s.reattach(ctx, t, addr)
+	first := t
+	first.atFollower, s.interruption.toFollower = s.interruption.toFollower, false
+	a, lastAddr, err = s.reattach(ctx, first, addr)
 	switch cursor, ok := errors.AsType[*CursorError](err); {
 	case !ok || !s.cfg.SkipLost:
 	case cursor.Reason == wire.CursorTooOld:

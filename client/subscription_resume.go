@@ -18,6 +18,10 @@ type interruption struct {
 	// graceful is set if the stream ended without a connection failure. The first attempt to resume is then immediate.
 	graceful bool
 	lagged   *LaggedError
+	// unreported is set during a switch to or from a follower. OnLost is called only if an attempt fails.
+	unreported bool
+	// toFollower is set if the next attempt goes to a follower that the leader has selected.
+	toFollower bool
 	// addr is the broker to try first, or "" for any.
 	addr  string
 	since time.Time
@@ -49,7 +53,7 @@ func (s *Subscription) handleEnd(end *streamEnd) {
 		l.lagged = &LaggedError{ResumeFrom: end.resumeFrom}
 		l.cause = l.lagged
 	} else {
-		l.cause = errors.New("the shard moved to another broker")
+		l.cause, l.unreported = errors.New("the shard moved to another broker"), s.current.atFollower
 	}
 	s.detach(l)
 }
@@ -76,8 +80,14 @@ func (s *Subscription) detach(l *interruption) {
 	switch {
 	case l.lagged != nil && s.cfg.OnLagged != nil:
 		s.cfg.OnLagged(l.lagged.ResumeFrom, s.Position())
-	case l.lagged == nil && s.cfg.OnLost != nil:
-		s.cfg.OnLost(l.cause)
+	case l.lagged == nil && !l.unreported:
+		s.reportLost()
+	}
+}
+
+func (s *Subscription) reportLost() {
+	if s.interruption.unreported = false; s.cfg.OnLost != nil {
+		s.cfg.OnLost(s.interruption.cause)
 	}
 }
 
@@ -106,6 +116,9 @@ func (s *Subscription) resume(ctx context.Context) error {
 	for {
 		err := s.tryResume(ctx)
 		s.interruption.timeSpent = earlier + time.Since(began)
+		if s.interruption.unreported && s.interruption.lastErr != nil && !s.isClosed() {
+			s.reportLost()
+		}
 		switch {
 		case err == nil:
 			s.completeResume()
@@ -222,7 +235,10 @@ func (s *Subscription) completeResume() {
 		s.dec.recent = fingerprint{}
 		s.incarnation.Store(new(after))
 	}
-	if s.cfg.OnResumed != nil {
+	if s.cfg.onAttached != nil {
+		s.cfg.onAttached()
+	}
+	if s.cfg.OnResumed != nil && !l.unreported {
 		s.cfg.OnResumed(Resumed{Position: s.Position(), Down: time.Since(l.since), Attempts: s.retry.Attempts, Broker: s.current.conn.Addr})
 	}
 }

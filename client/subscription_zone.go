@@ -9,30 +9,65 @@ import (
 	"felix.dev/felix/internal/sleep"
 )
 
-var errZoneReadable = errors.New("switching to a replica in the client's zone")
+// followerDialWait is how long a subscriber without a zone waits for a connection to a follower, which its network may be
+// unable to reach. The dial continues afterwards.
+const followerDialWait = 250 * time.Millisecond
+
+var errFollowerAvailable = errors.New("switching to a follower")
 
 // attachAtFollower subscribes at the follower that a leader has selected. After any failure it subscribes at the leader,
 // whose response alone is authoritative. Its results are those of attachAt.
 func (c *Client) attachAtFollower(ctx context.Context, t subscribeTarget, start Start, leader, follower string) (*attachment, string, *wire.NotLeader, error) {
-	t.zone = ""
+	hasZone, dialFailed := t.zone != "", c.pool.Unreachable(follower)
+	t.zone, t.spread = "", false
 	distinct := follower != "" && follower != leader // brokers can share the address of a load balancer
-	if distinct && !c.pool.Unreachable(follower) {
+	if distinct && !dialFailed && !hasZone {
+		if t.turn.postpones(follower) {
+			return nil, follower, nil, errNotRedialTurn
+		}
+		dial, cancel := context.WithTimeout(ctx, followerDialWait)
+		_, err := c.pool.Get(dial, follower, false)
+		cancel()
+		dialFailed = err != nil
+	}
+	if distinct && !dialFailed {
 		selected := t
 		selected.atFollower, selected.proxyFor = true, ""
 		a, lastAddr, _, err := c.attachAt(ctx, selected, start, follower)
 		if a != nil {
-			a.atFollower = true
 			return a, lastAddr, nil, nil
 		}
 		if errors.Is(err, errNotRedialTurn) {
 			return nil, lastAddr, nil, err
 		}
+		dialFailed = isA[*ConnectError](err)
 	}
 	a, lastAddr, moved, err := c.attachAt(ctx, t, start, leader)
-	if a != nil && distinct {
+	switch {
+	case a == nil:
+	case distinct && hasZone:
 		a.markOutOfZone()
+	case distinct && dialFailed:
+		a.lateFollower, a.closed = follower, make(chan struct{})
 	}
 	return a, lastAddr, moved, err
+}
+
+// awaitFollower interrupts the event stream if the dial to a.lateFollower still succeeds, so that the subscription resumes
+// there. Otherwise a burst of subscribers, whose handshakes are slow, would remain on the leader.
+func (c *Client) awaitFollower(a *attachment) {
+	for deadline := time.Now().Add(c.cfg.DialTimeout); time.Now().Before(deadline); {
+		select {
+		case <-a.closed:
+			return
+		case <-time.After(sleep.Jitter(minProbeInterval)):
+		}
+		if _, ok := c.pool.Established(a.lateFollower); ok {
+			a.leader.Store(&a.lateFollower)
+			a.Receiver.CancelRead(0)
+			return
+		}
+	}
 }
 
 func (a *attachment) markOutOfZone() { a.outOfZone, a.closed = true, make(chan struct{}) }

@@ -30,6 +30,7 @@ type ShardSample struct {
 
 	Bytes, StateBytes    int64
 	Published, Delivered uint64 // bytes since the shard was opened
+	FollowerDelivered    uint64 // the same for follower reads, which Delivered omits
 
 	incoming bool // the sample is of an incomplete copy that is moving to this broker
 	refused  bool // the copy has stopped for lack of disk space or memory
@@ -58,6 +59,7 @@ type loadMeter struct {
 	first, latest time.Time // times of the first and the latest measurement
 	counters      map[placement.Unit]shardCounters
 	units         map[placement.Unit]*unitMeter
+	followers     followerMeter
 }
 
 // shardCounters holds a shard's counters at a measurement.
@@ -109,6 +111,7 @@ func (m *loadMeter) add(now time.Time, sample *Measurement) *loadReport {
 	}
 	m.latest = now
 	r := m.report(now)
+	r.addFollowerReads(m.followers.add(sample.Shards, elapsed, decay))
 	r.DiskTotal, r.DiskFree, r.StateLimit, r.StateFree = sample.DiskTotal, sample.DiskFree, sample.StateLimit, sample.StateFree
 	r.StateReserve = sample.StateReserve
 	return r

@@ -24,6 +24,9 @@ type loadReport struct {
 	Unlisted       usageReport `json:"unlisted,omitzero"`
 	Largest        usageReport `json:"largest,omitzero"`
 	UnlistedShards int         `json:"unlisted_shards,omitempty"`
+
+	// FollowerOut is the bytes per second of follower reads, by group. Total and Unlisted include them.
+	FollowerOut map[uint32]int64 `json:"follower_out,omitempty"`
 }
 
 func (r *loadReport) measured() bool { return r != nil && r.Measured }
@@ -93,8 +96,8 @@ func brokerLoad(r *report) placement.BrokerLoad {
 	out := placement.BrokerLoad{
 		Usage: placement.Usage(l.Total), Measured: true, Steady: l.Steady && !r.Resigned,
 		DiskTotal: l.DiskTotal, DiskFree: l.DiskFree, DiskFull: r.DiskFull, StateLimit: l.StateLimit, StateFree: l.StateFree,
-		StateReserve: l.StateReserve,
-		Unlisted:     placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
+		StateReserve: l.StateReserve, FollowerOut: l.FollowerOut,
+		Unlisted: placement.Usage(l.Unlisted), LargestUnlisted: placement.Usage(l.Largest), UnlistedShards: l.UnlistedShards,
 		Copies: make(map[placement.Unit]int64, len(l.Units)), States: make(map[placement.Unit]int64),
 	}
 	for i := range l.Units {

@@ -49,6 +49,7 @@ var (
 	tailDesc        = newDesc("felix_tail_bytes", "Bytes held by the tail rings of all streams.")
 	streamsDesc     = newDesc("felix_streams", "Streams that this broker serves.")
 	subsDesc        = newDesc("felix_subscriptions", "Active subscriptions, by state.", "state")
+	followerDesc    = newDesc("felix_follower_subscriptions", "Active subscriptions that this broker serves as a follower.")
 	subLagDesc      = newDesc("felix_subscription_lag_records", "Subscription lag in records. Exported only for the subscriptions with the highest lag.", "stream", "subscription")
 	streamSubsDesc  = newDesc("felix_stream_subscriptions", "Active subscriptions of a stream.", "stream")
 	lagSumDesc      = newDesc("felix_stream_lag_records", "Total lag of a stream's subscriptions, in records.", "stream")
@@ -89,7 +90,7 @@ func newCollector(src Source, cfg CollectorConfig) *collector {
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc,
+		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc, followerDesc,
 		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, downtimeDesc, clockDesc, problemsDesc,
 		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, keylessDesc, droppedDesc, logBytesDesc, expandedDesc, uncompactedDesc,
 		walBytesDesc, walCommitsDesc, walAppendsDesc, walPoisonedDesc,
@@ -118,7 +119,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		return true
 	})
 	series := c.labels.scrape(streams)
-	slow, states := c.readSubscriptions(series)
+	slow, states, onFollower := c.readSubscriptions(series)
 
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- constMetric(d, prometheus.GaugeValue, v, labels)
@@ -152,6 +153,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(tailDesc, float64(tail))
 	gauge(streamsDesc, float64(len(streams)))
+	gauge(followerDesc, float64(onFollower))
 	for state, n := range states {
 		gauge(subsDesc, float64(n), state)
 	}
@@ -190,8 +192,8 @@ func constMetric(d *prometheus.Desc, kind prometheus.ValueType, v float64, label
 
 // readSubscriptions adds each subscription to its stream's series. It returns the subscriptions with the highest lag
 // and the count in each state.
-func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]SubscriptionState, map[string]int) {
-	states := make(map[string]int)
+func (c *collector) readSubscriptions(series map[string]*streamSeries) (_ []SubscriptionState, states map[string]int, onFollower int) {
+	states = make(map[string]int)
 	for _, s := range SubscriptionStates() {
 		states[s] = 0
 	}
@@ -201,6 +203,9 @@ func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]Subscr
 			states[s.State]++
 		} else {
 			states[otherLabel]++
+		}
+		if s.Follower {
+			onFollower++
 		}
 		if s.State != StatePolling {
 			slow.offer(s)
@@ -217,5 +222,5 @@ func (c *collector) readSubscriptions(series map[string]*streamSeries) ([]Subscr
 		target.lagMax = max(target.lagMax, s.LagRecords)
 		return true
 	})
-	return slow.subs, states
+	return slow.subs, states, onFollower
 }

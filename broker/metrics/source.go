@@ -79,6 +79,7 @@ type SubscriptionState struct {
 	Stream     string // the stream's full name, as tenant/namespace/stream
 	State      string // one of the values that SubscriptionStates returns
 	LagRecords uint64
+	Follower   bool // this broker serves the subscription as a follower
 }
 
 // SubscriptionStates returns the values of the state label.

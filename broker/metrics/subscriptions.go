@@ -32,7 +32,7 @@ type Subscriptions struct {
 func newSubscriptions(b *builder) Subscriptions {
 	return Subscriptions{
 		Started:    b.counter("felix_subscriptions_started_total", "Subscriptions registered."),
-		OnFollower: b.counter("felix_follower_reads_started_total", "Subscribers admitted by a follower in their zone."),
+		OnFollower: b.counter("felix_follower_reads_started_total", "Subscribers admitted by a follower."),
 		Ended: newCounters(b, "felix_subscriptions_ended_total", "Subscriptions ended.", "reason", []EndReason{
 			EndClient, EndConnection, EndLagged, EndSlow, EndTooOld,
 			EndDeleted, EndAdmin, EndShutdown, EndStorage, EndMoved, EndDeposed, EndForbidden,

@@ -64,6 +64,7 @@ func (p *planner) explainLimits(out *Rebalance) {
 	if p.optional && p.paused == nil && traffic.level(busiest) > acceptedRatio {
 		out.Limits = append(out.Limits, p.trafficLimits(traffic, busiest, out.Settled())...)
 	}
+	out.Limits = p.explainFollowerReads(traffic, out.Limits)
 }
 
 func (it item) String() string {

@@ -30,7 +30,7 @@ func (u Usage) Plus(v Usage) Usage {
 
 // BrokerLoad is what a broker last measured about itself.
 type BrokerLoad struct {
-	// Usage is the size of everything that the broker stores, and the traffic of the shards that it owns or leads.
+	// Usage is the size of everything that the broker stores, and the traffic of the shards that it serves.
 	Usage
 
 	// Measured is false if the broker has no recent measurement. The other fields are then zero.
@@ -61,6 +61,8 @@ type BrokerLoad struct {
 	// has the highest Bytes and StateBytes among them, and UnlistedShards is their number.
 	Unlisted, LargestUnlisted Usage
 	UnlistedShards            int
+	// FollowerOut is the bytes per second of follower reads, by group. Usage and Unlisted include them.
+	FollowerOut map[uint32]int64
 }
 
 // Load is the measured load of a cluster.

@@ -12,12 +12,39 @@ import (
 // announceDelay is how long a leader waits for new entries to carry the commit index before sending it separately.
 const announceDelay = 3 * time.Millisecond
 
+// sparseInterval is the time per entry above which a prompt announcement is worth a message. At higher rates, the next
+// entry carries the commit index soon enough.
+const sparseInterval = 2 * time.Millisecond
+
 // announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends the index
 // only with the next entries or after Timings.Commit, which is long in order to limit the traffic of idle groups.
 type announcer struct {
 	g       *Group
 	leading atomic.Bool   // whether this server leads, as last reported by the leadership loop
 	wake    chan struct{} // signals that an announcement is due; capacity 1
+
+	promptUntil atomic.Pointer[time.Time]
+
+	// Only loop uses these fields.
+	commit      uint64 // the last commit index that it saw
+	committedAt time.Time
+	sparse      bool // whether entries were at least sparseInterval apart
+}
+
+// AnnouncePromptly makes a lightly loaded leader send each commit index without a delay, for the given time.
+func (g *Group) AnnouncePromptly(d time.Duration) {
+	g.announcer.promptUntil.Store(new(time.Now().Add(d)))
+}
+
+// isUrgent reports whether to announce a commit index without waiting for announceDelay.
+func (a *announcer) isUrgent(commit uint64) bool {
+	now := time.Now()
+	if commit > a.commit {
+		a.sparse = now.Sub(a.committedAt)/time.Duration(commit-a.commit) >= sparseInterval
+		a.commit, a.committedAt = commit, now
+	}
+	until := a.promptUntil.Load()
+	return a.sparse && until != nil && now.Before(*until)
 }
 
 func newAnnouncer(g *Group) *announcer { return &announcer{g: g, wake: make(chan struct{}, 1)} }
@@ -48,6 +75,10 @@ func (a *announcer) loop() {
 			return
 		}
 		commit := a.g.raft.CommitIndex()
+		if a.isUrgent(commit) {
+			a.announce()
+			continue
+		}
 		timer.Reset(announceDelay)
 		select {
 		case <-timer.C:

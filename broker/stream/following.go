@@ -116,7 +116,7 @@ func (f *Following) End(to *Moved) {
 	f.cancel()
 	f.shard.subs.mu.Unlock()
 	for _, sub := range f.Subscriptions() {
-		sub.HandOn(to)
+		sub.Evict(to)
 	}
 	f.shard.watchers.wake()
 }
@@ -131,8 +131,8 @@ func (f *Following) ReadFailed() {
 // Following returns SubscribeOptions.Following.
 func (s *Subscription) Following() *Following { return s.opts.Following }
 
-// HandOn ends a follower's subscription at its cursor. If to is not nil, the subscriber is redirected there.
-func (s *Subscription) HandOn(to *Moved) {
+// Evict ends a follower's subscription at its cursor. If to is not nil, the subscriber is redirected there.
+func (s *Subscription) Evict(to *Moved) {
 	if to == nil {
 		s.Stop(EndDeposed)
 		return

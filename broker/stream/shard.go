@@ -58,7 +58,9 @@ type Shard struct {
 		// endedBytes is the total that was delivered to subscriptions that are no longer in byID.
 		endedBytes uint64
 	}
-	polledBytes atomic.Uint64 // the total of CountDelivered
+	polledBytes atomic.Uint64 // the total of CountDelivered on a leader
+	// followerBytes is the total of CountDelivered on a follower, and of the ended subscriptions of a Following.
+	followerBytes atomic.Uint64
 
 	closing   chan struct{}
 	closeOnce iolock.Once

@@ -163,6 +163,7 @@ func (s *Shard) unregister(sub *Subscription) {
 		delete(s.subs.byID, sub.opts.ID)
 		if f := sub.opts.Following; f != nil {
 			f.subscriptions.Add(-1)
+			s.followerBytes.Add(sub.deliveredBytes.Load())
 		} else {
 			s.subs.endedBytes += sub.deliveredBytes.Load()
 		}

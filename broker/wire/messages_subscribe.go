@@ -1,6 +1,6 @@
 package wire
 
-// FeatureHiZone enables Subscribe.Zone and Subscribe.Follower. It is an extension to the base protocol.
+// FeatureHiZone enables Subscribe.Zone, Subscribe.Spread and Subscribe.Follower. It is an extension to the base protocol.
 const FeatureHiZone FeaturesHi = 0x0040_0000
 
 // Subscribe requests the events of one shard.
@@ -31,6 +31,8 @@ type Subscribe struct {
 	Horizon Horizon `json:"horizon,omitempty"`
 	// Zone lets the leader redirect the subscriber to a follower in that zone. It requires FeatureHiZone.
 	Zone string `json:"zone,omitempty"`
+	// Spread lets the leader redirect the subscriber to a follower with fewer subscribers. It requires FeatureHiZone.
+	Spread bool `json:"spread,omitempty"`
 	// Follower asks the follower that such a redirect named to serve the subscription. It requires FeatureHiZone.
 	Follower bool `json:"follower,omitempty"`
 }

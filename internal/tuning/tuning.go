@@ -16,6 +16,8 @@ type Overrides struct {
 	// CompactionInterval and CompactionMapBytes override Interval and MapBytes in cleaner.Config.
 	CompactionInterval time.Duration
 	CompactionMapBytes int64
+	// SpreadThreshold overrides the field of the same name in followers.Config.
+	SpreadThreshold int
 	// FormatVersion replaces the highest format version that the broker supports, as in an earlier release.
 	FormatVersion int
 	// HostClock replaces time.Now as the host's clock. The broker checks it for jumps, unlike broker.Config.Now.

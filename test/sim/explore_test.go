@@ -207,6 +207,9 @@ func (r *run) addBroker() *simcluster.Node {
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
 			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),
 		}
+		if zonesOf(r.t) > 0 {
+			cfg.Tuning.SpreadThreshold = 1
+		}
 		for _, lower := range r.limits {
 			lower(cfg)
 		}

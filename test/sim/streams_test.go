@@ -36,6 +36,16 @@ func (w *workload) addStream(name, durability string, edge *client.Client) {
 		w.startPublisher(pick(r, own, edge), name, pick(r, 200*time.Millisecond, 600*time.Millisecond, 8*time.Second), nil)
 	}
 	s.reading = w.startSubscriber(pick(r, own, edge), name, len(w.streams) == 1)
+	readings := []*history.Reading{s.reading}
+	if s.replicated && zonesOf(r.t) > 0 {
+		crowd := r.c.Dial(r.brokers, func(c *client.Config) {
+			*c = w.clientConfig(r.brokers...)
+			c.Zone = ""
+		})
+		for range 4 {
+			readings = append(readings, w.startSubscriber(crowd, name, len(w.streams) == 1))
+		}
+	}
 	w.checks = append(w.checks, func() {
 		final := w.readFinal(name)
 		if final.Oldest > s.trimmed {
@@ -46,8 +56,10 @@ func (w *workload) addStream(name, durability string, edge *client.Client) {
 		}
 		last := slices.Max(slices.Collect(maps.Keys(final.Records)))
 		r.within(syncLimit, "the subscriber of "+name+" catches up", func(context.Context) error {
-			if next := s.reading.Next(); next <= last && !r.t.Failed() {
-				return fmt.Errorf("it is at offset %d of %d", next, last)
+			for _, reading := range readings {
+				if next := reading.Next(); next <= last && !r.t.Failed() {
+					return fmt.Errorf("it is at offset %d of %d", next, last)
+				}
 			}
 			return nil
 		})

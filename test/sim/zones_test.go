@@ -22,7 +22,8 @@ import (
 
 const zoneCount = 3
 
-// TestExploreZones runs one of the other explorers, with zones for brokers and readers. It has seeds only with SIM_SEEDS.
+// TestExploreZones runs one of the other explorers, with zones for brokers and half of the readers. The others are spread.
+// It has seeds only with SIM_SEEDS.
 func TestExploreZones(t *testing.T) {
 	runSeeds(t, 0, nil, func(t *testing.T, seed uint64) {
 		t.Logf("zones are enabled, so repeat only with: make sim SIM=Zones SEED=%d SEEDS=1", seed)
@@ -162,7 +163,7 @@ func TestReadersStayInTheirZone(t *testing.T) {
 		if z.logf("readers added %.1f%%", share); share >= 5 {
 			z.t.Errorf("bytes that readers add between zones: got %.1f%% of their records, want under 5%%", share)
 		}
-		if got := z.admittedBy(z.follower); got != "1" {
+		if got := z.metric(z.follower, "felix_follower_reads_started_total"); got != "1" {
 			z.t.Errorf("felix_follower_reads_started_total: got %s, want 1", got)
 		}
 		for _, zone := range []string{"", "elsewhere"} {
@@ -172,7 +173,7 @@ func TestReadersStayInTheirZone(t *testing.T) {
 	})
 }
 
-func (z *zoned) admittedBy(n *simcluster.Node) string {
+func (z *zoned) metric(n *simcluster.Node, name string) string {
 	request, err := http.NewRequestWithContext(z.t.Context(), http.MethodGet, n.Admin().BaseURL+"/metrics", nil)
 	testkit.Must(z.t, err)
 	request.Header.Set("Authorization", "Bearer "+z.c.Token)
@@ -181,7 +182,7 @@ func (z *zoned) admittedBy(n *simcluster.Node) string {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	testkit.Must(z.t, err)
-	_, rest, _ := strings.Cut(string(body), "\nfelix_follower_reads_started_total ")
+	_, rest, _ := strings.Cut(string(body), "\n"+name+" ")
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
 }
@@ -201,6 +202,7 @@ func TestZoneReaderLeavesAFailedFollowerAndReturns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulateZones(t, func(z *zoned) {
+				z.usePreferredLeader()
 				r := z.read(z.clientNear(z.follower))
 				z.publish(3, 0)
 				z.awaitServed(z.follower, 1)
@@ -212,6 +214,9 @@ func TestZoneReaderLeavesAFailedFollowerAndReturns(t *testing.T) {
 				z.awaitServed(z.leader, 0)
 				z.publish(3, 0)
 				z.awaitRecords(r, time.Second)
+				if got := r.interruptions.Load(); name == "hung disk" && got != 0 {
+					z.t.Errorf("OnLost calls after leaving a follower and returning: got %d, want 0", got)
+				}
 			})
 		})
 	}

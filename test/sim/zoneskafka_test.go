@@ -41,7 +41,7 @@ func TestKafkaConsumerReadsInItsZone(t *testing.T) {
 			}
 		}
 		expectFrom(z.follower)
-		if got := z.admittedBy(z.follower); got != "1" {
+		if got := z.metric(z.follower, "felix_follower_reads_started_total"); got != "1" {
 			z.t.Errorf("readers admitted by the follower: got %s, want 1", got)
 		}
 		z.c.Net.Cut(z.follower.Name, z.leader.Name)

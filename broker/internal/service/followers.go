@@ -10,6 +10,7 @@ import (
 type Followers interface {
 	Eligible(st *stream.Stream, shard uint32, zone string) bool
 	Select(ctx context.Context, st *stream.Stream, shard uint32, zone, client string) (to *stream.Elsewhere, later bool)
+	Spread(ctx context.Context, st *stream.Stream, shard uint32, zone string, served int) *stream.Elsewhere
 	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }
 
@@ -25,6 +26,14 @@ func (c *Conn) SelectFollower(at *Location, zone string) (to *stream.Elsewhere, 
 		return nil, false
 	}
 	return c.svc.Followers.Select(c.ctx, at.Stream, at.Index, zone, c.Remote)
+}
+
+// LessLoadedFollower returns the follower that should serve a subscriber because at.Shard has many, or nil if there is none.
+func (c *Conn) LessLoadedFollower(at *Location, zone string) *stream.Elsewhere {
+	if c.svc.Followers == nil || c.IsPeer() || !at.Shard.AllowsFollowers() {
+		return nil
+	}
+	return c.svc.Followers.Spread(c.ctx, at.Stream, at.Index, zone, at.Shard.SubscriptionCount())
 }
 
 // RegisterOnFollower is like Register for a shard that another broker leads. It returns nil if the local replica cannot

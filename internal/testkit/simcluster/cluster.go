@@ -139,8 +139,13 @@ func (c *Cluster) zone(i int) string {
 	return fmt.Sprint("zone-", i%c.Zones)
 }
 
-// NextZone returns the zone for a new client, or "" if the cluster has no zones.
-func (c *Cluster) NextZone() string { return c.zone(int(c.clients.Add(1))) }
+// NextZone returns the zone for a new client, or "" for every second client and if the cluster has no zones.
+func (c *Cluster) NextZone() string {
+	if n := int(c.clients.Add(1)); n%2 == int(c.seed>>2&1) {
+		return c.zone(n)
+	}
+	return ""
+}
 
 // AddStandalone adds a standalone broker without starting it.
 func (c *Cluster) AddStandalone(name string, change ...func(*broker.Config)) *Node {

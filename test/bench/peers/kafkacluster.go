@@ -37,7 +37,8 @@ listen: %[2]s
 advertise: %[2]s
 tls: {cert_file: ../` + certFile + `, key_file: ../` + keyFile + `}
 admin: {listen: %[3]q}
-auth: {keys: {b: ../b.jwks}}
+auth: {keys: {b: ../b.jwks}, system_tenant: b}
+limits: {connections: 65536, connections_per_address: 65536}
 kafka: {listen: %[4]q, plaintext: true}
 cluster:
   listen: %[5]s
@@ -55,6 +56,8 @@ type kafkaCluster struct {
 
 	brokers   [clusterSize]program
 	topicDirs string // format of the pattern that matches a topic's directories in a broker's directory
+
+	nativeAddrs, adminAddrs []string // of Felix's brokers
 }
 
 // start runs the Felix binary at the path felix, or Apache Kafka if that path is empty. The caller must call stop even
@@ -114,7 +117,7 @@ func (c *kafkaCluster) stop() {
 }
 
 func (c *kafkaCluster) launchFelixBrokers(ctx context.Context, felix string, kafka, peer, native, admin []string) error {
-	c.topicDirs = "data/streams/b/default/%s"
+	c.topicDirs, c.nativeAddrs, c.adminAddrs = "data/streams/b/default/%s", native, admin
 	felix, err := filepath.Abs(felix)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -13,10 +14,12 @@ import (
 
 const (
 	// verdictTTL is how long the leader reuses a follower's response to methodCheck. It is below maxLag, so a follower
-	// that has just handed on its subscribers is checked again.
+	// that has just evicted its subscribers is checked again.
 	verdictTTL = 500 * time.Millisecond
 	// refusalTTL is the shortest time between two checks of a follower that cannot serve.
 	refusalTTL = 3 * time.Second
+	// retention is how long an expired verdict is remembered, so that a follower that failed is checked in the background.
+	retention = 10 * time.Minute
 )
 
 type replicaID struct {
@@ -37,6 +40,7 @@ type checker struct {
 	calls    singleflight.Group
 	verdicts sync.Map // replicaID to the latest verdict
 	failedAt sync.Map // node to the time at which it last failed a check that a subscriber waited for
+	prunedAt atomic.Pointer[time.Time]
 }
 
 func newChecker(ask func(context.Context, replicaID) bool) *checker {
@@ -85,5 +89,24 @@ func (c *checker) check(ctx context.Context, id replicaID) bool {
 		v = verdict{expiry: time.Now().Add(refusalTTL)}
 	}
 	c.verdicts.Store(id, v)
+	c.prune()
 	return v.readable
+}
+
+// prune deletes old entries, such as those of removed brokers. It runs at most once per retention.
+func (c *checker) prune() {
+	if at := c.prunedAt.Load(); at != nil && time.Since(*at) < retention {
+		return
+	}
+	c.prunedAt.Store(new(time.Now()))
+	for id, stored := range c.verdicts.Range {
+		if v, _ := stored.(verdict); time.Since(v.expiry) > retention {
+			c.verdicts.CompareAndDelete(id, stored)
+		}
+	}
+	for node, stored := range c.failedAt.Range {
+		if at, _ := stored.(time.Time); time.Since(at) > refusalTTL {
+			c.failedAt.CompareAndDelete(node, stored)
+		}
+	}
 }

@@ -1,5 +1,5 @@
 // Package followers lets the followers of Quorum shards serve subscribers. The leader selects a follower. That follower admits
-// the subscriber, and hands it on when it falls behind.
+// the subscriber, and evicts it when it falls behind.
 //
 // Invariants:
 //   - A read begins only after the follower has applied every entry that was committed when the read was requested.

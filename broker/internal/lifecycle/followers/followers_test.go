@@ -69,3 +69,16 @@ func TestLaggingFollowerDelaysOneSelection(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckerForgetsRemovedBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newChecker(func(_ context.Context, id replicaID) bool { return id.node != "removed" })
+		c.canServe(t.Context(), replicaID{1, "removed"})
+		time.Sleep(2 * retention)
+		c.canServe(t.Context(), replicaID{1, "a"})
+		_, hasVerdict := c.verdicts.Load(replicaID{1, "removed"})
+		if _, hasFailure := c.failedAt.Load("removed"); hasVerdict || hasFailure {
+			t.Errorf("entries of a removed broker: got verdict %t and failure %t, want neither", hasVerdict, hasFailure)
+		}
+	})
+}

@@ -54,7 +54,7 @@ type followedGroup struct {
 	leaveBy    time.Time // zero unless the replica is leaving
 }
 
-// Run hands on the subscribers of replicas that fall behind or leave. When ctx ends, it hands on all subscribers and returns.
+// Run evicts the subscribers of replicas that fall behind or leave. When ctx ends, it evicts all subscribers and returns.
 func (s *Service) Run(ctx context.Context) {
 	m := monitor{Service: s, groups: map[uint32]*followedGroup{}, polling: map[string]bool{}, results: make(chan pollResult)}
 	defer m.calls.Wait()
@@ -131,8 +131,8 @@ func (m *monitor) poll(ctx context.Context) {
 			call, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			r := pollResult{node: node, at: now}
-			if m.cfg.Peers.Call(call, node, methodCommits, groups, &r.commits) != nil {
-				r.commits = nil
+			if commits, err := methodCommits.call(call, m.cfg.Peers, node, groups); err == nil {
+				r.commits = commits
 			}
 			select {
 			case m.results <- r:
@@ -151,7 +151,7 @@ func (m *monitor) record(r pollResult) {
 	}
 }
 
-// check hands on the subscribers that a replica can no longer serve, and reports whether any may remain.
+// check evicts the subscribers that a replica can no longer serve, and reports whether any may remain.
 func (m *monitor) check(id uint32, g *followedGroup) bool {
 	maps.DeleteFunc(g.periods, func(f *stream.Following, admitted time.Time) bool {
 		if !f.InUse() && time.Since(admitted) > idleTime {
@@ -208,7 +208,7 @@ func (g *followedGroup) end(to *stream.Moved) {
 	clear(g.periods)
 }
 
-// leave hands on one batch of subscribers.
+// leave evicts one batch of subscribers.
 func (g *followedGroup) leave(to *stream.Moved) {
 	if g.leaveBy.IsZero() {
 		g.leaveBy = time.Now().Add(leaveTime)
@@ -219,7 +219,7 @@ func (g *followedGroup) leave(to *stream.Moved) {
 	}
 	n := stream.RedirectBatch(len(waiting), time.Until(g.leaveBy))
 	for _, sub := range waiting[:n] {
-		sub.HandOn(to)
+		sub.Evict(to)
 	}
 	if n == len(waiting) {
 		g.end(to)

@@ -2,7 +2,6 @@ package followers
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,24 +18,18 @@ import (
 	"felix.dev/felix/internal/sleep"
 )
 
-const (
-	methodIndex   = "reads.index"   // a follower asks the leader for a confirmed commit index
-	methodCheck   = "reads.check"   // the leader asks whether a follower can serve
-	methodCommits = "reads.commits" // a follower asks a voter for its commit indexes
-
-	// callTimeout limits each call, together with the wait for the follower to catch up.
-	callTimeout = 500 * time.Millisecond
-)
-
 var errUnreadable = fmt.Errorf("this replica cannot serve subscribers: %w", stream.ErrNotLeader)
 
-// Config configures a Service. All fields are required.
+// Config configures a Service. Only SpreadThreshold is optional.
 type Config struct {
 	Self    string
 	Peers   *peer.Transport
 	Cluster *cluster.Cluster
 	Replica func(group uint32) *replica.Group // returns nil if this broker has no replica
 	Leaving func() bool                       // reports whether the broker is shutting down
+
+	// SpreadThreshold replaces defaultSpreadThreshold.
+	SpreadThreshold int
 }
 
 // Service is a broker's part in follower reads.
@@ -45,35 +38,30 @@ type Service struct {
 	barriers [catalog.MaxDataGroups + 1]*sharedcall.Group
 	admitted chan admission
 	checker  *checker
+	balancer balancer
 }
 
 // New returns a Service that responds to other brokers. The caller must start Run.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, admitted: make(chan admission)}
 	s.checker = newChecker(func(ctx context.Context, id replicaID) bool {
-		var readable bool
-		err := cfg.Peers.Call(ctx, id.node, methodCheck, id.group, &readable)
+		readable, err := methodCheck.call(ctx, cfg.Peers, id.node, id.group)
 		return err == nil && readable
 	})
+	s.balancer.ask = func(ctx context.Context, node string, id shardID) (int, error) {
+		return methodCount.call(ctx, cfg.Peers, node, id)
+	}
 	for i := range s.barriers {
 		s.barriers[i] = sharedcall.New()
 	}
-	handle(cfg.Peers, methodIndex, s.confirmedIndex)
-	handle(cfg.Peers, methodCheck, func(ctx context.Context, group uint32) (bool, error) { return s.catchUp(ctx, group) == nil, nil })
-	handle(cfg.Peers, methodCommits, func(_ context.Context, groups []uint32) (map[uint32]uint64, error) { return s.commits(groups), nil })
-	return s
-}
-
-func handle[Request, Response any](peers *peer.Transport, method string, serve func(context.Context, Request) (Response, error)) {
-	peers.HandleCall(method, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
-		var request Request
-		if err := json.Unmarshal(body, &request); err != nil {
-			return nil, fmt.Errorf("decode %s: %w", method, err)
-		}
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		return serve(ctx, request)
+	methodIndex.handle(cfg.Peers, s.confirmedIndex)
+	methodCount.handle(cfg.Peers, s.count)
+	methodCheck.handle(cfg.Peers, func(ctx context.Context, group uint32) (bool, error) { return s.catchUp(ctx, group) == nil, nil })
+	methodCommits.handle(cfg.Peers, func(_ context.Context, groups []uint32) (map[uint32]uint64, error) {
+		s.announcePromptly(groups...)
+		return s.commits(groups), nil
 	})
+	return s
 }
 
 // Eligible reports whether zone is this broker's, and the shard is of a kind that followers serve.
@@ -126,8 +114,8 @@ func (s *Service) catchUp(ctx context.Context, group uint32) error {
 		if !st.LeaderKnown || st.Leading {
 			return errUnreadable
 		}
-		var index uint64
-		if err := s.cfg.Peers.Call(ctx, st.Leader.Node, methodIndex, group, &index); err != nil {
+		index, err := methodIndex.call(ctx, s.cfg.Peers, st.Leader.Node, group)
+		if err != nil {
 			return err
 		}
 		for delays := sleep.Doubling(time.Millisecond, 20*time.Millisecond); g.State().Applied < index; {
@@ -141,9 +129,19 @@ func (s *Service) catchUp(ctx context.Context, group uint32) error {
 
 func (s *Service) confirmedIndex(ctx context.Context, group uint32) (uint64, error) {
 	if g := s.cfg.Replica(group); g != nil {
+		s.announcePromptly(group)
 		return g.ReadIndex(ctx)
 	}
 	return 0, stream.ErrNotLeader
+}
+
+// announcePromptly shortens the delay with which the followers of groups learn of commits, because they have subscribers.
+func (s *Service) announcePromptly(groups ...uint32) {
+	for _, id := range groups {
+		if q, ok := s.cfg.Cluster.Group(id); ok {
+			q.AnnouncePromptly(maxLag)
+		}
+	}
 }
 
 // commits returns the commit index of each of the groups that has a replica on this broker.

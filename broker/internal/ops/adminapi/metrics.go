@@ -73,7 +73,7 @@ func (m Metrics) Subscriptions(yield func(metrics.SubscriptionState) bool) {
 	for _, v := range m.Registry.List() {
 		for _, k := range subscribableShards(v, m.Proxy) {
 			for _, i := range k.Subscriptions() {
-				if !yield(metrics.SubscriptionState{ID: i.ID, Stream: i.Stream.String(), State: i.State.String(), LagRecords: i.LagRecords}) {
+				if !yield(metrics.SubscriptionState{ID: i.ID, Stream: i.Stream.String(), State: i.State.String(), LagRecords: i.LagRecords, Follower: i.Follower}) {
 					return
 				}
 			}

@@ -33,7 +33,8 @@ func Measure(volume vfs.FS, dataDir string, streams *registry.Registry, budget *
 			unloaded += sample.StateBytes
 			switch {
 			case st.Shard != nil:
-				sample.Published, sample.Delivered = st.Shard.AppendedBytes(), st.Shard.DeliveredBytes()
+				sample.Published = st.Shard.AppendedBytes()
+				sample.Delivered, sample.FollowerDelivered = st.Shard.DeliveredBytes()
 				if !sample.Volatile {
 					state := st.Shard.Tables()
 					sample.Bytes, sample.StateBytes = st.Shard.Info().LogBytes+state.Size(), max(sample.StateBytes, state.Memory())

@@ -60,7 +60,7 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		index = *m.Shard
 	}
 	if !s.Offer.FeaturesHi.Has(wire.FeatureHiZone) || s.alwaysProxied() {
-		m.Zone, m.Follower = "", false
+		m.Zone, m.Spread, m.Follower = "", false, false
 	}
 	var at service.Location
 	st, err := src.Stream()
@@ -88,6 +88,9 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		return nil, nil, s.redirect(at.Leader)
 	}
 	follower, outOfZone := s.conn.SelectFollower(&at, m.Zone)
+	if follower == nil && !outOfZone && m.Spread {
+		follower = s.conn.LessLoadedFollower(&at, m.Zone)
+	}
 	if follower != nil {
 		return nil, nil, &wire.NotLeader{NodeID: follower.NodeID, Addr: follower.Addr, Generation: follower.Generation, Follower: true}
 	}

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+func spreadAbove(n int) func(*broker.Config) {
+	return func(c *broker.Config) { c.Tuning.SpreadThreshold = n }
+}
+
+// usePreferredLeader waits for the leadership transfer that would otherwise interrupt the leader's subscribers.
+func (z *zoned) usePreferredLeader() {
+	z.within(time.Minute, "the preferred leader leads", func(context.Context) error {
+		g := z.groupStatus()[1]
+		if g.Leader != g.Target[0] {
+			return fmt.Errorf("got %s, want %s", g.Leader, g.Target[0])
+		}
+		z.leader, z.follower, z.other = z.c.Node(g.Target[0]), z.c.Node(g.Target[1]), z.c.Node(g.Target[2])
+		return nil
+	})
+	z.settle()
+	z.load.client = z.other.Client()
+}
+
+// readWithoutZone adds subscribers on the host "crowd", whose client is configured with only the leader's address.
+func (z *zoned) readWithoutZone(n int) (readers []*zoneReader) {
+	c := z.leader.Client(func(c *client.Config) { c.Zone, c.Network = "", z.c.Net.Host("crowd") })
+	for range n {
+		readers = append(readers, z.read(c))
+	}
+	return readers
+}
+
+func (z *zoned) checkUninterrupted(readers []*zoneReader) {
+	z.t.Helper()
+	z.publish(3, 0)
+	for i, r := range readers {
+		if z.awaitRecords(r, 5*time.Second); r.interruptions.Load() != 0 {
+			z.t.Errorf("OnLost calls of subscriber %d: got %d, want 0", i, r.interruptions.Load())
+		}
+	}
+}
+
+func TestSubscribersAreSpreadOverReplicas(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		z.usePreferredLeader()
+		readers := z.readWithoutZone(3)
+		z.awaitServed(z.leader, 3)
+		readers = append(readers, z.readWithoutZone(9)...)
+		for _, n := range z.brokers {
+			z.awaitServed(n, 4)
+		}
+		if got := z.metric(z.follower, "felix_follower_subscriptions"); got != "4" {
+			z.t.Errorf("felix_follower_subscriptions: got %s, want 4", got)
+		}
+		z.within(time.Minute, "the rebalancer reports that no replica can be relieved", func(ctx context.Context) error {
+			z.publish(1, 16<<10)
+			time.Sleep(500 * time.Millisecond)
+			plan, err := z.leader.Admin().Rebalance(ctx, false)
+			hot := 0
+			for _, l := range plan.Limits {
+				if l.Kind == admin.LimitHotShard {
+					hot++
+				}
+			}
+			if err == nil && hot != len(z.brokers) {
+				return fmt.Errorf("got limits %+v, want hot_shard for every broker", plan.Limits)
+			}
+			return err
+		})
+		z.c.Net.Cut(z.follower.Name, z.leader.Name)
+		z.c.Net.Cut(z.follower.Name, z.other.Name)
+		z.checkUninterrupted(readers)
+		z.c.Net.HealAll()
+	}, spreadAbove(3))
+}
+
+func TestSubscribersThatCannotSwitchStayOnTheLeader(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		z.usePreferredLeader()
+		for range 2 {
+			_, err := z.clientNear(z.follower).Subscribe(z.t.Context(), clientName("s"), client.SubscribeConfig{NoReconnect: true})
+			testkit.Must(z.t, err)
+		}
+		z.c.Net.Cut("crowd", z.follower.Name)
+		z.c.Net.Cut("crowd", z.other.Name)
+		readers := z.readWithoutZone(1)
+		z.awaitServed(z.leader, 3)
+
+		z.c.Net.HealAll() // the dial completes late, as in a burst
+		z.awaitServed(z.leader, 2)
+		z.checkUninterrupted(readers)
+	}, spreadAbove(1))
+}
