@@ -312,7 +312,7 @@ func TestStagedCopyFormat(t *testing.T) {
 	testkit.Must(t, c.append(source.records[:1], source.marks))
 	testkit.Must(t, c.append(source.records[1:], source.marks))
 	testkit.Must(t, c.commit())
-	file, err := vfs.ReadFile(c.fs, "/staged.copy")
+	file, err := vfs.ReadFile(c.fs, "/staged.tmp")
 	testkit.Must(t, err)
 	golden(t, "staged-copy", file)
 }

@@ -31,11 +31,12 @@ const (
 )
 
 // StagedCopyName is the file in a log's directory in which the owner may collect records that will replace the log's.
-// Reset leaves the file, and Remove deletes it.
-const StagedCopyName = "staged.copy"
+// Reset and Clear leave the file. Remove deletes it, and so do earlier releases.
+const StagedCopyName = "staged" + vfs.TempSuffix
 
 // ReceiptName is the file in a log's directory in which the owner records the moves that brought the log there.
-const ReceiptName = "RECEIVED"
+// Earlier releases, which would not keep it up to date, delete it.
+const ReceiptName = "received" + vfs.TempSuffix
 
 func segmentName(base uint64) string { return fmt.Sprintf("%0*d%s", baseDigits, base, segmentSuffix) }
 
@@ -108,7 +109,7 @@ func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 		name := e.Name()
 		base, suffix, ok := parseName(name)
 		switch {
-		case e.IsDir():
+		case e.IsDir(), name == ReceiptName:
 			ls.other = append(ls.other, name)
 		case ok && suffix == segmentSuffix && base > featureCount.base():
 			ls.features[Feature(0).base()-base] = true

@@ -13,6 +13,9 @@ import (
 // ErrUnrelatedFiles reports that Remove deleted the log but had to leave its directory.
 var ErrUnrelatedFiles = errors.New("unrelated files")
 
+// Clear durably deletes the files that Log.Reset deletes, from a log that is not open and may be corrupt.
+func Clear(fsys vfs.FS, dir string) error { return (&Log{fs: fsys, cfg: Config{Dir: dir}}).purge() }
+
 // Remove durably deletes the files and the directory of a log that is not open. If the directory contains
 // unrelated files, Remove leaves them and returns ErrUnrelatedFiles. It can be repeated after an interruption,
 // and succeeds if the log does not exist.

@@ -49,7 +49,15 @@ func (c Compaction) Change() Change {
 }
 
 // IsCompaction reports whether c changes the shard's compaction offsets.
-func (c Change) IsCompaction() bool { return c.Table == TableShard && c.Key == KeyCompaction }
+func (c Change) IsCompaction() bool {
+	return c.Table == TableShard && (c.Key == KeyCompaction || c.Key == KeyPurged)
+}
+
+// PurgedBeforeRestore returns the offset of KeyPurged, or 0. No replica has a value whose tombstone lay below it.
+func (s *State) PurgedBeforeRestore() uint64 {
+	e, _ := s.Get(TableShard, KeyPurged)
+	return e.Version
+}
 
 // CompactCommand returns the command that raises the compaction offsets. A lower offset than the stored one is ignored.
 // It starts the lifetime of the tombstones below cleaned, whose values the leader has removed.

@@ -47,6 +47,8 @@ const (
 	KeySeal = "seal"
 	// KeyCompaction stores a Compaction. Its version is Compaction.Before.
 	KeyCompaction = "compaction"
+	// KeyPurged's version is the offset below which the backup of a restored shard may have lacked tombstones.
+	KeyPurged = "purged"
 )
 
 func (t Table) String() string {

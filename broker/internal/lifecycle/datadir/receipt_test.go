@@ -22,7 +22,7 @@ func TestReceivedShardDoesNotCountAsTransferred(t *testing.T) {
 		t.Fatalf("read the receipt: got %+v and %v, want the end 7", got, err)
 	}
 	const golden = `{"epoch":1,"to":"b","extent":{"end":7,"last":8,"revision":9},"handovers":{"z":{"end":3,"last":4}}}`
-	if got := string(testkit.ReadFile(t, filepath.Join(dir, "RECEIVED"))); got != golden {
+	if got := string(testkit.ReadFile(t, filepath.Join(dir, "received.tmp"))); got != golden {
 		t.Errorf("receipt: got %s, want %s", got, golden)
 	}
 	testkit.Must(t, RemoveTransferMarker(vfs.OS, dir))
