@@ -33,7 +33,7 @@ type backfill struct {
 	// is 0, run uses this broker's current index.
 	applied uint64
 
-	staged    *stagedCopy // receives the records instead of the log, if the log is outdated
+	staged    *stagedCopy // receives the records instead of the log, if the log is outdated or corrupt
 	stagedEnd uint64      // the highest offset that any staged copy has reached
 
 	bytes      int64
@@ -49,7 +49,7 @@ func (f *backfill) run(ctx context.Context) error {
 	if err := f.prepare(); err != nil {
 		return err
 	}
-	if !f.rebuild && f.done() {
+	if f.done() && !f.mayLackNewestTime() {
 		return nil
 	}
 	defer f.s.PauseCleaning()()
@@ -80,13 +80,16 @@ func (f *backfill) prepare() error {
 		}
 		err = f.s.log.Err()
 	}
-	if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged {
-		f.rebuild = true
+	if f.rebuild = f.rebuild || isCorruption(err); f.rebuild {
+		f.upTo = max(f.upTo, f.s.log.Next())
 	}
-	if f.rebuild {
-		return nil
-	}
-	return f.s.adoptStagedCopy()
+	return f.adopt()
+}
+
+func (f *backfill) adopt() error {
+	replaced, err := f.s.adoptStagedCopy()
+	f.rebuild = f.rebuild && !replaced
+	return err
 }
 
 // next returns the offset that follows the fetched records.
@@ -97,7 +100,9 @@ func (f *backfill) next() uint64 {
 	return f.s.log.Next()
 }
 
-func (f *backfill) done() bool { return f.next() >= f.upTo && f.s.log.Err() == nil }
+func (f *backfill) done() bool {
+	return f.next() >= f.upTo && (f.staged != nil || !f.rebuild && f.s.log.Err() == nil)
+}
 
 // completeFrom completes the log from one peer. It reconnects while a staged copy advances, because a failed run
 // discards that copy.
@@ -116,13 +121,16 @@ func (f *backfill) completeFrom(ctx context.Context, node string) error {
 	if f.unstage(); err != nil {
 		return err
 	}
-	return f.s.adoptStagedCopy()
+	return f.adopt()
 }
 
 // stage starts the fetch again at base, into a staged copy.
 func (f *backfill) stage(base uint64) error {
 	f.unstage()
 	c, err := f.s.newStagedCopy()
+	if err == nil && f.rebuild && base <= f.s.Oldest() { // the copy will be as large as the log
+		err = c.checkSpace(f.s, f.s.log.Stats().Bytes)
+	}
 	if err == nil {
 		err = c.create(base)
 	}
@@ -130,7 +138,9 @@ func (f *backfill) stage(base uint64) error {
 		return err
 	}
 	f.resetCount++
-	f.staged, f.upTo = c, max(f.upTo, f.s.log.Next()+1)
+	if f.staged = c; !f.rebuild {
+		f.upTo = max(f.upTo, f.s.log.Next()+1)
+	}
 	return nil
 }
 
@@ -179,8 +189,8 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 }
 
 func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
-	at := max(f.next(), f.oldest)
-	if f.rebuild {
+	at, fromStart := max(f.next(), f.oldest), f.rebuild && f.staged == nil
+	if fromStart {
 		at = f.oldest
 	}
 	q := fetchRequest{group: f.s.g.cfg.Group, key: f.s.key, from: at, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
@@ -198,10 +208,8 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		if p.oldest <= at || p.next < f.upTo {
 			return errNoRecords
 		}
-		if err := f.reset(p.oldest); err != nil || !f.done() {
-			return err
-		}
-		return f.fetchPage(ctx, c) // the empty log still needs the shard's newest time
+		f.oldest = p.oldest // the reset waits for a response with records or the shard's newest time
+		return f.fetchPage(ctx, c)
 	case statusOK:
 	default:
 		return errNoRecords
@@ -214,7 +222,7 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		// Earlier releases can report an oldest offset inside a gap record, so restart after the gap.
 		return f.reset(end)
 	}
-	if f.rebuild || f.next() < f.oldest {
+	if fromStart || f.next() < f.oldest {
 		if err := f.reset(at); err != nil {
 			return err
 		}
@@ -242,23 +250,18 @@ func (f *backfill) accept(p *page) (restart bool, _ error) {
 	return f.s.acceptCopy(p)
 }
 
-// reset empties the log and restarts it at base. Call reset only after a peer has confirmed that it has the records
-// from base onwards, or that the shard is dropped.
+// reset restarts the fetch at base. It empties the log, unless the log still has needed records. Call reset only after a
+// peer has confirmed that it has the records from base onwards, or that the shard is dropped.
 func (f *backfill) reset(base uint64) error {
-	log := f.s.log
-	if f.staged != nil && base < log.Next() { // the log still has needed records
+	end := f.s.log.Next()
+	if f.s.log.Err() != nil { // intact records can follow the corruption
+		end = f.upTo
+	}
+	if base < end && (f.staged != nil || f.rebuild && f.s.g.cfg.StateDir != nil) {
 		return f.stage(base)
 	}
 	f.unstage()
-	if err := f.s.withNewEpoch(func() error {
-		err := log.Reset(base)
-		if _, damaged := errors.AsType[*seglog.CorruptionError](err); damaged { // a corrupt log cannot be reset, so delete its files
-			if err = log.reopenAfter(f.s.removeFiles); err == nil {
-				err = log.Reset(base)
-			}
-		}
-		return err
-	}); err != nil {
+	if err := f.s.resetLog(base); err != nil {
 		return fmt.Errorf("reset the log to offset %d: %w", base, err)
 	}
 	f.resetCount++

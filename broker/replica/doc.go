@@ -28,8 +28,8 @@
 //   - A new leader serves only after applying all entries committed by earlier leaders.
 //   - A failed append to a shard log is retried until it succeeds. Meanwhile the replica is
 //     stalled, publishes are rejected and package quorum transfers leadership.
-//   - Repair discards a shard's corrupt data only after another broker confirms that it has
-//     the records.
+//   - Repair discards a shard's corrupt data only after storing a complete copy of the
+//     records. That needs Config.StateDir; otherwise another broker's confirmation suffices.
 //   - Every publish receives exactly one response, within the proposal timeout of package
 //     quorum.
 //

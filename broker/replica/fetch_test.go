@@ -255,6 +255,7 @@ func corruptSegment(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 	if _, err := f.WriteAt([]byte("spoilt spoilt spoilt"), pos); err != nil {
 		t.Fatal(err)
 	}
+	testkit.Must(t, f.Datasync())
 }
 
 // A corrupt log is retained while no other broker can supply its records.

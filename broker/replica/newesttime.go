@@ -12,9 +12,9 @@ type timeInheritor interface {
 
 func (s segments) InheritNewestTime(micros int64) error { return s.l.InheritNewestTime(micros) }
 
-// addPlaceholder completes the response for an offset at which the shard both starts and ends.
+// addPlaceholder completes the response for the offset at which the shard ends.
 func (p *page) addPlaceholder(from uint64, log *seglog.Stats) {
-	if p.status == statusOK && len(p.records) == 0 && from > 0 && from == p.oldest && from == log.Next && log.NewestMicros > 0 {
+	if p.status == statusOK && len(p.records) == 0 && from > 0 && from == log.Next && log.NewestMicros > 0 {
 		p.records = []seglog.Record{{Kind: seglog.KindGenerationStart, Base: from - 1, Count: 1, TimeMicros: log.NewestMicros}}
 	}
 }
@@ -32,4 +32,10 @@ func (s *shard) inheritNewestTime(micros int64) error {
 		return log.InheritNewestTime(micros)
 	}
 	return nil
+}
+
+// mayLackNewestTime reports whether an earlier install can have emptied the log and then failed to store that time.
+func (f *backfill) mayLackNewestTime() bool {
+	next := f.s.log.Next()
+	return f.sender != "" && next == f.s.log.Oldest() && next > f.s.opening().First
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -54,4 +55,41 @@ func TestPlaceholderFormat(t *testing.T) {
 	p := page{oldest: 7, next: 7}
 	p.addPlaceholder(7, &seglog.Stats{Next: 7, NewestMicros: 100})
 	golden(t, "fetch-emptied", p.append(nil))
+}
+
+func TestInterruptedInstallStoresTheNewestTime(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"connection", "disk"} {
+		testkit.Simulate(t, func(t *testing.T) {
+			s := newKeyedShard(t)
+			leader, absent := s.nodes[0], s.nodes[2]
+			s.key = s.openShard(leader, 1, Opening{Spec: spec(testSpec{MaxAge: time.Hour})})
+			s.settle()
+			absent.snapshot()
+			absent.pause(true)
+			s.write("old")
+			want := s.logOf(leader).Stats().NewestMicros
+			leader.snapshot()
+			s.clockOffset.Store(int64(2 * time.Hour))
+			leader.g.proposeTrims()
+			s.settle(s.nodes[:2]...)
+			if s.dials.Store(1); fault == "connection" {
+				s.cutAfter.Store(1)
+			} else {
+				absent.fs.Inject(faultfs.Fault{Op: faultfs.OpRename, Name: faultfs.HasSuffix("newest.tmp"), Times: -1})
+			}
+			if err := absent.install(leader); err == nil {
+				t.Fatalf("install with a failing %s: got success, want an error", fault)
+			}
+			absent.stop()
+			absent.fs.Heal()
+			s.cutAfter.Store(0)
+			s.dials.Store(1)
+			absent.open()
+			testkit.Must(t, absent.install(leader))
+			if got := s.logOf(absent).Stats().NewestMicros; got != want {
+				t.Errorf("newest time after the %s failed: got %d, want %d", fault, got, want)
+			}
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/inventory"
 )
 
 const repairRetryDelay = 2 * time.Second
@@ -86,7 +87,7 @@ func (g *Group) repairOne(s *shard) error {
 }
 
 // repair fetches lost state and the records that the log lacks, or all records if the log is corrupt. It discards
-// nothing until another broker has confirmed that it has the records. The caller must hold s.mu.
+// no record until its replacement is stored. The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
 	err := s.repairCause()
 	if err == nil {
@@ -97,8 +98,7 @@ func (s *shard) repair(ctx context.Context) error {
 	}
 	// Fetch up to the log's end, which includes the records after any corruption, or up to the committed mark
 	// if the log is shorter.
-	_, damaged := errors.AsType[*seglog.CorruptionError](err)
-	f := backfill{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: damaged}
+	f := backfill{s: s, upTo: max(s.Mark(), s.log.Next()), oldest: s.Oldest(), rebuild: isCorruption(err)}
 	if err := f.run(ctx); err != nil {
 		return err
 	}
@@ -116,4 +116,37 @@ func (s *shard) repair(ctx context.Context) error {
 	s.g.mu.Unlock()
 	s.g.cfg.Changed()
 	return nil
+}
+
+func isCorruption(err error) bool {
+	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
+	return corrupt
+}
+
+// resetLog empties the log, even if it is corrupt, and restarts it at base.
+func (s *shard) resetLog(base uint64) error {
+	return s.withNewEpoch(func() error {
+		err := s.log.Reset(base)
+		if isCorruption(err) {
+			if err = s.log.reopenAfter(s.clearLog); err == nil {
+				err = s.log.Reset(base)
+			}
+		}
+		return err
+	})
+}
+
+// clearLog deletes the records of the closed log. It leaves the state and a staged copy.
+func (s *shard) clearLog() error {
+	dir, err := s.stateDir()
+	if errors.Is(err, errNoStateDir) {
+		return s.removeFiles()
+	}
+	if err == nil {
+		err = inventory.Log{FS: dir.FS, Dir: dir.Shard}.Forget()
+	}
+	if err != nil {
+		return err
+	}
+	return seglog.Clear(dir.FS, dir.Shard)
 }

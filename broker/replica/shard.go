@@ -90,7 +90,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 		return nil, err
 	}
 	s.sealed.Store(st.Sealed)
-	if err := s.adoptStagedCopy(); err != nil {
+	if _, err := s.adoptStagedCopy(); err != nil {
 		s.markForRepair(err)
 	}
 	s.checkLog()

@@ -16,7 +16,7 @@ import (
 // stagedSyncBytes limits the unsynced data of a stagedCopy, which would otherwise delay the syncs of appends.
 const stagedSyncBytes = 4 << 20
 
-// stagedCopy is a file of fetched pages that will replace an intact but outdated log. The log stays until the file is
+// stagedCopy is a file of fetched pages that will replace an outdated or corrupt log. The log stays until the file is
 // complete, because it becomes the last copy of its records if the source is lost.
 type stagedCopy struct {
 	fs   vfs.FS
@@ -115,7 +115,7 @@ func (c *stagedCopy) eachPage(visit func(*page) error) error {
 
 // adoptStagedCopy replaces the log's records with those of a committed stagedCopy, if there is one. It needs no other
 // broker, and can be repeated after an error or a crash.
-func (s *shard) adoptStagedCopy() error {
+func (s *shard) adoptStagedCopy() (replaced bool, _ error) {
 	c, err := s.newStagedCopy()
 	if err == nil {
 		err = c.eachPage(func(p *page) error {
@@ -128,21 +128,22 @@ func (s *shard) adoptStagedCopy() error {
 	}
 	switch {
 	case errors.Is(err, errNoStateDir), errors.Is(err, fs.ErrNotExist):
-		return nil
+		return false, nil
 	case errors.Is(err, errFetchProtocol):
-		return errors.Join(fmt.Errorf("discarded the corrupt file %s: %w", c.path, err), c.fs.Remove(c.path))
+		return false, errors.Join(fmt.Errorf("discarded the corrupt file %s: %w", c.path, err), c.fs.Remove(c.path))
 	case err != nil:
-		return err
-	case s.log.Next() < c.next: // the outdated log is shorter than its replacement
+		return false, err
+	}
+	if replaced = c.next > 0 && s.log.Next() <= c.next; replaced { // a longer log has records that the copy lacks
 		if err := s.refillLog(c); err != nil {
 			s.checkLog()
-			return fmt.Errorf("replace the log with its fetched copy: %w", err)
+			return false, fmt.Errorf("replace the log with its fetched copy: %w", err)
 		}
 	}
-	if err := s.log.Sync(); err != nil {
-		return err
+	if err := s.log.Sync(); err != nil && !isCorruption(err) {
+		return false, err
 	}
-	return errors.Join(c.fs.Remove(c.path), c.fs.SyncDir(filepath.Dir(c.path)))
+	return replaced, errors.Join(c.fs.Remove(c.path), c.fs.SyncDir(filepath.Dir(c.path)))
 }
 
 func (s *shard) refillLog(c *stagedCopy) error {
@@ -150,7 +151,7 @@ func (s *shard) refillLog(c *stagedCopy) error {
 		return err
 	}
 	defer s.PauseCleaning()()
-	if err := s.withNewEpoch(func() error { return s.log.Reset(c.base) }); err != nil {
+	if err := s.resetLog(c.base); err != nil {
 		return err
 	}
 	return c.eachPage(func(p *page) error {
