@@ -70,11 +70,39 @@ func (s *Shard) readTimestamps(ctx context.Context, log *seglog.Log, p *timeinde
 	if trimmed, ok := errors.AsType[*CursorError](err); ok { // retention removed the offset during the search
 		return max(trimmed.Available, p.From+1), 0, nil
 	}
+	if isCorruption(err) && log != nil {
+		// The lost timestamps are taken to precede the next append. A search for an earlier time still fails.
+		if r := recordAfterCorruption(log, p.From, s.Mark()); r != nil && p.Skip(r.TimeMicros/1000) {
+			return r.Base, timeindex.PageBytes, nil
+		}
+	}
 	for i := range records {
 		p.Add(records[i].Offset, records[i].Timestamp())
 		bytes += max(records[i].Size(), timeindex.PageBytes/searchPageRecords)
 	}
 	return next, bytes, err
+}
+
+func isCorruption(err error) bool {
+	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
+	return corrupt
+}
+
+// recordAfterCorruption returns the record that ends the run of corrupt offsets at from. It returns nil if it finds none
+// below end, or if from is not corrupt.
+func recordAfterCorruption(log *seglog.Log, from, end uint64) (found *seglog.Record) {
+	for low, step := from, uint64(0); low < end; {
+		at := low + min(step, (end-low)/2)
+		switch records, _, err := log.StoredRecords(at, 1, nil); {
+		case isCorruption(err):
+			low, step = at+1, at-from
+		case len(records) == 0 || at == from:
+			return nil
+		default:
+			found, end = &records[0], records[0].Base
+		}
+	}
+	return found
 }
 
 // readStoredTimestamps reads whole batches. It stops silently at an error, which Shard.read then reports and repairs.

@@ -44,7 +44,8 @@ func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
 			return false
 		}
 		more, err := k.IndexTimestamps(ctx, pace)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) {
+		_, corrupt := errors.AsType[*seglog.CorruptionError](err) // the read has reported it
+		if err != nil && !corrupt && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) {
 			k.Health.Log.Warn("failed to update the shard's time index; retrying", slog.Any("error", err))
 		}
 		return more
