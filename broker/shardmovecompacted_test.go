@@ -160,3 +160,36 @@ func TestCompactedShardMovesBackAfterChainedMoves(t *testing.T) {
 		table.Verify(m.from.Admin())
 	})
 }
+
+func TestShardMovesBackIfCompactionFollowsTheMove(t *testing.T) {
+	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
+		keytable.New(t, named("s")).Write(f.client, 32<<10, "0", "1", "2")
+		m := f.moveAndStopFormerOwner(func(testMove) {})
+		time.Sleep(10 * time.Second) // the stopped broker may have led the metadata group
+		table := f.fillCompacted()
+		f.purge(table, "2")
+		m.to.Stop() // the restart restores the handler of shard.verify
+		m.to.Launch()
+		m.from.Start()
+		f.AwaitInSync()
+		f.beginTo(m.from)
+		if f.settle(); f.owner() != m.from {
+			t.Errorf("owner after the move back: got %s, want %s", f.owner().Name, m.from.Name)
+		}
+		table.Verify(m.from.Admin())
+	})
+}
+
+func TestMoveRetainsTheNewestTimeOfAnEmptiedLog(t *testing.T) {
+	simulateMove(t, admin.Retention{MaxAge: admin.Duration(time.Second)}, func(t *testing.T, f *moveFixture) {
+		keytable.New(t, named("s")).Write(f.client, 1, "expires")
+		old := f.shard(f.owner())
+		want := old.Segments.Stats().NewestMicros
+		f.await("the record expires", func() bool { return old.Oldest() == old.Mark() })
+		m := f.begin()
+		f.settle()
+		if got := f.shard(m.to).Segments.Stats().NewestMicros; got != want {
+			t.Errorf("newest time after the move: got %d, want %d", got, want)
+		}
+	})
+}

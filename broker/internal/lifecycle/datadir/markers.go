@@ -24,7 +24,7 @@ const (
 	// moment, so until the catalog completes or cancels the move, the owner rejects writes and the destination does
 	// not modify its copy, even after a restart.
 	transferMarkerFile = "HANDED"
-	// receiptFile is the transfer marker that made this broker the owner of a compacted shard.
+	// receiptFile is the transfer marker that made this broker the owner. It is needed once the shard is compacted.
 	receiptFile = seglog.ReceiptName
 )
 
@@ -66,7 +66,7 @@ type Transfer struct {
 	To    string `json:"to"`
 	// Extent describes the shard at the handover. Earlier releases neither write nor read it.
 	Extent *Extent `json:"extent,omitempty"`
-	// Handovers has the extent that each former owner of a compacted shard last handed over. It passes from owner to
+	// Handovers has the extent that each former owner of the shard last handed over. It passes from owner to
 	// owner, because an old copy can outlast several moves.
 	Handovers map[string]Extent `json:"handovers,omitempty"`
 }
@@ -104,7 +104,7 @@ func ReadTransfer(fsys vfs.FS, dir string) (Transfer, error) {
 	return readMarker(fsys, filepath.Join(dir, transferMarkerFile))
 }
 
-// ReadReceipt returns the transfer that brought a compacted shard to dir, or the zero Transfer if there is none.
+// ReadReceipt returns the transfer that brought a shard to dir, or the zero Transfer if there is none.
 func ReadReceipt(fsys vfs.FS, dir string) (Transfer, error) {
 	return readMarker(fsys, filepath.Join(dir, receiptFile))
 }
@@ -121,7 +121,7 @@ func readMarker(fsys vfs.FS, path string) (t Transfer, _ error) {
 }
 
 // WasTransferred reports whether the shard was transferred in the move that its assignment describes. It removes the
-// marker of any other move, or keeps it as the receipt if it proves which records the owner of a compacted shard received.
+// marker of any other move, or keeps it as the receipt if it proves which records the owner received.
 func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool, error) {
 	t, err := ReadTransfer(fsys, dir)
 	if err != nil || t.To == "" {
@@ -130,7 +130,7 @@ func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool,
 	switch p := &e.Places[shard]; {
 	case t.Epoch == p.Epoch && t.To == p.Moving:
 		return true, nil
-	case t.To == p.Owner && e.EverCompacted():
+	case t.To == p.Owner:
 		if err := fsys.Rename(filepath.Join(dir, transferMarkerFile), filepath.Join(dir, receiptFile)); err != nil {
 			return false, fmt.Errorf("broker: shard transfer marker: %w", err)
 		}

@@ -52,6 +52,8 @@ type statusResponse struct {
 	StateBytes  int64 `json:"state_bytes"`
 	StateMemory int64 `json:"state_memory,omitempty"` // memory that the state uses when it is loaded
 	Appended    int64 `json:"appended"`               // bytes written since the owner opened the shard
+	// NewestMicros is the log's newest append time, which outlasts its records. Earlier releases omit and ignore it.
+	NewestMicros int64 `json:"newest_micros,omitempty"`
 	// Producers is a snapshot of the idempotent producers that covers the offsets below ProducersAt.
 	Producers   []byte `json:"producers,omitempty"`
 	ProducersAt uint64 `json:"producers_at,omitempty"`

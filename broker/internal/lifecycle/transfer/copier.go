@@ -56,6 +56,7 @@ type copier struct {
 
 	statusAt      time.Time
 	appended      int64 // statusResponse.Appended of the last status
+	newestMicros  int64 // statusResponse.NewestMicros of the last status
 	logBytes      int64 // bytes of records left to copy
 	stateBytes    int64 // bytes of state left to copy
 	stateMemory   int64 // memory that the state left to copy will use
@@ -149,7 +150,7 @@ func (c *copier) finalRounds(ctx context.Context) error {
 		}
 	}
 	c.phase = phaseFinal
-	if err := c.dst.Checkpoint(); err != nil {
+	if err := c.dst.Checkpoint(c.newestMicros); err != nil {
 		return err
 	}
 	// Without a metadata leader the move can be neither finished nor cancelled, so the owner must not be fenced.
@@ -407,7 +408,7 @@ func (c *copier) refreshStatus(ctx context.Context) error {
 	if !first {
 		c.credit += max(st.Appended-c.appended, 0)
 	}
-	c.appended, c.logBytes = st.Appended, st.LogBytes
+	c.appended, c.logBytes, c.newestMicros = st.Appended, st.LogBytes, st.NewestMicros
 	if !c.tracking {
 		c.stateBytes, c.stateMemory = st.StateBytes, max(st.StateMemory, st.StateBytes)
 	}

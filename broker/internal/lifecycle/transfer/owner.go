@@ -104,10 +104,10 @@ const (
 )
 
 func (s *Service) onStatus(_ context.Context, c *call) (any, error) {
-	k := c.shard
+	k, stats := c.shard, c.shard.Segments.Stats()
 	response := statusResponse{
-		LogBytes: k.Segments.BytesAfter(max(c.From, k.Oldest())), StateBytes: k.Tables().Size(), Appended: k.Segments.Stats().AppendedBytes,
-		StateMemory: k.Tables().Memory(),
+		LogBytes: k.Segments.BytesAfter(max(c.From, k.Oldest())), StateBytes: k.Tables().Size(), Appended: stats.AppendedBytes,
+		StateMemory: k.Tables().Memory(), NewestMicros: stats.NewestMicros,
 	}
 	if c.Producers {
 		response.Handovers = s.Local.Handovers(k)

@@ -202,8 +202,13 @@ func (c *Copy) Append(records []seglog.Record, oldest uint64) error {
 }
 
 // Checkpoint syncs the log and stores its oldest offset and producer state, so that opening the shard scans only the
-// records appended afterwards.
-func (c *Copy) Checkpoint() error {
+// records appended afterwards. A log without records also stores newestMicros, the owner's newest append time.
+func (c *Copy) Checkpoint(newestMicros int64) error {
+	if c.log.Oldest() == c.log.Next() {
+		if err := c.log.InheritNewestTime(newestMicros); err != nil {
+			return err
+		}
+	}
 	if err := c.log.SaveState(); err != nil {
 		return err
 	}
@@ -257,11 +262,9 @@ func (c *Copy) Finish(handovers map[string]datadir.Extent) error {
 		return err
 	}
 	marker := c.marker()
-	if marker.Extent = &extent; c.entry.EverCompacted() {
-		marker.Handovers = make(map[string]datadir.Extent)
-		maps.Copy(marker.Handovers, handovers)
-		marker.Handovers[c.entry.Places[c.shard].Owner] = extent
-	}
+	marker.Extent, marker.Handovers = &extent, make(map[string]datadir.Extent)
+	maps.Copy(marker.Handovers, handovers)
+	marker.Handovers[c.entry.Places[c.shard].Owner] = extent
 	c.slot.copied = &copiedState{epoch: marker.Epoch + 1, state: c.state}
 	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker)
 }
