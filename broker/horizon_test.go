@@ -202,11 +202,18 @@ func TestGroupCountsExpiredTombstonesAsLost(t *testing.T) {
 func TestGroupThatReadNothingMissesNoTombstone(t *testing.T) {
 	settings := eagerCompaction()
 	settings.TombstoneLifetime = admin.Duration(time.Second)
-	simulateCleaner(t, "Durable", settings, func(t *testing.T, f cleanerFixture) {
+	t.Parallel()
+	t.Run("created with compaction", func(t *testing.T) { testUnreadGroup(t, settings, settings) })
+	t.Run("created before compaction", func(t *testing.T) { testUnreadGroup(t, admin.Compaction{}, settings) })
+}
+
+func testUnreadGroup(t *testing.T, initial, settings admin.Compaction) {
+	simulateCleaner(t, "Durable", initial, func(t *testing.T, f cleanerFixture) {
 		f.publish("a1")
 		g := f.Node("a").Client().Group(streamOf("s"), "late")
 		_, _, err := g.CreateWith(t.Context(), client.GroupConfig{Start: new(client.Latest())})
 		testkit.Must(t, err)
+		f.configure(settings)
 		f.Node("a").Stop()
 		g = f.Node("a").Start().Client().Group(streamOf("s"), "late")
 		for _, round := range []struct {

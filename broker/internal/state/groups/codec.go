@@ -44,16 +44,19 @@ func readSpans(d *codec.Decoder) (spans []span) {
 
 // encode returns the stored header. The cursor is stored for backups, which do not decode pages.
 func (h *header) encode(cursor uint64) []byte {
-	p, o := &h.policy, &h.handover
+	p, o, controls, horizon := &h.policy, &h.handover, h.controls, h.horizon
+	if horizon == unreadHorizon {
+		controls, horizon = append([]span{unreadSpan}, controls[:min(len(controls), maxControlSpans-1)]...), 0
+	}
 	b := codec.AppendUvarints(append(make([]byte, 0, 64), groupformat.V2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
 		bit(h.draining), uint64(o.known), o.noticedAt, uint64(o.fenced), o.fence, uint64(o.settled), o.checkAt, o.checkDelay, o.rewinds,
-		o.holds, o.staleSince, o.stopwatch, uint64(len(h.controls)))
-	for _, s := range h.controls {
+		o.holds, o.staleSince, o.stopwatch, uint64(len(controls)))
+	for _, s := range controls {
 		b = codec.AppendUvarints(b, s.from, s.to)
 	}
-	if b = appendReclaims(b, h.reclaims); h.horizon > cursor { // implies compaction, and therefore format version 8
-		b = codec.AppendUvarints(b, h.horizon)
+	if b = appendReclaims(b, h.reclaims); horizon > cursor { // implies compaction, and therefore format version 8
+		b = codec.AppendUvarints(b, horizon)
 	}
 	return b
 }
@@ -80,7 +83,9 @@ func decodeHeader(b []byte) (header, error) {
 		checkDelay: d.AtMost(handoverCheckMS), rewinds: d.Uvarint(), holds: d.Uvarint(), staleSince: d.Uvarint(), stopwatch: d.Uvarint(),
 	}
 	h.controls, h.reclaims = readSpans(&d), readReclaims(&d)
-	if len(d.Rest) > 0 {
+	if len(h.controls) > 0 && h.controls[0] == unreadSpan {
+		h.controls, h.horizon = h.controls[1:], unreadHorizon
+	} else if len(d.Rest) > 0 {
 		h.horizon = d.Uvarint()
 	}
 	return h, d.End(errCorrupt)

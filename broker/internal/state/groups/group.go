@@ -49,7 +49,6 @@ type shardView struct {
 	stopwatch    stopwatch
 	oldest, tail uint64
 	cleaned      uint64 // see stream.Shard.Cleaned
-	compacts     bool   // whether compaction is enabled
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between    func(from, to uint64) uint64
 	controlRun span // the control records that end with the newest trim

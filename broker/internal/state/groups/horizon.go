@@ -5,10 +5,14 @@ import "math"
 // unreadHorizon is the horizon of a group that has read no record, and so needs no tombstone.
 const unreadHorizon = math.MaxUint64
 
-// initialHorizon returns the horizon of a group at next that has read no record. A stored horizon needs format version 8,
-// so it is 0 without compaction, and if the position already shows that nothing was read.
+// unreadSpan stores unreadHorizon as the first control span. Compaction can be enabled at any time, so groups need a form
+// that earlier releases accept. Those drop the span when they load the group.
+var unreadSpan span
+
+// initialHorizon returns the horizon of a group at next that has read no record. It is 0 if the shard was never
+// compacted and the position already shows that nothing was read.
 func (at *shardView) initialHorizon(next uint64) uint64 {
-	if at.cleaned > 0 || at.compacts && next > at.first {
+	if at.cleaned > 0 || next > at.first {
 		return unreadHorizon
 	}
 	return 0

@@ -38,7 +38,7 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 	at.pendingShards, at.defaultPolicy = s.Shard.PendingShards(), s.DefaultPolicy
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
-	at.routed, at.cleaned, at.compacts = current.Routed, s.Shard.Cleaned(), current.TombstoneLifetime > 0
+	at.routed, at.cleaned = current.Routed, s.Shard.Cleaned()
 	// The seal is read after the view's tail, so it precedes every record of a later epoch in the view.
 	if current.Layout().Outdated(s.Shard.SealedEpoch()) {
 		at.pendingShards = at.shards + 1 // a seal does not give the count
