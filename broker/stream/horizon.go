@@ -29,11 +29,13 @@ func (s *Shard) Cleaned() uint64 {
 	if before := s.cleaning.cleanedBeforePass.Load(); before != nil { // memory can still have the removed values
 		marks.Cleaned = min(marks.Cleaned, *before)
 	}
-	return max(marks.Cleaned, marks.Purged) // Purged is higher only if the marks were corrupt
+	return max(marks.Cleaned, marks.Purged, s.Tables().PurgedBeforeRestore()) // Purged is higher only if the marks were corrupt
 }
 
 // Purged returns the offset below which the local log may lack tombstones. Call it after the read that it describes.
-func (s *Shard) Purged() uint64 { return s.compactionMarks().Purged }
+func (s *Shard) Purged() uint64 {
+	return max(s.compactionMarks().Purged, s.Tables().PurgedBeforeRestore())
+}
 
 // AdoptHorizon raises a mirror's Cleaned to a horizon that its source has issued. Earlier offsets are then read from the
 // source.

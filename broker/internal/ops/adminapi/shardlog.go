@@ -164,6 +164,9 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		err = unavailableError("the shard has no available leader or owner")
 	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
 		err = unavailableError("the restore of the stream is incomplete")
+	case req.Op == opRead && !req.Stored && shrinksToFit(&e.Spec):
+		err = fatalError(admin.CodeRefused, "a restore without the stream's compaction or storage compression could lose records to its size limit, "+
+			"so reading its log requires page_version=2; upgrade the felix command")
 	case req.Op == opRead:
 		if req.HoldTombstones {
 			st.Shard.Cleaning().NoteCopy()
@@ -219,6 +222,12 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now tim
 	return stream.Import{Records: records}, nil
 }
 
+// shrinksToFit reports whether a stream's size limit would delete more records without the settings that the backups of
+// earlier releases omit.
+func shrinksToFit(spec *catalog.StreamSpec) bool {
+	return (spec.Compaction.Enabled || spec.StorageCompression != "") && spec.Retention.MaxBytes > 0 && spec.Retention.OnFull != catalog.RejectNew
+}
+
 func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
 	oldest, mark := s.Oldest(), s.Mark()
 	resp := logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
@@ -237,7 +246,8 @@ func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
 		if !stored {
 			return resp, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
 		}
-		resp.Compaction = logCompaction{Point: point, Cleaned: marks.Cleaned, Purged: marks.Purged, LogBytes: s.Info().LogBytes}
+		purged := max(marks.Purged, s.Tables().PurgedBeforeRestore())
+		resp.Compaction = logCompaction{Point: point, Cleaned: max(marks.Cleaned, s.Tables().PurgedBeforeRestore()), Purged: purged, LogBytes: s.Info().LogBytes}
 	}
 	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
 	if len(records) == 0 {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
 
@@ -86,6 +88,18 @@ func (r *Repository) checkCompactedUntil(ctx context.Context, plan []streamResto
 	return nil
 }
 
+// compactionMayHideUse reports whether a shard from index first on existed at a time and is compacted. Removed offsets
+// retain only their latest append time, so such a shard can appear to have been empty.
+func (s *restoreSource) compactionMayHideUse(first int, until time.Time) bool {
+	for i := first; i < len(s.Shards); i++ {
+		addedLater := func(a wire.ShardAddition) bool { return int(a.From) <= i && a.TimeMicros > until.UnixMicro() }
+		if s.Shards[i].Compaction.Point > s.Shards[i].First && !slices.ContainsFunc(s.ShardHistory, addedLater) {
+			return true
+		}
+	}
+	return false
+}
+
 // mergeCompaction is like mergeRetention for the compaction settings.
 func (s *restoreSource) mergeCompaction(before *restoreSource) {
 	a, b := &s.Spec.Compaction, before.Spec.Compaction
@@ -106,9 +120,13 @@ func stripProducers(records []seglog.Record, point uint64) {
 
 // resetCompaction replaces the shard's compaction state, which can be newer than the restored records. Restored
 // tombstones begin a new lifetime.
-func (t shardTable) resetCompaction(point uint64, now time.Time) {
+func (t shardTable) resetCompaction(marks compactionMarks, now time.Time) {
 	delete(t, shardstate.KeyCompaction)
-	if point > 0 {
+	delete(t, shardstate.KeyPurged)
+	if marks.Purged > 0 {
+		t.apply(shardstate.Change{Table: shardstate.TableShard, Key: shardstate.KeyPurged, Entry: shardstate.Entry{Version: marks.Purged}})
+	}
+	if point := marks.Point; point > 0 {
 		t.apply(shardstate.Compaction{Before: point, Pending: []shardstate.Decision{{Before: point, Micros: now.UnixMicro()}}}.Change())
 	}
 }

@@ -44,7 +44,7 @@ func (r *Repository) hasChanged(ctx context.Context, b Broker, p *streamRestore)
 		return true, nil
 	}
 	for i := range p.Shards {
-		ref := admin.ShardRef{Name: st.Spec.Name, Incarnation: st.Incarnation, Shard: uint32(i)}
+		ref := admin.ShardRef{Name: st.Spec.Name, Incarnation: st.Incarnation, Shard: uint32(i), PageVersion: admin.StoredPages}
 		page, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return b.ReadLog(ctx, ref, math.MaxInt64) })
 		// A token that may only restore gets the listed offsets, which can be behind.
 		if errors.Is(err, &admin.Error{Code: admin.CodeForbidden}) && i < len(st.Shards) {

@@ -151,6 +151,7 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 			return nil, fmt.Errorf("%w: stream %s has shard state of an unknown kind", ErrNewer, s.Spec.Name)
 		}
 		p.restoreSource, p.request = s, restoreRequest(s, o)
+		p.warnOversized()
 		name := p.request.Spec.Name
 		if name.IsCache() != s.Spec.IsCache() {
 			return nil, fmt.Errorf("cannot restore %s as %s; write a cache as cache~NAME", s.Spec.CatalogName().Describe(), name.CatalogName().Describe())

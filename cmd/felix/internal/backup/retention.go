@@ -25,6 +25,23 @@ func (s *restoreSource) mergeRetention(before *restoreSource) {
 	}
 }
 
+// warnOversized warns if the records in a backup of an earlier release exceed the stream's size limit. Those releases
+// expand the compressed batches of Kafka producers.
+func (p *streamRestore) warnOversized() {
+	var size int64
+	for i := range p.Shards {
+		for _, c := range p.Shards[i].Chunks {
+			if c.First >= p.Shards[i].First {
+				size += c.Bytes
+			}
+		}
+	}
+	if r := p.request.Spec.Retention; p.cutTime.IsZero() && r.MaxBytes > 0 && size > r.MaxBytes && r.OnFull != string(catalog.RejectNew) {
+		p.warnf("backup %s has %d bytes of uncompressed records, so the size limit of %d discards the oldest; to keep them, restore with --no-retention",
+			p.backup, size, r.MaxBytes)
+	}
+}
+
 // higherLimit returns the less restrictive of two limits. Zero is no limit.
 func higherLimit[T ~int64](a, b T) T {
 	if a == 0 || b == 0 {

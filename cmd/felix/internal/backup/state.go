@@ -84,7 +84,7 @@ func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, s
 	if err != nil {
 		return err
 	}
-	state.table.resetCompaction(shard.Compaction.Point, w.Now())
+	state.table.resetCompaction(shard.Compaction, w.Now())
 	return state.finish(ctx)
 }
 

@@ -202,7 +202,7 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 		if err != nil {
 			return nil, err
 		}
-		if !used {
+		if !used && !after.compactionMayHideUse(len(before.Shards), until) {
 			after.Shards, after.Spec.Shards = after.Shards[:len(before.Shards)], before.Spec.Shards
 			after.ShardHistory = slices.DeleteFunc(after.ShardHistory, func(a wire.ShardAddition) bool { return a.To > after.Spec.Shards })
 		}
