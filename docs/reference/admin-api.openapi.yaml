@@ -216,7 +216,7 @@ paths:
           schema: {type: boolean}
         - name: page_version
           in: query
-          description: 2 returns records as they are stored. 1, the default, expands batches and fails for a compacted log.
+          description: 2 returns records as they are stored. 1, the default, expands batches and fails for a compacted log, or for a DropOldest size limit with compaction or storage compression.
           schema: {type: integer}
       responses:
         '200':
