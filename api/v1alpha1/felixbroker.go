@@ -159,6 +159,11 @@ type FelixBrokerSpec struct {
 	// +optional
 	AlwaysProxy bool `json:"alwaysProxy,omitempty"`
 
+	// If true, the client, listener and HTTP Services prefer pods in the caller's zone (trafficDistribution). Requires
+	// Kubernetes 1.31. Defaults to false. Can be changed without restarting the brokers.
+	// +optional
+	PreferSameZone bool `json:"preferSameZone,omitempty"`
+
 	// Whether brokers store the subject of the publisher's token with each record, where subscribers can read it. Relays
 	// ignore it. Defaults to false. Changing it restarts the brokers.
 	// +optional

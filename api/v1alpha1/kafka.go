@@ -73,6 +73,11 @@ type KafkaListener struct {
 	// +kubebuilder:validation:Enum=Auto;Always;Never
 	FetchCompression string `json:"fetchCompression,omitempty"`
 
+	// If true, a replica in a consumer's client.rack serves it. Requires an address for each broker. Defaults to false.
+	// Changing it restarts the brokers.
+	// +optional
+	FollowerFetching bool `json:"followerFetching,omitempty"`
+
 	// Maximum record age, such as 168h, of a topic that a Kafka client creates without retention.ms. Existing topics are
 	// not changed. Defaults to no limit. Changing it restarts the brokers.
 	// +optional

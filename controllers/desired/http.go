@@ -30,7 +30,7 @@ func httpService(b *v1alpha1.FelixBroker) *corev1.Service {
 	if !b.Spec.HTTP.Plaintext {
 		p.AppProtocol = new("https")
 	}
-	s := baseService(b, httpServiceName(b))
+	s := dataService(b, httpServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{p}
 	return s
 }

@@ -71,6 +71,9 @@ func kafkaArgs(b *v1alpha1.FelixBroker) []string {
 	if k.AutoCreateTopics {
 		args = append(args, "--kafka-auto-create-topics")
 	}
+	if k.FollowerFetching {
+		args = append(args, "--kafka-follower-fetching")
+	}
 	if k.FetchCompression != "" {
 		args = append(args, "--kafka-fetch-compression="+strings.ToLower(k.FetchCompression))
 	}

@@ -97,8 +97,9 @@ func UpstreamConfigMap(b *v1alpha1.FelixBroker) *corev1.ConfigMap {
 	return configMap(b, UpstreamName(b), caKey, []byte(b.Spec.Upstream.CABundle))
 }
 
-// adaptForRelay adapts the broker container for a relay, which has no data, peers or zone. The peer TLS mount remains,
-// because its CA verifies the operator's client certificate.
+// adaptForRelay adapts the broker container for a relay, which has no data or peers. The peer TLS mount remains,
+// because its CA verifies the operator's client certificate. A relay reads its zone from envZone or the node table, because
+// older images reject a flag or setting for it.
 func adaptForRelay(c *corev1.Container) {
 	c.Args = slices.DeleteFunc(c.Args, func(arg string) bool {
 		return strings.HasPrefix(arg, "--peer-advertise=") || strings.HasPrefix(arg, "--zone=")

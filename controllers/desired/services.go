@@ -31,7 +31,7 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 // ClientService returns the bootstrap Service for in-cluster clients. After bootstrapping, clients connect to each
 // broker by its pod's DNS name.
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
-	s := baseService(b, ClientServiceName(b))
+	s := dataService(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
 	if servesTCP(b, primaryListener(b)) {
 		s.Spec.Ports = append(s.Spec.Ports, clientTCPPort(b, QUICPort(b)))
@@ -73,7 +73,7 @@ func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Pr
 }
 
 func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Service {
-	s := baseService(b, ListenerServiceName(b, l.Name))
+	s := dataService(b, ListenerServiceName(b, l.Name))
 	s.Labels[LabelListener] = l.Name
 	s.Annotations = sharedAnnotations(l.Annotations)
 	s.Spec.Ports = listenerPorts(b, l)
@@ -135,6 +135,15 @@ func sharedAnnotations(annotations map[string]string) map[string]string {
 		kept[k] = v
 	}
 	return kept
+}
+
+// dataService returns a Service through which clients reach any pod.
+func dataService(b *v1alpha1.FelixBroker, name string) *corev1.Service {
+	s := baseService(b, name)
+	if b.Spec.PreferSameZone {
+		s.Spec.TrafficDistribution = new("PreferClose") // Kubernetes before 1.34 rejects the synonym PreferSameZone
+	}
+	return s
 }
 
 func baseService(b *v1alpha1.FelixBroker, name string) *corev1.Service {

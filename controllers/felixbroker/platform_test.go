@@ -56,10 +56,15 @@ func TestDisruptionBudgetIsUpdatedWhilePaused(t *testing.T) {
 }
 
 func TestNodeZonesArePublishedWithoutRestart(t *testing.T) {
+	t.Run("brokers", func(t *testing.T) { testNodeZones(t, func(*brokerObject) {}) })
+	t.Run("relays", func(t *testing.T) { testNodeZones(t, relays) })
+}
+
+func testNodeZones(t *testing.T, role func(*brokerObject)) {
 	node := func(name, rack string) *corev1.Node {
 		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"rack": rack}}}
 	}
-	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.RackTopologyKey = "rack" }), node("n1", "a"))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(role, func(b *brokerObject) { b.Spec.RackTopologyKey = "rack" }), coreBroker(), node("n1", "a"))
 	b.ready()
 	before := b.set().Spec.Template
 	testkit.Must(t, b.api.Create(t.Context(), node("n2", "b")))

@@ -27,7 +27,7 @@ type zoneTable struct {
 	zones   map[string]string
 }
 
-// nodeZones returns the zone of each node that runs or may run a broker. Brokers need this table because they have no
+// nodeZones returns the zone of each node that runs or may run a pod. Pods need this table because they have no
 // permission to read Nodes, and Kubernetes before 1.35 does not copy the zone label to pods. On error, nodeZones also
 // returns the previous table.
 func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
@@ -40,7 +40,7 @@ func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pod
 			next.zones[node], current = zone, current && known
 		}
 	}
-	if current || b.IsRelay() {
+	if current {
 		return last.zones, nil
 	}
 	nodes, err := r.listNodes(ctx)

@@ -919,6 +919,11 @@ spec:
                     - Always
                     - Never
                     type: string
+                  followerFetching:
+                    description: |-
+                      If true, a replica in a consumer's client.rack serves it. Requires an address for each broker. Defaults to false.
+                      Changing it restarts the brokers.
+                    type: boolean
                   loadBalancerClass:
                     description: |-
                       Load balancer implementation of the Services, such as service.k8s.aws/nlb. Requires type LoadBalancer. If unset,
@@ -1282,6 +1287,11 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
+              preferSameZone:
+                description: |-
+                  If true, the client, listener and HTTP Services prefer pods in the caller's zone (trafficDistribution). Requires
+                  Kubernetes 1.31. Defaults to false. Can be changed without restarting the brokers.
+                type: boolean
               quorum:
                 description: Raft replication settings for streams with durability
                   Quorum. Not allowed for relay pools.

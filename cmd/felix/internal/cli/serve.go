@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/cmd/felix/internal/gctune"
-	"felix.dev/felix/cmd/felix/internal/nodezone"
 	"felix.dev/felix/internal/fragmentation"
 	"felix.dev/felix/internal/parse"
 	"felix.dev/felix/internal/term"
@@ -74,11 +72,7 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 		if err != nil {
 			return err
 		}
-		if c := cfg.Cluster; c != nil && c.Zone == "" && o.config != "" {
-			if c.Zone, err = nodezone.Lookup(cmd.Context(), filepath.Dir(o.config), nodezone.TokenFile, cfg.Log); err != nil {
-				cfg.Log.Warn("starting without a zone", slog.Any("error", err))
-			}
-		}
+		setPodZone(cmd.Context(), &cfg, o.config, a.env.Sources.Getenv)
 		restoreLimit := limitGoMemory(&cfg, o.config)
 		defer restoreLimit()
 		stopMeasuring := fragmentation.Measure()

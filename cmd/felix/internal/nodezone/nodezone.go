@@ -21,15 +21,17 @@ const TokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token" //nolint
 
 const (
 	tableName = "node-zones.json"
-	// maxWait limits the wait for the node to appear in the zone table. It exceeds the 60 to 90 seconds that the
+	// BrokerWait limits the wait for the node to appear in the zone table. It exceeds the 60 to 90 seconds that the
 	// kubelet takes by default to update a ConfigMap volume.
-	maxWait      = 100 * time.Second
+	BrokerWait = 100 * time.Second
+	// RelayWait is short, because a relay is often added under load, and its zone affects only cost.
+	RelayWait    = 2 * time.Second
 	pollInterval = 250 * time.Millisecond
 )
 
 // Lookup returns the zone of the pod's node, or "" if dir has no table or the node has no zone. If the table lacks the
 // node, Lookup waits up to maxWait for the operator to add it, and then returns an error.
-func Lookup(ctx context.Context, dir, tokenFile string, log *slog.Logger) (string, error) {
+func Lookup(ctx context.Context, dir, tokenFile string, maxWait time.Duration, log *slog.Logger) (string, error) {
 	table := filepath.Join(dir, tableName)
 	if _, err := os.Stat(table); errors.Is(err, os.ErrNotExist) {
 		return "", nil

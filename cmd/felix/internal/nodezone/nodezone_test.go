@@ -42,7 +42,7 @@ func TestLookup(t *testing.T) {
 			write("token", token)
 			write(tableName, c.table)
 			defer time.AfterFunc(time.Minute+pollInterval/2, func() { write(tableName, c.later) }).Stop()
-			zone, err := Lookup(t.Context(), dir, filepath.Join(dir, "token"), slog.New(slog.DiscardHandler))
+			zone, err := Lookup(t.Context(), dir, filepath.Join(dir, "token"), BrokerWait, slog.New(slog.DiscardHandler))
 			if zone != c.zone || (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
 				t.Errorf("%s: got %q, %v", name, zone, err)
 			}
