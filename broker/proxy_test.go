@@ -51,6 +51,12 @@ func (c *hiddenCluster) create(name, durability string, shards uint32) {
 	testkit.Must(c.t, err)
 }
 
+// createMirrored creates the Quorum stream s with the Block policy, so that followers serve it from a mirror.
+func (c *hiddenCluster) createMirrored(shards uint32) {
+	c.t.Helper()
+	createStream(c.t, c.a, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: shards, Queue: admin.Queue{OnFull: "Block"}})
+}
+
 // lead makes a broker the leader of all groups.
 func (c *hiddenCluster) lead(to *simcluster.Node) {
 	c.t.Helper()
@@ -111,7 +117,7 @@ func TestOneAddressAcrossLeaderChanges(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)
 		const shardCount, clientCount = 4, 3
-		c.create("s", "Quorum", shardCount)
+		c.createMirrored(shardCount)
 		c.lead(c.z)
 		var subs []*client.Subscription
 		for range clientCount {

@@ -117,7 +117,7 @@ func TestKeyHistoryOverHTTPAtAFollowerTransfersOnlyMatches(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, withHTTP)
-		c.create("s", "Quorum", 1)
+		c.createMirrored(1)
 		c.lead(c.z)
 		publishSparseKey(t, c.client(), "first", "second", "third", "fourth", "fifth")
 		page := func(query string) string {
@@ -185,7 +185,7 @@ func TestSlowSearchThroughAMirrorIsNotRetryable(t *testing.T) {
 		},
 		"proxy": func(t *testing.T) (*httpSite, *client.Client) {
 			c := newHiddenCluster(t, withHTTP, smallRing)
-			c.create("s", "Quorum", 1)
+			c.createMirrored(1)
 			c.lead(c.z)
 			return &httpSite{t, c.Cluster, c.z, c.a}, c.client()
 		},

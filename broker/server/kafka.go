@@ -28,8 +28,8 @@ type Kafka struct {
 	// FetchCompression selects the consumers that receive compressed batches as they are stored: "auto" for client
 	// libraries that are known to have the codec, "always" or "never". Defaults to "auto".
 	FetchCompression string `json:"fetch_compression,omitempty"`
-	// FollowerFetching sends consumers to a replica whose zone is their client.rack. It is off by default, because some
-	// clients wait minutes for a follower that is down.
+	// FollowerFetching sends consumers to a replica whose zone is their client.rack. It is off by default, because franz-go
+	// leaves a follower that is down only if Metadata lists that broker at another broker's address.
 	FollowerFetching bool `json:"follower_fetching,omitempty"`
 	// Compaction enables compaction on a topic when a client gives it a compact cleanup.policy. Defaults to true, unless
 	// the deployment was created by a release without compaction.

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 )
@@ -15,14 +14,15 @@ const followerRetryDelay = 10 * time.Second
 type Following struct {
 	shard         *Shard
 	subscriptions atomic.Int64
-	ctx           context.Context
-	cancel        context.CancelFunc // called under subs.mu
+	ended         atomic.Bool // set under subs.mu
 }
 
 // followerState is a replica's part in follower reads.
 type followerState struct {
 	current  atomic.Pointer[Following] // written under subs.mu
 	failedAt atomic.Pointer[time.Time]
+	// hungReads counts the calls that Following.ReadLog has abandoned and that have not returned.
+	hungReads atomic.Int32
 	// ringInUse is set if the ring may have records. It belongs to the goroutine that calls Apply.
 	ringInUse bool
 }
@@ -45,7 +45,7 @@ func (s *Shard) Follow() *Following {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	r, ok := s.store.(*replicaShard)
-	if !ok || !s.allowsFollowersLocked() {
+	if !ok || !s.allowsFollowersLocked() || r.follower.hungReads.Load() > 0 {
 		return nil
 	}
 	if at := r.follower.failedAt.Load(); at != nil && time.Since(*at) < followerRetryDelay {
@@ -54,7 +54,6 @@ func (s *Shard) Follow() *Following {
 	f := r.follower.current.Load()
 	if f == nil || f.Ended() {
 		f = &Following{shard: s}
-		f.ctx, f.cancel = context.WithCancel(context.Background())
 		r.follower.current.Store(f)
 	}
 	return f
@@ -85,10 +84,7 @@ func (s *Shard) HasFollowerSubscriptions() bool {
 func (f *Following) Shard() *Shard { return f.shard }
 
 // Ended reports whether the period is over. A read without a subscription is valid only if Ended is false afterwards.
-func (f *Following) Ended() bool { return f.ctx.Err() != nil }
-
-// AfterEnd is like context.AfterFunc for the end of the period.
-func (f *Following) AfterEnd(call func()) (stop func() bool) { return context.AfterFunc(f.ctx, call) }
+func (f *Following) Ended() bool { return f.ended.Load() }
 
 // InUse reports whether the period has subscriptions or the shard has watchers.
 func (f *Following) InUse() bool {
@@ -113,7 +109,7 @@ func (f *Following) End(to *Moved) {
 		return
 	}
 	f.shard.subs.mu.Lock()
-	f.cancel()
+	f.ended.Store(true)
 	f.shard.subs.mu.Unlock()
 	for _, sub := range f.Subscriptions() {
 		sub.Evict(to)
@@ -138,7 +134,8 @@ func (s *Subscription) Evict(to *Moved) {
 		return
 	}
 	s.shard.subs.mu.Lock()
-	s.prepareRedirect(s.next.Load(), to)
+	next, _ := s.backlog(s.shard.Mark()) // the cursor of an idle key filter can be older than the retention
+	s.prepareRedirect(next, to)
 	s.shard.subs.mu.Unlock()
 	s.Stop(EndMoved)
 }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -50,7 +51,11 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	if pageBytes > largeFrameBytes {
 		pageBytes /= copies
 	}
-	p, err := reader.Read(mark, pageBytes, s.page)
+	p, err := s.opts.Following.readPage(reader, mark, pageBytes, s.page)
+	if s.opts.Following != nil && errors.Is(err, ErrNotLeader) {
+		s.page, s.logReader = nil, nil // the abandoned read may still use both
+		return s.finish(cmp.Or(s.Removed(), EndDeposed), nil), true
+	}
 	if err != nil {
 		if s.readCancelled() { // the read failed because the subscription was stopped or abandoned
 			return s.finish(max(EndReason(s.stopReason.Load()), EndCancelled), nil), true

@@ -226,7 +226,10 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 		if oldest >= end {
 			break
 		}
-		r := FindKeys(log, q, oldest, end, true)
+		var r seglog.KeyRange
+		if err := periodOf(ctx).ReadLog(func() { r = FindKeys(log, q, oldest, end, true) }); err != nil {
+			return 0, 0, err
+		}
 		if !r.Indexed || (end-r.From)/denseSpacing < uint64(len(r.Candidates)) {
 			r.Candidates = nil
 			r.From = end - min(window, end-r.From)

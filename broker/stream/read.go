@@ -149,12 +149,16 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 		size = readPageBytes
 	}
 	r.log.Seek(r.next)
-	page, err := r.log.Read(r.mark, size, r.spare)
+	period := periodOf(ctx)
+	page, err := period.readPage(r.log, r.mark, size, r.spare)
 	for err == nil && page.Need > 0 {
 		r.log.Seek(page.Next)
-		page, err = r.log.Read(r.mark, page.Need, nil)
+		page, err = period.readPage(r.log, r.mark, page.Need, nil)
 	}
 	switch missed := r.shard.checkHorizon(r.horizon, r.next); {
+	case period != nil && errors.Is(err, ErrNotLeader):
+		r.log = nil // the abandoned read may still use it
+		return err
 	case err != nil:
 		return r.shard.readError(r.next, err)
 	case missed != nil:

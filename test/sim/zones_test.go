@@ -227,12 +227,10 @@ func TestZoneReaderLeavesAHungRead(t *testing.T) {
 		z.publish(3, 0)
 		z.follower.Disk().SetReadLatency(6 * time.Second)
 		r := z.read(z.clientNear(z.follower))
-		z.follower.Disk().SetSyncLatency(6 * time.Second)
 		z.publish(3, 0)
 		z.awaitRecords(r, 4*time.Second)
 		z.follower.Disk().Heal()
-		z.follower.Disk().SetReadLatency(0)
-		z.settle() // a broker that closes during a hung sync abandons its replica's goroutines
+		time.Sleep(6 * time.Second) // the abandoned read returns
 	})
 }
 

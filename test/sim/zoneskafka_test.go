@@ -14,6 +14,12 @@ import (
 )
 
 func TestKafkaConsumerReadsInItsZone(t *testing.T) {
+	for _, fault := range []string{"isolated", "hung reads", "killed"} {
+		t.Run(fault, func(t *testing.T) { testKafkaFollower(t, fault) })
+	}
+}
+
+func testKafkaFollower(t *testing.T, fault string) {
 	const records, size = 4, 64 << 10
 	simulateZones(t, func(z *zoned) {
 		host, r, ctx := "near-"+z.follower.Name, &zoneReader{}, z.load.readers.ctx
@@ -43,6 +49,21 @@ func TestKafkaConsumerReadsInItsZone(t *testing.T) {
 		expectFrom(z.follower)
 		if got := z.metric(z.follower, "felix_follower_reads_started_total"); got != "1" {
 			z.t.Errorf("readers admitted by the follower: got %s, want 1", got)
+		}
+		switch fault {
+		case "hung reads":
+			z.follower.Disk().SetReadLatency(6 * time.Second)
+			z.publish(records, size)
+			z.awaitRecords(r, 5*time.Second)
+			z.follower.Disk().Heal()
+			time.Sleep(6 * time.Second) // the abandoned read returns
+			return
+		case "killed":
+			z.follower.Kill()
+			z.load.client = z.leader.Client()
+			z.publish(records, size)
+			z.awaitRecords(r, time.Minute)
+			return
 		}
 		z.c.Net.Cut(z.follower.Name, z.leader.Name)
 		z.c.Net.Cut(z.follower.Name, z.other.Name)

@@ -57,6 +57,9 @@ func (r *Reader) follow(ctx context.Context, st *stream.Stream) bool {
 // OnFollower reports whether the last result of Shard is a follower that is still readable.
 func (r *Reader) OnFollower() bool { return r.period != nil && !r.period.Ended() }
 
+// Following returns the period of the last result of Shard, or nil if that is not a follower.
+func (r *Reader) Following() *stream.Following { return r.period }
+
 // AvoidFollower makes the next polls use a mirror if a follower served the last one. Call it after a failed read, because
 // the leader may send the client back.
 func (r *Reader) AvoidFollower() {

@@ -121,6 +121,7 @@ type Subscription struct {
 	// OutOfZone is set by the protocol if a follower in the subscriber's zone may become readable.
 	OutOfZone bool
 
+	origin   *origin // nil unless ReplacesProxy
 	egress   *egress.Conn
 	position int // 1 + the index in Service.checked, or 0; guarded by its mutex
 }
@@ -128,15 +129,17 @@ type Subscription struct {
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
 // are still valid, and uses a mirror if another broker leads the shard.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
-	return src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape}, nil)
+	return src.SubscribeEvents(index, stream.SubscribeOptions{Start: from, Shape: shape}, false)
 }
 
-// SubscribeGated is like Subscribe, for a subscription whose writer is an egress.Gate.
-func (src *Source) SubscribeGated(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
-	return src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape, Seals: true}, nil)
+// SubscribeEvents is like Subscribe. With mayFollow it prefers a readable local follower to a mirror, and the caller must
+// subscribe again after an end for which MustContinue is true. o.Seals requires a writer that is an egress.Gate.
+func (src *Source) SubscribeEvents(index uint32, o stream.SubscribeOptions, mayFollow bool) (*Subscription, error) {
+	o.Offsets, o.Lagged = true, true
+	return src.subscribe(index, o, nil, mayFollow)
 }
 
-func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
+func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch, mayFollow bool) (*Subscription, error) {
 	svc := src.opened.conn.svc
 	if svc.Draining() { // checked first, so that a shutdown is reported instead of a lookup error
 		return nil, DrainingError()
@@ -152,14 +155,19 @@ func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch) 
 		svc.RefreshShards(st.Name)
 		return nil, notServedError(&stream.Elsewhere{Reason: wire.ReasonShardsMismatch})
 	}
-	at, err := src.opened.conn.Resolve(st, index, func(string) bool { return true })
+	always := func(string) bool { return true }
+	if mayFollow {
+		if sub := src.RegisterInsteadOfProxying(st, index, o, always); sub != nil {
+			return sub, nil
+		}
+	}
+	at, err := src.opened.conn.Resolve(st, index, always)
 	if err != nil {
 		return nil, err
 	}
 	if at.Shard == nil {
 		return nil, notServedError(at.Leader)
 	}
-	o.Offsets, o.Lagged = true, true
 	sub, err := src.Register(&at, o, w)
 	if errors.Is(err, stream.ErrNotLeader) {
 		return nil, notServedError(at.NewLeader())
@@ -167,8 +175,8 @@ func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch) 
 	return sub, err
 }
 
-// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It overwrites o.ID,
-// o.Conn and o.Principal. w is nil unless the request was a cache watch. The error may be a *stream.Error, a
+// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It overwrites o.Conn,
+// o.Principal and an o.ID of 0. w is nil unless the request was a cache watch. The error may be a *stream.Error, a
 // *stream.CursorError or stream.ErrNotLeader.
 func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
 	a := src.access()
@@ -181,7 +189,7 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 	if e := checkSelection(&a.target, a.keys, o.Start.Last()); e != nil {
 		return nil, e
 	}
-	o.ID, o.Conn = a.conn.svc.subscriptionIDs.Add(1), a.conn.Remote
+	o.ID, o.Conn = cmp.Or(o.ID, a.conn.svc.subscriptionIDs.Add(1)), a.conn.Remote
 	o.Principal = principalLabel(a.principal.Tenant, a.principal.Subject)
 	if a.target.Cache {
 		return a.registerChangeLog(at, o, w)
@@ -229,7 +237,7 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 		at, err = p.Prepare(ctx, o.Start)
 	}
 	o.Start = wire.Start{Kind: wire.StartOffset, Offset: at.Offset, Horizon: cmp.Or(at.Horizon, o.Start.Horizon)}
-	o.Live, o.Skipped = at.Live, at.Skipped
+	o.Live, o.Skipped = at.Live, o.Skipped+at.Skipped
 	return err
 }
 

@@ -79,7 +79,12 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 			return nil, err
 		}
 	}
-	offset, err := offsetOfLast(c.ctx, at.Shard, o.Keys, n, mark)
+	searching := o.Following.Bind(c.ctx)
+	if o.Following != nil {
+		searching, cancel = context.WithTimeout(searching, followerSearchTimeout)
+		defer cancel()
+	}
+	offset, err := offsetOfLast(searching, at.Shard, o.Keys, n, mark)
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +105,9 @@ func (c *Conn) subscribeAtFound(at *Location, o stream.SubscribeOptions, offset,
 // lastSearchTimeout limits a search for the last matching records, which scans the shard unless it can use an index.
 // It is below a relay's timeout for upstream requests, so that the relay can tell a slow search from an outage.
 const lastSearchTimeout = 5 * time.Second
+
+// followerSearchTimeout leaves time to repeat a slow search at the leader before the client's request times out.
+const followerSearchTimeout = time.Second
 
 var errLastSearch = errors.New("the search for the last matching records timed out; start at an offset or a time, or name exact keys")
 

@@ -16,7 +16,7 @@ func (s *Session) WatchSource(src *Source, index uint32, from wire.Start, shape 
 	}}
 	w.scanCall = s.NewCall(Handlers[w.scan.MessageType()], &w.scan, 0)
 	w.scanCall.LeaderWait = 0 // the caller retries
-	sub, err := src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape}, w)
+	sub, err := src.subscribe(index, stream.SubscribeOptions{Start: from, Shape: shape, Offsets: true, Lagged: true}, w, false)
 	if err != nil {
 		w.Release()
 		return nil, nil, err

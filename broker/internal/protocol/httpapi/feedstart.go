@@ -45,6 +45,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	if filtered {
 		history, historyKnown = f.request.shardHistory(st)
 	}
+	f.readsPages = len(history) > 0 && !f.plan.reader.Layout().Routed // orderHistory may select a merge
 	subs, errs := make([]*subscription, shards), make([]error, len(openings))
 	for i, o := range openings {
 		f.tasks.Go(func() {
@@ -147,6 +148,7 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 	if f.since != nil {
 		err = r.LocateTime(f.startAtSince)
 	} else {
+		f.readsPages = true
 		err = r.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return f.findLast(r.Layout(), shard, n) })
 	}
 	for i := range f.from {

@@ -41,6 +41,7 @@ type follower struct {
 	recreated   bool                // whether the requested position is in an earlier stream with the same name
 	restored    bool                // whether the stream was restored from a backup
 	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
+	readsPages  bool                // whether page reads depend on the subscriptions' offsets, so that both must use a mirror
 	plan        *feedPlan           // nil if the response reads one shard or a cache
 	postponed   []shardplan.Opening // the shards that were unavailable when the response began
 	merge       *wire.Merge         // replaces turns if the stream has gained shards and is not Routed
@@ -131,18 +132,15 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 	var sub subscription
 	var err error
 	src := &f.request.source
-	subscribe := src.Subscribe
-	if f.plan != nil {
-		subscribe = src.SubscribeGated
-	}
-	switch {
-	case f.keys != nil:
+	if f.keys != nil {
 		shape := changeShape{shard, f.tag, *f.keys}
 		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
-	case f.asJSON:
-		sub.Subscription, err = subscribe(shard, from, jsonShape{shard, f.tag})
-	default:
-		sub.Subscription, err = subscribe(shard, from, textShape{f.tag})
+	} else {
+		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil}
+		if f.asJSON {
+			o.Shape = jsonShape{shard, f.tag}
+		}
+		sub.Subscription, err = src.SubscribeEvents(shard, o, !f.readsPages)
 	}
 	if err != nil {
 		return nil, err
@@ -281,6 +279,9 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 		}
 		if end.Reason == stream.EndDeleted { // any other end resumes the shard with the same turn, or ends the response
 			w.turn.reached(math.MaxUint64)
+		}
+		if sub.MustContinue(end) {
+			end.Reason = stream.EndMoved
 		}
 		f.handleEnd(i, end, wire.StartAt(end.Next))
 	})

@@ -68,6 +68,7 @@ var _ = handle(0, 4, (*conn).apiVersions).allowBeforeAuth(4 << 10)
 func (c *conn) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	c.requeriesStale = requeriesStalePartitions(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	c.codecs = codecsOf(req.ClientSoftwareName, req.ClientSoftwareVersion)
+	c.isFranzGo = req.ClientSoftwareName == "kgo"
 	c.pipeline.Overlapping = req.ClientSoftwareName == "apache-kafka-java"
 	return supportedVersions()
 }

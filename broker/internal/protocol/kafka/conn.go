@@ -69,6 +69,7 @@ type conn struct {
 
 	requeriesStale bool     // the result of requeriesStalePartitions
 	codecs         codecSet // the result of codecsOf
+	isFranzGo      bool
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 	longPoll          *longPoll     // nil until the first fetch

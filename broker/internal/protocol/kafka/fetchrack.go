@@ -1,6 +1,11 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kerr"
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // zone returns the consumer's client.rack. It is empty while partitions take turns, because a follower would have to admit
 // each of them again in every fetch.
@@ -34,6 +39,24 @@ func (f *fetch) handBack() {
 			p.preferred = view.fallback(leader.NodeID, f.c.svc.MayFollow(st, uint32(p.index), f.rack))
 		}
 	}
+}
+
+// substitutes returns Metadata entries that give each unreachable broker's ID the address of a reachable one. franz-go keeps
+// fetching from a preferred replica's ID until the partition's leader or epoch changes, but it does adopt a new address.
+// A request for no topics lists the brokers for a tool, and gets no substitutes.
+func (c *conn) substitutes(req *kmsg.MetadataRequest, v *clusterView) (entries []kmsg.MetadataResponseBroker) {
+	if !c.srv.cfg.FollowerFetching || !c.isFranzGo || req.Topics != nil && len(req.Topics) == 0 {
+		return nil
+	}
+	listed := v.all()
+	for _, node := range v.Nodes {
+		id := brokerID(node.Addr)
+		if node.Addr != "" && node.Zone != "" && !slices.ContainsFunc(listed, func(b broker) bool { return b.id == id }) {
+			entries = append(entries, kmsg.MetadataResponseBroker{NodeID: id, Host: listed[0].host, Port: listed[0].port})
+			listed = append(listed, broker{id: id})
+		}
+	}
+	return entries
 }
 
 // fallback returns the ID of the leader or, if that is unknown, of another broker that can proxy. It prefers brokers that

@@ -24,15 +24,17 @@ type storedRead struct {
 
 // readStored returns the batches from o.From on, of which the first may start earlier. It stops at o.End once it has
 // any record. It returns none if the log cannot be read, because Shard.Read reports errors and requests repairs.
-func (c *conn) readStored(log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) ([]*encodedBatch, error) {
+func (c *conn) readStored(period *stream.Following, log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) ([]*encodedBatch, error) {
 	for {
 		cost, err := c.reserveRead(o)
 		if err != nil {
 			return nil, err
 		}
 		r := storedRead{key: key, oldest: bounds.Oldest, next: o.From, bytesLeft: o.MaxBytes}
-		r.read(log, o, bounds.End)
-		c.session.ReleaseRequest(cost)
+		err = period.ReadLog(func() { r.read(log, o, bounds.End) })
+		if c.session.ReleaseRequest(cost); err != nil {
+			return nil, err
+		}
 		if len(r.batches) > 0 || r.need == 0 {
 			return r.batches, nil
 		}

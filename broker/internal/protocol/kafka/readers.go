@@ -202,7 +202,7 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 	if !r.OnFollower() && !r.shard.Leads() {
 		return stream.Bounds{}, errorf(kerr.NotLeaderForPartition, "the shard's leader has changed")
 	}
-	b, err := r.shard.Bounds(ctx)
+	b, err := r.shard.Bounds(r.Following().Bind(ctx))
 	if err != nil {
 		return b, err
 	}
@@ -233,7 +233,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 			o.End = min(o.End, end)
 		}
 		if log := r.shard.CompressedLog(); log != nil {
-			if batches, err := c.readStored(log, key, o, b); len(batches) > 0 || err != nil {
+			if batches, err := c.readStored(r.Following(), log, key, o, b); len(batches) > 0 || err != nil {
 				return c.countEncoded(batches), err
 			}
 		}
@@ -243,6 +243,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 		}
 		defer c.session.ReleaseRequest(cost)
 		o.Batches = &stream.PageBatches{ExtraBytes: encodedBatchBytes}
+		ctx := r.Following().Bind(ctx)
 		records, next, err := r.shard.Read(ctx, o)
 		if err == nil && len(records) == 0 && next > offset && next < b.End { // only skipped offsets precede the cached batch
 			o.End, o.MaxRecords = b.End, 1

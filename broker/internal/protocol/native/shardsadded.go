@@ -58,16 +58,16 @@ func localShards(st *stream.Stream) (shards []uint32) {
 	return shards
 }
 
-// endOnAddedShards ends sub with an error when shards are added, if the client does not support resharding and would
+// endOnAddedShards ends a subscription with an error when shards are added, if the client does not support resharding and would
 // silently miss their records. One error is enough, so only its subscription to shard 0 ends. A client that does not
 // read all of this broker's shards has selected its shards deliberately, so its subscriptions continue.
-func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) (stop func()) {
+func (s *session) endOnAddedShards(st *stream.Stream, shard uint32, end func(stream.EndReason, *wire.ErrorMsg)) (stop func()) {
 	svc, fixed := s.svc, &s.conn.Protocol.fixed // the callbacks outlive the session, so they must not reference s
 	if svc.Watch == nil || s.Offer.FeaturesHi.Has(wire.FeatureHiResharding) {
 		return func() {}
 	}
 	host, _, _ := net.SplitHostPort(s.conn.Remote) // a remote address always has a port
-	key := fixedSubscription{fixedSubscriber{st.Name, host, s.Principal().Subject}, sub.Info().Shard}
+	key := fixedSubscription{fixedSubscriber{st.Name, host, s.Principal().Subject}, shard}
 	fixed.add(key, 1)
 	if key.shard != 0 {
 		return func() { fixed.add(key, -1) }
@@ -79,7 +79,7 @@ func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) 
 	check := func(now *stream.Stream) {
 		grew := now.Incarnation == st.Incarnation && len(now.Places()) > len(st.Places())
 		if grew && fixed.readsAll(key.fixedSubscriber, localShards(st)) {
-			sub.StopWithError(stream.EndShardsAdded, notice)
+			end(stream.EndShardsAdded, notice)
 		}
 	}
 	unwatch := svc.Watch(st.Name, check)

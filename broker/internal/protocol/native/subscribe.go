@@ -29,8 +29,11 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 		sub.Cancel()
 		return s.respond(nil, e)
 	}
-	unwatch := s.endOnAddedShards(st, sub.Subscription)
-	ended := resetIfStuck(sub.Following(), out)
+	if sub.ReplacesProxy() {
+		s.startProxied(st, sub, out, s.subscribedResponse(m, st, sub))
+		return nil
+	}
+	unwatch := s.endOnAddedShards(st, sub.Info().Shard, sub.StopWithError)
 	var writer egress.Writer = out
 	var response wire.Message
 	if watch == nil {
@@ -39,7 +42,6 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 		writer, response = &watchWriter{out, watch, s.Offer.Features.Has(wire.FeatureShardMoved)}, &watch.Started
 	}
 	sub.Start(writer, func() { _ = s.respond(response, nil) }, func(stream.End) {
-		ended()
 		unwatch()
 		watch.Release()
 	})
@@ -71,10 +73,11 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 		err = s.conn.AwaitNewShard(st, index)
 	}
 	if err == nil {
-		if sub := s.followInsteadOfProxying(&src, st, index, m); sub != nil {
+		proxied := func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() }
+		if sub := src.RegisterInsteadOfProxying(st, index, s.subscribeOptions(m), proxied); sub != nil {
 			return sub, st, nil
 		}
-		at, err = s.conn.Resolve(st, index, func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() })
+		at, err = s.conn.Resolve(st, index, proxied)
 	}
 	if err != nil {
 		return nil, nil, s.errorMessage(service.AsError(err))

@@ -1,0 +1,97 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/sleep"
+)
+
+// Subscription.Continue retries at intervals that double between these limits.
+const minContinueDelay, maxContinueDelay = 10 * time.Millisecond, 500 * time.Millisecond
+
+var errLowerHorizon = errors.New("the subscriber must resume itself to receive a lower horizon")
+
+// origin is the shard of a subscriber that cannot be redirected.
+type origin struct {
+	src         *Source
+	incarnation string
+	index       uint32
+}
+
+// RegisterInsteadOfProxying is like RegisterOnFollower, for a subscriber that Conn.Resolve would serve from a mirror. The
+// caller must use that mirror if the result is nil.
+func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o stream.SubscribeOptions, useMirror func(leader string) bool) (sub *Subscription) {
+	c := src.opened.conn
+	if st.Durability != stream.Quorum || src.opened.target.Cache {
+		return nil
+	}
+	at, err := c.Resolve(st, index, nil)
+	if err != nil || at.Shard != nil || at.Leader.NodeID == "" || !useMirror(at.Leader.NodeID) {
+		return nil
+	}
+	if c.admissions.try(func() { sub = src.RegisterOnFollower(at, o) }); sub != nil {
+		sub.origin = &origin{src, st.Incarnation, index}
+	}
+	return sub
+}
+
+// ReplacesProxy reports whether the subscription is a result of RegisterInsteadOfProxying or Continue.
+func (sub *Subscription) ReplacesProxy() bool { return sub.origin != nil }
+
+// MustContinue reports whether an end concerns only the local replica, so that a proxied subscriber must not notice it.
+func (sub *Subscription) MustContinue(end stream.End) bool {
+	switch end.Reason {
+	case stream.EndMoved, stream.EndDeposed:
+		return sub.ReplacesProxy() && !sub.Shard().IsMirror()
+	case stream.EndTooOld, stream.EndCorrupt, stream.EndFailed, stream.EndShutdown:
+		return sub.ReplacesProxy() && sub.Following() != nil
+	default:
+		return false
+	}
+}
+
+// DelayClose makes Close wait until release is called. It covers the time between a subscription and its continuation.
+func (c *Conn) DelayClose() (release func()) {
+	c.feeders.Add(1)
+	return c.feeders.Done
+}
+
+// Continue returns a subscription with the same ID at the cursor of sub, for whose end MustContinue was true. Like a mirror,
+// it waits for a leader until ctx ends. The error has wire.CodeNotFound if the stream was deleted.
+func (sub *Subscription) Continue(ctx context.Context) (*Subscription, error) {
+	for delays := sleep.Doubling(minContinueDelay, maxContinueDelay); ; {
+		if err := sleep.For(ctx, sleep.Jitter(delays.NextBackOff())); err != nil {
+			return nil, err
+		}
+		next, err := sub.tryContinue()
+		if e, ok := errors.AsType[*stream.Error](err); !ok || e.Retry == wire.RetryFatal || e.Code != wire.CodeShardUnavailable && e.Code != wire.CodeOverloaded {
+			return next, err
+		}
+	}
+}
+
+func (sub *Subscription) tryContinue() (*Subscription, error) {
+	from := sub.origin
+	o, sentSeal := sub.Continuation()
+	next, err := from.src.subscribe(from.index, o, nil, true)
+	if st, lookupErr := from.src.Stream(); lookupErr != nil {
+		err = lookupErr
+	} else if st.Incarnation != from.incarnation {
+		err = Errorf(wire.CodeNotFound, "stream %s was deleted", st.Name)
+	} else if err == nil && max(next.Horizon().Offset(), o.Start.Offset) < sub.Horizon().Offset() {
+		err = errLowerHorizon
+	}
+	if err != nil {
+		if next != nil {
+			next.Cancel()
+		}
+		return nil, err
+	}
+	next.origin = from
+	next.SealSent(sentSeal)
+	return next, nil
+}

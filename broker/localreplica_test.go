@@ -1,0 +1,238 @@
+package broker_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/wstest"
+)
+
+// localReaders are subscribers of a Quorum stream that can reach only broker a, which follows z. None of them reconnects.
+type localReaders struct {
+	*hiddenCluster
+
+	writer  *client.Client
+	records []string // each payload starts with its key, which is x or y
+	readers []*localReader
+}
+
+type localReader struct {
+	name, key string
+	next      func() (payload string, err error)
+	position  int // in localReaders.records
+}
+
+func simulateLocalReaders(t *testing.T, spec admin.StreamSpec, test func(*testing.T, *localReaders)) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := &localReaders{hiddenCluster: newHiddenCluster(t, withHTTP, func(cfg *broker.Config) { cfg.Cluster.Groups = 1 })}
+		spec.Name, spec.Durability = named("s"), "Quorum"
+		_, _, err := c.a.Broker().Admin().CreateStream(bounded(t), spec, "")
+		testkit.Must(t, err)
+		c.lead(c.z)
+		c.writer = c.b.Client()
+		test(t, c)
+	})
+}
+
+func (c *localReaders) publish(keys ...string) {
+	c.t.Helper()
+	for _, key := range keys {
+		payload := fmt.Sprint(key, len(c.records))
+		_, err := c.writer.Publish(bounded(c.t), streamOf("s"), client.Message{Key: []byte(key), Payload: []byte(payload)})
+		testkit.Must(c.t, err)
+		c.records = append(c.records, payload)
+	}
+}
+
+func (c *localReaders) socketEvents(path, id string) *ssetest.Reader {
+	request := wstest.Request{Op: "GET", Path: socketStream + path, Headers: map[string]string{"Last-Event-ID": id}}
+	return ssetest.NewReader(openWebSocket(c.t, c.Cluster, c.a).Start(request))
+}
+
+// open adds a filtered and an unfiltered subscriber of each protocol.
+func (c *localReaders) open() {
+	through := c.client()
+	for _, key := range []string{"", "x"} {
+		cfg, path := client.SubscribeConfig{Start: client.Earliest(), NoReconnect: true}, "events?from=earliest"
+		if key != "" {
+			cfg.Keys, path = client.Keys(key), path+"&key="+key
+		}
+		sub, err := through.Subscribe(bounded(c.t), streamOf("s"), cfg)
+		testkit.Must(c.t, err)
+		c.readers = append(c.readers, &localReader{name: "native", key: key, next: func() (string, error) {
+			e, err := sub.Next(bounded(c.t))
+			if e.Gap != 0 {
+				return "gap", err
+			}
+			return string(e.Payload), err
+		}})
+		sse := ssetest.NewReader(httpRequest(c.t, c.Cluster, c.a, "GET", path, "", ""))
+		for name, events := range map[string]*ssetest.Reader{"SSE": sse, "WebSocket": c.socketEvents(path, "")} {
+			wantSocketEvent(c.t, events, "start", "")
+			c.readers = append(c.readers, &localReader{name: name, key: key, next: func() (string, error) {
+				e, err := events.Next()
+				return e.Type + e.Data, err
+			}})
+		}
+	}
+}
+
+// round publishes records and verifies that all subscribers have received theirs. The last one matches no filter.
+func (c *localReaders) round() {
+	c.t.Helper()
+	c.publish("x", "y")
+	for _, r := range c.readers {
+		for ; r.position < len(c.records); r.position++ {
+			if want := c.records[r.position]; r.key == "" || r.key == want[:1] {
+				if got, err := r.next(); err != nil || got != want {
+					c.t.Fatalf("next %s record with filter %q: got %q, %v; want %q", r.name, r.key, got, err, want)
+				}
+			}
+		}
+	}
+}
+
+func (c *localReaders) wantOnFollower(want int) {
+	c.t.Helper()
+	if got := cleanedShard(c.a.Broker()).SubscriptionCount(); got != want {
+		c.t.Fatalf("subscriptions of the local replica: got %d, want %d", got, want)
+	}
+}
+
+func (c *localReaders) isolate() {
+	c.Net.Cut("a", "b")
+	c.Net.Cut("a", "z")
+	time.Sleep(2 * time.Second)
+	c.wantOnFollower(0)
+}
+
+func (c *localReaders) block() {
+	_, err := c.z.Broker().Admin().UpdateStream(bounded(c.t), named("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "Block"}})
+	testkit.Must(c.t, err)
+}
+
+func TestLocalReplicaSubscribersContinue(t *testing.T) {
+	for name, fail := range map[string]func(*localReaders){
+		"moved and killed leader": func(c *localReaders) {
+			for _, leader := range []string{"a", "z"} {
+				c.lead(c.Node(leader))
+				c.round()
+			}
+			c.z.Kill()
+			time.Sleep(5 * time.Second)
+			c.wantOnFollower(len(c.readers))
+		},
+		"isolation": func(c *localReaders) {
+			c.isolate()
+			c.publish("x")
+			c.Net.HealAll()
+		},
+		"Block after control records": func(c *localReaders) {
+			c.lead(c.b)
+			time.Sleep(time.Second)
+			c.block()
+			c.open()
+			c.wantOnFollower(0)
+		},
+		"hung reads": func(c *localReaders) {
+			c.a.Disk().SetReadLatency(10 * time.Second)
+			began := time.Now()
+			c.open()
+			if c.round(); time.Since(began) >= 10*time.Second {
+				c.t.Errorf("read the history: got it after %v of simulated time, want it before the disk responds", time.Since(began))
+			}
+			c.wantOnFollower(0)
+			c.a.Disk().SetReadLatency(0)
+			time.Sleep(10 * time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
+				c.publish("x", "y")
+				c.open()
+				c.round()
+				c.wantOnFollower(len(c.readers))
+				if _, proxies := c.subscribers(c.z); proxies != 0 {
+					t.Errorf("subscriptions of brokers at the leader: got %d, want 0", proxies)
+				}
+				fail(c)
+				c.round()
+			})
+		})
+	}
+}
+
+func TestLocalReplicaSubscriberLearnsOfADeletionWhileItWaits(t *testing.T) {
+	simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
+		c.open()
+		c.round()
+		c.isolate()
+		testkit.Must(t, c.z.Broker().Admin().DeleteStream(bounded(t), named("s")))
+		c.Net.HealAll()
+		if got, err := c.readers[0].next(); !errors.Is(err, io.EOF) {
+			t.Errorf("next record: got %q, %v; want EOF", got, err)
+		}
+	})
+}
+
+func TestLocalReplicaAppliesRetention(t *testing.T) {
+	spec := admin.StreamSpec{Retention: admin.Retention{MaxAge: admin.Duration(3 * time.Second)}}
+	simulateLocalReaders(t, spec, func(t *testing.T, c *localReaders) {
+		c.open()
+		c.round()
+		first, err := c.socketEvents("events?from=earliest", "").Next()
+		testkit.Must(t, err)
+		leader := cleanedShard(c.z.Broker())
+		testkit.Eventually(t, "the records expire", func() bool { return leader.Oldest() == leader.Mark() })
+		old, resumed := len(c.readers), c.socketEvents("events", first.ID)
+		wantSocketEvent(t, resumed, "start", "")
+		wantSocketEvent(t, resumed, "gap", `"from":0`)
+		c.open()
+		for _, r := range c.readers[old:] {
+			r.position = len(c.records)
+		}
+		c.wantOnFollower(len(c.readers) + 2)
+		c.a.Disk().SetSyncLatency(3 * time.Second) // the idle filters' cursors are below the oldest offset
+		c.round()
+		c.a.Disk().Heal()
+		c.AwaitInSync()
+	})
+}
+
+func TestLocalReplicaReportsExpiredTombstones(t *testing.T) {
+	spec := admin.StreamSpec{Compaction: eagerCompaction()}
+	spec.Compaction.TombstoneLifetime = admin.Duration(time.Second)
+	simulateLocalReaders(t, spec, func(t *testing.T, c *localReaders) {
+		c.publish("x", "y")
+		before, err := c.socketEvents("events", "").Next()
+		testkit.Must(t, err)
+		_, err = c.writer.Publish(bounded(t), streamOf("s"), client.Message{Key: []byte("x"), Tombstone: true})
+		testkit.Must(t, err)
+		end := cleanedShard(c.z.Broker()).Mark()
+		c.publish("y")
+		testkit.Eventually(t, "the tombstone expires", func() bool {
+			return min(cleanedShard(c.a.Broker()).Purged(), cleanedShard(c.z.Broker()).Purged()) >= end
+		})
+		sse := ssetest.NewReader(httpRequest(t, c.Cluster, c.a, "GET", "events", "", before.ID))
+		for _, events := range []*ssetest.Reader{sse, c.socketEvents("events", before.ID)} {
+			wantSocketEvent(t, events, "start", "")
+			wantSocketEvent(t, events, "gap", "purged")
+			wantSocketEvent(t, events, "", "y2")
+		}
+		c.records = c.records[2:]
+		c.open()
+		c.round()
+		c.wantOnFollower(len(c.readers) + 3)
+		c.block()
+		c.round()
+	})
+}
