@@ -27,6 +27,7 @@ type backfill struct {
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
 	rebuild bool   // whether the log is corrupt and must be replaced
+	inPlace bool   // whether a corrupt log is emptied first, because a second copy does not fit
 	sender  string // see Group.sources
 	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
 	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If the field
@@ -54,8 +55,12 @@ func (f *backfill) run(ctx context.Context) error {
 	}
 	defer f.s.PauseCleaning()()
 	defer f.unstage()
-	err := errNoRecords
-	for _, node := range f.s.g.sources(f.sender) {
+	return f.tryPeers(ctx, f.s.g.sources(f.sender))
+}
+
+func (f *backfill) tryPeers(ctx context.Context, nodes []string) error {
+	err, confirmed := errNoRecords, 0
+	for _, node := range nodes {
 		if err = f.completeFrom(ctx, node); err == nil {
 			f.s.g.preferSource(node)
 			return nil
@@ -64,8 +69,19 @@ func (f *backfill) run(ctx context.Context) error {
 		if ctx.Err() != nil || f.s.dropped.Load() {
 			break
 		}
+		if f.rebuild && !f.inPlace && errors.Is(err, errNoSpaceForCopy) { // the peer has offered the records
+			// Waiting for space could stall the whole group, so rely on a majority's copies.
+			if confirmed++; confirmed == min((len(nodes)+1)/2+1, len(nodes)) {
+				f.inPlace = true
+				return f.tryPeers(ctx, nodes)
+			}
+		}
 	}
-	if f.resetCount > 0 && f.s.repairCause() == nil { // an install can leave the log shorter than it was
+	if confirmed > 0 {
+		err = fmt.Errorf("%w, and no majority has confirmed the records: %w", errNoSpaceForCopy, err)
+	}
+	// An install can leave the log shorter than it was, and an emptied log is incomplete instead of corrupt.
+	if f.resetCount > 0 && (f.s.repairCause() == nil || f.inPlace && !f.rebuild) {
 		f.s.checkLog()
 	}
 	return err
@@ -257,7 +273,7 @@ func (f *backfill) reset(base uint64) error {
 	if f.s.log.Err() != nil { // intact records can follow the corruption
 		end = f.upTo
 	}
-	if base < end && (f.staged != nil || f.rebuild && f.s.g.cfg.StateDir != nil) {
+	if base < end && (f.staged != nil || f.rebuild && !f.inPlace && f.s.g.cfg.StateDir != nil) {
 		return f.stage(base)
 	}
 	f.unstage()

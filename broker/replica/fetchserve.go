@@ -110,7 +110,11 @@ func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 			p.status = statusUnreadable
 			g.cfg.Log.Warn("failed to read records requested by another broker", "shard", s.key, "from", q.from, "err", err)
 		}
-		p.addPlaceholder(q.from, new(s.log.Stats()))
+		if len(p.records) == 0 {
+			s.positionMu.Lock() // the end and the time must belong to the same record
+			p.addPlaceholder(q.from, new(s.log.Stats()))
+			s.positionMu.Unlock()
+		}
 	}
 	g.cfg.Metrics.Sent(len(frames))
 	return p.append(out), frames

@@ -87,7 +87,8 @@ func (g *Group) repairOne(s *shard) error {
 }
 
 // repair fetches lost state and the records that the log lacks, or all records if the log is corrupt. It discards
-// no record until its replacement is stored. The caller must hold s.mu.
+// no record until its replacement is stored or, without space for that, a majority has it.
+// The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
 	err := s.repairCause()
 	if err == nil {

@@ -51,12 +51,12 @@ func TestCorruptLogSurvivesAFailedRepair(t *testing.T) {
 			if err := k.g.repairOne(k.g.find(s.key)); err == nil || !retained() {
 				t.Fatalf("repair that loses its sources: got %v and retained %t, want an error and true", err, retained())
 			}
-			s.dials.Store(math.MaxInt64)
+			s.dials.Store(1)
 			s.noSpace.Store(true)
 			if err := k.g.repairOne(k.g.find(s.key)); err == nil || !strings.Contains(err.Error(), "lacks space") || !retained() {
-				t.Fatalf("repair without space: got %v and retained %t, want an error about space and true", err, retained())
+				t.Fatalf("repair without space or a majority: got %v and retained %t, want an error about space and true", err, retained())
 			}
-			s.noSpace.Store(false)
+			s.dials.Store(math.MaxInt64)
 			s.checkTable(k)
 		})
 	}

@@ -16,6 +16,8 @@ import (
 // stagedSyncBytes limits the unsynced data of a stagedCopy, which would otherwise delay the syncs of appends.
 const stagedSyncBytes = 4 << 20
 
+var errNoSpaceForCopy = errors.New("the disk lacks space for a copy")
+
 // stagedCopy is a file of fetched pages that will replace an outdated or corrupt log. The log stays until the file is
 // complete, because it becomes the last copy of its records if the source is lost.
 type stagedCopy struct {
@@ -44,7 +46,7 @@ func (c *stagedCopy) checkSpace(s *shard, n int64) error {
 	size := c.size + n
 	need := n + max(size-s.log.Stats().Bytes, 0) + min(size, maxMargin)
 	if fits := s.g.cfg.Fits; fits != nil && !fits(need) {
-		return fmt.Errorf("the disk lacks space for a copy of at least %d bytes; free space or enlarge the volume", size)
+		return fmt.Errorf("%w of at least %d bytes; free space or enlarge the volume", errNoSpaceForCopy, size)
 	}
 	return nil
 }
