@@ -90,6 +90,9 @@ func (l *Log) append(recs []Record, logged bool) error {
 		at = w.seg.indexRecord(&recs[i], at, l.cfg.IndexEvery)
 		l.addGap(&recs[i])
 	}
+	if l.cfg.NoteTimestamps {
+		l.noteTimestamps(recs, size)
+	}
 	w.seg.end.Store(at)
 	l.newestTime.Store(max(l.newestTime.Load(), w.seg.idx.newest))
 	l.next.Store(next)

@@ -40,6 +40,10 @@ const (
 type Config struct {
 	FS  vfs.FS // defaults to vfs.OS
 	Dir string // the log's own directory; created if missing
+	// DirDurable means that the caller has durably created Dir, so the log does not sync the directories above it.
+	DirDurable bool
+	// NoteTimestamps makes appends collect the summaries that Log.SkipAppended uses.
+	NoteTimestamps bool
 
 	// SegmentBytes is the size at which a segment rolls, 64 MiB by default. If MaxBytes is set, the size is at most an
 	// eighth of MaxBytes or 64 KiB, whichever is larger. An append is never split, so a large one can exceed the size.

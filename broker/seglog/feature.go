@@ -42,18 +42,28 @@ func (l *Log) Require(f Feature) error {
 		return nil
 	}
 	if l.active.Load() == nil { // Open may have failed to create the directory because the disk was full
-		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
-			return l.wrapNonFatal("create directory", err)
+		if err := l.createDir(); err != nil {
+			return err
 		}
 	}
-	b := encodeSegmentHeader(segmentHeader{base: f.base(), incarnation: l.cfg.Incarnation})
-	binary.BigEndian.PutUint16(b[8:], markerVersion)
-	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
-	if err := vfs.WriteFileAtomic(l.fs, l.path(f.base(), segmentSuffix), b, filePerm); err != nil {
+	if err := l.writeMarker(f); err != nil {
 		return l.wrapNonFatal("write feature marker", err)
 	}
 	l.features[f].Store(true)
 	return nil
+}
+
+func (l *Log) writeMarker(f Feature) error {
+	path := l.path(f.base(), segmentSuffix)
+	// One offset commit can mark thousands of logs, and a link needs neither an inode nor a data sync. Releases check a
+	// header's version before its base offset. Some file systems have no links.
+	if f == FeatureState && l.Requires(FeatureMetadata) && l.fs.Link(l.path(FeatureMetadata.base(), segmentSuffix), path) == nil {
+		return l.fs.SyncDir(l.cfg.Dir)
+	}
+	b := encodeSegmentHeader(segmentHeader{base: f.base(), incarnation: l.cfg.Incarnation})
+	binary.BigEndian.PutUint16(b[8:], markerVersion)
+	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
+	return vfs.WriteFileAtomic(l.fs, path, b, filePerm)
 }
 
 // Requires reports whether the log in dir, which need not be open, is marked as using f.

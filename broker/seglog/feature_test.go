@@ -61,3 +61,27 @@ func TestFirstWriteCreatesTheDirectory(t *testing.T) {
 		})
 	}
 }
+
+func TestLinkedStateMarkerIsDurableAndPreventsOpening(t *testing.T) {
+	for name, fault := range map[string]faultfs.Fault{
+		"linked":      {Op: faultfs.OpOpen, Name: faultfs.HasSuffix(".log.tmp"), Times: -1},
+		"no links":    {Op: faultfs.OpLink, Err: syscall.EPERM, Times: -1},
+		"failed sync": {Op: faultfs.OpSyncDir, Err: syscall.ENOSPC},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisk(t)
+			l, _ := mustOpen(t, d.config())
+			testkit.Must(t, l.Require(FeatureMetadata))
+			d.fs.Inject(fault)
+			if err := l.Require(FeatureState); (err != nil) != (name == "failed sync") {
+				t.Fatalf("Require: got %v, want an error only after a failed sync", err)
+			}
+			testkit.Must(t, l.Require(FeatureState))
+			cfg := d.crash(faultfs.Drop, 1).config()
+			testkit.Must(t, cfg.FS.Rename(pathIn(cfg.Dir, FeatureState.base(), segmentSuffix), pathIn(cfg.Dir, featureCount.base(), segmentSuffix)))
+			if _, _, err := Open(cfg); !errors.Is(err, ErrFormat) {
+				t.Errorf("Open with the marker unknown: got %v, want ErrFormat", err)
+			}
+		})
+	}
+}

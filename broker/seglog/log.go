@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/timeindex"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/background"
 	"felix.dev/felix/internal/iolock"
@@ -74,6 +75,8 @@ type Log struct {
 	journaledSpans []offsetRange // ascending ranges that are durable in the journal but follow non-durable records
 	resetCount     uint64        // number of calls of Reset
 	closed         bool
+
+	recentTimes timeindex.Recent // guarded by mu
 
 	journalDone     func(from, next uint64, err error) // l.onJournalResult, bound once to avoid an allocation per append
 	journalInFlight atomic.Int64                       // journaled appends whose result is pending

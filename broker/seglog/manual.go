@@ -128,6 +128,7 @@ func (l *Log) clearSegments(base uint64) {
 	l.syncTarget.Store(0)
 	l.journaledSpans = nil
 	l.resetCount++
+	l.recentTimes.Clear()
 	closed := l.unfinalized
 	l.unfinalized = nil
 	l.mu.Unlock()

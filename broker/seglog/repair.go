@@ -30,8 +30,8 @@ func (l *Log) runRepair() error {
 	}
 	r := l.pendingRepair
 	if r.seg == nil {
-		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
-			return l.wrapNonFatal("create directory", err)
+		if err := l.createDir(); err != nil {
+			return err
 		}
 		if r.purge {
 			if err := l.purge(); err != nil {
@@ -92,6 +92,16 @@ func (l *Log) repairSegment(f vfs.File, r *repair) error {
 	}
 	if r.truncate || r.rewriteFrom < end {
 		return f.Datasync()
+	}
+	return nil
+}
+
+func (l *Log) createDir() error {
+	if l.cfg.DirDurable {
+		return nil
+	}
+	if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
+		return l.wrapNonFatal("create directory", err)
 	}
 	return nil
 }

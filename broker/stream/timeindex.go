@@ -121,10 +121,18 @@ func (s *Shard) isTimeIndexDue(log *seglog.Log) bool {
 // extendTimeIndex indexes records below end for one turn, and reports whether any may remain.
 func (s *Shard) extendTimeIndex(ctx context.Context, log *seglog.Log, end uint64, pace func(int, bool) error) (unfinished bool, err error) {
 	t := &s.times
-	read := func(p *timeindex.Page) (uint64, int, error) { return s.readTimestamps(ctx, log, p) }
-	for total, bytes := 0, 0; total < indexTurnBytes || total < urgentTurnBytes && t.urgent.Load(); total += bytes {
+	var bytes int // read for the last page
+	read := func(p *timeindex.Page) (next uint64, _ int, err error) {
+		if next, size, ok := log.SkipAppended(p); ok {
+			bytes = 0
+			return next, size, nil
+		}
+		next, bytes, err = s.readTimestamps(ctx, log, p)
+		return next, bytes, err
+	}
+	for total := 0; total < indexTurnBytes || total < urgentTurnBytes && t.urgent.Load(); total += bytes {
 		var done bool
-		t.use(log, func() { bytes, done, err = t.index.Extend(s.Oldest(), min(end, log.Next()), read) })
+		t.use(log, func() { _, done, err = t.index.Extend(s.Oldest(), min(end, log.Next()), read) })
 		if done || err != nil {
 			return false, err
 		}

@@ -17,6 +17,8 @@ import (
 // DirName is the name of the state directory in a shard's directory.
 const DirName = seglog.StateDirName
 
+const dirPerm = 0o750
+
 // Dir locates the state of a shard.
 type Dir struct {
 	FS vfs.FS
@@ -29,9 +31,17 @@ func (d Dir) snapshotPath() string { return filepath.Join(d.path(), "snapshot") 
 
 // Save durably replaces the snapshot. Calls must not overlap.
 func (d Dir) Save(s shardstate.Snapshot) error {
-	if err := vfs.MkdirAllSync(d.FS, d.path(), 0o750); err != nil {
+	if err := vfs.MkdirAllSync(d.FS, d.path(), dirPerm); err != nil {
 		return err
 	}
+	if err := d.replaceSnapshot(s); err != nil {
+		return err
+	}
+	return d.FS.SyncDir(d.path())
+}
+
+// replaceSnapshot atomically replaces the snapshot, which becomes durable with the next sync of the directory.
+func (d Dir) replaceSnapshot(s shardstate.Snapshot) error {
 	temp := d.snapshotPath() + vfs.TempSuffix
 	f, err := d.FS.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
 	if err != nil {
@@ -45,9 +55,8 @@ func (d Dir) Save(s shardstate.Snapshot) error {
 	}
 	if err != nil {
 		_ = d.FS.Remove(temp) // a leftover file is harmless, because the next Save truncates it
-		return err
 	}
-	return d.FS.SyncDir(d.path())
+	return err
 }
 
 // Load reads and verifies the snapshot. Use [Lost] to tell whether an error means that it is missing or corrupt.

@@ -111,6 +111,7 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 	l.flushed = flushed
 	return l.cfg.Open(seglog.Config{
 		FS: l.cfg.FS, Dir: l.cfg.path(), Incarnation: l.cfg.Incarnation, SegmentBytes: l.cfg.SegmentBytes, Prefill: true, Log: l.cfg.Log,
+		DirDurable: fresh,
 		Committed: func(uint64, error) {
 			sleep.Wake(flushed)
 		},
@@ -135,7 +136,11 @@ func (l *Log) reset(state *shardstate.State) (*seglog.Log, error) {
 	if err := l.cfg.Remove(); err != nil {
 		return nil, err
 	}
-	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: encodePosition(0)}); err != nil {
+	if err := l.createDir(); err != nil {
+		return nil, err
+	}
+	// Creating the first segment syncs the directory, and with it the snapshot's name.
+	if err := l.cfg.replaceSnapshot(shardstate.Snapshot{State: state, Position: encodePosition(0)}); err != nil {
 		return nil, err
 	}
 	log, err := l.openSegments(true)
@@ -146,6 +151,18 @@ func (l *Log) reset(state *shardstate.State) (*seglog.Log, error) {
 		return nil, errors.Join(err, log.Close())
 	}
 	return log, nil
+}
+
+// createDir durably creates the state directory. The shard's log syncs the path to its own directory before it creates
+// a segment.
+func (l *Log) createDir() error {
+	if l.cfg.Records.Stats().Segments == 0 {
+		return vfs.MkdirAllSync(l.cfg.FS, l.cfg.path(), dirPerm)
+	}
+	if err := l.cfg.FS.MkdirAll(l.cfg.path(), dirPerm); err != nil {
+		return err
+	}
+	return l.cfg.FS.SyncDir(l.cfg.Shard)
 }
 
 // Install replaces the state of a shard that is being copied to this broker. After an error or a

@@ -35,6 +35,8 @@ type Env struct {
 	StateMemory   *statemem.Pool
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
 	RedirectTime time.Duration
+	// IndexesTimestamps is set if the broker maintains time indexes in the background.
+	IndexesTimestamps bool
 
 	// Defaults for streams that do not override them.
 	Shard        stream.Config
@@ -97,7 +99,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := new(e.Spec.WithLogSettings())
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
-		First: e.NewLogOffset(i), Log: env.Log,
+		First: e.NewLogOffset(i), Log: env.Log, NoteTimestamps: env.IndexesTimestamps,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 
 		ReserveKeyIndexer: env.reserveKeyIndexer,

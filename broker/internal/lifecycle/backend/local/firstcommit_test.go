@@ -37,6 +37,24 @@ func TestShardOpensAfterFailedFirstCommitAndPowerLoss(t *testing.T) {
 	}
 }
 
+func TestFirstCommitSyncsFewDirectories(t *testing.T) {
+	disk := faultfs.New(1)
+	f := openState(t, disk, catalog.StreamSpec{})
+	defer f.stop()
+	testkit.Must(t, f.write("publish"))
+	var syncs atomic.Int64
+	disk.Inject(faultfs.Fault{Op: faultfs.OpSyncDir, Name: func(name string) bool {
+		if strings.Contains(name, "/streams") {
+			syncs.Add(1)
+		}
+		return false
+	}})
+	testkit.Must(t, f.write("cursor-1")) // without a record, which could need another marker
+	if got, limit := syncs.Load(), int64(3); got > limit {
+		t.Errorf("first commit: got %d directory syncs, want at most %d", got, limit)
+	}
+}
+
 func pathContains(part string) func(string) bool {
 	return func(name string) bool { return strings.Contains(name, part) }
 }
