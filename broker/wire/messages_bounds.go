@@ -14,7 +14,8 @@ type ShardBounds struct {
 	Offset    uint64 `json:"offset,omitempty"`
 	RequestID uint64 `json:"request_id"`
 	// SearchMillis requests the first record whose timestamp is at least this Unix time or, if it is negative, the highest.
-	// A timestamp is the producer time, or else the append time.
+	// A timestamp is the producer time, or else the append time. If Offset is not 0, a deposed leader whose committed mark
+	// has reached Offset may respond.
 	SearchMillis *int64 `json:"search_ms,omitempty"`
 }
 

@@ -36,7 +36,7 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 		InGap: c.Shard.InGap(m.Offset), Resumable: c.Shard.RemovedOnlyControl(m.Offset, b.Oldest) || m.Offset == 0 && c.startsLateAndComplete(b.Oldest),
 	}
 	if m.SearchMillis != nil {
-		match, err := c.searchTimestamp(ctx, *m.SearchMillis)
+		match, err := c.searchTimestamp(ctx, m)
 		if err != nil {
 			return nil, err
 		}
@@ -45,12 +45,15 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	return view, nil
 }
 
-// searchTimestamp runs one turn of a search.
-func (c *Call) searchTimestamp(ctx context.Context, millis int64) (wire.TimestampMatch, error) {
-	if err := c.svc.confirmMarkBelow(ctx, c.Shard, math.MaxUint64); err != nil { // a stale mark could hide the match
-		return wire.TimestampMatch{}, err
+// searchTimestamp runs one turn of a search. A stale mark could hide the match, so it confirms the mark unless the
+// request states the offset that the search must reach.
+func (c *Call) searchTimestamp(ctx context.Context, m *wire.ShardBounds) (wire.TimestampMatch, error) {
+	if m.Offset == 0 {
+		if err := c.svc.confirmMarkBelow(ctx, c.Shard, math.MaxUint64); err != nil {
+			return wire.TimestampMatch{}, err
+		}
 	}
-	return c.Shard.SearchTimestamp(ctx, millis)
+	return c.Shard.SearchTimestamp(ctx, *m.SearchMillis)
 }
 
 // startsLateAndComplete reports whether the call's shard began above offset 0, as in a recreated stream, and has lost no

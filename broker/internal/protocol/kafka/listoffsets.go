@@ -71,14 +71,13 @@ func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *km
 		return err
 	}
 	isSearch := millis >= 0 || millis == highestTimestamp
-	// A search by time does not use the bounds. It can take long, so they first show within locateTimeout whether the
-	// shard has a leader that has not been replaced.
+	// A search can take many turns. The leader is confirmed once, within locateTimeout, and each turn must reach its mark.
 	b, err := c.leaderBounds(ctx, st.Name, p.Partition, isSearch)
 	switch {
 	case err != nil:
 		return err
-	case isSearch:
-		*searches = append(*searches, timeSearch{topic: topic, name: st.Name, millis: millis, result: p})
+	case isSearch && b.Mark > 0:
+		*searches = append(*searches, timeSearch{topic: topic, name: st.Name, millis: millis, mark: b.Mark, result: p})
 	case millis == latestTimestamp:
 		p.Offset = int64(b.End)
 	case millis == earliestTimestamp, millis == earliestLocalTimestamp:

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
@@ -102,7 +103,7 @@ func TestSearchByTimeUsesFetchedTimestamps(t *testing.T) {
 	})
 }
 
-func TestSlowSearchByTimeUsesAppendTimesUntilIndexed(t *testing.T) {
+func TestSlowSearchByTimeIsRetriableUntilIndexed(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		f.createStream("small", 1)
@@ -114,14 +115,22 @@ func TestSlowSearchByTimeUsesAppendTimesUntilIndexed(t *testing.T) {
 		now := time.Now().UnixMilli()
 		first := c.produce("t", stamped([]int64{7, now}), nil)
 		c.produce("small", stamped([]int64{7, now}), nil)
+		f.Node("n1").Stop() // which discards the summaries of the appends
+		f.Node("n1").Start()
+		c = f.login("n1", f.Token)
 		f.Node("n1").Disk().SetReadLatency(300 * time.Millisecond)
 		wantCode(t, c.listOffset("t", -3).ErrorCode, kerr.LeaderNotAvailable)
 		partitions := []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: now}}
 		topics := call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 11, Topics: []kmsg.ListOffsetsRequestTopic{
 			{Topic: "t", Partitions: partitions}, {Topic: "small", Partitions: partitions},
 		}}).Topics
-		equal(t, "offset by append time", topics[0].Partitions[0].Offset, first)
+		wantCode(t, topics[0].Partitions[0].ErrorCode, kerr.LeaderNotAvailable)
 		equal(t, "exact offset in the next partition", topics[1].Partitions[0].Offset, 1)
+		consumer := f.client(kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AfterMilli(now)))
+		fetches := consumer.PollFetches(t.Context())
+		testkit.Must(t, fetches.Err())
+		equal(t, "first offset of a consumer that retries", fetches.Records()[0].Offset, first+1)
+		consumer.Close()
 		time.Sleep(2 * time.Minute)
 		equal(t, "offset after indexing", c.listOffset("t", now).Offset, first+1)
 		equal(t, "offset of the highest timestamp", c.listOffset("t", -3).Offset, first+1)
@@ -158,8 +167,12 @@ func TestSearchByTimeReadsLittleAfterRestartOrFailover(t *testing.T) {
 					c.produce("t", old, nil)
 				}
 				want := c.produce("t", stamped([]int64{3, 7}), nil) + 1
-				time.Sleep(6 * time.Second)
 				n := f.Node("n1")
+				unindexed := n.Disk().BytesRead()
+				time.Sleep(6 * time.Second)
+				if got, limit := n.Disk().BytesRead()-unindexed, int64(1<<20); brokers == 1 && got > limit {
+					t.Errorf("indexing: read %d bytes, want at most %d", got, limit)
+				}
 				if brokers == 1 {
 					n.PowerOff()
 					n.Start()
@@ -206,4 +219,21 @@ func TestSpecialTimestampsNeedTheirVersions(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSearchByTimeNeverSkipsUnreadableRecords(t *testing.T) {
+	logged, count := captureLog(t)
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		const future = 9_000_000_000_000
+		f.createStream("t", 1)
+		f.login("n1", f.Token).produce("t", stamped([]int64{3, future}), nil)
+		f.Node("n1").Stop()
+		f.Node("n1").Start()
+		c := f.login("n1", f.Token)
+		equal(t, "latest offset", c.listOffset("t", -1).Offset, 2)
+		f.Node("n1").Disk().Inject(faultfs.Fault{Op: faultfs.OpRead, Name: faultfs.HasSuffix(".log"), Times: 2})
+		wantCode(t, c.listOffset("t", future).ErrorCode, kerr.LeaderNotAvailable)
+		equal(t, "logged causes", count("cannot read old records"), 1)
+		equal(t, "offset after a retry", c.listOffset("t", future).Offset, 1)
+	}, logged)
 }

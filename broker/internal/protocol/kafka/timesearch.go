@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A request starts searches for firstTurnsTime, and continues incomplete ones for exactSearchTime.
-const firstTurnsTime, exactSearchTime = 12 * time.Second, 4 * time.Second
+// A request starts searches for firstTurnsTime, and continues incomplete ones for laterTurnsTime.
+const firstTurnsTime, laterTurnsTime = 12 * time.Second, 4 * time.Second
 
 // errSearchPending has a code that Java, librdkafka and franz-go all retry. librdkafka would return
 // NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE to the application.
@@ -27,23 +27,19 @@ type timeSearch struct {
 	topic  string
 	name   stream.Name
 	millis int64
+	mark   uint64 // the committed mark, confirmed after the request arrived
 	result *kmsg.ListOffsetsResponseTopicPartition
 
 	pending bool // whether a turn left the search incomplete
 }
 
-// runSearches runs the searches in turns, so that a slow one cannot use the time of the others. A search uses append
-// times only if its own leader could not complete it. A search that had no turn is left to the client's retry.
+// runSearches runs the searches in turns, so that a slow one cannot use the time of the others. An incomplete search is
+// left to the client's retry, because a result by append time could skip matching records.
 func (c *conn) runSearches(queue []timeSearch) {
-	var approximate []timeSearch
 	for began := time.Now(); len(queue) > 0; queue = queue[1:] {
 		s, elapsed := queue[0], time.Since(began)
-		if s.pending && elapsed >= exactSearchTime {
-			approximate = append(approximate, s)
-			continue
-		}
-		if elapsed >= firstTurnsTime {
-			s.result.ErrorCode = c.readErrorCode(s.topic, errSearchPending)
+		if s.pending && elapsed >= laterTurnsTime || elapsed >= firstTurnsTime {
+			c.postponeSearch(s, errSearchPending)
 			continue
 		}
 		switch err := c.searchOneTurn(s); {
@@ -51,13 +47,18 @@ func (c *conn) runSearches(queue []timeSearch) {
 		case errors.Is(err, errSearchPending):
 			s.pending = true
 			queue = append(queue, s)
-		case s.millis >= 0 && isHistoryUnreadable(err):
-			approximate = append(approximate, s)
+		case isHistoryUnreadable(err):
+			c.postponeSearch(s, errorf(errSearchPending.code, "the search by time cannot read old records: %v", err))
 		default:
 			s.result.ErrorCode = c.readErrorCode(s.topic, err)
 		}
 	}
-	c.approximateSearches(approximate)
+}
+
+// postponeSearch fails a search with a retriable code, and logs the cause, which that code does not name.
+func (c *conn) postponeSearch(s timeSearch, e *codedError) {
+	s.result.ErrorCode = e.code.Code
+	c.logRejection(kmsg.ListOffsets, e, slog.String("topic", s.topic))
 }
 
 // isHistoryUnreadable reports whether err may concern only old records, which are corrupt or await compaction.
@@ -70,7 +71,7 @@ func isHistoryUnreadable(err error) bool {
 func (c *conn) searchOneTurn(s timeSearch) error {
 	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
 	defer cancel()
-	view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: s.name.Ref(), Shard: uint32(s.result.Partition), SearchMillis: &s.millis})
+	view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: s.name.Ref(), Shard: uint32(s.result.Partition), Offset: s.mark, SearchMillis: &s.millis})
 	switch {
 	case err != nil:
 	case view.Match == nil: // the leader or a relay on the way runs release 6f55db56
@@ -83,32 +84,12 @@ func (c *conn) searchOneTurn(s timeSearch) error {
 	return err
 }
 
-// approximateSearches completes searches by append time. The highest timestamp has no such approximation.
-func (c *conn) approximateSearches(searches []timeSearch) {
-	// One partition can use the time of a whole request and still leave some for the others.
-	all, cancelAll := context.WithTimeout(c.ctx, 2*service.RequestTimeout)
-	defer cancelAll()
-	for _, s := range searches {
-		var err error = errSearchPending
-		if s.millis >= 0 {
-			ctx, cancel := context.WithTimeout(all, service.RequestTimeout)
-			err = c.searchAppendTime(ctx, s.name, s.millis, s.result)
-			cancel()
-		}
-		if err != nil {
-			s.result.ErrorCode = c.readErrorCode(s.topic, err)
-			continue
-		}
-		c.svc.Log.Warn("a Kafka search by time used append times because the search by producer timestamps did not finish",
-			slog.String("stream", s.name.String()), slog.Int("shard", int(s.result.Partition)))
-	}
-}
-
 // searchAppendTime finds the first record that was appended at or after millis.
 func (c *conn) searchAppendTime(ctx context.Context, name stream.Name, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
 	if millis < 0 {
 		return errorf(kerr.UnsupportedVersion, "the shard's leader or an upstream relay cannot find the highest timestamp; upgrade all brokers and relays")
 	}
+	c.svc.Log.Warn("a Kafka search by time uses append times until all brokers and relays are upgraded", slog.String("stream", name.String()))
 	shard := uint32(p.Partition)
 	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
 	if err != nil || at.Offset == nil {
