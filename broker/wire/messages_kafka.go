@@ -149,6 +149,8 @@ type KafkaOffsetCommit struct {
 	Fence    KafkaFence `json:"fence,omitzero"`
 	// Simple is set if the client is not a member of the group. It is ignored before format version 8.
 	Simple bool `json:"simple,omitempty"`
+	// RetentionMS extends the life of the offset if it exceeds the default. It is ignored before format version 8.
+	RetentionMS int64 `json:"retention_ms,omitempty"`
 }
 
 // MessageType returns "kafka_offset_commit".

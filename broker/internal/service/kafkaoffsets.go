@@ -68,6 +68,9 @@ func commitKafkaOffset(ctx context.Context, c *Call, m *wire.KafkaOffsetCommit) 
 	}
 	commit := *m
 	commit.Simple = m.Simple && c.svc.Capabilities.Enabled(capability.SimpleKafkaGroups)
+	if !c.svc.Capabilities.Enabled(capability.KafkaRetention) {
+		commit.RetentionMS = 0
+	}
 	return &wire.KafkaOffsets{}, kafkagroups.Commit(ctx, c.Shard, &commit)
 }
 

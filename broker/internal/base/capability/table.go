@@ -54,6 +54,8 @@ const (
 	TopicConfig
 	WideHeaders
 	SimpleKafkaGroups
+	KafkaRetention
+	KafkaAddresses
 	FollowerReads
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
@@ -94,6 +96,8 @@ var table = [...]struct {
 	TopicConfig:       {"stored settings of Kafka topics", 8},
 	WideHeaders:       {"Kafka headers beyond the native limits", 8},
 	SimpleKafkaGroups: {"the protocol type of Kafka groups without members", 8},
+	KafkaRetention:    {"the retention time of Kafka offsets", 8},
+	KafkaAddresses:    {"the Kafka IDs of stopped brokers", 8},
 	FollowerReads:     {"reads from followers", 8},
 	Test:              {"the test capability", testVersion},
 }

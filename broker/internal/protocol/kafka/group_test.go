@@ -141,12 +141,14 @@ func TestGroupLifecycleThroughEveryBrokerAndARelay(t *testing.T) {
 			}
 			wantCode(t, m.deleteGroup(), kerr.NonEmptyGroup)
 			wantCode(t, m.deleteOffset("orders", 2), kerr.GroupSubscribedToTopic)
+			wantCode(t, m.deleteOffset("orders", 99), kerr.UnknownTopicOrPartition)
 
 			m.leave()
 			listings += len(m.list())
 			if state := m.describe().State; state != "Empty" {
 				t.Fatalf("%s: state %s", node, state)
 			}
+			wantCode(t, m.deleteOffset("orders", 99), kerr.UnknownTopicOrPartition)
 			wantCode(t, m.deleteOffset("orders", 2), nil)
 			m.wantOffset("orders", 1, 5)
 			m.wantOffset("orders", 2, -1)

@@ -36,6 +36,9 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	}
 	r := c.coordinate(c.groupRequest(wire.KafkaList, ""))
 	resp.ErrorCode = r.Code
+	if r.Partial && matchesFilter(req.StatesFilter, kafkagroups.StateEmpty) { // the coordinator knows all groups with members
+		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
+	}
 	for _, g := range r.Groups {
 		if matchesFilter(req.StatesFilter, g.State) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: g.Group, ProtocolType: g.ProtocolType, GroupState: g.State, GroupType: classicGroupType})

@@ -40,7 +40,10 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 				out.ErrorCode = kerr.OffsetMetadataTooLarge.Code
 			default:
 				calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest {
-					return &wire.KafkaOffsetCommit{GroupRef: ref, Offset: p.Offset, Metadata: []byte(metadata), Fence: accepted.Fence, Simple: req.Generation < 0}
+					return &wire.KafkaOffsetCommit{
+						GroupRef: ref, Offset: p.Offset, Metadata: []byte(metadata), Fence: accepted.Fence,
+						Simple: req.Generation < 0, RetentionMS: max(req.RetentionTimeMillis, 0),
+					}
 				}, func(_ []wire.KafkaOffset, code int16) { out.ErrorCode = code })
 			}
 		}
@@ -257,7 +260,7 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 		for i, p := range t.Partitions {
 			out := &partitions[i]
 			if out.Partition = p.Partition; subscribed {
-				out.ErrorCode = kerr.GroupSubscribedToTopic.Code
+				out.ErrorCode = c.subscribedCode(t.Topic, p.Partition)
 				continue
 			}
 			calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetDelete{GroupRef: ref} },
@@ -273,4 +276,14 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 		}
 	}
 	return resp
+}
+
+// subscribedCode returns the code of OffsetDelete for a topic that the group subscribes to.
+func (c *conn) subscribedCode(topic string, partition int32) int16 {
+	if _, err := c.findPartition(topic, partition); err != nil {
+		if code := topicError(err, kerr.CoordinatorLoadInProgress).code.Code; code == kerr.UnknownTopicOrPartition.Code {
+			return code
+		}
+	}
+	return kerr.GroupSubscribedToTopic.Code
 }

@@ -29,7 +29,10 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		f.leaderOf(int(down)).Kill()
 		m.wantOffset("healthy", 0, 7)
 
-		equal(t, "listed groups", len(m.list()), 1)
+		listed := call[*kmsg.ListGroupsResponse](m.rawConn, &kmsg.ListGroupsRequest{Version: 4})
+		equal(t, "listed groups", len(listed.Groups), 1)
+		wantCode(t, listed.ErrorCode, kerr.CoordinatorLoadInProgress)
+		wantCode(t, call[*kmsg.ListGroupsResponse](m.rawConn, &kmsg.ListGroupsRequest{Version: 4, StatesFilter: []string{"Stable"}}).ErrorCode, nil)
 		groups := call[*kmsg.DescribeGroupsResponse](m.rawConn, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"billing", "unknown"}}).Groups
 		equal(t, "state", groups[0].State, "Empty")
 		wantCode(t, groups[1].ErrorCode, kerr.CoordinatorLoadInProgress)

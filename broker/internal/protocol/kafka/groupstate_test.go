@@ -1,12 +1,17 @@
 package kafka_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestStaticLeaderAssignsPartitionsAddedWhileItWasDown(t *testing.T) {
@@ -82,5 +87,26 @@ func TestGroupHasNoProtocolTypeUntilItHasAMember(t *testing.T) {
 		wantCode(t, m.commit("orders", 0, 0, ""), nil)
 		time.Sleep(10 * time.Minute)
 		equal(t, "after a member and a reset", f.groupMember("n1", f.Token).stateAndType(), "Empty/consumer")
+	})
+}
+
+func TestCommitStoresItsRetentionTime(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 1)
+		api, c := f.Node("n1").Admin(), f.login("n1", f.Token)
+		st, err := api.Stream(t.Context(), topicName("orders"))
+		testkit.Must(t, err)
+		for _, days := range []int64{1, 30, 8, 0} { // the commits differ in nothing else
+			resp := call[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{
+				Version: 4, Group: "billing", Generation: -1, RetentionTimeMillis: days*(24*time.Hour).Milliseconds() - 1,
+				Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5}}}},
+			})
+			wantCode(t, resp.Topics[0].Partitions[0].ErrorCode, nil)
+			page, err := api.ReadState(t.Context(), admin.ShardRef{Name: topicName("orders"), Incarnation: st.Incarnation}, "")
+			testkit.Must(t, err)
+			entries, err := shardstate.ParseChanges(page.Entries)
+			testkit.Must(t, err)
+			equal(t, fmt.Sprint("extra days for ", days), int64(binary.BigEndian.Uint16(entries[0].Value)), max(days-7, 0))
+		}
 	})
 }

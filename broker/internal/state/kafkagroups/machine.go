@@ -18,15 +18,19 @@ const (
 	opExpire = 4 // deletes groups that were last used before a cutoff
 	opSimple = 5 // a commit of a client that is not a member
 
+	opExtended = 0x80 // added to the operation if extra days follow the header
+
 	// MaxGroupsPerShard limits the Kafka groups with an offset on one shard.
 	MaxGroupsPerShard = 10_000
 	// fenceLife is how long a stored fence rejects older commits. It far exceeds the life of a request. It ends because
 	// a forced recovery can give a shard a coordinator whose term is lower.
 	fenceLife = 5 * time.Minute
 
-	stampBytes = 24
-	simpleBit  = 1 << 63 // in the time of the stored value
-	table      = shardstate.TableKafkaOffsets
+	stampBytes  = 24
+	simpleBit   = 1 << 63 // in the time of the stored value
+	extendedBit = 1 << 62 // likewise; the bits of the term above termBits then store the extra days
+	termBits    = 48
+	table       = shardstate.TableKafkaOffsets
 )
 
 var machine = shardstate.Register(shardstate.MachineKafkaOffsets, apply).WithGrowth(growth)
@@ -35,9 +39,10 @@ var machine = shardstate.Register(shardstate.MachineKafkaOffsets, apply).WithGro
 type stored struct {
 	fence wire.KafkaFence
 	// used is the time of the last commit or touch in Unix microseconds. It is 0 after a restore.
-	used     int64
-	simple   bool // whether no member has committed this offset or an earlier one
-	metadata []byte
+	used      int64
+	simple    bool // whether no member has committed this offset or an earlier one
+	metadata  []byte
+	extraDays uint16 // added to Retention
 }
 
 func decodeStored(value []byte) stored {
@@ -45,15 +50,29 @@ func decodeStored(value []byte) stored {
 		return stored{}
 	}
 	u := binary.BigEndian.Uint64
-	return stored{wire.KafkaFence{Term: u(value), Epoch: u(value[8:])}, int64(u(value[16:]) &^ simpleBit), u(value[16:])&simpleBit != 0, value[stampBytes:]}
+	term, used := u(value), u(value[16:])
+	s := stored{used: int64(used &^ (simpleBit | extendedBit)), simple: used&simpleBit != 0, metadata: value[stampBytes:]}
+	if used&extendedBit != 0 {
+		s.extraDays, term = uint16(term>>termBits), term%(1<<termBits)
+	}
+	s.fence = wire.KafkaFence{Term: term, Epoch: u(value[8:])}
+	return s
+}
+
+// expired reports whether s expires with the entries of default retention that were last used before cutoff.
+func (s stored) expired(cutoff int64) bool {
+	return s.used+int64(s.extraDays)*day.Microseconds() < cutoff
 }
 
 func (s stored) encode() []byte {
-	used := uint64(s.used)
+	term, used := s.fence.Term, uint64(s.used)
+	if s.extraDays > 0 {
+		term, used = uint64(s.extraDays)<<termBits|term%(1<<termBits), used|extendedBit
+	}
 	if s.simple {
 		used |= simpleBit
 	}
-	return append(appendWords(make([]byte, 0, stampBytes+len(s.metadata)), s.fence.Term, s.fence.Epoch, used), s.metadata...)
+	return append(appendWords(make([]byte, 0, stampBytes+len(s.metadata)), term, s.fence.Epoch, used), s.metadata...)
 }
 
 func appendWords(b []byte, words ...uint64) []byte {
@@ -71,18 +90,24 @@ func (s stored) fences(f wire.KafkaFence, now int64) bool {
 
 // command is an operation on the offsets of one or more groups.
 type command struct {
-	op       byte
-	operand  int64 // the offset of a commit, or the cutoff of an expiry
-	fence    wire.KafkaFence
-	metadata []byte
-	groups   []string
+	op        byte
+	operand   int64 // the offset of a commit, or the cutoff of an expiry
+	fence     wire.KafkaFence
+	metadata  []byte
+	groups    []string
+	extraDays uint16
 }
 
 func (c *command) commits() bool { return c.op == opCommit || c.op == opSimple }
 
 func (c *command) encode() shardstate.Command {
 	b := appendWords([]byte{c.op}, uint64(c.operand), c.fence.Term, c.fence.Epoch)
-	b = append(binary.BigEndian.AppendUint16(b, uint16(len(c.metadata))), c.metadata...)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(c.metadata)))
+	if c.extraDays > 0 {
+		b[0] |= opExtended
+		b = binary.BigEndian.AppendUint16(b, c.extraDays)
+	}
+	b = append(b, c.metadata...)
 	for _, name := range c.groups {
 		b = append(append(b, byte(len(name))), name...)
 	}
@@ -98,7 +123,10 @@ func parseCommand(b []byte) (c command, err error) {
 	}
 	u, n := binary.BigEndian.Uint64, int(binary.BigEndian.Uint16(b[headerBytes-2:]))
 	c = command{op: b[0], operand: int64(u(b[1:])), fence: wire.KafkaFence{Term: u(b[9:]), Epoch: u(b[17:])}}
-	if b = b[headerBytes:]; n > len(b) || c.op < opCommit || c.op > opSimple {
+	if b = b[headerBytes:]; c.op&opExtended != 0 && len(b) >= 2 && binary.BigEndian.Uint16(b) > 0 {
+		c.op, c.extraDays, b = c.op&^opExtended, binary.BigEndian.Uint16(b), b[2:]
+	}
+	if n > len(b) || c.op < opCommit || c.op > opSimple {
 		return c, errMalformed
 	}
 	for c.metadata, b = b[:n], b[n:]; len(b) > 0; b = b[n:] {
@@ -130,10 +158,10 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 				Message: fmt.Sprintf("a shard stores the offsets of at most %d Kafka groups; delete unused groups", MaxGroupsPerShard),
 			}
 		case c.commits():
-			tx.Put(table, name, stored{c.fence, now, c.op == opSimple && (!exists || old.simple), c.metadata}.encode(), uint64(c.operand))
+			tx.Put(table, name, stored{c.fence, now, c.op == opSimple && (!exists || old.simple), c.metadata, c.extraDays}.encode(), uint64(c.operand))
 		case c.op == opTouch && exists: // keeping the fence would revive it
-			tx.Put(table, name, stored{used: now, simple: old.simple, metadata: old.metadata}.encode(), entry.Version)
-		case c.op == opDelete, c.op == opExpire && old.used < c.operand:
+			tx.Put(table, name, stored{used: now, simple: old.simple, metadata: old.metadata, extraDays: old.extraDays}.encode(), entry.Version)
+		case c.op == opDelete, c.op == opExpire && old.expired(c.operand):
 			tx.Delete(table, name)
 		}
 	}

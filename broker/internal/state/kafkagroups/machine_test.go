@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"math"
 	"strconv"
 	"testing"
 	"time"
@@ -58,6 +59,38 @@ func TestSimpleOffsetFormat(t *testing.T) {
 	}
 }
 
+func TestExtendedOffsetFormat(t *testing.T) {
+	b, c := new(shardstate.State).Begin(), commitOf("g", 7, 2, 3)
+	c.extraDays = 23
+	run(b, c, 0)
+	entry, _ := b.Finish().Get(table, "g")
+	if got, want := hex.EncodeToString(c.encode().Data), "81"+"0000000000000007"+"0000000000000002"+"0000000000000003"+"0001"+"0017"+"6d"+"0167"; got != want {
+		t.Errorf("command: got %s, want %s", got, want)
+	}
+	if got, want := hex.EncodeToString(entry.Value), "0017000000000002"+"0000000000000003"+"40060a24181e4000"+"6d"; got != want {
+		t.Errorf("value: got %s, want %s", got, want)
+	}
+	if got := decodeStored(entry.Value).fence; got != c.fence {
+		t.Errorf("fence: got %v, want %v", got, c.fence)
+	}
+	run(b, command{op: opTouch, groups: c.groups}, day)
+	for i, want := range []bool{true, false} {
+		run(b, command{op: opExpire, groups: c.groups, operand: start.Add(24*day).UnixMicro() + int64(i)}, 0)
+		if _, got := b.Finish().Get(table, "g"); got != want {
+			t.Errorf("exists after expiry %d: got %t, want %t", i, got, want)
+		}
+	}
+}
+
+func TestRetentionTimeIsRoundedUp(t *testing.T) {
+	week := Retention.Milliseconds()
+	for millis, want := range map[int64]uint16{math.MinInt64: 0, 1: 0, week: 0, week + 1: 1, 2 * week: 7, math.MaxInt64: math.MaxUint16} {
+		if got := extraDays(&wire.KafkaOffsetCommit{RetentionMS: millis}); got != want {
+			t.Errorf("extraDays(%d): got %d, want %d", millis, got, want)
+		}
+	}
+}
+
 func TestOlderCommitsAreFenced(t *testing.T) {
 	b := new(shardstate.State).Begin()
 	for i, tt := range []struct {
@@ -97,7 +130,6 @@ func TestOnlyIdenticalRecentCommitIsSkipped(t *testing.T) {
 }
 
 func TestSweepExpiresOnlyUnusedGroups(t *testing.T) {
-	const day = 24 * time.Hour
 	b := new(shardstate.State).Begin()
 	run(b, commitOf("idle", 1, 0, 0), 0)
 	run(b, commitOf("active", 1, 0, 0), 0)
@@ -118,6 +150,7 @@ func TestSweepExpiresOnlyUnusedGroups(t *testing.T) {
 
 func FuzzParseCommand(f *testing.F) {
 	f.Add(new(commitOf("g", 7, 2, 3)).encode().Data)
+	f.Add((&command{op: opSimple, extraDays: 1}).encode().Data)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if c, err := parseCommand(data); err == nil && !bytes.Equal(c.encode().Data, data) {
 			t.Errorf("%x encodes as %x", data, c.encode().Data)

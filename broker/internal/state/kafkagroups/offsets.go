@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -16,12 +17,22 @@ const (
 	// MaxMetadataBytes limits the metadata of a committed offset. It is Apache Kafka's default.
 	MaxMetadataBytes = 4096
 	// Retention is how long the offsets of a group without members are stored after their last use.
-	Retention = 7 * 24 * time.Hour
+	Retention = 7 * day
 	// SweepInterval is how often the coordinator expires offsets.
 	SweepInterval = time.Hour
 	// touchInterval is the age at which an offset that is in use but unchanged is written again.
 	touchInterval = 6 * time.Hour
+
+	day = 24 * time.Hour
 )
+
+// extraDays returns how far a commit's retention time exceeds Retention, rounded up.
+func extraDays(m *wire.KafkaOffsetCommit) uint16 {
+	if m.RetentionMS <= Retention.Milliseconds() {
+		return 0
+	}
+	return uint16(min((m.RetentionMS-Retention.Milliseconds()-1)/day.Milliseconds()+1, math.MaxUint16))
+}
 
 // Commit stores a group's offset. It writes nothing if the same generation has already committed the same values.
 func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit) error {
@@ -31,7 +42,7 @@ func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit)
 			return err
 		}
 	}
-	c := command{op: opCommit, operand: m.Offset, fence: m.Fence, metadata: m.Metadata, groups: []string{m.Group}}
+	c := command{op: opCommit, operand: m.Offset, fence: m.Fence, metadata: m.Metadata, groups: []string{m.Group}, extraDays: extraDays(m)}
 	if m.Simple {
 		c.op = opSimple
 	}
@@ -43,7 +54,7 @@ func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) b
 	entry, exists := view.Get(table, m.Group)
 	old := decodeStored(entry.Value)
 	return exists && int64(entry.Version) == m.Offset && old.fence == m.Fence && bytes.Equal(old.metadata, m.Metadata) &&
-		(m.Simple || !old.simple) && now.UnixMicro()-old.used < touchInterval.Microseconds()
+		(m.Simple || !old.simple) && old.extraDays == extraDays(m) && now.UnixMicro()-old.used < touchInterval.Microseconds()
 }
 
 // recentState returns a shard's state without I/O. It is empty if this broker does not serve the shard.
@@ -107,10 +118,10 @@ func planSweep(state *shardstate.State, active []string, now, cutoff time.Time) 
 	expire := command{op: opExpire, operand: cutoff.UnixMicro()}
 	for name, entry := range state.From(table, "") {
 		_, isActive := slices.BinarySearch(active, name)
-		switch used := decodeStored(entry.Value).used; {
-		case used == 0, isActive && now.UnixMicro()-used >= touchInterval.Microseconds():
+		switch s := decodeStored(entry.Value); {
+		case s.used == 0, isActive && now.UnixMicro()-s.used >= touchInterval.Microseconds():
 			touch.groups = append(touch.groups, name)
-		case used < expire.operand:
+		case s.expired(expire.operand):
 			expire.groups = append(expire.groups, name)
 		}
 	}
