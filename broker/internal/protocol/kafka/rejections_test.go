@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/admin"
 )
 
 func TestHiddenRejectionsAreLoggedOnceAMinute(t *testing.T) {
@@ -48,5 +50,20 @@ func TestDistinctRejectionsAreLimitedForEachRequestType(t *testing.T) {
 		equal(t, "lines about Produce", count("rejected a Kafka Produce request"), 20)
 		equal(t, "lines with a whole name", count(long), 0)
 		equal(t, "lines about transactions", count("does not support transactions"), 1)
+	}, logged)
+}
+
+func TestInvalidValueOfAnIgnoredSettingIsLogged(t *testing.T) {
+	logged, count := captureLog(t)
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
+		c := f.login("n1", f.Token)
+		for warnings, setting := range [][2]string{{"segment.ms", "5"}, {"segment.ms", "soon"}, {"compression.type", "rar"}, {"delete.retention.ms", "-5"}} {
+			resp := call[*kmsg.AlterConfigsResponse](c, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t", Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: setting[0], Value: &setting[1]}},
+			}}})
+			wantCode(t, resp.Resources[0].ErrorCode, nil)
+			equal(t, "warnings after "+setting[0]+"="+setting[1], count("ignored an invalid value"), warnings)
+		}
 	}, logged)
 }

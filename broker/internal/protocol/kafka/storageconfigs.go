@@ -92,6 +92,8 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 		if value, ok := settings[configCompaction]; ok {
 			spec.Compaction.OptOut = strings.EqualFold(orEmpty(value), "false")
 		}
+	} else if err := cmp.Or(applyCompression(new(spec), settings), applyLags(new(spec.Compaction), settings)); err != nil {
+		c.warnInvalidSetting(before, err)
 	}
 	byDefault := supported && !spec.Compaction.OptOut && c.srv.cfg.CompactsTopics != nil && c.srv.cfg.CompactsTopics(existing)
 	if spec.Compaction.Enabled, err = compacts(before, settings, byDefault); err != nil {

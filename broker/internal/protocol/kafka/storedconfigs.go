@@ -163,7 +163,8 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 	case err != nil && !s.lenient:
 		return "", err
 	case err != nil:
-		return topicconfig.Get(spec.TopicConfig, name), nil //nolint:nilerr // see storedConfig.lenient
+		c.warnInvalidSetting(spec, err)
+		return topicconfig.Get(spec.TopicConfig, name), nil
 	case s.enforced && value != s.unset && !c.storesConfigs():
 		return "", errorf(kerr.InvalidConfig, "%s %q: only %s is supported until format version %d is finalized", name, value, s.unset, capability.TopicConfig.Version())
 	case name == configMaxMessage && parseLimit(value) >= int64(c.svc.MaxBatchBytes):
@@ -173,6 +174,11 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 			slog.String("stream", spec.Name.String()), slog.String("requested", value), slog.Int("copies", c.replicationFactor(spec)/2+1))
 	}
 	return value, nil
+}
+
+// warnInvalidSetting logs a value that is accepted only because earlier releases accept it.
+func (c *conn) warnInvalidSetting(spec *catalog.StreamSpec, err error) {
+	c.svc.Log.Warn("ignored an invalid value of a Kafka topic setting", slog.String("stream", spec.Name.String()), slog.Any("error", err))
 }
 
 // describeStored describes the settings in storedConfigs.
