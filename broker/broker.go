@@ -71,8 +71,9 @@ type Broker struct {
 
 	admin, health         net.Listener // HTTP listeners; each is nil if its port is disabled
 	stopAdmin, stopHealth context.CancelFunc
-	stopMemoryWatch       func()            // stops watchMemory; nil if the memory limit is fixed
-	stopUpkeep            func()            // stops the goroutines of startUpkeep; nil on a relay
+	stopMemoryWatch       func() // stops watchMemory; nil if the memory limit is fixed
+	stopUpkeep            func() // stops the goroutines of startUpkeep; nil on a relay
+	kafkaHistory          kafkaHistory
 	stopDiskWatch         func()            // stops watchDisk; nil if there is no disk reserve
 	stopClock             func()            // stops the clock's goroutine; nil if none was started
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file

@@ -37,8 +37,6 @@ type kafkaCluster struct {
 type kafkaAddresses struct {
 	byNode map[string]string
 	expiry time.Time
-	// lastKnown also has the brokers that no longer respond, so that their replicas keep their IDs.
-	lastKnown map[string]string
 }
 
 // lastAddresses returns the result of the last query, which is empty before the first.
@@ -54,6 +52,7 @@ func (m *member) serveKafkaAddress() {
 		}
 		return "", nil
 	})
+	m.openKafkaHistory()
 }
 
 func (k *kafkaCluster) ID() string { return k.member.book.Cluster() }
@@ -83,9 +82,8 @@ func (k *kafkaCluster) query(ctx context.Context) *kafkaAddresses {
 	}
 	calls.Wait()
 	result := &kafkaAddresses{byNode: make(map[string]string), expiry: time.Now().Add(max(kafkaAddressTTL, kafkaAddressReuse*time.Since(began)))}
-	result.lastKnown = make(map[string]string)
 	for i, b := range brokers {
-		result.lastKnown[b.NodeID] = cmp.Or(addrs[i], k.lastAddresses().lastKnown[b.NodeID])
+		m.b.kafkaHistory.set(b.NodeID, addrs[i])
 		if addrs[i] != "" {
 			result.byNode[b.NodeID] = addrs[i]
 		}

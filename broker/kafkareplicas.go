@@ -49,7 +49,7 @@ func (k *kafkaCluster) Replication() kafka.Replication {
 		} else {
 			owned.Offline, owned.Leaderless = owned.All, min(time.Since(b.Heard), time.Since(k.started)) > kafkaLeaderGrace && addrs.byNode[b.NodeID] == ""
 		}
-		r.Nodes[b.NodeID] = kafka.Node{Addr: addrs.lastKnown[b.NodeID], Zone: b.Zone, Owned: owned}
+		r.Nodes[b.NodeID] = kafka.Node{Addr: k.member.b.kafkaHistory.get(b.NodeID), Zone: b.Zone, Owned: owned}
 	}
 	for i := range status.Groups {
 		r.Groups[status.Groups[i].ID] = kafkaReplicaSet(&status.Groups[i], r.Nodes)

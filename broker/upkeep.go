@@ -45,6 +45,9 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 	})
 	if b.cfg.Kafka != nil {
 		tasks.Go(func() { cleaner.IndexTimestamps(ctx, cleaner.Config{Env: b.env, Streams: b.streams}) })
+		if b.member != nil {
+			tasks.Go(func() { b.member.maintainKafkaHistory(ctx) })
+		}
 	}
 	b.stopUpkeep = func() {
 		cancel()

@@ -61,6 +61,7 @@ type bookState struct {
 	// Since identifies the broker's latest start. nextStartID increases it at every start.
 	Since   int64                  `json:"since,omitempty"`
 	Brokers map[string]peerAddress `json:"brokers,omitempty"` // by node
+	Kafka   map[string]string      `json:"kafka,omitempty"`   // last known Kafka addresses, by node
 }
 
 type peerAddress struct {
@@ -215,6 +216,21 @@ func (b *Book) updateFromCatalog(brokers map[string]peerAddress) error {
 		return nil
 	}
 	next.Brokers = maps.Clone(brokers)
+	return b.writeOrDefer(next)
+}
+
+// KafkaAddresses returns the map that SetKafkaAddresses stored. The caller must not modify it.
+func (b *Book) KafkaAddresses() map[string]string { return b.current().Kafka }
+
+// SetKafkaAddresses stores the brokers' last known Kafka addresses, by node. The broker must have joined.
+func (b *Book) SetKafkaAddresses(addrs map[string]string) error {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	next := b.current()
+	if maps.Equal(next.Kafka, addrs) {
+		return nil
+	}
+	next.Kafka = addrs
 	return b.writeOrDefer(next)
 }
 

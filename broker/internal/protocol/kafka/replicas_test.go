@@ -173,3 +173,25 @@ func (c *rawConn) fillPartitions(topic string, partitions int32, value string) {
 		wantCode(c.t, call[*kmsg.ProduceResponse](c, req).Topics[0].Partitions[0].ErrorCode, nil)
 	}
 }
+
+func TestStoppedReplicaKeepsItsID(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, f *fixture) {
+		f.createStream("orders", 3, durable)
+		f.AwaitInSync()
+		partition := slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return f.leaderOf(i).Name == "n3" })
+		replicas := func(node string) []int32 {
+			time.Sleep(6 * time.Second)
+			return f.login(node, f.Token).metadata("orders").Topics[0].Partitions[partition].Replicas
+		}
+		want := replicas("n3")
+		f.Node("n3").Kill()
+		equal(t, "IDs on a broker that had no client", replicas("n1"), want)
+		f.Node("n1").PowerOff()
+		f.Node("n2").PowerOff()
+		f.Node("n1").Launch()
+		f.Node("n2").Start()
+		equal(t, "IDs after all brokers were down", replicas("n2"), want)
+		f.Add("n4", withKafka).Start()
+		equal(t, "IDs on a new broker", replicas("n4"), want)
+	})
+}
