@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -37,7 +38,9 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest) kmsg.Response {
 	r := c.coordinate(c.groupRequest(wire.KafkaList, ""))
 	resp.ErrorCode = r.Code
 	if r.Partial && matchesFilter(req.StatesFilter, kafkagroups.StateEmpty) { // the coordinator knows all groups with members
-		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
+		// An error would stop the monitors that list groups during an outage with earlier releases.
+		c.svc.Log.Warn("a list of Kafka groups may omit empty groups because a shard is unavailable",
+			slog.String("tenant", c.tenant), slog.String("namespace", c.namespace))
 	}
 	for _, g := range r.Groups {
 		if matchesFilter(req.StatesFilter, g.State) {

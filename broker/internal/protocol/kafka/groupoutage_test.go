@@ -16,6 +16,7 @@ import (
 )
 
 func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
+	logged, count := captureLog(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 3, func(s *admin.StreamSpec) { s.Durability = "Durable" })
 		f.createStream("healthy", 1)
@@ -29,10 +30,8 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		f.leaderOf(int(down)).Kill()
 		m.wantOffset("healthy", 0, 7)
 
-		listed := call[*kmsg.ListGroupsResponse](m.rawConn, &kmsg.ListGroupsRequest{Version: 4})
-		equal(t, "listed groups", len(listed.Groups), 1)
-		wantCode(t, listed.ErrorCode, kerr.CoordinatorLoadInProgress)
-		wantCode(t, call[*kmsg.ListGroupsResponse](m.rawConn, &kmsg.ListGroupsRequest{Version: 4, StatesFilter: []string{"Stable"}}).ErrorCode, nil)
+		equal(t, "listed groups", len(m.list()), 1)
+		equal(t, "warnings", count("may omit empty groups"), 1)
 		groups := call[*kmsg.DescribeGroupsResponse](m.rawConn, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{"billing", "unknown"}}).Groups
 		equal(t, "state", groups[0].State, "Empty")
 		wantCode(t, groups[1].ErrorCode, kerr.CoordinatorLoadInProgress)
@@ -82,7 +81,7 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 		equal(t, "topics revealed to a limited token", len(limited.offsets("").Topics), 1)
 		wantCode(t, m.commit("orders", (down+1)%3, 1, ""), nil)
 		wantCode(t, m.offsets("").ErrorCode, kerr.CoordinatorLoadInProgress)
-	})
+	}, logged)
 }
 
 func TestStreamThatRejectsClientsIsNotReportedAsMissing(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
@@ -236,4 +237,22 @@ func TestSearchByTimeNeverSkipsUnreadableRecords(t *testing.T) {
 		equal(t, "logged causes", count("cannot read old records"), 1)
 		equal(t, "offset after a retry", c.listOffset("t", future).Offset, 1)
 	}, logged)
+}
+
+func TestSlowSearchByTimeUsesAppendTimesUntilFinalized(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		f.createStream("t", 1)
+		c, old := f.login("n1", f.Token), one(strings.Repeat("x", 200<<10))
+		for range 48 {
+			c.produce("t", old, nil)
+		}
+		time.Sleep(time.Second)
+		now := time.Now().UnixMilli()
+		first := c.produce("t", stamped([]int64{7, now}), nil)
+		f.Node("n1").Stop()
+		f.Node("n1").Start()
+		f.Node("n1").Disk().SetReadLatency(300 * time.Millisecond)
+		defer f.Node("n1").Disk().SetReadLatency(0)
+		equal(t, "offset by append time", f.login("n1", f.Token).listOffset("t", now).Offset, first)
+	}, func(cfg *broker.Config) { cfg.Tuning.FormatVersion = 7 })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -34,11 +35,24 @@ type timeSearch struct {
 }
 
 // runSearches runs the searches in turns, so that a slow one cannot use the time of the others. An incomplete search is
-// left to the client's retry, because a result by append time could skip matching records.
+// left to the client's retry, because a result by append time could skip matching records. Until the upgrade is
+// finalized it gets that result, as in earlier releases.
 func (c *conn) runSearches(queue []timeSearch) {
+	var approximate []timeSearch
+	giveUp := func(s timeSearch, cause *codedError) {
+		if s.millis >= 0 && !c.isRelay() && !c.svc.Capabilities.Enabled(capability.TopicConfig) { // a relay has no format version
+			approximate = append(approximate, s)
+		} else {
+			c.postponeSearch(s, cause)
+		}
+	}
 	for began := time.Now(); len(queue) > 0; queue = queue[1:] {
 		s, elapsed := queue[0], time.Since(began)
-		if s.pending && elapsed >= laterTurnsTime || elapsed >= firstTurnsTime {
+		if s.pending && elapsed >= laterTurnsTime {
+			giveUp(s, errSearchPending)
+			continue
+		}
+		if elapsed >= firstTurnsTime {
 			c.postponeSearch(s, errSearchPending)
 			continue
 		}
@@ -48,10 +62,25 @@ func (c *conn) runSearches(queue []timeSearch) {
 			s.pending = true
 			queue = append(queue, s)
 		case isHistoryUnreadable(err):
-			c.postponeSearch(s, errorf(errSearchPending.code, "the search by time cannot read old records: %v", err))
+			giveUp(s, errorf(errSearchPending.code, "the search by time cannot read old records: %v", err))
 		default:
 			s.result.ErrorCode = c.readErrorCode(s.topic, err)
 		}
+	}
+	c.approximateSearches(approximate)
+}
+
+// approximateSearches completes searches by append time.
+func (c *conn) approximateSearches(searches []timeSearch) {
+	// One partition can use the time of a whole request and still leave some for the others.
+	all, cancelAll := context.WithTimeout(c.ctx, 2*service.RequestTimeout)
+	defer cancelAll()
+	for _, s := range searches {
+		ctx, cancel := context.WithTimeout(all, service.RequestTimeout)
+		if err := c.searchAppendTime(ctx, s.name, s.millis, s.result); err != nil {
+			s.result.ErrorCode = c.readErrorCode(s.topic, err)
+		}
+		cancel()
 	}
 }
 
@@ -89,7 +118,7 @@ func (c *conn) searchAppendTime(ctx context.Context, name stream.Name, millis in
 	if millis < 0 {
 		return errorf(kerr.UnsupportedVersion, "the shard's leader or an upstream relay cannot find the highest timestamp; upgrade all brokers and relays")
 	}
-	c.svc.Log.Warn("a Kafka search by time uses append times until all brokers and relays are upgraded", slog.String("stream", name.String()))
+	c.svc.Log.Warn("a Kafka search by time used append times; upgrade all brokers and relays, and finalize", slog.String("stream", name.String()))
 	shard := uint32(p.Partition)
 	at, err := callLeader[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: name.Ref(), Shard: shard, AtMicros: uint64(min(millis, math.MaxInt64/1000) * 1000)})
 	if err != nil || at.Offset == nil {
