@@ -3,7 +3,6 @@ package broker_test
 import (
 	"errors"
 	"fmt"
-	"io"
 	"testing"
 	"time"
 
@@ -30,10 +29,11 @@ type localReader struct {
 	position  int // in localReaders.records
 }
 
-func simulateLocalReaders(t *testing.T, spec admin.StreamSpec, test func(*testing.T, *localReaders)) {
+func simulateLocalReaders(t *testing.T, spec admin.StreamSpec, test func(*testing.T, *localReaders), change ...func(*broker.Config)) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := &localReaders{hiddenCluster: newHiddenCluster(t, withHTTP, func(cfg *broker.Config) { cfg.Cluster.Groups = 1 })}
+		oneGroup := func(cfg *broker.Config) { cfg.Cluster.Groups = 1 }
+		c := &localReaders{hiddenCluster: newHiddenCluster(t, append(change, withHTTP, oneGroup)...)}
 		spec.Name, spec.Durability = named("s"), "Quorum"
 		_, _, err := c.a.Broker().Admin().CreateStream(bounded(t), spec, "")
 		testkit.Must(t, err)
@@ -171,15 +171,49 @@ func TestLocalReplicaSubscribersContinue(t *testing.T) {
 	}
 }
 
-func TestLocalReplicaSubscriberLearnsOfADeletionWhileItWaits(t *testing.T) {
+func TestDeletionOfUnreadRecordsInterruptsALocalReplicaSubscriber(t *testing.T) {
 	simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
 		c.open()
 		c.round()
 		c.isolate()
+		c.publish("x")
 		testkit.Must(t, c.z.Broker().Admin().DeleteStream(bounded(t), named("s")))
 		c.Net.HealAll()
-		if got, err := c.readers[0].next(); !errors.Is(err, io.EOF) {
-			t.Errorf("next record: got %q, %v; want EOF", got, err)
+		if got, err := c.readers[0].next(); !errors.As(err, new(*client.LostError)) {
+			t.Errorf("next record: got %q, %v; want a LostError", got, err)
+		}
+	})
+}
+
+func TestLocalReplicaSubscriberKeepsItsSlot(t *testing.T) {
+	simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
+		through := c.client()
+		subscribe := func() (*client.Subscription, error) {
+			return through.Subscribe(bounded(t), streamOf("s"), client.SubscribeConfig{NoReconnect: true})
+		}
+		first, err := subscribe()
+		testkit.Must(t, err)
+		c.wantOnFollower(1)
+		c.block()
+		for range 50 { // covers the time between the eviction and the continuation
+			if _, err := subscribe(); err == nil {
+				t.Fatal("subscribe above the limit: got a subscription, want an error")
+			}
+			time.Sleep(time.Millisecond)
+		}
+		c.wantOnFollower(0)
+		c.publish("x")
+		if e, err := first.Next(bounded(t)); err != nil || string(e.Payload) != "x0" {
+			t.Fatalf("next record: got %q, %v; want x0", e.Payload, err)
+		}
+		testkit.Must(t, first.Close())
+		testkit.Eventually(t, "the slot is free", func() bool {
+			_, err := subscribe()
+			return err == nil
+		})
+	}, func(cfg *broker.Config) {
+		if cfg.NodeID == "a" {
+			cfg.Limits.Subscriptions = 1
 		}
 	})
 }

@@ -54,27 +54,34 @@ func (sub *Subscription) MustContinue(end stream.End) bool {
 	}
 }
 
-// DelayClose makes Close wait until release is called. It covers the time between a subscription and its continuation.
-func (c *Conn) DelayClose() (release func()) {
-	c.feeders.Add(1)
-	return c.feeders.Done
+// Retain reserves the subscription's slots for its continuations, and makes Conn.Close wait, until release is called.
+// It must precede Start, and the source must have no other subscription.
+func (sub *Subscription) Retain() (release func()) {
+	owner := sub.readAccess
+	sub.retained = sub.egress
+	sub.origin.src.renewed.Store(new(sub.readAccess))
+	owner.conn.feeders.Add(1)
+	return func() {
+		owner.releaseSlots()
+		owner.conn.feeders.Done()
+	}
 }
 
 // Continue returns a subscription with the same ID at the cursor of sub, for whose end MustContinue was true. Like a mirror,
-// it waits for a leader until ctx ends. The error has wire.CodeNotFound if the stream was deleted.
-func (sub *Subscription) Continue(ctx context.Context) (*Subscription, error) {
+// it waits for a leader until ctx ends. hasHorizon specifies whether the subscriber has received a compaction horizon.
+func (sub *Subscription) Continue(ctx context.Context, hasHorizon bool) (*Subscription, error) {
 	for delays := sleep.Doubling(minContinueDelay, maxContinueDelay); ; {
 		if err := sleep.For(ctx, sleep.Jitter(delays.NextBackOff())); err != nil {
 			return nil, err
 		}
-		next, err := sub.tryContinue()
+		next, err := sub.tryContinue(hasHorizon)
 		if e, ok := errors.AsType[*stream.Error](err); !ok || e.Retry == wire.RetryFatal || e.Code != wire.CodeShardUnavailable && e.Code != wire.CodeOverloaded {
 			return next, err
 		}
 	}
 }
 
-func (sub *Subscription) tryContinue() (*Subscription, error) {
+func (sub *Subscription) tryContinue(hasHorizon bool) (*Subscription, error) {
 	from := sub.origin
 	o, sentSeal := sub.Continuation()
 	next, err := from.src.subscribe(from.index, o, nil, true)
@@ -82,7 +89,7 @@ func (sub *Subscription) tryContinue() (*Subscription, error) {
 		err = lookupErr
 	} else if st.Incarnation != from.incarnation {
 		err = Errorf(wire.CodeNotFound, "stream %s was deleted", st.Name)
-	} else if err == nil && max(next.Horizon().Offset(), o.Start.Offset) < sub.Horizon().Offset() {
+	} else if err == nil && hasHorizon && max(next.Horizon().Offset(), o.Start.Offset) < sub.Horizon().Offset() {
 		err = errLowerHorizon
 	}
 	if err != nil {

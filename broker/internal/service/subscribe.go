@@ -29,6 +29,7 @@ type readAccess struct {
 	decision  auth.Decision
 	round     uint64 // Service.credentialRound (a count of periodic checks) when the source was opened
 	keys      wire.KeyFilter
+	retained  *egress.Conn // set by Subscription.Retain; subscriptions then neither acquire nor release slots
 }
 
 // OpenSource returns a Source for subscriptions and page reads, if the session's principal may read the target.
@@ -49,7 +50,7 @@ func (s *Session) OpenFilteredSource(target wire.Target, keys wire.KeyFilter) (S
 	if e != nil {
 		return Source{}, e
 	}
-	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound, keys}}, nil
+	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound, keys, nil}}, nil
 }
 
 func (src *Source) access() *readAccess {
@@ -198,7 +199,11 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 	return a.register(at, o)
 }
 
-func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
+// acquireSlots counts a subscription against the memory budget and the limits of the connection and tenant.
+func (a *readAccess) acquireSlots() (*Subscription, error) {
+	if a.retained != nil {
+		return &Subscription{readAccess: *a, egress: a.retained}, nil
+	}
 	c := a.conn
 	if err := c.svc.Memory.Reserve(memory.Subscriptions, a.memoryBytes()); err != nil {
 		return nil, stream.NoMemory(err)
@@ -212,9 +217,23 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 		c.removeSubscription(a)
 		return nil, e
 	}
+	return sub, nil
+}
+
+func (a *readAccess) releaseSlots() {
+	if a.retained == nil {
+		a.tenant.removeSubscription()
+		a.conn.removeSubscription(a)
+	}
+}
+
+func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
+	sub, err := a.acquireSlots()
+	if err != nil {
+		return nil, err
+	}
 	o.Keys = a.keys
-	var err error
-	if sub.Subscription, err = c.subscribeAt(at, o); err != nil {
+	if sub.Subscription, err = a.conn.subscribeAt(at, o); err != nil {
 		sub.Cancel()
 		return nil, err
 	}
@@ -246,8 +265,7 @@ func (sub *Subscription) Cancel() {
 	if sub.Subscription != nil {
 		sub.Close()
 	}
-	sub.conn.removeSubscription(&sub.readAccess)
-	sub.tenant.removeSubscription()
+	sub.releaseSlots()
 }
 
 // Start delivers records to the out parameter until the subscription ends or loses its authorization, and then calls
@@ -265,9 +283,8 @@ func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stre
 	svc.Egress.Start(sub.egress, sub.Subscription, out, func(end stream.End) {
 		svc.grants.release(g)
 		svc.openSubscriptions.remove(sub)
-		sub.tenant.removeSubscription()
 		sub.reportEnd(end)
-		c.removeSubscription(&sub.readAccess)
+		sub.releaseSlots()
 		svc.OpenStreams.Add(-1)
 		c.feeders.Done()
 		done(end)

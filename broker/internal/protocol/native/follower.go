@@ -2,7 +2,6 @@ package native
 
 import (
 	"sync/atomic"
-	"time"
 
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/service"
@@ -15,17 +14,17 @@ import (
 type proxiedStream struct {
 	*eventStream
 
-	conn      *Conn
-	sub       atomic.Pointer[service.Subscription]
-	added     atomic.Pointer[wire.ErrorMsg] // the notice of added shards, which must survive a replacement
-	continues bool                          // whether the subscription that has just ended is to be replaced
-	done      func()
+	hasHorizon bool // whether the client has negotiated compaction horizons
+	sub        atomic.Pointer[service.Subscription]
+	added      atomic.Pointer[wire.ErrorMsg] // the notice of added shards, which must survive a replacement
+	continues  bool                          // whether the subscription that has just ended is to be replaced
+	done       func()
 }
 
 func (s *session) startProxied(st *stream.Stream, sub *service.Subscription, out *eventStream, response wire.Message) {
-	p := &proxiedStream{eventStream: out, conn: s.conn}
+	p := &proxiedStream{eventStream: out, hasHorizon: s.Offer.FeaturesHi.Has(wire.FeatureHiHorizon)}
 	p.sub.Store(sub)
-	release := s.conn.DelayClose()
+	release := sub.Retain()
 	unwatch := s.endOnAddedShards(st, sub.Info().Shard, func(reason stream.EndReason, notice *wire.ErrorMsg) {
 		p.added.Store(notice)
 		p.sub.Load().StopWithError(reason, notice)
@@ -62,11 +61,10 @@ func (p *proxiedStream) ended(stream.End) {
 		p.done()
 		return
 	}
-	next, err := p.sub.Load().Continue(p.Context())
+	next, err := p.sub.Load().Continue(p.Context(), p.hasHorizon)
 	if err != nil {
-		if service.AsError(err).Code != wire.CodeNotFound || p.reportDeletion() != nil {
-			p.CancelWrite(egress.ResetLost) // the client receives the error when it subscribes again
-		}
+		// Even a deletion resets the stream, because records may be unread. The client receives the error when it resumes.
+		p.CancelWrite(egress.ResetLost)
 		p.done()
 		return
 	}
@@ -75,14 +73,4 @@ func (p *proxiedStream) ended(stream.End) {
 		next.StopWithError(stream.EndShardsAdded, notice)
 	}
 	next.Start(p, nil, p.ended)
-}
-
-func (p *proxiedStream) reportDeletion() error {
-	if sub := p.sub.Load(); sub.TellDeleted() {
-		_ = p.SetWriteDeadline(time.Now().Add(p.conn.Protocol.AnswerTimeout)) // never fails on either transport
-		if _, err := p.Write(wire.AppendMessage(nil, &wire.StreamDeleted{SubscriptionID: sub.ID()})); err != nil {
-			return err
-		}
-	}
-	return p.eventStream.Close()
 }
