@@ -63,7 +63,7 @@ type SubscribeConfig struct {
 	// that the broker did not deliver. The subscription resumes at position, unless NoReconnect is set.
 	OnLagged func(resumeFrom, position uint64)
 	// OnLost is called with the cause of any other interruption, such as a lost connection or a leader change.
-	// A switch to or from a follower is not an interruption, unless the first attempt fails.
+	// A redirect to or from a follower is not an interruption, unless the first attempt fails.
 	OnLost func(err error)
 	// OnResumeError is called with the error of each failed attempt to resume that will be retried.
 	OnResumeError func(err error)

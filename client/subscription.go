@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quic-go/quic-go"
-
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
 )
@@ -196,8 +194,7 @@ func (s *Subscription) fill(ctx context.Context) error {
 		s.detach(l)
 		return nil
 	}
-	evicted := s.current.atFollower && isA[*quic.StreamError](err)
-	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err), unreported: evicted})
+	s.detach(&interruption{cause: fmt.Errorf("event stream from broker %s: %w", s.current.conn.Addr, err)})
 	return nil
 }
 

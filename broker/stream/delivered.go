@@ -1,22 +1,40 @@
 package stream
 
 // DeliveredBytes returns the total size of the frames and responses sent to subscribers since the shard was opened.
-// The bytes of follower reads are separate, because that load does not move with the leadership.
-func (s *Shard) DeliveredBytes() (asLeader, asFollower uint64) {
+// It omits the subscriptions of a Following, whose load does not move with the leadership.
+func (s *Shard) DeliveredBytes() uint64 {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	asLeader, asFollower = s.subs.endedBytes+s.polledBytes.Load(), s.followerBytes.Load()
+	total := s.subs.endedBytes + s.polledBytes.Load()
 	for _, sub := range s.subs.byID {
 		if sub.opts.Following == nil {
-			asLeader += sub.deliveredBytes.Load()
-		} else {
-			asFollower += sub.deliveredBytes.Load()
+			total += sub.deliveredBytes.Load()
 		}
 	}
-	return asLeader, asFollower
+	return total
 }
 
-// CountDelivered adds the size of records that a client has read without a subscription to DeliveredBytes.
+// FollowerBytes is like DeliveredBytes for the readers that a leader has assigned to this replica. It omits subscribers that
+// any broker could serve.
+func (s *Shard) FollowerBytes() uint64 {
+	s.subs.mu.Lock()
+	defer s.subs.mu.Unlock()
+	total := s.followerBytes.Load()
+	for _, sub := range s.subs.byID {
+		total += sub.assignedBytes()
+	}
+	return total
+}
+
+func (s *Subscription) assignedBytes() uint64 {
+	if s.opts.Following == nil || !s.opts.Assigned {
+		return 0
+	}
+	return s.deliveredBytes.Load()
+}
+
+// CountDelivered adds the size of records that a client has read without a subscription to DeliveredBytes or, on a
+// follower, to FollowerBytes.
 func (s *Shard) CountDelivered(bytes int) {
 	if s.following() != nil && !s.Leads() {
 		s.followerBytes.Add(uint64(bytes))

@@ -38,6 +38,8 @@ type SubscribeOptions struct {
 	HistoryEnd *uint64
 	// Following, if set, makes the subscription last for that period instead of the shard's leadership.
 	Following *Following
+	// Assigned is set if the leader sent the subscriber to this follower.
+	Assigned bool
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string
 }
@@ -163,7 +165,7 @@ func (s *Shard) unregister(sub *Subscription) {
 		delete(s.subs.byID, sub.opts.ID)
 		if f := sub.opts.Following; f != nil {
 			f.subscriptions.Add(-1)
-			s.followerBytes.Add(sub.deliveredBytes.Load())
+			s.followerBytes.Add(sub.assignedBytes())
 		} else {
 			s.subs.endedBytes += sub.deliveredBytes.Load()
 		}

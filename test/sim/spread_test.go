@@ -76,10 +76,10 @@ func TestSubscribersAreSpreadOverReplicas(t *testing.T) {
 			}
 			return err
 		})
-		z.c.Net.Cut(z.follower.Name, z.leader.Name)
-		z.c.Net.Cut(z.follower.Name, z.other.Name)
+		z.follower.Disk().SetSyncLatency(6 * time.Second)
 		z.checkUninterrupted(readers)
-		z.c.Net.HealAll()
+		z.follower.Disk().Heal()
+		z.settle()
 	}, spreadAbove(3))
 }
 

@@ -34,7 +34,7 @@ func Measure(volume vfs.FS, dataDir string, streams *registry.Registry, budget *
 			switch {
 			case st.Shard != nil:
 				sample.Published = st.Shard.AppendedBytes()
-				sample.Delivered, sample.FollowerDelivered = st.Shard.DeliveredBytes()
+				sample.Delivered, sample.FollowerDelivered = st.Shard.DeliveredBytes(), st.Shard.FollowerBytes()
 				if !sample.Volatile {
 					state := st.Shard.Tables()
 					sample.Bytes, sample.StateBytes = st.Shard.Info().LogBytes+state.Size(), max(sample.StateBytes, state.Memory())

@@ -121,6 +121,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 		Moved:      s.Offer.Features.Has(wire.FeatureShardMoved),
 		Deleted:    s.Offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
 		Seals:      m.Seals,
+		Assigned:   m.Follower,
 		Compressed: s.Offer.FeaturesHi.Has(wire.FeatureHiCompression),
 	}
 	if m.Metadata && s.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && o.Offsets {
