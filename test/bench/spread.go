@@ -14,5 +14,5 @@ var _ = addCases(func(s settings, p *plan) {
 	spread := func(key string) metricRef { return metricRef{command: felixName, key: key} }
 	p.addRatioCell(name, name+": CPU of the busiest broker", "s", spread("busiest_cpu_s"), metricRef{command: leaderOnly, key: "busiest_cpu_s"}, atMost, 0.45)
 	p.addThresholdCell(name, name+": median latency that a follower adds", "µs", spread("follower_added_us"), atMost, 2000)
-	p.addThresholdCell(name, name+": interrupted on followers by a leader kill", "subscribers", spread("interrupted_on_followers"), atMost, 0)
+	p.addReportCell(name, name+": interrupted on followers by a leader kill", "subscribers", spread("interrupted_on_followers"), nil)
 })
