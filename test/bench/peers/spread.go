@@ -182,9 +182,13 @@ func (l *spreadLoad) subscribe(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			sub, err := c.Subscribe(ctx, spreadStream, client.SubscribeConfig{NoReconnect: l.leaderOnly})
+			var sub *client.Subscription
+			timedOut := pollUntil("the new stream to open", func() bool { // NoReconnect disables the client's retries
+				sub, err = c.Subscribe(ctx, spreadStream, client.SubscribeConfig{NoReconnect: l.leaderOnly})
+				return !errors.Is(err, client.ErrRetryable)
+			})
 			if err != nil {
-				return err
+				return errors.Join(timedOut, err)
 			}
 			go func() {
 				for ; err == nil; l.deliveries.Add(1) {
