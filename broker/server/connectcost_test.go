@@ -39,8 +39,8 @@ func TestConnectCostIsMeasuredDuringBursts(t *testing.T) {
 	}
 }
 
-func TestOnlyLongBacklogsGetAMargin(t *testing.T) {
-	for work, want := range map[time.Duration]time.Duration{time.Second: time.Second, 15 * time.Second: 20 * time.Second} {
+func TestOnlyLongBacklogsAreSpread(t *testing.T) {
+	for work, want := range map[time.Duration]time.Duration{2 * time.Second: 0, 12500 * time.Millisecond: 15 * time.Second} {
 		if got := spreadFor(work); got != want {
 			t.Errorf("spreadFor(%v) = %v, want %v", work, got, want)
 		}
@@ -49,7 +49,7 @@ func TestOnlyLongBacklogsGetAMargin(t *testing.T) {
 
 func TestWebSocketsReceiveTheMeasuredSpread(t *testing.T) {
 	withSockets(t, egress.Config{}, func(t *testing.T, h *harness) {
-		const crowd, shareMS = 2 * minBurst, 20
+		const crowd, shareMS, wantMS = 2 * minBurst, 50, 1050
 		p, cost := h.server.probes, shareMS*time.Millisecond*time.Duration(handshakeTurns())
 		p.mu.Lock()
 		p.meter.estimate = func() time.Duration { return 2 * cost }
@@ -66,8 +66,8 @@ func TestWebSocketsReceiveTheMeasuredSpread(t *testing.T) {
 		h.stop()
 		_, ends["close"] = c.AwaitClose()
 		for op, end := range ends {
-			if end.RedialSpreadMS != crowd*shareMS {
-				t.Errorf("%s: got %+v, want a spread of %d ms", op, end, crowd*shareMS)
+			if end.RedialSpreadMS != wantMS {
+				t.Errorf("%s: got %+v, want a spread of %d ms", op, end, wantMS)
 			}
 		}
 		if _, end := anonymous.AwaitClose(); end.Status != http.StatusServiceUnavailable || end.RedialSpreadMS != 0 {

@@ -12,12 +12,12 @@ const (
 	minRedialSpread = 500 * time.Millisecond
 	maxRedialSpread = time.Minute
 	// harmlessBacklog is the work that may queue up before handshakes time out and have to be repeated.
-	harmlessBacklog = 5 * time.Second
+	harmlessBacklog = 2500 * time.Millisecond
 )
 
 // spreadFor returns the spread for reconnects that keep the broker busy for the given time. Only the work beyond a
-// harmless backlog gets a margin, so that a small crowd returns as fast as the broker can serve it.
-func spreadFor(work time.Duration) time.Duration { return work + max(work-harmlessBacklog, 0)/2 }
+// harmless backlog is spread, with a margin, so that a small crowd returns as fast as the broker can serve it.
+func spreadFor(work time.Duration) time.Duration { return max(work-harmlessBacklog, 0) * 3 / 2 }
 
 // spreadOutdated reports whether two spreads differ by more than a third of the larger.
 func spreadOutdated(assigned, current time.Duration) bool {
