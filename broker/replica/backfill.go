@@ -70,15 +70,15 @@ func (f *backfill) tryPeers(ctx context.Context, nodes []string) error {
 			break
 		}
 		if f.rebuild && !f.inPlace && errors.Is(err, errNoSpaceForCopy) { // the peer has offered the records
-			// Waiting for space could stall the whole group, so rely on a majority's copies.
-			if confirmed++; confirmed == min((len(nodes)+1)/2+1, len(nodes)) {
+			// Waiting for space could stall the whole group, so rely on the peers' copies.
+			if confirmed++; confirmed == min(minSourcesInPlace, len(nodes)) && f.canFetchAll(ctx, nodes) {
 				f.inPlace = true
 				return f.tryPeers(ctx, nodes)
 			}
 		}
 	}
 	if confirmed > 0 {
-		err = fmt.Errorf("%w, and no majority has confirmed the records: %w", errNoSpaceForCopy, err)
+		err = fmt.Errorf("%w, and too few replicas can supply the records: %w", errNoSpaceForCopy, err)
 	}
 	// An install can leave the log shorter than it was, and an emptied log is incomplete instead of corrupt.
 	if f.resetCount > 0 && (f.s.repairCause() == nil || f.inPlace && !f.rebuild) {
@@ -125,7 +125,7 @@ func (f *backfill) done() bool {
 func (f *backfill) completeFrom(ctx context.Context, node string) error {
 	for {
 		before := f.stagedEnd
-		err := f.fetchFrom(ctx, node)
+		err := f.withConn(ctx, node, func(c net.Conn) error { return f.fetchFrom(ctx, node, c) })
 		if f.staged == nil || err != nil && f.stagedEnd == before {
 			return err
 		}
@@ -167,10 +167,9 @@ func (f *backfill) unstage() {
 	}
 }
 
-func (f *backfill) fetchFrom(ctx context.Context, node string) error {
-	g := f.s.g
+func (f *backfill) withConn(ctx context.Context, node string, use func(net.Conn) error) error {
 	dial, cancel := context.WithTimeout(ctx, fetchTimeout)
-	c, err := g.cfg.Dial(dial, node)
+	c, err := f.s.g.cfg.Dial(dial, node)
 	cancel()
 	if err != nil {
 		return err
@@ -178,7 +177,11 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	defer func() { _ = c.Close() }() // a close error is irrelevant, because no request is in flight
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
-	lastLogged := time.Now()
+	return use(c)
+}
+
+func (f *backfill) fetchFrom(ctx context.Context, node string, c net.Conn) error {
+	g, lastLogged := f.s.g, time.Now()
 	for !f.s.dropped.Load() {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -204,14 +207,19 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	return ErrNoShard
 }
 
+func (f *backfill) requestPage(ctx context.Context, c net.Conn, from uint64) (p page, err error) {
+	q := fetchRequest{group: f.s.g.cfg.Group, key: f.s.key, from: from, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
+	p, f.buf, err = fetchRoundTrip(ctx, c, q, f.buf)
+	return p, err
+}
+
 func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	at, fromStart := max(f.next(), f.oldest), f.rebuild && f.staged == nil
 	if fromStart {
 		at = f.oldest
 	}
-	q := fetchRequest{group: f.s.g.cfg.Group, key: f.s.key, from: at, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
-	p, buf, err := fetchRoundTrip(ctx, c, q, f.buf)
-	if f.buf = buf; err != nil {
+	p, err := f.requestPage(ctx, c, at)
+	if err != nil {
 		return err
 	}
 	switch p.status {

@@ -62,6 +62,22 @@ func TestCorruptLogSurvivesAFailedRepair(t *testing.T) {
 	}
 }
 
+func TestRepairWithoutSpaceKeepsRecordsThatPeersCannotRead(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newKeyedShard(t)
+		k, retained := s.corruptReplica(false)
+		for _, peer := range s.nodes[:2] {
+			corruptSegment(t, peer, s.key, 0, 2500)
+		}
+		s.noSpace.Store(true)
+		s.dials.Store(math.MaxInt64)
+		if err := k.g.repairOne(k.g.find(s.key)); err == nil || !retained() {
+			t.Errorf("repair from corrupt peers: got %v and retained %t, want an error and true", err, retained())
+		}
+	})
+}
+
 // The disk fails at each step of a repair in turn. The replica then loses power and restarts without its peers.
 func TestCorruptLogIsReplacedAtomically(t *testing.T) {
 	t.Parallel()
