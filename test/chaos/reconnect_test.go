@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -29,7 +30,8 @@ func TestMassReconnectAfterLeaderKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c := startSimulated(t, 3, testkit.Rand(t))
+		allOnLeader := func(cfg *broker.Config) { cfg.Tuning.SpreadThreshold = 3 * clients }
+		c := startSimulated(t, 3, testkit.Rand(t), allOnLeader)
 		c.create(streamQuorum, "Quorum")
 		c.untilBalanced() // otherwise leadership, and with it all subscribers, might move before the kill
 		leader := c.leader(streamQuorum, 0)

@@ -28,11 +28,12 @@ func newSimulation(t *testing.T, rng *rand.Rand) *cluster {
 }
 
 // startSimulated starts a simulated cluster and waits until its brokers are in sync.
-func startSimulated(t *testing.T, brokers int, rng *rand.Rand) *cluster {
+func startSimulated(t *testing.T, brokers int, rng *rand.Rand, change ...func(*broker.Config)) *cluster {
 	t.Helper()
+	change = append([]func(*broker.Config){small}, change...)
 	c := newSimulation(t, rng)
 	for i := range brokers {
-		c.members = append(c.members, c.wrap(c.sim.Add(fmt.Sprint("n", i+1), small)))
+		c.members = append(c.members, c.wrap(c.sim.Add(fmt.Sprint("n", i+1), change...)))
 	}
 	c.startAll()
 	c.untilInSync()
