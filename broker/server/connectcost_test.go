@@ -13,7 +13,7 @@ func TestConnectCostIsMeasuredDuringBursts(t *testing.T) {
 	type second struct{ arrivals, cpuMS int }
 	for name, tt := range map[string]struct {
 		seconds []second
-		wantMS  time.Duration
+		want    time.Duration // in milliseconds
 	}{
 		"no burst":               {[]second{{minBurst - 1, 900}}, 3},
 		"fast host":              {[]second{{500, 1000}}, 2},
@@ -33,7 +33,7 @@ func TestConnectCostIsMeasuredDuringBursts(t *testing.T) {
 			m.arrivals, cpu = s.arrivals, cpu+time.Duration(s.cpuMS)*time.Millisecond
 			m.sample(m.sampledAt.Add(time.Second))
 		}
-		if got, want := m.cost(), tt.wantMS*time.Millisecond; got != want {
+		if got, want := m.cost(), tt.want*time.Millisecond; got != want {
 			t.Errorf("%s: cost after %+v = %v, want %v", name, tt.seconds, got, want)
 		}
 	}
