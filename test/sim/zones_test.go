@@ -275,6 +275,9 @@ func TestZoneReadersGetTheLeadersOffsets(t *testing.T) {
 		_, err = z.leader.Admin().UpdateStream(ctx, adminName("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "Block"}})
 		testkit.Must(z.t, err)
 		z.awaitServed(z.leader, 1)
+		_, err = z.leader.Admin().UpdateStream(ctx, adminName("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "DropNew"}})
+		testkit.Must(z.t, err)
+		z.awaitServed(z.follower, 1)
 	})
 }
 

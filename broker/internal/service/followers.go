@@ -22,10 +22,14 @@ func (s *Service) MayFollow(st *stream.Stream, shard uint32, zone string) bool {
 // SelectFollower returns the follower that should serve a subscriber in zone instead of at.Shard, or nil if there is none. In
 // that case, later reports whether another attempt may find one.
 func (c *Conn) SelectFollower(at *Location, zone string) (to *stream.Elsewhere, later bool) {
-	if zone == "" || c.svc.Followers == nil || c.IsPeer() || !at.Shard.AllowsFollowers() {
+	if zone == "" || c.svc.Followers == nil || c.IsPeer() || at.Shard.IsMirror() {
 		return nil, false
 	}
-	return c.svc.Followers.Select(c.ctx, at.Stream, at.Index, zone, c.Remote)
+	to, later = c.svc.Followers.Select(c.ctx, at.Stream, at.Index, zone, c.Remote)
+	if to != nil && !at.Shard.AllowsFollowers() {
+		return nil, true // the stream's settings can change
+	}
+	return to, later
 }
 
 // LessLoadedFollower returns the follower that should serve a subscriber because at.Shard has many, or nil if there is none.
