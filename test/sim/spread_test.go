@@ -57,6 +57,11 @@ func TestSubscribersAreSpreadOverReplicas(t *testing.T) {
 		readers = append(readers, z.readWithoutZone(9)...)
 		for _, n := range z.brokers {
 			z.awaitServed(n, 4)
+			st, err := n.Admin().Stream(z.t.Context(), adminName("s"))
+			testkit.Must(z.t, err)
+			if got := st.Shards[0].Subscriptions; got != len(readers) {
+				z.t.Errorf("subscriptions in the description by %s: got %d, want %d", n.Name, got, len(readers))
+			}
 		}
 		if got := z.metric(z.follower, "felix_follower_subscriptions"); got != "4" {
 			z.t.Errorf("felix_follower_subscriptions: got %s, want 4", got)

@@ -39,6 +39,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)
+	s.registerFollowerCounts(streams)
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
 	handleShardCall[markRequest](s, streams, methodMark)
@@ -63,7 +64,6 @@ func (s *Peers) Register(streams *registry.Registry) {
 func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	defer s.addReplicas(streams)
 	at := make(map[route.Key]*admin.Shard)
 	byNode := make(map[string][]route.Key)
 	for i := range streams {
@@ -86,6 +86,8 @@ func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 		wg.Go(func() { s.queryStatus(ctx, node, keys, at) }) // no lock is needed, because each shard belongs to one node
 	}
 	wg.Wait()
+	s.addReplicas(streams)
+	s.addFollowerCounts(ctx, streams)
 }
 
 func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
@@ -103,7 +105,8 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 			if got := known[key]; got != nil {
 				k.OldestOffset, k.NextOffset, k.LogBytes, k.TailBytes = got.OldestOffset, got.NextOffset, got.LogBytes, got.TailBytes
 				k.TailRecordBytes = got.TailRecordBytes
-				k.Subscriptions, k.Error, k.Detail, k.GapOffsets = got.Subscriptions, got.Error, got.Detail, got.GapOffsets
+				k.Subscriptions += got.Subscriptions // the local replica can have its own
+				k.Error, k.Detail, k.GapOffsets = got.Error, got.Detail, got.GapOffsets
 				k.KeylessRecords = got.KeylessRecords
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
 				k.ExpandedBytes, k.Compaction = got.ExpandedBytes, got.Compaction
