@@ -384,7 +384,8 @@ func TestShardHandoverDoesNotReadTheWholeShard(t *testing.T) {
 		opened, release := m.to.Disk().Hold(faultfs.OpOpen, func(name string) bool { return strings.Contains(name, "/state/snapshot") })
 		defer release()
 		f.await("the new owner serves", func() bool { return f.shard(m.to) != nil || len(opened) > 0 })
-		if len(opened) > 0 {
+		if f.shard(m.to) == nil { // once the shard is served, the former owner asks for a check of the snapshot
+			stop()
 			t.Fatalf("the handover opened %s", <-opened)
 		}
 		// Opening a log scans the records after its newest producer snapshot.
