@@ -40,7 +40,7 @@ func TestConnectCostIsMeasuredDuringBursts(t *testing.T) {
 }
 
 func TestOnlyLongBacklogsAreSpread(t *testing.T) {
-	for work, want := range map[time.Duration]time.Duration{2 * time.Second: 0, 12500 * time.Millisecond: 15 * time.Second} {
+	for work, want := range map[time.Duration]time.Duration{2 * time.Second: 0, 15 * time.Second: 20 * time.Second} {
 		if got := spreadFor(work); got != want {
 			t.Errorf("spreadFor(%v) = %v, want %v", work, got, want)
 		}
@@ -49,7 +49,7 @@ func TestOnlyLongBacklogsAreSpread(t *testing.T) {
 
 func TestWebSocketsReceiveTheMeasuredSpread(t *testing.T) {
 	withSockets(t, egress.Config{}, func(t *testing.T, h *harness) {
-		const crowd, shareMS, wantMS = 2 * minBurst, 50, 1050
+		const crowd, shareMS, wantMS = 2 * minBurst, 50, 1400
 		p, cost := h.server.probes, shareMS*time.Millisecond*time.Duration(handshakeTurns())
 		p.mu.Lock()
 		p.meter.estimate = func() time.Duration { return 2 * cost }

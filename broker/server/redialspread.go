@@ -17,7 +17,10 @@ const (
 
 // spreadFor returns the spread for reconnects that keep the broker busy for the given time. Only the work beyond a
 // harmless backlog is spread, with a margin, so that a small crowd returns as fast as the broker can serve it.
-func spreadFor(work time.Duration) time.Duration { return max(work-harmlessBacklog, 0) * 3 / 2 }
+func spreadFor(work time.Duration) time.Duration {
+	small, large := 2*(work-harmlessBacklog), work*3/2-harmlessBacklog
+	return max(min(small, large), 0)
+}
 
 // spreadOutdated reports whether two spreads differ by more than a third of the larger.
 func spreadOutdated(assigned, current time.Duration) bool {
