@@ -25,6 +25,7 @@ const (
 	kindTrim      = 6
 	kindImport    = 9
 	kindAdopt     = 10 // an import of compacted records that the leader already stores
+	kindStandby   = 11 // an import with an epoch or a recovery count
 
 	entryHeaderLen    = 2
 	batchHeaderLen    = entryHeaderLen + 8 + 4
@@ -50,7 +51,8 @@ var errBadEntry = errors.New("replica: entry cannot be read")
 
 // CarriesRecords reports whether a Raft entry appends records to shard logs. An entry that only skips offsets does not.
 func CarriesRecords(entry []byte) bool {
-	return len(entry) >= entryHeaderLen && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeaderLen)
+	return len(entry) >= entryHeaderLen && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeaderLen ||
+		entry[1] == kindStandby && len(entry) > standbyHeaderLen)
 }
 
 // reader decodes the fields of entries, manifests and fetches.

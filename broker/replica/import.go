@@ -11,8 +11,11 @@ import (
 	"felix.dev/felix/internal/logpage"
 )
 
-// importHeaderLen is the size of an import entry without records.
-const importHeaderLen = entryHeaderLen + keyLen + 8 + 8
+// These are the sizes of import entries without records.
+const (
+	importHeaderLen  = entryHeaderLen + keyLen + 8 + 8
+	standbyHeaderLen = importHeaderLen + 8 + 8
+)
 
 // Import appends records or an offset gap to a shard on all replicas, and returns the shard's next offset. It must be
 // called on the leader. The caller must ensure that every broker supports import entries.
@@ -29,9 +32,9 @@ func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (nex
 	}
 	data, err := encodeImport(key, in)
 	if err == nil { // verify the encoding, because an undecodable entry would stop every replica
-		_, _, err = readImport(data[entryHeaderLen:])
+		_, _, err = readImport(data[1], data[entryHeaderLen:])
 	}
-	if s := g.find(key); err == nil && s != nil && s.hasCompacted(in.Records) {
+	if s := g.find(key); err == nil && s != nil && data[1] == kindImport && s.hasCompacted(in.Records) {
 		data[1] = kindAdopt
 		err = s.sync(s.log.Next())
 	}
@@ -76,7 +79,7 @@ func (s *shard) fetchAdopted(records []seglog.Record) bool {
 }
 
 func (g *Group) applyImport(index uint64, kind byte, body []byte) any {
-	key, in, err := readImport(body)
+	key, in, err := readImport(kind, body)
 	if err != nil {
 		return g.haltAt(index, err)
 	}
@@ -102,12 +105,15 @@ func (g *Group) applyImport(index uint64, kind byte, body []byte) any {
 
 // applyImport applies an import entry to the shard. The caller must hold positionMu.
 //
-// Imports are idempotent, so they are applied even if index <= s.applied. The import with which a forced recovery skips
+// Imports without an epoch are applied even if index <= s.applied. The import with which a forced recovery skips
 // offsets can therefore lower s.applied. That is necessary if entries that a checkpoint included were lost.
 func (s *shard) applyImport(index uint64, in stream.Import) (stream.Result, error) {
-	before := s.Mark()
+	if in.Epoch != 0 && index <= s.applied.Load() { // a later state could accept an import that was rejected
+		return stream.Result{Err: unknownOutcomeError(nil)}, nil
+	}
+	before, state := s.Mark(), s.Tables()
 	result, err := s.ApplyImport(in)
-	if s.Mark() > before {
+	if s.Mark() > before || s.Tables() != state {
 		s.applied.Store(index)
 	}
 	return result, err
@@ -120,12 +126,19 @@ func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
 	}
 	b = binary.BigEndian.AppendUint64(b, in.SkipTo)
 	b = binary.BigEndian.AppendUint64(b, uint64(in.TimeMicros))
+	if in.Epoch != 0 || in.Recovery != 0 {
+		b[1] = kindStandby
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, in.Epoch), in.Recovery)
+	}
 	return logpage.Append(b, in.Records...), nil
 }
 
-func readImport(b []byte) (key ShardKey, in stream.Import, err error) {
+func readImport(kind byte, b []byte) (key ShardKey, in stream.Import, err error) {
 	r := newReader(b)
 	key, in.SkipTo, in.TimeMicros = r.key(), r.Fixed64(), int64(r.Fixed64())
+	if kind == kindStandby {
+		in.Epoch, in.Recovery = r.Fixed64(), r.Fixed64()
+	}
 	if r.Failed {
 		return key, in, r.end("an import")
 	}

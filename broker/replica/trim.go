@@ -36,7 +36,7 @@ func (g *Group) proposeTrims() {
 	expired := map[*shard]uint64{}
 	for _, s := range g.shardsBySlot() {
 		set := s.settings.Load()
-		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil || s.notLoaded() != nil {
+		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil || s.notLoaded() != nil || s.Role().Standby {
 			continue
 		}
 		maxBytes := set.MaxBytes

@@ -36,11 +36,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		s.advanceMark(r.next, g.stateBatch)
 		return nil
 	}
-	ring := r.fillsRing()
-	if ring && r.staging.end != r.next { // the ring lacks the records applied while this replica was a follower
-		s.tail.clear()
-		r.staging = stagingCursor{end: r.next, position: s.tail.position()}
-	}
+	ring := r.prepareRing()
 	from, before := r.next, r.staging
 	at = max(at, r.log.Stats().NewestMicros) // repair and catch-up also append, so the log may have a later time
 	switch {
@@ -80,6 +76,16 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	return nil
 }
 
+// prepareRing reports whether the next records enter the ring, and if so makes the ring continue at their offset.
+func (r *replicaShard) prepareRing() bool {
+	ring := r.fillsRing()
+	if ring && r.staging.end != r.next { // the ring lacks the records applied while this replica was a follower
+		r.shard.tail.clear()
+		r.staging = stagingCursor{end: r.next, position: r.shard.tail.position()}
+	}
+	return ring
+}
+
 // admitBatches executes commands, deduplicates and validates batches, and adds the accepted ones to g. It
 // returns the entry's producer cutoffs, which take effect after all of its batches.
 func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batches []Batch, results []Result) (cutoffs []producerCutoff) {
@@ -94,7 +100,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 		g.publishes = append(g.publishes, p)
 		next++
 	}
-	controls, sealed := len(g.publishes), r.shard.SealedEpoch()
+	controls, sealed, standby := len(g.publishes), r.shard.SealedEpoch(), r.shard.Role().Standby
 	for i := range batches {
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, Compressed: b.Compressed, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence, Epoch: b.Epoch}
@@ -108,7 +114,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 			}
 			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: controls > 0 && len(g.publishes) == controls}
 			results[i] = runCommand(g.stateBatch, &b.Command, in, p, sealed)
-			sealed = sealedAfter(sealed, &b.Command, &results[i])
+			sealed, standby = sealedAfter(sealed, &b.Command, &results[i]), g.stateBatch.Role().Standby
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
 				g.publishes = append(g.publishes, p)
@@ -118,7 +124,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 		if p.HasProducer {
 			p.identify()
 		}
-		switch first, err := r.checkPublish(p, sealed); {
+		switch first, err := r.checkWrite(p, sealed, standby); {
 		case err != nil:
 			results[i] = Result{Err: err}
 			continue

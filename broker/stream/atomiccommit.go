@@ -202,6 +202,9 @@ func (s *Shard) StateGet(ctx context.Context, key string) (v StateValue, _ error
 	if err != nil {
 		return v, err
 	}
+	if view.Role().Standby { // the values are copied only for a planned promotion
+		return v, StandbyError()
+	}
 	if e, ok := view.Get(shardstate.TableCommits, key); ok {
 		v.Value, v.Version = e.Value, &e.Version
 	}

@@ -78,7 +78,7 @@ func (s *Shard) ConfirmMark(ctx context.Context) error { return s.writer.confirm
 // RemovedOnlyControl reports whether a reader at offset can continue at oldest, because the offsets between them are
 // known to have held only control records. It may read the disk.
 func (s *Shard) RemovedOnlyControl(offset, oldest uint64) bool {
-	if offset >= oldest {
+	if offset >= oldest || offset < s.Tables().Followed().Missed {
 		return false
 	}
 	from, state := s.store.logStats().Skips.Rewind(oldest), s.Tables()

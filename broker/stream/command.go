@@ -91,6 +91,10 @@ func (w *sequencer) takeCommands() ([]*Publish, error) {
 	c := &w.commands
 	n, bytes := 0, 0
 	for ; n < len(c.waiting) && bytes < maxGroupBytes; n++ {
+		// A role change runs alone, so that it commits or fails before the sequencer admits another write.
+		if n > 0 && (c.waiting[n].setsRole() || c.waiting[0].setsRole()) {
+			break
+		}
 		bytes += commandBytes(c.waiting[n])
 	}
 	taken := c.waiting[:n]
@@ -195,7 +199,11 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	now := w.executeCommands(g, commands, appends, results)
 	if len(g.publishes) == 0 {
 		defer g.release()
-		done(Result{Err: w.commitChanges(g.stateBatch)})
+		end := w.shard.Mark()
+		if commands[0].setsRole() { // the mark may not include the last commit yet
+			end = w.next
+		}
+		done(Result{Err: w.commitChanges(g.stateBatch, end)})
 		return
 	}
 	now = w.appendTime(now)
@@ -263,7 +271,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 // admitAmongCommands returns the result that an ordinary publish has if its batch of commands commits, and reports
 // whether its records must be stored. No other write is in flight, so the original of a duplicate is committed by then.
 func (w *sequencer) admitAmongCommands(p *Publish, in shardstate.Input, sealed uint32) (_ Result, stores bool) {
-	switch first, err := w.checkPublish(p, sealed); {
+	switch first, err := w.checkWrite(p, sealed, w.shard.Role().Standby); {
 	case err != nil:
 		return Result{Err: err}, false
 	case first != nil:
@@ -279,11 +287,11 @@ func (w *sequencer) admitAmongCommands(p *Publish, in shardstate.Input, sealed u
 }
 
 // commitChanges commits a batch of state changes that appends no records. It does not block publishes.
-func (w *sequencer) commitChanges(batch *shardstate.Batch) error {
+func (w *sequencer) commitChanges(batch *shardstate.Batch, end uint64) error {
 	if len(batch.Changes()) == 0 {
 		return nil
 	}
-	if err := w.store.commitState(batch); err != nil {
+	if err := w.store.commitState(batch, end); err != nil {
 		return err
 	}
 	w.shard.setState(batch.Finish())

@@ -82,8 +82,8 @@ func (d *durableShard) appendToLog(g *writeGroup, from uint64) (err error) {
 	return nil
 }
 
-func (d *durableShard) commitState(batch *shardstate.Batch) error {
-	if err := d.stateLog.CommitState(batch.Finish(), batch.Changes(), nil, d.shard.Mark()); err != nil {
+func (d *durableShard) commitState(batch *shardstate.Batch, end uint64) error {
+	if err := d.stateLog.CommitState(batch.Finish(), batch.Changes(), nil, end); err != nil {
 		return d.handleAppendError(err)
 	}
 	return nil

@@ -21,12 +21,21 @@ func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err e
 	return tail, err
 }
 
+// AdoptSeal stores the seal of a standby's source, unless the shard has a later one. The tail can exceed the shard's end.
+func (s *Shard) AdoptSeal(ctx context.Context, epoch uint32, tail uint64) error {
+	c := sealCommand(epoch)
+	c.Data = binary.BigEndian.AppendUint64(c.Data, tail)
+	_, err := s.Execute(ctx, c)
+	s.announceSeal()
+	return err
+}
+
 func sealCommand(epoch uint32) shardstate.Command {
 	return shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)}
 }
 
 var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx *shardstate.Tx, data []byte) (any, error) {
-	if len(data) != 4 {
+	if len(data) != 4 && (len(data) != 12 || binary.BigEndian.Uint32(data) == 0) {
 		return nil, invalidRequest("", "malformed seal")
 	}
 	epoch := binary.BigEndian.Uint32(data)
@@ -34,10 +43,12 @@ var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx 
 	if epoch != 0 && sealed >= epoch {
 		return tail, nil
 	}
-	if tx.Len(shardstate.TableCommits) > 0 {
+	switch {
+	case len(data) == 12:
+		sealed, tail = epoch, binary.BigEndian.Uint64(data[4:])
+	case tx.Len(shardstate.TableCommits) > 0:
 		return nil, ErrCommitState
-	}
-	if epoch != 0 { // otherwise the entry is written unchanged, which tests the storage
+	case epoch != 0: // otherwise the entry is written unchanged, which tests the storage
 		sealed, tail = epoch, tx.End()
 	}
 	tx.Put(shardstate.TableShard, shardstate.KeySeal, binary.BigEndian.AppendUint32(nil, sealed), tail)
@@ -75,7 +86,7 @@ func sealedAfter(sealed uint32, c *shardstate.Command, r *Result) uint32 {
 
 // addsRecords reports whether p may append records, and so must wait for blocking subscribers.
 func (p *Publish) addsRecords() bool {
-	return p.Command == nil || p.Command.Appends && p.Command.Machine != shardstate.MachineSealEpoch
+	return p.Command == nil || p.Command.Appends && !p.Command.Machine.IgnoresRole()
 }
 
 // checkEpoch rejects a write that was routed in a sealed epoch.

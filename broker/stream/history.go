@@ -32,6 +32,9 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		}
 		return 0, false
 	}
+	if next := s.next.Load(); next < s.shard.Tables().Followed().Missed { // the log would report lost records as skipped
+		return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: s.shard.Oldest()}), true
+	}
 	reader := s.historyReader(history)
 	if !askAbove(reader, s.unreservedBytes()) && s.underPressure && !s.shard.store.isRemote() && pageBytes < largeFrameBytes {
 		s.needBytes = largeFrameBytes // a filtering reader cannot report the size of a smaller page in advance

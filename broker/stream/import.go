@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // ErrImportOffset reports that imported records do not line up with the shard's next offset.
@@ -14,24 +16,36 @@ var ErrImportOffset = errors.New("stream: the imported records do not continue t
 
 // Import is a write with predetermined offsets and times, such as a restore. It is idempotent.
 type Import struct {
-	// Records must be valid and contiguous. Records that the shard already has are ignored. An import bypasses the tail
-	// ring, so the shard must not have served publishes yet.
+	// Records must be valid and contiguous. Records that the shard already has are ignored.
 	Records []seglog.Record
 	// SkipTo is an offset from seglog.ResumeOffset. If the records end below it, a gap record skips to that offset.
 	SkipTo uint64
 	// TimeMicros is the timestamp of the gap record, in Unix microseconds.
 	TimeMicros int64
+	// Epoch, if not 0, requires a standby in that epoch. Records must then begin exactly at the shard's end, because the
+	// caller has compared the histories only up to there.
+	Epoch uint64
+	// Recovery, if not 0, makes a replica only raise its count of shardstate.KeyRecoveries to that number.
+	Recovery uint64
 }
 
 // recordsFrom returns the records, including any gap records, to append to a shard whose next offset is next.
-func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
+func (in Import) recordsFrom(next uint64, role Role) ([]seglog.Record, error) {
+	if in.Epoch != 0 {
+		if err := role.CheckStandby(in.Epoch); err != nil {
+			return nil, err
+		}
+		if len(in.Records) > 0 && in.Records[0].Base != next {
+			return nil, importOffsetError(in.Records[0].Base, next)
+		}
+	}
 	records, err := seglog.RecordsFrom(slices.Clone(in.Records), next)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrImportOffset, err)
 	}
 	if len(records) > 0 {
 		if records[0].Base != next {
-			return nil, fmt.Errorf("%w: they begin at offset %d, but the log ends at %d", ErrImportOffset, records[0].Base, next)
+			return nil, importOffsetError(records[0].Base, next)
 		}
 		next = records[len(records)-1].Next()
 	}
@@ -39,6 +53,10 @@ func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 		records = append(records, seglog.GapRecord(next, in.SkipTo, in.TimeMicros))
 	}
 	return records, nil
+}
+
+func importOffsetError(first, next uint64) error {
+	return fmt.Errorf("%w: they begin at offset %d, but the log ends at %d", ErrImportOffset, first, next)
 }
 
 // ApplyImport is like Apply for an import. If the error is not nil, the caller must retry. The Result is the same on
@@ -51,17 +69,48 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	if r.sealed {
 		return Result{Err: closedError(EndDeleted)}, nil
 	}
-	records, rejected := in.recordsFrom(r.next)
+	if in.Recovery != 0 {
+		return Result{Offset: r.next, Err: r.countRecovery(in.Recovery)}, nil
+	}
+	records, rejected := in.recordsFrom(r.next, s.Role())
 	if len(records) == 0 {
 		return Result{Offset: r.next, Err: rejected}, nil
 	}
-	if err := r.appendNew(slices.Clone(records)); err != nil {
+	g := newWriteGroup()
+	defer g.release()
+	ring := r.prepareRing() && s.importsIntoRing(records)
+	from, before := r.next, r.staging
+	err := r.stageImport(g, records, ring)
+	if err == nil {
+		err = r.appendNew(slices.Clone(records))
+	}
+	if err != nil {
+		s.tail.unstage(before.position)
+		r.next, r.staging = from, before
 		return Result{}, err
 	}
-	r.advancePastImport(records)
+	r.replayProducers(records)
+	s.makeVisible(g.frames)
 	s.mark.Store(r.next)
-	s.announceJump()
+	if len(g.frames) > 0 {
+		s.announce()
+	} else {
+		s.announceJump()
+	}
 	return Result{Offset: r.next}, nil
+}
+
+func (r *replicaShard) countRecovery(n uint64) error {
+	state := r.shard.Tables()
+	if last, _ := state.Get(shardstate.TableShard, shardstate.KeyRecoveries); n <= last.Version {
+		return nil
+	}
+	batch := state.Begin()
+	defer batch.Release()
+	count := shardstate.Change{Table: shardstate.TableShard, Key: shardstate.KeyRecoveries, Entry: shardstate.Entry{Version: n}}
+	out := batch.Run(shardstate.Command{Machine: shardstate.MachineLoad, Data: shardstate.AppendChanges(nil, count)}, shardstate.Input{})
+	r.shard.advanceMark(r.next, batch)
+	return out.Err
 }
 
 // Import appends records to a Durable shard, waits for them to commit, and returns the shard's new end offset.
@@ -89,34 +138,74 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 		done(Result{Err: err})
 		return
 	}
-	records, err := in.recordsFrom(d.next)
+	records, err := in.recordsFrom(d.next, d.shard.Role())
 	if len(records) == 0 {
 		done(Result{Offset: d.next, Err: err})
 		return
 	}
 	g := newWriteGroup()
+	from, before := d.next, d.staging
+	ring := d.shard.importsIntoRing(records) || before.position != d.shard.tail.position() // uncommitted frames must stay in the ring
+	err = d.stageImport(g, records, ring)
 	g.end = records[len(records)-1].Next()
-	g.publishes = append(g.publishes, &Publish{offset: g.end, Done: done})
+	g.publishes = append(g.publishes[:0], &Publish{offset: g.end, Done: done})
 	d.shard.queue.addInFlight(g)
-
-	d.appendMu.Lock()
-	if err = d.log.Append(records); err == nil {
-		d.advancePastImport(records)
-		d.lastTime = 0
+	if err == nil {
+		err = d.appendImported(records)
 	}
-	d.appendMu.Unlock()
 	if err != nil && d.shard.queue.removeInFlight(g) { // a poisoned log may have failed the write group already
+		d.unstage(from, before)
 		g.fail(appendError(err))
 	}
 }
 
-func (a *appender) advancePastImport(records []seglog.Record) {
+func (d *durableShard) appendImported(records []seglog.Record) error {
+	d.appendMu.Lock()
+	defer d.appendMu.Unlock()
+	if err := d.log.Append(records); err != nil {
+		return err
+	}
+	d.replayProducers(records)
+	d.lastTime = 0
+	return nil
+}
+
+// importsIntoRing reports whether records should enter the ring. Compacted records would need a chunk for each run.
+func (s *Shard) importsIntoRing(records []seglog.Record) bool {
+	return !slices.ContainsFunc(records, logpage.IsCompacted) && s.hasRingReaders()
+}
+
+// stageImport advances past records, and stages their events in g or else empties the ring.
+func (a *appender) stageImport(g *writeGroup, records []seglog.Record, ring bool) error {
+	p, bypassed := new(Publish), false
+	g.publishes = append(g.publishes, p)
+	stagePart := func(part seglog.Record) (err error) {
+		if p.Records, err = logpage.Events(&part); err == nil && p.Records.Count > 0 {
+			a.next = part.Base
+			a.stage(g, part.TimeMicros, toRing)
+		}
+		return err
+	}
+	for i := range records {
+		r := &records[i]
+		if ring {
+			if err := r.EachPart(stagePart); err != nil {
+				return err
+			}
+		} else if r.Kind == seglog.KindEvents || logpage.IsCompacted(*r) {
+			a.staging.end, bypassed = r.Next(), true
+		}
+		a.next = r.Next()
+	}
+	if bypassed { // the ring's readers would take the events for skipped offsets
+		a.shard.tail.clear()
+	}
+	return nil
+}
+
+func (a *appender) replayProducers(records []seglog.Record) {
 	for _, r := range records {
 		a.producers.replay(r)
-		a.next = r.Next()
-		if r.Kind == seglog.KindEvents || r.Kind == seglog.KindSparse {
-			a.staging.end = a.next // the ring must not report these offsets as skipped
-		}
 	}
 }
 

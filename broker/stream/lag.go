@@ -100,7 +100,11 @@ func (s *Subscription) checkLag(fromRing bool) {
 	if s.queue.Load().OnFull == Block {
 		return // under Block, the shard's writer enforces the limit by delaying publishes
 	}
-	if s.queue.Load().exceeded(lag) {
+	switch {
+	case !s.queue.Load().exceeded(lag):
+	case s.shard.Role().Standby: // a single import can exceed the limit, however fast the subscriber is
+		s.lagLimited.Store(false)
+	default:
 		s.overLimit, s.deliverUntil = true, s.queue.Load().limitFrom(s.position())
 	}
 }

@@ -28,13 +28,13 @@ func openMemory(cfg Config) (*Shard, error) {
 	return s.startAccounting(), nil
 }
 
-func (m *memoryShard) history() (History, bool)            { return nil, false }
-func (m *memoryShard) isRemote() bool                      { return false }
-func (m *memoryShard) writtenEnd() uint64                  { return m.shard.Mark() }
-func (m *memoryShard) logStats() seglog.Stats              { return seglog.Stats{} }
-func (m *memoryShard) acceptsCommands() bool               { return true }
-func (m *memoryShard) commitState(*shardstate.Batch) error { return nil }
-func (m *memoryShard) reclaimTrimmed()                     {}
+func (m *memoryShard) history() (History, bool)                    { return nil, false }
+func (m *memoryShard) isRemote() bool                              { return false }
+func (m *memoryShard) writtenEnd() uint64                          { return m.shard.Mark() }
+func (m *memoryShard) logStats() seglog.Stats                      { return seglog.Stats{} }
+func (m *memoryShard) acceptsCommands() bool                       { return true }
+func (m *memoryShard) commitState(*shardstate.Batch, uint64) error { return nil }
+func (m *memoryShard) reclaimTrimmed()                             {}
 
 func (m *memoryShard) oldest() uint64 {
 	if o, ok := m.shard.tail.oldest(); ok {

@@ -90,7 +90,7 @@ func (s *Shard) expireIDs() {
 		Newest: NewestMessageIDs, Max: idsPerExpiry,
 	}
 	view, err := s.LocalState()
-	if _, due := c.expired(view.State); err != nil || !due {
+	if _, due := c.expired(view.State); err != nil || !due || view.Role().Standby {
 		again(idExpiryInterval)
 		return
 	}

@@ -38,8 +38,8 @@ type localStore interface {
 	// usedBytes returns the size that counts against Config.MaxBytes, including writes in flight.
 	usedBytes() int64
 	acceptsCommands() bool
-	// commitState stores the changes of a batch that appends no records.
-	commitState(batch *shardstate.Batch) error
+	// commitState stores the changes of a batch that appends no records, and makes the records below end durable.
+	commitState(batch *shardstate.Batch, end uint64) error
 	// reclaimTrimmed schedules the removal of trimmed records.
 	reclaimTrimmed()
 }
@@ -179,8 +179,9 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	free := w.freeBytes(g.publishes, maxBytes)
 	noMemory := w.shard.tail.admit(g.publishes)
 	admitted, next, sealed := g.publishes[:0], w.next, max(w.shard.SealedEpoch(), w.pendingSeal)
+	standby := w.shard.Role().Standby
 	for _, p := range g.publishes {
-		switch first, err := w.checkPublish(p, sealed); {
+		switch first, err := w.checkWrite(p, sealed, standby); {
 		case err != nil:
 			p.Done(Result{Err: err})
 			continue

@@ -137,7 +137,11 @@ func (s *Shard) ExecuteAll(ctx context.Context, commands []shardstate.Command, r
 	}
 	outcomes, reported := make(chan outcome, len(commands)), make([]bool, len(commands))
 	submissions := make([]submission, len(commands))
+	epoch, onStandby := ctx.Value(standbyEpochKey{}).(uint64)
 	for i, c := range commands {
+		if onStandby {
+			c = c.OnStandby(epoch)
+		}
 		s.submit(&submissions[i], c, func(r Result) {
 			s.StateMemory().Done(submissions[i].reserved)
 			outcomes <- outcome{i, r.Value, r.Err}
@@ -173,6 +177,9 @@ func unconfirmedError(cause error) *Error {
 
 // runCommand executes a command and stores the records that it appends, if any, in p.
 func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish, sealed uint32) Result {
+	if batch.Role().Standby && !c.Machine.IgnoresRole() {
+		return Result{Err: StandbyError()}
+	}
 	if err := checkEpoch(c.Epoch, sealed); err != nil {
 		return Result{Err: err}
 	}

@@ -62,7 +62,12 @@ func (g *writeGroup) expand() bool {
 // needsRing reports whether g should enter the ring. Compressed batches do so only for readers that need plain frames.
 // The result affects only speed: a subscription that starts meanwhile reads g from the log.
 func (s *Shard) needsRing(g *writeGroup) bool {
-	if !slices.ContainsFunc(g.publishes, (*Publish).isCompressed) || s.watchers.ringWrites.Add(-1) >= 0 {
+	return !slices.ContainsFunc(g.publishes, (*Publish).isCompressed) || s.hasRingReaders()
+}
+
+// hasRingReaders reports whether the shard has subscriptions or was read recently. Each call counts as a write.
+func (s *Shard) hasRingReaders() bool {
+	if s.watchers.ringWrites.Add(-1) >= 0 {
 		return true
 	}
 	s.subs.mu.Lock()

@@ -28,6 +28,10 @@ const (
 	MachineCutProducers MachineID = 48
 	MachineSealEpoch    MachineID = 49
 	MachineCompact      MachineID = 50
+	MachineRole         MachineID = 51
+	MachineOnStandby    MachineID = 52
+	MachineFollow       MachineID = 53
+	MachineCopyState    MachineID = 56
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

@@ -49,6 +49,18 @@ const (
 	KeyCompaction = "compaction"
 	// KeyPurged's version is the offset below which the backup of a restored shard may have lacked tombstones.
 	KeyPurged = "purged"
+	// KeyRole stores a Role. Its value is one byte, 1 for a standby, and its version is the epoch.
+	KeyRole = "role"
+	// KeySource's version is Followed.Oldest, and its value is Followed.Purged and Followed.Missed, 8 bytes each.
+	KeySource = "source"
+	// KeyCopyCleaned's version is Followed.CopyCleaned.
+	KeyCopyCleaned = "copy_cleaned"
+	// KeyRecoveries's version counts the forced recoveries that appended no gap.
+	KeyRecoveries = "recoveries"
+	// KeyCopy stores the progress of a copy of the state to a standby.
+	KeyCopy = "copy"
+	// KeyComplete's version is the end of the log at which a standby's state is complete.
+	KeyComplete = "complete"
 )
 
 func (t Table) String() string {
@@ -120,10 +132,11 @@ func (s *State) Get(t Table, key string) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Trimmed returns the offset below which trims have removed the shard's records.
+// Trimmed returns the offset below which trims or a standby's source have removed the shard's records.
 func (s *State) Trimmed() uint64 {
 	e, _ := s.Get(TableShard, KeyTrim)
-	return e.Version
+	source, _ := s.Get(TableShard, KeySource)
+	return max(e.Version, source.Version)
 }
 
 // From yields a table's entries in byte order of their keys, starting at the given key or the next one that exists.

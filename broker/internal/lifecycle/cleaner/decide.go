@@ -41,7 +41,14 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	if err != nil {
 		return fmt.Errorf("measure the uncompacted records: %w", err)
 	}
-	before, tombstones, changed := compaction.Decide(s.Tables().Compaction(), s.measured.Dirty, c.policy(s, settings))
+	state := s.Tables()
+	current := state.Compaction()
+	before, tombstones, changed := compaction.Decide(current, s.measured.Dirty, c.policy(s, settings))
+	if role := state.Role(); role.Standby { // remove only what the source has removed
+		ctx = stream.OnStandby(ctx, role.Epoch)
+		before, tombstones = current.Before, min(tombstones, state.Followed().Purged)
+		changed = tombstones > current.TombstonesBefore || current.Cleaned() < before
+	}
 	if !changed {
 		return nil
 	}
@@ -50,7 +57,8 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	}
 	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
-	if _, err := s.Execute(ctx, shardstate.CompactCommand(before, tombstones, s.extent.marks.Cleaned)); err != nil && !errors.Is(err, stream.ErrNotLeader) {
+	_, err = s.Execute(ctx, shardstate.CompactCommand(before, tombstones, s.extent.marks.Cleaned))
+	if err != nil && !errors.Is(err, stream.ErrNotLeader) && s.Role() == state.Role() {
 		return fmt.Errorf("commit the compaction offsets: %w", err)
 	}
 	s.observe()

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/shardstate"
 )
 
 const recoveryPageBytes = 1 << 20
@@ -17,7 +18,8 @@ const recoveryPageBytes = 1 << 20
 var ErrSealed = errors.New("the shard is sealed")
 
 // SkipOffsets appends an offset gap to a shard during a forced recovery. The callback builds the gap from the offset
-// that follows the last surviving record. SkipOffsets waits until this broker leads the shard.
+// that follows the last surviving record, or returns no gap for a standby.
+// SkipOffsets waits until this broker leads the shard.
 func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, gap func(end uint64) stream.Import) error {
 	key := shardKey(e, shard)
 	g, end, err := b.awaitShard(ctx, e, shard)
@@ -35,7 +37,12 @@ func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, 
 			log.health.Log.Warn("recovering from an incomplete copy of a compacted shard; keys may be missing or outdated, so restore the stream from a backup",
 				"end", end, "compacted_to", log.segments.CompactionMarks().Point)
 		}
-		_, err = g.Import(ctx, key, gap(end))
+		in := gap(end)
+		if s, ok := g.Shard(key); ok && in.SkipTo == 0 { // without a change, the shard would skip entries that reuse lost indexes
+			last, _ := s.Tables().Get(shardstate.TableShard, shardstate.KeyRecoveries)
+			in.Recovery = last.Version + 1
+		}
+		_, err = g.Import(ctx, key, in)
 	}
 	if errors.Is(err, stream.ErrClosed) && slices.ContainsFunc(g.Shards(), func(s replica.ShardInfo) bool { return s.Key == key && s.Sealed }) {
 		return ErrSealed
