@@ -164,6 +164,8 @@ func toError(err error) *Error {
 		return notFound("%v", err)
 	case errors.Is(err, catalog.ErrExists):
 		return &Error{Code: CodeAlreadyExists, Retry: RetryFatal, Message: err.Error()}
+	case errors.Is(err, catalog.ErrStandby):
+		return &Error{Code: CodeRefused, Retry: RetryFatal, Message: err.Error(), Detail: &Detail{Reason: ReasonStandby}}
 	case errors.Is(err, catalog.ErrConflict):
 		return &Error{Code: CodeConflict, Retry: RetryFatal, Message: err.Error()}
 	case errors.Is(err, auth.ErrTooManyStreams):

@@ -202,6 +202,14 @@ type Stream struct {
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Restore that created the stream, if any.
 	Restore Restore `json:"restore,omitzero"`
+	// Role in mirroring between clusters, if the stream has ever been a standby.
+	Mirror Mirror `json:"mirror,omitzero"`
+	// Counter that rises with each update since format version 8 was finalized. A standby has the version of its source.
+	Version uint64 `json:"version,omitempty"`
+	// Number of routing epochs that have ended. Each attempt to add shards ends one.
+	EndedEpochs uint32 `json:"ended_epochs,omitempty"`
+	// Next offset of each shard when the stream stopped being routed, if known.
+	RoutedTails []uint64 `json:"routed_tails,omitempty"`
 	// Warnings about records that an update discards or a new stream shares. Set only in the responses to those requests.
 	Warnings []string `json:"warnings,omitempty"`
 }

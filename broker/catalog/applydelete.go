@@ -109,7 +109,8 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
 		g.floors[i] = e.firstOffset(i) // a shard's floor (its lowest unused offset) never decreases
-		if e.isRestored() {            // a restored stream's first offsets can be below offsets that earlier incarnations used
+		// Copied first offsets can be below offsets that earlier incarnations used.
+		if e.isRestored() || e.Mirror.Peer != "" {
 			g.floors[i] = max(g.floors[i], e.floor)
 		}
 		if i < len(ends) {

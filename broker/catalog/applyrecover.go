@@ -48,7 +48,9 @@ func (c RecoverCluster) apply(t *transition) error {
 	}
 	for e := range t.old.All() {
 		if !e.Deleting {
-			t.setEntry(c.recoverEntry(*e, &survivor))
+			recovered := c.recoverEntry(*e, &survivor)
+			recovered.Mirror, recovered.Version = e.Mirror.recovered(), t.versionAfter(e, lostChanges)
+			t.setEntry(recovered)
 			continue
 		}
 		ends := e.StartOffsets() // the lost brokers will never report their final offsets

@@ -45,9 +45,12 @@ func (c CreateStream) apply(t *transition) error {
 		floors: g.floors, floor: g.floor, Epochs: Epochs{Routed: c.Routed},
 	}).withShards(spec.Shards)
 	if c.Origin != nil {
-		if e, err = c.Origin.restoreEntry(*e, g); err != nil {
-			return &InvalidError{Name: spec.Name, Err: err}
-		}
+		e, err = c.Origin.restoreEntry(*e, g)
+	} else if c.Standby != nil {
+		e, err = c.Standby.standbyEntry(*e, g)
+	}
+	if err != nil {
+		return &InvalidError{Name: spec.Name, Err: err}
 	}
 	t.reserveBlocks(e, 0)
 	t.setEntry(e)
@@ -122,7 +125,13 @@ func (c UpdateStream) apply(t *transition) error {
 	if err := c.Change.If.Holds(existing); err != nil && !c.Change.ownerAlreadySet(existing) {
 		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), err)
 	}
+	if step := c.Change.Mirror; step != nil {
+		return step.apply(t, existing, c.Places)
+	}
 	want, owner := c.Change.Apply(existing.Spec), existing.Owner
+	if existing.Mirror.Standby && (want != existing.Spec || c.Change.Step != nil) {
+		return fmt.Errorf("catalog: update %s: %w", c.Name.Describe(), ErrStandby)
+	}
 	if err := c.Change.ShardLimit.checkBasis(existing.Spec, want); err != nil {
 		return err
 	}
@@ -175,6 +184,7 @@ func (c UpdateStream) apply(t *transition) error {
 		e.ShardHistory = history
 	}
 	e.Spec, e.Owner, e.Restore.Pending, e.Epochs, e.wasCompacted = want, owner, pending, epochs, wasCompacted
+	e.Version = t.versionAfter(existing, 1)
 	t.setEntry(&e)
 	t.setResultEntry(&e)
 	return nil

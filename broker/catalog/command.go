@@ -50,6 +50,8 @@ type CreateStream struct {
 	Origin *Origin `json:"origin,omitempty"`
 	// Routed sets Epochs.Routed. It requires command version 8.
 	Routed bool `json:"routed,omitempty"`
+	// Standby is set to create a standby, of which a retry compares only the peer. It requires command version 8.
+	Standby *NewStandby `json:"standby,omitempty"`
 }
 
 // UpdateStream changes a stream's settings.

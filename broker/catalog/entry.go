@@ -34,9 +34,12 @@ type Entry struct {
 	// ShardHistory lists the additions of shards since format version 7 was finalized.
 	ShardHistory wire.ShardHistory
 	Epochs       Epochs
+	Mirror       Mirror
+	// Version rises with each update since format version 8 was finalized. A standby has the version of its source.
+	Version uint64
 
 	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)
-	// starts at floor. Unless the stream was restored, a shard starts above the offsets that it had in earlier
+	// starts at floor. Unless the stream was restored or mirrored, a shard starts above the offsets that it had in earlier
 	// incarnations.
 	floors []uint64
 	floor  uint64

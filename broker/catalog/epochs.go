@@ -33,6 +33,9 @@ const (
 	unroutedByPublish  = "publish"
 	unroutedByAddition = "addition"
 	unroutedByRecovery = "recovery"
+
+	unroutedBySource    = "source"
+	unroutedByPromotion = "promotion"
 )
 
 // clearRouted retains the first cause. It discards RoutedTails, which unsealed additions and recoveries invalidate.
@@ -67,6 +70,10 @@ func (e *Entry) UnroutedCause() string {
 		return "shards were added without pausing publishers"
 	case e.Epochs.Unrouted == unroutedByRecovery:
 		return "the cluster was recovered by force"
+	case e.Epochs.Unrouted == unroutedBySource:
+		return "the stream was mirrored from one that is not routed"
+	case e.Epochs.Unrouted == unroutedByPromotion:
+		return "the stream was promoted by force"
 	case e.Spec.Durability == Postgres:
 		return "applications can write to PostgreSQL directly"
 	case e.Restore != Restore{}:

@@ -84,6 +84,8 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesMirror(cmd):
+		return capability.Standby
 	case usesCompaction(cmd):
 		return capability.Compaction
 	case usesStorageCompression(cmd):

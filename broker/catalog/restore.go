@@ -42,6 +42,9 @@ var errRestorePending = errors.New("the shard count cannot change until the rest
 
 // isRetryOf reports whether the command repeats the creation of an existing stream.
 func (c CreateStream) isRetryOf(existing *Entry) bool {
+	if c.Standby != nil {
+		return existing.Mirror.Standby && existing.Mirror.Peer == c.Standby.Peer
+	}
 	if c.Origin != nil {
 		return c.Origin.Source != "" && c.Origin.Source == existing.Restore.Source
 	}
@@ -50,7 +53,7 @@ func (c CreateStream) isRetryOf(existing *Entry) bool {
 
 // restoreEntry returns a copy of e with the backup's offsets. g is the tombstone of the stream's name.
 func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
-	hasLog := e.Spec.Durability == Durable || e.Spec.Durability == Quorum
+	hasLog := e.Spec.HasLog()
 	switch {
 	case o.Source == "" || len(o.Source) > maxRestoreSourceBytes:
 		return nil, fmt.Errorf("the source of a restore must have 1 to %d bytes", maxRestoreSourceBytes)

@@ -36,6 +36,8 @@ type Change struct {
 	MarkCompacted bool `json:"mark_compacted,omitempty"`
 	// TopicConfig sets the listed entries of StreamSpec.TopicConfig, and deletes those listed without a value.
 	TopicConfig string `json:"topic_config,omitempty"`
+	// Mirror, if set, replaces all other fields except If. Shards must still be set if the step adds shards.
+	Mirror *MirrorStep `json:"mirror,omitempty"`
 }
 
 // ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,

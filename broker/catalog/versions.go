@@ -33,7 +33,7 @@ var latestVersions = map[Kind]int{
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
-	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd):
+	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd), usesMirror(cmd):
 		return int(capability.ShardLimits.Version())
 	case usesRebalancing(cmd), usesShardHistory(cmd):
 		return VersionRebalancing

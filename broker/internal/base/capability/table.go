@@ -57,6 +57,7 @@ const (
 	KafkaRetention
 	KafkaAddresses
 	FollowerReads
+	Standby
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -99,6 +100,7 @@ var table = [...]struct {
 	KafkaRetention:    {"the retention time of Kafka offsets", 8},
 	KafkaAddresses:    {"the Kafka IDs of stopped brokers", 8},
 	FollowerReads:     {"reads from followers", 8},
+	Standby:           {"standby streams", 8},
 	Test:              {"the test capability", testVersion},
 }
 

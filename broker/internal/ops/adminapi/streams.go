@@ -165,6 +165,10 @@ func streamView(s *registry.Stream) admin.Stream {
 	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
 	out.ShardHistory, out.ShardMaxBytes = e.ShardHistory, e.Spec.ShardBytes
 	out.PendingShards, out.Routed, out.UnroutedCause = e.Epochs.PendingShards(), e.Epochs.Routed, e.UnroutedCause()
+	out.Mirror, out.Version, out.EndedEpochs = admin.Mirror(e.Mirror), e.Version, e.Epochs.Ended
+	if tails := e.Epochs.RoutedTails; tails != nil {
+		out.RoutedTails = *tails
+	}
 	if e.Spec.Durability == catalog.Postgres {
 		out.FirstOffset = e.FirstOffsets[0]
 	}
