@@ -37,6 +37,9 @@ var (
 	ErrStaleClaim = errors.New("felix: stale claim")
 	// ErrConflict means that the condition of a conditional write did not hold. Nothing was written.
 	ErrConflict = errors.New("felix: condition failed")
+	// ErrStandby means that the stream is a read-only copy of a stream in another cluster. It rejects writes and consumer
+	// groups until it is promoted.
+	ErrStandby = errors.New("felix: the stream is a standby")
 	// ErrTooOld means that the requested offset is no longer retained. CursorError.Available is the oldest offset.
 	ErrTooOld = errors.New("felix: the offset is no longer retained")
 	// ErrInFuture means that the requested offset is past the end of the shard. CursorError.Available is the end offset.
@@ -57,7 +60,10 @@ var sentinelByCode = map[wire.Code]error{
 	wire.CodeStaleClaim:        ErrStaleClaim,
 }
 
+const reasonStandby = "standby"
+
 var sentinelByReason = map[string]error{
+	reasonStandby:                 ErrStandby,
 	wire.ReasonTooLarge:           ErrTooLarge,
 	wire.ReasonCacheKeyTooLarge:   ErrTooLarge,
 	wire.ReasonCacheValueTooLarge: ErrTooLarge,

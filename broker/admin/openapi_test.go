@@ -86,6 +86,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Stream](), reflect.TypeFor[StreamList](), reflect.TypeFor[SubscriptionList](),
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](), reflect.TypeFor[FormatVersions](),
 	reflect.TypeFor[Rebalance](), reflect.TypeFor[PinRequest](),
+	reflect.TypeFor[StandbyRequest](), reflect.TypeFor[StandbyUpdate](), reflect.TypeFor[DemoteRequest](), reflect.TypeFor[Demoted](), reflect.TypeFor[PromoteRequest](),
 	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](),
 }
 

@@ -64,6 +64,7 @@ func (s *Server) apiRoutes(mux router) {
 	s.backupRoutes(mux)
 	s.groupRoutes(mux)
 	s.cacheRoutes(mux)
+	s.standbyRoutes(mux)
 	s.clusterRoutes(mux)
 }
 

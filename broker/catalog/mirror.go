@@ -183,7 +183,7 @@ func (s *MirrorStep) isRepeated(m Mirror) bool {
 	case Demote:
 		return recent && m.Demoted && m.Peer == s.Successor
 	case BeginPromotion:
-		return recent && m.Promoting || s.Epoch+2 == m.Epoch && m.Peer != "" && !m.Standby
+		return recent && m.Promoting || (s.Epoch+1 == m.Epoch || s.Epoch+2 == m.Epoch) && m.Peer != "" && !m.Standby
 	case FinishPromotion:
 		return s.Epoch+1 == m.Epoch && m.Peer != "" && !m.Standby
 	default:

@@ -57,6 +57,12 @@ type Stream struct {
 	CompressesStorage bool
 	// TombstoneLifetime is 0 unless this broker compacts the stream.
 	TombstoneLifetime time.Duration
+	// Standby makes this broker reject writes, also to a new shard that has not stored its role yet.
+	Standby bool
+	// Demoted reports that a standby's shards were all writable, so that they can decide about retried batches.
+	Demoted bool
+	// Copied reports that the shards began where a mirror started to copy, and so may lack earlier events.
+	Copied bool
 
 	places []Place
 }

@@ -13,10 +13,10 @@ import (
 )
 
 func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
-	t := term.NewTable("?TENANT", "STREAM", "DURABILITY", ">SHARDS", ">RECORDS", ">SIZE", ">SUBSCRIBERS", "ON-FULL", "AGE", "?PROBLEM")
+	t := term.NewTable("?TENANT", "STREAM", "DURABILITY", ">SHARDS", ">RECORDS", ">SIZE", ">SUBSCRIBERS", "ON-FULL", "AGE", "?ROLE", "?PROBLEM")
 	for _, s := range streams {
 		var records, bytes uint64
-		readers, problem := 0, ""
+		readers, problem := 0, s.Mirror.Stopped
 		for _, sh := range s.Shards {
 			records += sh.NextOffset - min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset)
 			if s.Spec.Durability == string(catalog.Memory) {
@@ -30,7 +30,7 @@ func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
 			}
 		}
 		t.Row(scope.cell(s.Spec.Tenant), formatStream(s.Spec.Namespace, s.Spec.Stream), s.Spec.Durability, len(s.Shards), records, term.Bytes(bytes), readers,
-			cmp.Or(s.Spec.Queue.OnFull, "default"), formatAge(s.CreatedAt), problem)
+			cmp.Or(s.Spec.Queue.OnFull, "default"), formatAge(s.CreatedAt), mirrorRole(s.Mirror), problem)
 	}
 	return t
 }
@@ -38,6 +38,9 @@ func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
 func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
 	about.Row("durability", s.Spec.Durability)
+	if role := describeMirrorRole(s.Mirror); role != "" {
+		about.Row("role", role)
+	}
 	about.Row("routing", s.Spec.Routing)
 	if s.Routed {
 		about.Row("routed", "yes; a subscription by key reads only that key's shards")
@@ -87,6 +90,38 @@ func describeStream(w io.Writer, s admin.Stream) error {
 		return err
 	}
 	return shards.Write(w)
+}
+
+// mirrorRole returns the role of a stream that rejects writes, or "" for a writable stream.
+func mirrorRole(m admin.Mirror) string {
+	switch {
+	case m.Promoting:
+		return "promoting"
+	case m.Demoted:
+		return "demoted"
+	case m.Standby:
+		return "standby"
+	}
+	return ""
+}
+
+// describeMirrorRole returns "" for a stream that has never been a standby.
+func describeMirrorRole(m admin.Mirror) string {
+	switch {
+	case m.Promoting:
+		return "read-only until its promotion completes; if 'felix mirror promote' was interrupted, repeat it"
+	case m.Stopped != "":
+		return "read-only standby that has stopped copying: " + m.Stopped
+	case m.Demoted:
+		return "read-only; demoted, and not yet following its successor, incarnation " + m.Peer
+	case m.Standby:
+		return "read-only standby of incarnation " + m.Peer
+	case m.Forced:
+		return "writable; promoted by force"
+	case m.Peer != "":
+		return "writable; promoted"
+	}
+	return ""
 }
 
 // groupOf returns the number of a shard's Raft group, or "" if the shard is not replicated.
