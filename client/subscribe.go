@@ -153,7 +153,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if !track(c, &c.subs, sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
-	sub.startLeaderProbe(a)
+	sub.startProbe(a)
 	return sub, nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
 	"felix.dev/felix/client/internal/eventstream"
-	"felix.dev/felix/internal/sleep"
 )
 
 // maxRedirects limits the consecutive redirects that a request or publish queue follows before the attempt fails.
@@ -298,37 +297,4 @@ func (c *Client) attachProxied(ctx context.Context, t subscribeTarget, start Sta
 		a.closed = make(chan struct{})
 	}
 	return a, lastAddr, moved, err
-}
-
-// startLeaderProbe periodically tries to reach the leader of a proxied subscription. On success it interrupts the event
-// stream, so that the subscription resumes at the leader.
-func (s *Subscription) startLeaderProbe(a *attachment) {
-	if a.closed == nil || s.cfg.NoReconnect {
-		return
-	}
-	if a.lateFollower != "" {
-		s.client.goBackground(func() { s.client.awaitFollower(a) })
-		return
-	}
-	t := s.target
-	t.noProxy = true
-	if a.outOfZone {
-		s.client.goBackground(func() { s.probeZone(a, t) })
-		return
-	}
-	s.client.goBackground(func() {
-		for delays := sleep.Doubling(minProbeInterval, maxProbeInterval); ; {
-			select {
-			case <-a.closed:
-				return
-			case <-time.After(sleep.Jitter(delays.NextBackOff())):
-			}
-			if probe, leader, err := s.client.attach(s.lifetime, t, Latest(), a.conn.Addr); err == nil {
-				probe.close()
-				a.leader.Store(&leader)
-				a.Receiver.CancelRead(0)
-				return
-			}
-		}
-	})
 }

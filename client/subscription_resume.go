@@ -216,7 +216,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	s.adoptHorizon(a, restarted)
 	s.rebasePosition(a, restarted)
-	s.startLeaderProbe(a)
+	s.startProbe(a)
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
 )
 
 // followerDialWait is how long a subscriber without a zone waits for a connection to a follower, which its network may be
@@ -53,47 +52,4 @@ func (c *Client) attachAtFollower(ctx context.Context, t subscribeTarget, start 
 	return a, lastAddr, moved, err
 }
 
-// awaitFollower interrupts the event stream if the dial to a.lateFollower still succeeds, so that the subscription resumes
-// there. Otherwise a burst of subscribers, whose handshakes are slow, would remain on the leader.
-func (c *Client) awaitFollower(a *attachment) {
-	for deadline := time.Now().Add(c.cfg.DialTimeout); time.Now().Before(deadline); {
-		select {
-		case <-a.closed:
-			return
-		case <-time.After(sleep.Jitter(minProbeInterval)):
-		}
-		if _, ok := c.pool.Established(a.lateFollower); ok {
-			a.leader.Store(&a.lateFollower)
-			a.Receiver.CancelRead(0)
-			return
-		}
-	}
-}
-
 func (a *attachment) markOutOfZone() { a.outOfZone, a.closed = true, make(chan struct{}) }
-
-// probeZone periodically asks the leader for a replica in the client's zone. Once there is one, it interrupts the event
-// stream, so that the subscription resumes there. The interval keeps growing across attachments, because a follower
-// that accepts the probe can still reject the subscription's position.
-func (s *Subscription) probeZone(a *attachment, t subscribeTarget) {
-	for {
-		delay := min(max(2*time.Duration(s.zoneProbeDelay.Load()), minProbeInterval), maxProbeInterval)
-		s.zoneProbeDelay.Store(int64(delay))
-		select {
-		case <-a.closed:
-			return
-		case <-time.After(sleep.Jitter(delay)):
-		}
-		probe, _, err := s.client.attach(s.lifetime, t, Latest(), a.conn.Addr)
-		if err != nil {
-			continue
-		}
-		if probe.close(); probe.atFollower {
-			a.leader.Store(new(a.conn.Addr))
-			a.Receiver.CancelRead(0)
-		}
-		if !probe.outOfZone {
-			return
-		}
-	}
-}
