@@ -20,6 +20,17 @@ func TestGoldenCompaction(t *testing.T) {
 	}
 }
 
+func TestGoldenPurged(t *testing.T) {
+	const want = "0006707572676564" + "00" + "0000000000000030"
+	change := Change{Table: TableShard, Key: KeyPurged, Entry: Entry{Version: 0x30}}
+	if got := hex.EncodeToString(AppendChanges(nil, change)); got != want {
+		t.Errorf("encode the entry: got %s, want %s", got, want)
+	}
+	if got := stateOf(change).PurgedBeforeRestore(); got != 0x30 {
+		t.Errorf("read the offset: got %#x, want 0x30", got)
+	}
+}
+
 // A restore can load any value.
 func FuzzCompactionOffsetsNeverDecrease(f *testing.F) {
 	f.Add("", CompactCommand(9, 9, 9).Data)
