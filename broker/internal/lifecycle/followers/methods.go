@@ -15,7 +15,7 @@ type method[Request, Response any] string
 const (
 	methodIndex   method[uint32, uint64]              = "reads.index"   // a follower asks the leader for a confirmed commit index
 	methodCheck   method[uint32, bool]                = "reads.check"   // the leader asks whether a follower can serve
-	methodCount   method[shardID, int]                = "reads.count"   // the leader asks how many subscriptions a follower serves
+	methodCount   method[[]ShardID, []int]            = "reads.count"   // any broker asks how many subscriptions a follower serves
 	methodCommits method[[]uint32, map[uint32]uint64] = "reads.commits" // a follower asks a voter for its commit indexes
 )
 

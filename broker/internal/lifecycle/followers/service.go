@@ -48,8 +48,11 @@ func New(cfg Config) *Service {
 		readable, err := methodCheck.call(ctx, cfg.Peers, id.node, id.group)
 		return err == nil && readable
 	})
-	s.balancer.ask = func(ctx context.Context, node string, id shardID) (int, error) {
-		return methodCount.call(ctx, cfg.Peers, node, id)
+	s.balancer.ask = func(ctx context.Context, node string, id ShardID) (int, error) {
+		if n, ok := Counts(ctx, cfg.Peers, node, []ShardID{id})[id]; ok {
+			return n, nil
+		}
+		return 0, errUnreadable
 	}
 	for i := range s.barriers {
 		s.barriers[i] = sharedcall.New()

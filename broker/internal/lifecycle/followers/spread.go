@@ -10,7 +10,6 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
-	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -22,13 +21,6 @@ const (
 	// unavailable is the count of a follower that did not report one.
 	unavailable = math.MaxInt
 )
-
-// shardID is the request of methodCount.
-type shardID struct {
-	Group       uint32 `json:"group"`
-	Incarnation string `json:"stream"`
-	Shard       uint32 `json:"shard"`
-}
 
 // Spread runs on a shard's leader, which has served subscriptions. It returns the follower that should serve the next one
 // because it has fewer, or nil if the leader should. A subscriber in the leader's zone stays in that zone.
@@ -43,7 +35,7 @@ func (s *Service) Spread(ctx context.Context, st *stream.Stream, shard uint32, z
 	followers := slices.DeleteFunc(set.caughtUp, func(b catalog.Broker) bool {
 		return !sharesLoad(zone, set.leader, b) || !s.checker.canServe(ctx, replicaID{set.group, b.NodeID})
 	})
-	if i := s.balancer.assign(ctx, shardID{set.group, st.Incarnation, shard}, served, followers); i >= 0 {
+	if i := s.balancer.assign(ctx, ShardID{set.group, st.Incarnation, shard}, served, followers); i >= 0 {
 		return set.redirect(followers[i])
 	}
 	return nil
@@ -56,20 +48,10 @@ func sharesLoad(zone string, leader, follower catalog.Broker) bool {
 	return !leavesZone && !follower.Draining && follower.Client != "" && follower.Client != leader.Client
 }
 
-// count returns the number of subscriptions that this broker serves as a follower of a shard.
-func (s *Service) count(_ context.Context, id shardID) (int, error) {
-	if g := s.cfg.Replica(id.Group); g != nil {
-		if period := g.Follow(replica.ShardKey{Incarnation: id.Incarnation, Shard: id.Shard}); period != nil {
-			return len(period.Subscriptions()), nil
-		}
-	}
-	return 0, errUnreadable
-}
-
 // balancer assigns each subscription to the replica that has the fewest. It counts an assignment at once, because thousands
 // of subscribers can be redirected before the first of them reaches its follower.
 type balancer struct {
-	ask func(ctx context.Context, node string, id shardID) (int, error)
+	ask func(ctx context.Context, node string, id ShardID) (int, error)
 
 	mu        sync.Mutex
 	estimates map[estimateKey]*estimate // all are discarded at expiry
@@ -77,7 +59,7 @@ type balancer struct {
 }
 
 type estimateKey struct {
-	shard shardID
+	shard ShardID
 	node  string // empty for the leader
 }
 
@@ -87,7 +69,7 @@ type estimate struct {
 }
 
 // assign returns the index of the follower that gets a subscription, or -1 for the leader, which has served subscriptions.
-func (b *balancer) assign(ctx context.Context, id shardID, served int, followers []catalog.Broker) int {
+func (b *balancer) assign(ctx context.Context, id ShardID, served int, followers []catalog.Broker) int {
 	estimates := make([]*estimate, len(followers))
 	for i := range followers {
 		estimates[i] = b.estimate(ctx, estimateKey{id, followers[i].NodeID})

@@ -20,7 +20,7 @@ func TestBurstLevelsTheReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var before [3]int // the leader's subscriptions, and those of followers 1 and 2
 		var calls atomic.Int64
-		b := balancer{ask: func(ctx context.Context, node string, _ shardID) (int, error) {
+		b := balancer{ask: func(ctx context.Context, node string, _ ShardID) (int, error) {
 			if calls.Add(1); node == "hung" {
 				<-ctx.Done()
 				return 0, ctx.Err()
@@ -33,7 +33,7 @@ func TestBurstLevelsTheReplicas(t *testing.T) {
 			assigned := make([]int, 1000)
 			var burst sync.WaitGroup
 			for i := range assigned {
-				burst.Go(func() { assigned[i] = b.assign(t.Context(), shardID{}, before[0], followers) })
+				burst.Go(func() { assigned[i] = b.assign(t.Context(), ShardID{}, before[0], followers) })
 			}
 			burst.Wait()
 			got := slices.Concat(before[:], []int{0})

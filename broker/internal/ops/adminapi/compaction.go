@@ -56,7 +56,7 @@ func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change c
 	if e.Spec.Compaction.Enabled || !after.Compaction.Enabled || after.Shards != e.Spec.Shards || len(e.ShardHistory) == 0 || s == nil {
 		return change
 	}
-	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.view(ctx, s)
+	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.leadersView(ctx, s)
 	if len(tails) == 0 || len(tails) > len(st.Shards) || st.Incarnation != e.Incarnation {
 		return change
 	}

@@ -39,7 +39,6 @@ func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)
-	s.registerFollowerCounts(streams)
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
 	handleShardCall[markRequest](s, streams, methodMark)
@@ -87,7 +86,6 @@ func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	}
 	wg.Wait()
 	s.addReplicas(streams)
-	s.addFollowerCounts(ctx, streams)
 }
 
 func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {

@@ -19,7 +19,7 @@ func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change ca
 	}
 	var st admin.Stream
 	if s := a.Registry.Get(e.Spec.Name); s != nil && max(e.Spec.Retention.MaxBytes, after.Retention.MaxBytes) > 0 {
-		st = a.view(ctx, s)
+		st = a.leadersView(ctx, s)
 	}
 	sizes := shardSizes(e, &st, wholeRing)
 	err := sizelimit.CheckRemoval(&e.Spec, &after, sizes, a.DefaultTailBytes)

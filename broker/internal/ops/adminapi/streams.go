@@ -68,6 +68,13 @@ func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 
 // view describes a stream, including the shards that other brokers serve.
 func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
+	out := []admin.Stream{a.leadersView(ctx, s)}
+	a.addFollowerCounts(ctx, out)
+	return out[0]
+}
+
+// leadersView is like view, but omits the subscriptions of remote followers.
+func (a Streams) leadersView(ctx context.Context, s *registry.Stream) admin.Stream {
 	out := []admin.Stream{streamView(s)}
 	a.fillRemoteStatus(ctx, out)
 	return out[0]
@@ -93,6 +100,7 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 		out = append(out, streamView(v))
 	}
 	a.fillRemoteStatus(ctx, out)
+	a.addFollowerCounts(ctx, out)
 	return out, nil
 }
 
