@@ -41,11 +41,10 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, addShardsTimeout)
 	defer cancel()
-	e, err := a.newestEntry(ctx, name)
-	if err != nil {
+	if err := a.syncAcrossElection(ctx); err != nil {
 		return nil, err
 	}
-	for e != nil {
+	for e := a.Registry.Stored(name); e != nil; {
 		s, err := a.resize(ctx, e, change)
 		if !errors.Is(err, catalog.ErrConflict) {
 			return s, err
