@@ -68,6 +68,9 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		piece, page := f.readSizes()
 		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))
 		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {
+			if f.passOnPartial(status) {
+				return f.sub.End(), true
+			}
 			return f.interruptedEnd(cmp.Or(f.sub.Removed(), stream.EndSlow), errFrameLost), true // nothing may follow a partial frame
 		}
 		if m, due := f.sub.SealNotice(); due && f.partial == nil && status != stream.Ended {

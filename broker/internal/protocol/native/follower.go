@@ -9,10 +9,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// proxiedStream is the event stream of a subscriber that the local replica serves instead of a mirror. Such a client may be
+// proxiedStream is the event stream of a subscriber that moves between the local replica and a mirror. Such a client may be
 // unable to resume, so the stream stays open when the broker replaces the subscription.
 type proxiedStream struct {
 	*eventStream
+	egress.Remainder
 
 	hasHorizon bool // whether the client has negotiated compaction horizons
 	sub        atomic.Pointer[service.Subscription]
