@@ -3,6 +3,8 @@ package broker_test
 import (
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -166,6 +168,66 @@ func TestLocalReplicaSubscribersContinue(t *testing.T) {
 				}
 				fail(c)
 				c.round()
+			})
+		})
+	}
+}
+
+func (c *localReaders) wantProxied(want int) {
+	c.t.Helper()
+	all, err := c.a.Broker().Admin().Subscriptions(bounded(c.t), named("s"))
+	testkit.Must(c.t, err)
+	got := 0
+	for i := range all {
+		if all[i].Proxied {
+			got++
+		}
+	}
+	if got != want {
+		c.t.Fatalf("proxied subscriptions: got %d, want %d", got, want)
+	}
+}
+
+func TestProxiedSubscribersReturnToTheLocalReplica(t *testing.T) {
+	for _, leader := range []string{"a", "z"} {
+		t.Run("leader "+leader, func(t *testing.T) {
+			simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
+				c.open()
+				c.wantProxied(0)
+				c.block()
+				c.open() // these subscribers begin on the mirror
+				c.round()
+				c.wantProxied(len(c.readers))
+				_, err := c.z.Broker().Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "CatchUp"}})
+				testkit.Must(t, err)
+				c.lead(c.Node(leader))
+				for range 16 {
+					time.Sleep(2 * time.Second)
+					c.round()
+				}
+				c.wantProxied(0)
+			})
+		})
+	}
+}
+
+func TestRecreationEndsSubscribersAlike(t *testing.T) {
+	for name, prepare := range map[string]func(*localReaders){
+		"leader": func(c *localReaders) { c.lead(c.a) }, "follower": func(*localReaders) {}, "proxy": (*localReaders).block,
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
+				prepare(c)
+				c.open()
+				c.round()
+				testkit.Must(t, c.z.Broker().Admin().DeleteStream(bounded(t), named("s")))
+				c.create("s", "Quorum", 1)
+				for _, r := range c.readers {
+					got, err := r.next()
+					if err != io.EOF && r.name == "native" || !strings.Contains(got, "was deleted") && r.name != "native" { //nolint:errorlint // a wrapped EOF is a lost connection
+						t.Errorf("next %s record with filter %q: got %q, %v; want the end of a deleted stream", r.name, r.key, got, err)
+					}
+				}
 			})
 		})
 	}

@@ -305,6 +305,8 @@ type Subscription struct {
 	Since time.Time `json:"since"`
 	// Whether a follower serves the subscription.
 	Follower bool `json:"follower,omitempty"`
+	// Whether the broker proxies the subscription from the shard's leader.
+	Proxied bool `json:"proxied,omitempty"`
 	// Node id of the broker that serves the subscription. Only in a cluster-wide list.
 	Node string `json:"node,omitempty"`
 }

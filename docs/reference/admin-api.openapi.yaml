@@ -1927,6 +1927,9 @@ components:
         follower:
           description: Whether a follower serves the subscription.
           type: boolean
+        proxied:
+          description: Whether the broker proxies the subscription from the shard's leader.
+          type: boolean
         lag_entries:
           description: Lag in frames.
           type: integer

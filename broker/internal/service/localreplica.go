@@ -26,7 +26,7 @@ type origin struct {
 // caller must use that mirror if the result is nil.
 func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o stream.SubscribeOptions, useMirror func(leader string) bool) (sub *Subscription) {
 	c := src.opened.conn
-	if st.Durability != stream.Quorum || src.opened.target.Cache {
+	if !src.isReplicated(st) {
 		return nil
 	}
 	at, err := c.Resolve(st, index, nil)
@@ -39,16 +39,21 @@ func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o 
 	return sub
 }
 
-// ReplacesProxy reports whether the subscription is a result of RegisterInsteadOfProxying or Continue.
-func (sub *Subscription) ReplacesProxy() bool { return sub.origin != nil }
+// isReplicated reports whether st is of a kind that followers serve.
+func (src *Source) isReplicated(st *stream.Stream) bool {
+	return st.Durability == stream.Quorum && !src.opened.target.Cache
+}
+
+// PrefersLocalReplica reports whether the broker may move the subscriber between the local replica and a mirror.
+func (sub *Subscription) PrefersLocalReplica() bool { return sub.origin != nil }
 
 // MustContinue reports whether an end concerns only the local replica, so that a proxied subscriber must not notice it.
 func (sub *Subscription) MustContinue(end stream.End) bool {
 	switch end.Reason {
 	case stream.EndMoved, stream.EndDeposed:
-		return sub.ReplacesProxy() && !sub.Shard().IsMirror()
+		return sub.PrefersLocalReplica() && (!sub.Shard().IsMirror() || sub.returning.Load())
 	case stream.EndTooOld, stream.EndCorrupt, stream.EndFailed, stream.EndShutdown:
-		return sub.ReplacesProxy() && sub.Following() != nil
+		return sub.PrefersLocalReplica() && sub.Following() != nil
 	default:
 		return false
 	}

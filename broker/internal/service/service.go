@@ -83,6 +83,9 @@ func New(cfg *Config) *Service {
 	if !s.KeepExpiredSessions {
 		s.runPeriodically(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
 	}
+	if s.Followers != nil {
+		s.runPeriodically(ctx, proxyReturnInterval, func(time.Time) { s.returnToLocalReplicas(ctx) })
+	}
 	if caches := s.cacheDirectory(); caches != nil {
 		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })
 	}

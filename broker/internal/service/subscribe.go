@@ -122,9 +122,10 @@ type Subscription struct {
 	// OutOfZone is set by the protocol if a follower in the subscriber's zone may become readable.
 	OutOfZone bool
 
-	origin   *origin // nil unless ReplacesProxy
-	egress   *egress.Conn
-	position int // 1 + the index in Service.checked, or 0; guarded by its mutex
+	origin    *origin     // nil unless PrefersLocalReplica
+	returning atomic.Bool // whether the subscription was stopped in order to leave its mirror
+	egress    *egress.Conn
+	position  int // 1 + the index in Service.checked, or 0; guarded by its mutex
 }
 
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
@@ -172,6 +173,9 @@ func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch, 
 	sub, err := src.Register(&at, o, w)
 	if errors.Is(err, stream.ErrNotLeader) {
 		return nil, notServedError(at.NewLeader())
+	}
+	if err == nil && mayFollow {
+		src.PreferLocalReplica(sub, &at)
 	}
 	return sub, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/broker/stream"
@@ -26,7 +27,9 @@ func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subs
 	for _, v := range all {
 		for _, k := range subscribableShards(v, a.Proxy) {
 			for _, i := range k.Subscriptions() {
-				out = append(out, subscriptionView(&i))
+				view := subscriptionView(&i)
+				view.Proxied = k.IsMirror() && v.Entry.Spec.Durability != catalog.Postgres // every broker reads the database
+				out = append(out, view)
 			}
 		}
 	}

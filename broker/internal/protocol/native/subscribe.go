@@ -29,7 +29,7 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 		sub.Cancel()
 		return s.respond(nil, e)
 	}
-	if sub.ReplacesProxy() {
+	if sub.PrefersLocalReplica() {
 		s.startProxied(st, sub, out, s.subscribedResponse(m, st, sub))
 		return nil
 	}
@@ -100,6 +100,7 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	sub, err := src.Register(&at, s.subscribeOptions(m), watch)
 	if err == nil {
 		sub.OutOfZone = outOfZone
+		src.PreferLocalReplica(sub, &at)
 		return sub, st, nil
 	}
 	if errors.Is(err, stream.ErrNotLeader) { // the shard has moved since it was resolved

@@ -164,6 +164,9 @@ func subscriberTable(list admin.SubscriptionList, style term.Style) *term.Table 
 		if s.Follower {
 			state += ",follower"
 		}
+		if s.Proxied {
+			state += ",proxied"
+		}
 		t.Row(formatStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(state), s.LagRecords,
 			term.Painted(dropped), s.Principal, s.Remote,
 			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, formatAge(s.Since))

@@ -27,6 +27,16 @@ func subscriptionList(n int) admin.SubscriptionList {
 	return list
 }
 
+func TestSubscriberTableMarksFollowersAndProxies(t *testing.T) {
+	m := &watchModel{list: subscriptionList(3)}
+	m.list.Subscriptions[1].Follower, m.list.Subscriptions[2].Proxied = true, true
+	for _, want := range []string{",follower", ",proxied"} {
+		if got := m.View().Content; strings.Count(got, want) != 1 {
+			t.Errorf("render the table: got\n%s\nwant one row with %q", got, want)
+		}
+	}
+}
+
 func TestWatchModel(t *testing.T) {
 	m := &watchModel{interval: time.Hour, list: subscriptionList(2), at: time.Now(), fetch: func() tea.Msg { return subscribersMsg{list: subscriptionList(3)} }}
 	if got := m.View().Content; !strings.Contains(got, "2 subscribers, 1 live, 1 blocked") || strings.Count(got, "orders") != 2 {
