@@ -20,7 +20,7 @@ type Backups interface {
 	ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error)
 	// BeginRestore creates a stream that rejects clients until FinishRestore.
 	BeginRestore(ctx context.Context, req RestoreRequest) (Stream, error)
-	// ImportLog appends records, encoded like LogPage.Records, to a shard of a stream that is being restored.
+	// ImportLog appends records, encoded like LogPage.Records, to a standby or a stream that is being restored.
 	ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error)
 	// FinishRestore advances each shard to Restore.ResumeOffset and opens the stream to clients.
 	FinishRestore(ctx context.Context, name Name, req FinishRestoreRequest) (Stream, error)
@@ -31,13 +31,23 @@ type ShardRef struct {
 	Name        Name
 	Incarnation string
 	Shard       uint32
-	// Privileged is set by the server for ImportState. See RestoreRequest.Privileged.
+	// Privileged is set by the server for imports. See RestoreRequest.Privileged.
 	Privileged bool
 	// PageVersion selects the records that ReadLog returns. With StoredPages they can be compressed or compacted. By
 	// default batches are expanded, and reading a compacted log fails.
 	PageVersion int
 	// HoldTombstones makes ReadLog delay the next removal of the shard's tombstones by 10s, so that a slow copy can finish.
 	HoldTombstones bool
+	// MaxBytes, with StoredPages, makes ReadLog return a page for a mirror. Only its first two records can exceed that
+	// size, which is at most 8 MiB.
+	MaxBytes int
+	// Wait, at most 10s, delays ReadLog while the committed mark is WaitFor. If it still is, a mirror's page is empty.
+	Wait    time.Duration
+	WaitFor uint64
+	// Epoch is the Mirror.Epoch that a standby must have to accept an import.
+	Epoch uint64
+	// Source is the LogPage.Compaction of the records that ImportLog appends to a standby.
+	Source LogCompaction
 }
 
 // LogPage is a page of consecutive records from a shard's log.
@@ -50,6 +60,8 @@ type LogPage struct {
 	HasState bool
 	// Compaction is set if Records were read from a compacted log.
 	Compaction LogCompaction
+	// Shards and SealedEpoch are the stream's shard count and the shard's newest seal after a read with MaxBytes.
+	Shards, SealedEpoch uint32
 }
 
 // RestoreRequest is a request to begin or resume the restore of a stream.
@@ -126,7 +138,8 @@ func (s *Server) backupRoutes(mux router) {
 			return next(w, r, p)
 		})
 	}
-	slots := make(chan struct{}, maxLogRequests)
+	slots := newTransferSlots(s.cfg.Backups)
+	s.boundsRoutes(mux, slots)
 	mux.Handle(logPattern, s.byMethod(map[string]handler{
 		http.MethodGet:  route(shardRequest(slots, s.readLog, auth.StreamSubscribe)),
 		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
@@ -149,8 +162,8 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 }
 
 // shardRequest returns a handler that checks that the caller may perform all actions on a shard's stream, and then
-// calls next. slots is a semaphore that limits concurrent transfers.
-func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
+// calls next.
+func shardRequest(slots *transferSlots, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		name, err := pathEntry(r)
 		if err != nil {
@@ -163,13 +176,16 @@ func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Requ
 		if err != nil {
 			return invalidRequest("shard %q: want a shard index", r.PathValue("shard"))
 		}
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		default:
+		ref := ShardRef{Name: name, Shard: uint32(shard)}
+		if err := ref.parseQuery(r.URL.Query()); err != nil {
+			return err
+		}
+		ref.Privileged = ref.Epoch != 0 && mayExceedShares(r.Context(), p)
+		if !slots.acquire(r.Context(), ref) {
 			return &Error{Code: CodeOverloaded, Retry: RetryAfter, Message: "too many log transfers are in progress", Detail: &Detail{RetryAfterMS: shortRetryMS}}
 		}
-		return next(w, r, ShardRef{Name: name, Incarnation: r.URL.Query().Get("incarnation"), Shard: uint32(shard)})
+		defer slots.release()
+		return next(w, r, ref)
 	}
 }
 
@@ -205,6 +221,10 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	w.Header().Set(oldestHeader, strconv.FormatUint(page.OldestOffset, 10))
 	if page.HasState {
 		w.Header().Set(stateHeader, "true")
+	}
+	if page.Shards > 0 {
+		w.Header().Set(shardsHeader, strconv.FormatUint(uint64(page.Shards), 10))
+		w.Header().Set(sealHeader, strconv.FormatUint(uint64(page.SealedEpoch), 10))
 	}
 	page.Compaction.setHeader(w.Header())
 	writePage(w, page.NextOffset, page.Records)

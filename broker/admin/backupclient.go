@@ -2,10 +2,12 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -36,15 +38,20 @@ func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogP
 	oldest, oldestErr := strconv.ParseUint(h.Get(oldestHeader), 10, 64)
 	next, nextErr := strconv.ParseUint(h.Get(nextHeader), 10, 64)
 	compaction, compactionErr := parseLogCompaction(h)
-	if err := errors.Join(oldestErr, nextErr, compactionErr); err != nil {
+	shards, shardsErr := strconv.ParseUint(cmp.Or(h.Get(shardsHeader), "0"), 10, 32)
+	sealed, sealedErr := strconv.ParseUint(cmp.Or(h.Get(sealHeader), "0"), 10, 32)
+	if err := errors.Join(oldestErr, nextErr, compactionErr, shardsErr, sealedErr); err != nil {
 		return LogPage{}, fmt.Errorf("admin: read log: %w", err)
 	}
-	return LogPage{OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true", Compaction: compaction}, nil
+	return LogPage{
+		OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true", Compaction: compaction,
+		Shards: uint32(shards), SealedEpoch: uint32(sealed),
+	}, nil
 }
 
 // readPage reads one page from a shard. The part parameter is "log" or "state".
 func (c *Client) readPage(ctx context.Context, shard ShardRef, part string, q url.Values) (http.Header, []byte, error) {
-	q.Set("incarnation", shard.Incarnation)
+	maps.Copy(q, shard.query())
 	resp, err := c.send(ctx, http.MethodGet, shard.path(part), q, nil)
 	if err != nil {
 		return nil, nil, err
@@ -72,9 +79,10 @@ func (c *Client) BeginRestore(ctx context.Context, req RestoreRequest) (Stream, 
 }
 
 // ImportLog appends encoded records to a stream that is being restored. Records that the shard already has are ignored.
+// With shard.Epoch it appends to a standby, and can fail with ReasonDiverged or ReasonOvertaken.
 func (c *Client) ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error) {
 	var result ImportResult
-	_, err := c.do(ctx, http.MethodPost, shard.path("log"), url.Values{"incarnation": {shard.Incarnation}}, logBody(records), &result)
+	_, err := c.do(ctx, http.MethodPost, shard.path("log"), shard.query(), logBody(records), &result)
 	return result, err
 }
 

@@ -113,7 +113,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	if env.Clock != nil {
 		cfg.Now, cfg.Cutoff = env.Clock.Now, env.Clock.Cutoff
 	}
-	limits := ShardRetention(spec)
+	limits := EnforcedRetention(e)
 	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll = limits.MaxBytes, limits.MaxAge, limits.KeepAll
 	mode, every := env.Fsync.Mode, env.Fsync.Every
 	if spec.Fsync.Mode != "" {
@@ -145,6 +145,15 @@ func (env *Env) CopyConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	cfg, err := env.LogConfig(e, i)
 	cfg.Fsync, cfg.FsyncEvery, cfg.MaxBytes, cfg.MaxAge = seglog.FsyncManual, 0, 0, 0
 	return cfg, err
+}
+
+// EnforcedRetention is like ShardRetention, but removes nothing from a standby, which follows its source instead.
+func EnforcedRetention(e *catalog.Entry) seglog.Retention {
+	r := ShardRetention(&e.Spec)
+	if e.Mirror.Standby {
+		r.MaxAge, r.KeepAll = 0, r.MaxBytes > 0 // the size limit still determines the size of segments
+	}
+	return r
 }
 
 // ShardRetention returns one shard's share of a stream's retention limits.

@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
@@ -18,6 +19,8 @@ type Shard struct {
 
 	// Segments is the shard's log on disk. It is nil unless the shard is Durable or Quorum.
 	Segments *seglog.Log
+	// CommitsBeforeSync is set if a power loss can remove committed records.
+	CommitsBeforeSync atomic.Bool
 	// Health tracks the shard's disk I/O. It is nil if the shard does none.
 	Health *Health
 	// Remote is the database that stores the records, if any.

@@ -26,10 +26,13 @@ func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64)
 		return admin.LogPage{}, err
 	}
 	req.Offset, req.Stored, req.HoldTombstones = from, shard.PageVersion == admin.StoredPages, shard.HoldTombstones
+	if req.MaxBytes = shard.MaxBytes; shard.Wait > 0 {
+		req.WaitFor = shard.WaitFor
+	}
 	resp, err := a.dispatch(ctx, req)
 	return admin.LogPage{
 		OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State,
-		Compaction: admin.LogCompaction(resp.Compaction),
+		Compaction: admin.LogCompaction(resp.Compaction), Shards: resp.Shards, SealedEpoch: resp.SealedEpoch,
 	}, err
 }
 
@@ -45,7 +48,7 @@ func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []
 	if err := a.markCompacted(ctx, shard, records); err != nil {
 		return admin.ImportResult{}, adminError(err)
 	}
-	req.Records = records
+	req.Records, req.Source, req.Privileged = records, logCompaction(shard.Source), shard.Privileged
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
@@ -163,7 +166,7 @@ func (a Backups) newLogRequest(ctx context.Context, shard admin.ShardRef, op log
 	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || spec.Durability != catalog.Durable && spec.Durability != catalog.Quorum {
 		return logRequest{}, fatalError(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
 	}
-	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard}, nil
+	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard, Epoch: shard.Epoch}, nil
 }
 
 // lookupIncarnation returns one incarnation of a stream. It syncs the catalog before reporting that the stream was

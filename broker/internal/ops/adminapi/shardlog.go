@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardstate"
 )
 
 const (
@@ -35,6 +36,9 @@ const (
 	opRead   logOp = "read"   // read records from Offset
 	opImport logOp = "import" // append Records
 	opFinish logOp = "finish" // check that the shard has reached Offset, and finish its restore
+	opWait   logOp = "wait"   // wait up to WaitMS while the committed mark is Offset
+	opBounds logOp = "bounds" // read the bounds
+	opFollow logOp = "follow" // adopt the Bounds of a standby's source
 
 	opReadState   logOp = "read_state"   // read the page of state at Cursor
 	opImportState logOp = "import_state" // load the state entries in Records
@@ -57,6 +61,14 @@ type logRequest struct {
 	Stored bool `json:"stored,omitempty"`
 	// HoldTombstones is admin.ShardRef.HoldTombstones. Earlier releases ignore it.
 	HoldTombstones bool `json:"hold_tombstones,omitempty"`
+
+	// These fields serve mirrors. See admin.ShardRef.
+	MaxBytes int             `json:"max_bytes,omitempty"`
+	WaitMS   int64           `json:"wait_ms,omitempty"`
+	WaitFor  uint64          `json:"wait_for,omitempty"`
+	Epoch    uint64          `json:"mirror_epoch,omitempty"`
+	Source   logCompaction   `json:"source,omitzero"`
+	Bounds   admin.LogBounds `json:"bounds,omitzero"`
 }
 
 type logResponse struct {
@@ -67,7 +79,10 @@ type logResponse struct {
 	Records []byte       `json:"records,omitempty"`
 	Error   *admin.Error `json:"error,omitempty"`
 
-	Compaction logCompaction `json:"compaction,omitzero"`
+	Compaction  logCompaction   `json:"compaction,omitzero"`
+	Shards      uint32          `json:"shards,omitempty"`
+	SealedEpoch uint32          `json:"sealed_epoch,omitempty"`
+	Bounds      admin.LogBounds `json:"bounds,omitzero"`
 }
 
 // logCompaction is the encoding of admin.LogCompaction.
@@ -171,7 +186,17 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		if req.HoldTombstones {
 			st.Shard.Cleaning().NoteCopy()
 		}
-		resp, err = readLog(st.Shard, req.Offset, req.Stored)
+		if req.Stored && req.MaxBytes > 0 {
+			resp, err = req.readForMirror(ctx, streams, st.Shard)
+		} else {
+			resp, err = readLog(st.Shard, req.Offset, req.Stored)
+		}
+	case req.Op == opWait:
+		resp.Next = awaitMark(ctx, st.Shard.Shard, req.Offset, time.Duration(req.WaitMS)*time.Millisecond)
+	case req.Op == opBounds:
+		resp.Bounds, err = readBounds(ctx, st.Shard)
+	case req.Op == opFollow, req.Op == opImport && req.Epoch != 0:
+		resp.Next, err = req.runOnStandby(ctx, e, st.Shard)
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)
 	case req.Op == opImportState:
@@ -208,18 +233,23 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now tim
 	if n := len(records); n > 0 && records[n-1].Next() >= resume {
 		err = fmt.Errorf("the records reach the resume offset %d", resume)
 	}
+	if err != nil {
+		return stream.Import{}, fatalError(admin.CodeInvalidRequest, "%v", err)
+	}
+	return stream.Import{Records: records}, checkGaps(records, gaps, mark)
+}
+
+// checkGaps enforces maxGaps for an import into a shard with the given number of gaps and committed mark.
+func checkGaps(records []seglog.Record, gaps int, mark uint64) error {
 	for i := range records {
 		if records[i].Kind != seglog.KindGap || records[i].Base < mark {
 			continue
 		}
 		if gaps++; gaps > maxGaps {
-			return stream.Import{}, fatalError(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
+			return fatalError(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
 		}
 	}
-	if err != nil {
-		return stream.Import{}, fatalError(admin.CodeInvalidRequest, "%v", err)
-	}
-	return stream.Import{Records: records}, nil
+	return nil
 }
 
 // shrinksToFit reports whether a stream's size limit would delete more records without the settings that the backups of
@@ -241,13 +271,8 @@ func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
 	if err != nil {
 		return resp, err
 	}
-	// A restored log has no marks until it is cleaned, so its compaction point is only in its state.
-	if point := max(marks.Point, s.Tables().Compaction().Before); point > 0 {
-		if !stored {
-			return resp, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
-		}
-		purged := max(marks.Purged, s.Tables().PurgedBeforeRestore())
-		resp.Compaction = logCompaction{Point: point, Cleaned: max(marks.Cleaned, s.Tables().PurgedBeforeRestore()), Purged: purged, LogBytes: s.Info().LogBytes}
+	if resp.Compaction = describeCompaction(s, marks); resp.Compaction.Point > 0 && !stored {
+		return resp, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
 	}
 	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
 	if len(records) == 0 {
@@ -258,6 +283,15 @@ func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
 	return resp, err
 }
 
+// describeCompaction combines a log's marks with the shard's state, because an imported log has no marks until it is cleaned.
+func describeCompaction(s *backend.Shard, marks seglog.CompactionMarks) logCompaction {
+	point, purged := max(marks.Point, s.Tables().Compaction().Before), s.Tables().PurgedBeforeRestore()
+	if point == 0 {
+		return logCompaction{}
+	}
+	return logCompaction{Point: point, Cleaned: max(marks.Cleaned, purged), Purged: max(marks.Purged, purged), LogBytes: s.Info().LogBytes}
+}
+
 // logError converts err to an admin API error. Unknown errors are retryable, because every request is idempotent.
 func logError(err error) *admin.Error {
 	if e, ok := errors.AsType[*admin.Error](adminError(err)); ok {
@@ -266,7 +300,7 @@ func logError(err error) *admin.Error {
 	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
 		return fatalError(admin.CodeStorage, "%v", err)
 	}
-	if errors.Is(err, stream.ErrImportOffset) {
+	if errors.Is(err, stream.ErrImportOffset) || errors.Is(err, shardstate.ErrRole) {
 		return fatalError(admin.CodeConflict, "%v", err)
 	}
 	return unavailableError("%v", err)

@@ -23,8 +23,8 @@ func (a archive) StoredRecords(from uint64, maxBytes int) ([]seglog.Record, segl
 
 func (a archive) Import(ctx context.Context, in stream.Import) (uint64, error) {
 	next, err := a.shard.Import(ctx, in)
-	if err != nil {
-		return 0, err
+	if err != nil || in.Epoch != 0 && !a.shard.CommitsBeforeSync.Load() {
+		return next, err
 	}
 	return next, a.shard.Segments.Sync() // with fsync Interval, the imported records are not durable until this sync
 }

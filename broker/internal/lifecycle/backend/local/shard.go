@@ -22,10 +22,11 @@ import (
 type Shard struct {
 	backend.Shard
 
-	dir    string             // the directory of Segments
-	spec   catalog.StreamSpec // the settings in effect
-	fenced atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
-	epoch  atomic.Uint64
+	dir     string             // the directory of Segments
+	spec    catalog.StreamSpec // the settings in effect
+	standby bool               // whether retention is suspended
+	fenced  atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
+	epoch   atomic.Uint64
 
 	changes  changeTracker
 	fencedAt atomic.Pointer[time.Time] // nil unless the shard is fenced for a move
@@ -37,7 +38,7 @@ func (k *Shard) Epoch() uint64 { return k.epoch.Load() }
 // openShard opens shard i of e. The caller holds sl.dirMu.
 func (b *Backend) openShard(e *catalog.Entry, i int, sl *slot) (*Shard, error) {
 	p, _ := b.assignment(e, i)
-	k := &Shard{spec: e.Spec}
+	k := &Shard{spec: e.Spec, standby: e.Mirror.Standby}
 	k.epoch.Store(p.Epoch)
 	copied := sl.copied
 	if sl.copied = nil; copied != nil && copied.epoch != p.Epoch {
@@ -148,7 +149,8 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 		cfg.StateMemory.Close()
 		return err
 	}
-	k.applyRetention(&e.Spec)
+	k.applyRetention(e)
+	k.CommitsBeforeSync.Store(logCfg.Fsync == seglog.FsyncInterval)
 	if transferred { // reject writes, but leave the log open in case the destination fetches it again
 		k.beginHandover()
 		return k.Close(context.Background(), stream.EndShutdown)
@@ -205,28 +207,29 @@ func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
 	if e.Spec.Durability == catalog.Memory {
 		k.AssumeSealed(e.Epochs.Ended)
 	}
-	if k.spec == e.Spec {
+	if k.spec == e.Spec && k.standby == e.Mirror.Standby {
 		return nil
 	}
 	if err := k.Reconfigure(b.cfg.ShardConfig(&e.Spec, i)); err != nil {
 		return err
 	}
 	if k.Segments != nil {
-		k.applyRetention(&e.Spec)
+		k.applyRetention(e)
 		cfg, err := b.cfg.LogConfig(e, i)
 		if err != nil {
 			return err
 		}
+		k.CommitsBeforeSync.Store(cfg.Fsync == seglog.FsyncInterval)
 		if err := k.Segments.Configure(cfg); err != nil {
 			return err
 		}
 	}
-	k.spec = e.Spec
+	k.spec, k.standby = e.Spec, e.Mirror.Standby
 	return nil
 }
 
-func (k *Shard) applyRetention(spec *catalog.StreamSpec) {
-	k.Retain(k.Segments, backend.ShardRetention(spec), func(err error) {
+func (k *Shard) applyRetention(e *catalog.Entry) {
+	k.Retain(k.Segments, backend.EnforcedRetention(e), func(err error) {
 		k.Health.Log.Warn("failed to apply retention; retrying periodically", slog.Any("error", err))
 	})
 }

@@ -99,7 +99,7 @@ func trimPoint(state *catalog.State, incarnation string, log *seglog.Log) uint64
 	case e == nil:
 		return 0
 	}
-	limits := backend.ShardRetention(&e.Spec)
+	limits := backend.EnforcedRetention(e)
 	if limits.KeepAll {
 		limits.MaxBytes = 0
 	}

@@ -1,0 +1,76 @@
+package adminapi
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/logpage"
+)
+
+// afterOverlap compares the last offset that a page shares with a standby's log, and returns the records from the
+// standby's end on. The page must begin at or below end.
+func afterOverlap(log backend.Archive, page []seglog.Record, end uint64) ([]seglog.Record, error) {
+	if page[0].Base == end {
+		return page, nil
+	}
+	offset := min(end, page[len(page)-1].Next()) - 1
+	page = page[slices.IndexFunc(page, func(r seglog.Record) bool { return offset < r.Next() }):]
+	same, err := logAgrees(log, &page[0], offset)
+	if err != nil {
+		return nil, err
+	}
+	rest, err := seglog.RecordsFrom(slices.Clone(page), end)
+	if !same || len(rest) > 0 && rest[0].Base != end { // a gap cannot be split
+		diverged := fatalError(admin.CodeConflict, "the source and the standby have different records at offset %d", offset)
+		diverged.Detail = &admin.Detail{Reason: admin.ReasonDiverged}
+		return nil, diverged
+	}
+	return rest, err
+}
+
+// logAgrees reports whether log and r can stem from the same history at an offset of r. A removed record agrees.
+func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, error) {
+	stored, _, err := log.StoredRecords(offset, 1)
+	if _, removed := errors.AsType[*seglog.TooOldError](err); removed || err == nil && len(stored) > 0 && stored[0].Base > offset {
+		return true, nil
+	}
+	if err == nil && len(stored) == 0 {
+		err = fmt.Errorf("the local log lacks committed offset %d", offset)
+	}
+	if err != nil {
+		return false, err
+	}
+	a, errA := stored[0].PartAt(offset)
+	b, errB := r.PartAt(offset)
+	switch err := errors.Join(errA, errB); {
+	case err != nil:
+		return false, err
+	case a.Kind == seglog.KindGap || b.Kind == seglog.KindGap:
+		return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count, nil
+	case a.Kind == seglog.KindCompacted || b.Kind == seglog.KindCompacted:
+		return true, nil
+	case a.Kind != b.Kind || a.TimeMicros != b.TimeMicros:
+		return false, nil
+	case a.Kind != seglog.KindEvents:
+		return bytes.Equal(a.Frame, b.Frame), nil
+	}
+	keyA, payloadA, errA := eventAt(&a, offset)
+	keyB, payloadB, errB := eventAt(&b, offset)
+	return bytes.Equal(keyA, keyB) && bytes.Equal(payloadA, payloadB), errors.Join(errA, errB)
+}
+
+// eventAt returns the parts of an event whose encoding is the same after compression, compaction and slicing.
+func eventAt(r *seglog.Record, offset uint64) (key, payload []byte, _ error) {
+	events, err := logpage.Events(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	event := events.Slice(uint32(offset-r.Base), uint32(offset-r.Base)+1)
+	attributes := event.Meta.Reader(0)
+	return attributes.Next().Key, event.Bytes, nil
+}
