@@ -150,12 +150,16 @@ func (s *Server) backupRoutes(mux router) {
 			return shardRequest(slots, s.importStateAs(p), auth.StreamManage, auth.StreamPublish)(w, r, p)
 		}),
 	}))
+	mux.Handle(standbyStatePattern, s.byMethod(map[string]handler{
+		http.MethodGet:  route(shardRequest(slots, s.readStandbyState, auth.StreamSubscribe)),
+		http.MethodPost: route(shardRequest(slots, s.importStandbyState, auth.StreamManage, auth.StreamPublish)),
+	}))
 	mux.Handle("/v1/restores", s.byMethod(map[string]handler{http.MethodPost: route(s.beginRestore)}))
 	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.byMethod(map[string]handler{http.MethodPost: route(s.finishRestore)}))
 }
 
 func (s *Server) bodyLimit(r *http.Request) int64 {
-	if r.Pattern == logPattern || r.Pattern == statePattern {
+	if r.Pattern == logPattern || r.Pattern == statePattern || r.Pattern == standbyStatePattern {
 		return maxLogBody
 	}
 	return s.cfg.MaxBodyBytes
@@ -232,12 +236,16 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 }
 
 func writePage(w http.ResponseWriter, next uint64, body []byte) {
+	w.Header().Set(nextHeader, strconv.FormatUint(next, 10))
+	writeBinary(w, body)
+}
+
+func writeBinary(w http.ResponseWriter, body []byte) {
 	h := w.Header()
 	h.Set("Content-Type", logContentType)
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set(nextHeader, strconv.FormatUint(next, 10))
 	_, _ = w.Write(body) // if the write fails, the client detects the short body from Content-Length
 }
 
@@ -245,7 +253,7 @@ func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRe
 	return importPage(w, r, shard, s.cfg.Backups.ImportLog)
 }
 
-func importPage(w http.ResponseWriter, r *http.Request, shard ShardRef, store func(context.Context, ShardRef, []byte) (ImportResult, error)) error {
+func importPage[R any](w http.ResponseWriter, r *http.Request, shard ShardRef, store func(context.Context, ShardRef, []byte) (R, error)) error {
 	if ct := r.Header.Get("Content-Type"); ct != logContentType && r.ContentLength != 0 {
 		e := invalidRequest("content type %q: want %s", ct, logContentType)
 		e.Status = http.StatusUnsupportedMediaType

@@ -87,7 +87,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[ClusterRequest](), reflect.TypeFor[SetClusterRequest](), reflect.TypeFor[ClusterStatus](), reflect.TypeFor[FormatVersions](),
 	reflect.TypeFor[Rebalance](), reflect.TypeFor[PinRequest](), reflect.TypeFor[LogBounds](),
 	reflect.TypeFor[StandbyRequest](), reflect.TypeFor[StandbyUpdate](), reflect.TypeFor[DemoteRequest](), reflect.TypeFor[Demoted](), reflect.TypeFor[PromoteRequest](),
-	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](),
+	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](), reflect.TypeFor[StateProgress](),
 }
 
 func readOpenAPI(t *testing.T) openAPI {

@@ -317,6 +317,78 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ImportResult'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/standby-state:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: shard
+        in: path
+        required: true
+        description: Shard index, from 0.
+        schema: {type: integer, format: uint32}
+        example: 0
+      - name: incarnation
+        in: query
+        required: true
+        description: Incarnation of the stream.
+        schema: {type: string}
+    get:
+      operationId: readStandbyState
+      summary: Read the page of a shard's state that its standby requests
+      parameters:
+        - name: cursor
+          in: query
+          required: true
+          description: Cursor that the standby returned.
+          schema: {type: string}
+      responses:
+        '200':
+          description: About 1 MiB of entries. Empty if there is nothing to copy.
+          content:
+            application/vnd.felix.log.v1: {}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: importStandbyState
+      summary: Replace a range of a standby's state
+      parameters:
+        - name: epoch
+          in: query
+          required: true
+          description: Mirror epoch of the standby.
+          schema: {type: integer, format: uint64}
+          example: 1
+        - name: scope
+          in: query
+          description: '`positions` (the default) for the groups of a writable source, or `all` for the state of a demoted source.'
+          schema: {type: string}
+          example: positions
+      requestBody:
+        description: A page from the source. Omit it to obtain the first cursor.
+        content:
+          application/vnd.felix.log.v1: {}
+      responses:
+        '200':
+          description: The page is durable, or was outdated and is requested again.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StateProgress'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/caches:
     get:
       operationId: listCaches
@@ -1533,6 +1605,14 @@ components:
           description: Offset that each shard must have reached.
           type: [array, 'null']
           items: {type: integer, format: uint64}
+    StateProgress:
+      description: The progress of a copy of state to a standby.
+      type: object
+      properties:
+        cursor:
+          description: Request for the source's next page. Absent when the copy is finished.
+          type: string
+          format: byte
     ImportResult:
       description: The state of a shard after an import.
       type: object

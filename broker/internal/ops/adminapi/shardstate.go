@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/internal/state/groups"
+	"felix.dev/felix/broker/internal/state/statecopy"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -39,7 +40,7 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 	if err := a.requireStateFormats(entries); err != nil {
 		return admin.ImportResult{}, adminError(err)
 	}
-	req.Records, req.Privileged = withoutSeal(entries), shard.Privileged
+	req.Records, req.Privileged = withoutEntries(entries, isNotRestored), shard.Privileged
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
@@ -69,16 +70,27 @@ func (a Backups) requireStateFormats(entries []byte) error {
 	return nil
 }
 
+// backupStore hides the stale or partly copied entries of a standby.
+type backupStore struct{ *stream.Shard }
+
+func (s backupStore) ReadState(ctx context.Context) (shardstate.View, error) {
+	view, err := s.Shard.ReadState(ctx)
+	return statecopy.Consistent(view), err
+}
+
 func readState(ctx context.Context, s *backend.Shard, cursor string) (logResponse, error) {
 	if cursor == admin.CursorFirstPage {
-		view, err := s.ReadState(ctx)
+		view, err := backupStore{s.Shard}.ReadState(ctx)
 		if err != nil {
 			return logResponse{}, err
 		}
 		entries, _ := view.Page(nil, "")
-		return logResponse{Next: view.Next, Records: entries}, nil
+		return logResponse{Next: view.Next, Records: withoutEntries(entries, shardstate.Change.IsLocal)}, nil
 	}
-	page, err := s.Exports.Read(ctx, s.Shard, cursor)
+	page, err := s.Exports.Read(ctx, backupStore{s.Shard}, cursor)
+	if cursor == "" {
+		page.Entries = withoutEntries(page.Entries, shardstate.Change.IsLocal)
+	}
 	if errors.Is(err, shardstate.ErrCursor) {
 		err = fatalError(admin.CodeConflict, "%v", err)
 	}
@@ -90,22 +102,30 @@ func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, req *l
 		return logResponse{}, notRestoringError(e)
 	}
 	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: req.Records, Privileged: req.Privileged})
+	return logResponse{Next: s.Mark()}, importStateError(err, req.Privileged)
+}
+
+func importStateError(err error, privileged bool) error {
 	if rejected, ok := errors.AsType[*stream.Error](err); errors.Is(err, shardstate.ErrCorrupt) || ok && rejected.Code == wire.CodeLimitExceeded {
 		err = fatalError(admin.CodeInvalidRequest, "%v", err)
 	}
 	// A privileged import has already used all memory that a broker can spare, so a retry would not help.
-	if full, ok := errors.AsType[*statemem.FullError](err); ok && req.Privileged && full.StoredLimit > 0 {
+	if full, ok := errors.AsType[*statemem.FullError](err); ok && privileged && full.StoredLimit > 0 {
 		err = fatalError(admin.CodeConflict, "%v", full)
 	}
-	return logResponse{Next: s.Mark()}, err
+	return err
 }
 
-// withoutSeal removes the seal from a page of state, because a restored stream starts in its first epoch.
-func withoutSeal(page []byte) []byte {
+// isNotRestored reports whether a restore omits c. A restored stream starts in its first epoch, and is not in a mirror.
+func isNotRestored(c shardstate.Change) bool {
+	return c.IsLocal() || c.Table == shardstate.TableShard && c.Key == shardstate.KeySeal
+}
+
+// withoutEntries removes the matching entries from a page of state.
+func withoutEntries(page []byte, match func(shardstate.Change) bool) []byte {
 	entries, _ := shardstate.ParseChanges(page) // the state machine rejects a malformed page
-	i := slices.IndexFunc(entries, func(c shardstate.Change) bool { return c.Table == shardstate.TableShard && c.Key == shardstate.KeySeal })
-	if i < 0 {
+	if !slices.ContainsFunc(entries, match) {
 		return page
 	}
-	return shardstate.AppendChanges(nil, slices.Delete(entries, i, i+1)...)
+	return shardstate.AppendChanges(nil, slices.DeleteFunc(entries, match)...)
 }

@@ -241,7 +241,12 @@ func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time
 		return nil, err
 	}
 	lost, due, hadParked, writes := g.storedLost, g.storedDue, g.hasParked(), false
+	standby := view.Role().Standby
 	for _, op := range c.batch {
+		if standby && op.kind != readOperation { // also reject the requests that would write nothing
+			op.err = stream.StandbyError()
+			continue
+		}
 		op.err = op.apply(g)
 		g.tidy()
 		writes = writes || op.kind != readOperation

@@ -53,7 +53,7 @@ func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit)
 func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) bool {
 	entry, exists := view.Get(table, m.Group)
 	old := decodeStored(entry.Value)
-	return exists && int64(entry.Version) == m.Offset && old.fence == m.Fence && bytes.Equal(old.metadata, m.Metadata) &&
+	return exists && !view.Role().Standby && int64(entry.Version) == m.Offset && old.fence == m.Fence && bytes.Equal(old.metadata, m.Metadata) &&
 		(m.Simple || !old.simple) && old.extraDays == extraDays(m) && now.UnixMicro()-old.used < touchInterval.Microseconds()
 }
 
@@ -91,10 +91,10 @@ func Delete(ctx context.Context, shard *stream.Shard, group string) error {
 	return err
 }
 
-// Sweep expires offsets if m asks for that, and returns the offsets of all groups without their metadata.
+// Sweep expires offsets if m asks for that, except on a standby. It returns the offsets of all groups without their metadata.
 func Sweep(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetSweep) (offsets []wire.KafkaOffset, err error) {
 	view, err := readState(ctx, shard)
-	if err == nil && m.Expire {
+	if err == nil && m.Expire && !view.Role().Standby {
 		// An offset can be up to touchInterval and one sweep older than the group's last use.
 		cutoff := shard.Cutoff(Retention + touchInterval + SweepInterval)
 		for _, c := range planSweep(view.State, m.Active, shard.Now(), cutoff) {
@@ -126,6 +126,17 @@ func planSweep(state *shardstate.State, active []string, now, cutoff time.Time) 
 		}
 	}
 	return slices.DeleteFunc([]command{touch, expire}, func(c command) bool { return len(c.groups) == 0 })
+}
+
+// Position returns a group's entry for another cluster, whose log has the given end. It clears the fence and the time
+// of last use, which have no meaning there.
+func Position(e shardstate.Entry, end uint64) shardstate.Entry {
+	s := decodeStored(e.Value)
+	s.fence, s.used = wire.KafkaFence{}, 0
+	if int64(e.Version) > 0 { // clients can commit negative offsets
+		e.Version = min(e.Version, end)
+	}
+	return shardstate.Entry{Value: s.encode(), Version: e.Version}
 }
 
 // Progress is a group's position on one shard.

@@ -1,0 +1,72 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/state/statecopy"
+)
+
+const (
+	opReadStandbyState logOp = "read_standby_state" // read the page that the cursor in Records requests
+	opImportPositions  logOp = "import_positions"   // store the page of group positions in Records
+	opImportAllState   logOp = "import_all_state"   // store the page of a demoted source's state in Records
+)
+
+var _ admin.StandbyStates = Backups{}
+
+// ReadStandbyState implements admin.StandbyStates.
+func (a Backups) ReadStandbyState(ctx context.Context, shard admin.ShardRef, cursor []byte) ([]byte, error) {
+	return a.dispatchStateCopy(ctx, shard, opReadStandbyState, cursor)
+}
+
+// ImportStandbyState implements admin.StandbyStates.
+func (a Backups) ImportStandbyState(ctx context.Context, shard admin.ShardRef, scope admin.StateScope, page []byte) (admin.StateProgress, error) {
+	if err := a.Capabilities.Require(capability.Standby); err != nil {
+		return admin.StateProgress{}, adminError(err)
+	}
+	op := opImportPositions
+	if scope == admin.ScopeAll {
+		op = opImportAllState
+	}
+	cursor, err := a.dispatchStateCopy(ctx, shard, op, page)
+	return admin.StateProgress{Cursor: cursor}, err
+}
+
+func (a Backups) dispatchStateCopy(ctx context.Context, shard admin.ShardRef, op logOp, body []byte) ([]byte, error) {
+	req, err := a.newLogRequest(ctx, shard, op)
+	if err != nil {
+		return nil, err
+	}
+	req.Records, req.Privileged = body, shard.Privileged
+	resp, err := a.dispatch(ctx, req)
+	return resp.Records, err
+}
+
+func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backend.Shard) (resp logResponse, err error) {
+	source := statecopy.Source{Incarnation: e.Incarnation, Shard: req.Shard, Turn: e.Mirror.Turn}
+	switch m := &e.Mirror; {
+	case e.Restore.Pending:
+		err = unavailableError("the restore of the stream is incomplete")
+	case req.Op == opReadStandbyState:
+		resp.Records, err = statecopy.Read(ctx, s.Shard, source, m.Standby, req.Records)
+	default:
+		if ctx, err = enterStandby(ctx, e, s, req.Epoch); err != nil {
+			return resp, err
+		}
+		source.Incarnation = m.Peer
+		in := statecopy.Import{Source: source, Epoch: req.Epoch, All: req.Op == opImportAllState, Privileged: req.Privileged, Page: req.Records}
+		resp.Records, err = in.Run(ctx, s.Shard)
+	}
+	switch {
+	case errors.Is(err, statecopy.ErrMalformed):
+		err = fatalError(admin.CodeInvalidRequest, "%v", err)
+	case errors.Is(err, statecopy.ErrConflict):
+		err = fatalError(admin.CodeConflict, "%v", err)
+	}
+	return resp, importStateError(err, req.Privileged)
+}
