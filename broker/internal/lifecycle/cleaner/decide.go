@@ -100,6 +100,9 @@ func (s *shard) measure(ctx context.Context, minLag time.Duration) (err error) {
 func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dirty, lastCutoff int64, _ error) {
 	b, err := s.Bounds(ctx)
 	from := max(b.Oldest, s.status.Before)
+	if end, inside := s.Segments.Stats().Gaps.End(from); inside { // a standby was promoted before it reached its source's offset
+		from = end
+	}
 	if d.EventsEnd = b.End; err != nil || from >= b.End {
 		return d, math.MaxInt64, err
 	}
