@@ -69,11 +69,11 @@ func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change c
 	return change
 }
 
-// markCompacted records in the catalog that a restore imports a compacted page. The restored settings do not show it if
+// markCompacted records in the catalog that a restore or mirror imports a compacted page. The restored settings do not show it if
 // compaction was disabled before the backup.
 func (a Backups) markCompacted(ctx context.Context, shard admin.ShardRef, page []byte) error {
 	e := a.Registry.Stored(shard.Name.CatalogName())
-	if e == nil || !e.Restore.Pending || e.EverCompacted() || !logpage.Describe(page).Compacted {
+	if e == nil || !e.Restore.Pending && !e.Mirror.Standby || e.EverCompacted() || !logpage.Describe(page).Compacted {
 		return nil
 	}
 	_, err := a.Registry.Update(ctx, e.Spec.Name, catalog.Change{MarkCompacted: true, If: catalog.Condition{Incarnation: shard.Incarnation}})

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -18,8 +17,6 @@ const (
 	// waitMargin ends a wait before its caller's deadline, because an abandoned peer call closes connections.
 	waitMargin = 100 * time.Millisecond
 )
-
-var forwardedWaits atomic.Int32
 
 // AwaitLog implements admin.StandbyLogs. The read that follows reports any error.
 func (a Backups) AwaitLog(ctx context.Context, shard admin.ShardRef) {
@@ -38,8 +35,8 @@ func (a Backups) AwaitLog(ctx context.Context, shard admin.ShardRef) {
 func (a Backups) isIdleAfterWait(ctx context.Context, req logRequest, wait time.Duration) bool {
 	req.WaitMS = wait.Milliseconds()
 	if _, st := req.findShard(a.Registry); a.Peers != nil && st.Route.Node != "" {
-		defer forwardedWaits.Add(-1)
-		if forwardedWaits.Add(1) > maxForwardedWaits {
+		defer a.Peers.logWaits.Add(-1)
+		if a.Peers.logWaits.Add(1) > maxForwardedWaits {
 			req.WaitMS = 0
 		}
 	}

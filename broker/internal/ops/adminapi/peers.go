@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -27,6 +28,8 @@ type Peers struct {
 	Node      string
 	Transport *peer.Transport
 	Cluster   *cluster.Cluster
+
+	logWaits atomic.Int32 // forwarded requests that wait for records
 }
 
 type shardStatus struct {
