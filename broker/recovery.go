@@ -132,6 +132,9 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 	defer cancel()
 	log := m.b.log.With("stream", e.Spec.Name.String(), "shard", shard)
 	gap := func(end uint64) stream.Import {
+		if e.Mirror.Standby { // the mirror copies the lost records again
+			return stream.Import{}
+		}
 		in := stream.Import{SkipTo: resumeOffset(end), TimeMicros: m.b.clock.Now().UnixMicro()}
 		log.Info("skipping offsets that may have been lost", "from", end, "to", in.SkipTo)
 		return in

@@ -36,7 +36,7 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 		})
 	}
 	additions := &adminapi.Completer{Streams: b.api, Failed: func(name catalog.Name, err error) {
-		b.log.Warn("failed to complete an addition of shards", slog.String("stream", name.String()), slog.Any("error", err))
+		b.log.Warn("failed to complete an addition of shards or a change of role", slog.String("stream", name.String()), slog.Any("error", err))
 	}}
 	every(additionCheckInterval, func() { additions.Check(ctx, b.leadsMetadata()) })
 	every(sizeCheckInterval, func() { b.checkSizes(ctx) })

@@ -557,6 +557,131 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Stream'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/standbys:
+    post:
+      operationId: createStandby
+      summary: Create a standby stream
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StandbyRequest'}
+            example: {spec: {tenant: shop, namespace: default, stream: invoices}, source: 0b7e5c3a1f2d4e6b8a7c43d1eb9a2c0f, first_offsets: [0]}
+      responses:
+        '200':
+          description: The stream after the request, which can be repeated.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/standbys/{tenant}/{namespace}/{stream}:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+    patch:
+      operationId: updateStandby
+      summary: Copy settings, or stop copying
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StandbyUpdate'}
+            example: {incarnation: 5f0c2a9be1d34c7a8b6e4d2f1a3c5e7b, epoch: 1, stopped: diverged}
+      responses:
+        '200':
+          description: The stream after the request, which can be repeated.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/standbys/{tenant}/{namespace}/{stream}/demote:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+    post:
+      operationId: demoteStream
+      summary: Make a stream a standby
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DemoteRequest'}
+            example: {incarnation: 0b7e5c3a1f2d4e6b8a7c43d1eb9a2c0f, epoch: 0, successor: 5f0c2a9be1d34c7a8b6e4d2f1a3c5e7b}
+      responses:
+        '200':
+          description: The stream after the request, which can be repeated.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Demoted'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/standbys/{tenant}/{namespace}/{stream}/promote:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+    post:
+      operationId: promoteStream
+      summary: Make a standby writable
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PromoteRequest'}
+            example: {incarnation: 5f0c2a9be1d34c7a8b6e4d2f1a3c5e7b, epoch: 1, next_offsets: [42]}
+      responses:
+        '200':
+          description: The stream after the request, which can be repeated.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stream'}
+        default: {$ref: '#/components/responses/Error'}
   /v1/consumer-groups:
     get:
       operationId: listConsumerGroups
@@ -1503,6 +1628,21 @@ components:
           description: Additions of shards since format version 7 was finalized, oldest first.
           type: array
           items: {$ref: '#/components/schemas/ShardAddition'}
+        mirror:
+          description: Role in mirroring between clusters, if the stream has ever been a standby.
+          $ref: '#/components/schemas/Mirror'
+        version:
+          description: Counter that rises with each update since format version 8 was finalized. A standby has the version of its source.
+          type: integer
+          format: uint64
+        ended_epochs:
+          description: Number of routing epochs that have ended. Each attempt to add shards ends one.
+          type: integer
+          format: uint32
+        routed_tails:
+          description: Next offset of each shard when the stream stopped being routed, if known.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
         warnings:
           description: Records that an update discards or a new stream shares. Only in the responses to those requests.
           type: array
@@ -1594,6 +1734,172 @@ components:
           description: Next offset of each existing shard just before the increase. Unless sealed, only for Durable and Quorum streams.
           type: array
           items: {type: integer, format: uint64}
+    Mirror:
+      description: A stream's role in mirroring between clusters.
+      type: object
+      properties:
+        standby:
+          description: Whether the stream accepts only the records and settings of its peer.
+          type: boolean
+        epoch:
+          description: Counter that rises with each change of the role. A request with another value fails with a conflict.
+          type: integer
+          format: uint64
+        origin:
+          description: Identity of the stream that assigned the first offsets, which subscribers see. Empty if that is this stream.
+          type: string
+        peer:
+          description: Incarnation of the stream in the other cluster.
+          type: string
+        turn:
+          description: Number of promotions in the shared history. A demoted stream already counts that of its successor.
+          type: integer
+          format: uint64
+        demoted:
+          description: Whether the stream was demoted and has not begun to follow its successor.
+          type: boolean
+        promoting:
+          description: Whether a promotion is incomplete. The stream then accepts neither imports nor writes.
+          type: boolean
+        forced:
+          description: Whether the current or last promotion was forced.
+          type: boolean
+        stopped:
+          description: Why copying has stopped permanently.
+          type: string
+    SourceLayout:
+      description: The state of a source stream that a standby adopts together with its settings.
+      type: object
+      properties:
+        ended_epochs:
+          description: Number of routing epochs that have ended.
+          type: integer
+          format: uint32
+        routed:
+          description: Whether every key is in the shards that the routing selects.
+          type: boolean
+        routed_tails:
+          description: Next offset of each shard when the stream stopped being routed.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+        shard_max_bytes:
+          description: Size limit of each shard in bytes, if it is above the equal share.
+          type: integer
+          format: int64
+    StandbyRequest:
+      description: A request to create a standby stream.
+      type: object
+      properties:
+        spec:
+          description: Settings of the source. The owner is ignored. A standalone broker stores a Quorum stream as Durable.
+          $ref: '#/components/schemas/StreamSpec'
+        source:
+          description: Incarnation of the source.
+          type: string
+        restored:
+          description: Whether the source was restored from a backup.
+          type: boolean
+        origin:
+          description: Origin of the source, if it has one.
+          type: string
+        turn:
+          description: Turn of the source.
+          type: integer
+          format: uint64
+        first_offsets:
+          description: Offset at which each shard's copy begins. Ignored for Memory streams.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+        shard_history:
+          description: Shard history of the source.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/ShardAddition'}
+        layout:
+          description: Routing state and shard limit of the source.
+          $ref: '#/components/schemas/SourceLayout'
+        source_version:
+          description: Version of the source's settings.
+          type: integer
+          format: uint64
+    StandbyUpdate:
+      description: A request to copy a source's settings to its standby, or to stop the standby.
+      type: object
+      properties:
+        incarnation:
+          description: Incarnation of the standby.
+          type: string
+        epoch:
+          description: Mirror epoch of the standby.
+          type: integer
+          format: uint64
+        spec:
+          description: Settings of the source. The standby retains its name, owner, durability and database.
+          $ref: '#/components/schemas/StreamSpec'
+        shard_history:
+          description: Shard history of the source.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/ShardAddition'}
+        first_offsets:
+          description: One offset for each shard of the source. The copy of an added shard begins there.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+        layout:
+          description: Routing state and shard limit of the source.
+          $ref: '#/components/schemas/SourceLayout'
+        source_version:
+          description: Version of the source's settings. Settings older than the standby's are ignored.
+          type: integer
+          format: uint64
+        stopped:
+          description: Why copying must stop. The first reason is retained, and settings in the same request are ignored.
+          type: string
+    DemoteRequest:
+      description: A request to turn a writable stream into a standby.
+      type: object
+      properties:
+        incarnation:
+          description: Incarnation of the stream.
+          type: string
+        epoch:
+          description: Mirror epoch of the stream.
+          type: integer
+          format: uint64
+        successor:
+          description: Incarnation of the only standby that may be promoted in its place.
+          type: string
+    Demoted:
+      description: A stream whose shards all reject writes.
+      type: object
+      properties:
+        stream:
+          description: The stream with its final settings.
+          $ref: '#/components/schemas/Stream'
+        next_offsets:
+          description: Final next offset of each shard. Durable and Quorum streams only.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+    PromoteRequest:
+      description: A request to make a standby writable, or to complete an interrupted promotion.
+      type: object
+      properties:
+        incarnation:
+          description: Incarnation of the standby.
+          type: string
+        epoch:
+          description: Mirror epoch of the standby.
+          type: integer
+          format: uint64
+        next_offsets:
+          description: Next offsets of the demoted source, which the standby's must equal unless the promotion is forced.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+        force:
+          description: Whether to promote without the source. The shards then skip the offsets that the source may have assigned.
+          type: boolean
+        highest_offset:
+          description: Highest offset that the source is known to have reached.
+          type: integer
+          format: uint64
     FinishRestoreRequest:
       description: A request to complete the restore of a stream.
       type: object

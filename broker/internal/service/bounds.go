@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"math"
-	"strings"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/stream"
@@ -60,7 +59,7 @@ func (c *Call) searchTimestamp(ctx context.Context, m *wire.ShardBounds) (wire.T
 // event below oldest. A restored stream begins where its backup does, so it may have lost earlier events.
 func (c *Call) startsLateAndComplete(oldest uint64) bool {
 	id := c.Stream.Identity(c.Index)
-	if id.First == 0 || strings.HasPrefix(id.Incarnation, stream.RestoredPrefix) {
+	if id.First == 0 || id.Restored() || c.Stream.Copied {
 		return false
 	}
 	return id.First == oldest || c.Shard.RemovedOnlyControl(id.First, oldest)
@@ -74,7 +73,11 @@ func (s *Service) confirmMarkBelow(ctx context.Context, shard *stream.Shard, off
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.PrepareWait)
 	defer cancel()
-	return shard.ConfirmMark(ctx)
+	err := shard.ConfirmMark(ctx)
+	if err == nil && shard.Role().Standby && offset > shard.Mark() && offset != math.MaxUint64 {
+		return notCopiedError()
+	}
+	return err
 }
 
 // NewLeaderProbe returns a call that succeeds once a shard's leader is reachable. It needs the permission to read the

@@ -49,6 +49,9 @@ func (c *Call) lookupStream() (*stream.Stream, error) {
 	if c.Target.Incarnation != "" && c.Target.Incarnation != st.GroupIncarnation {
 		return nil, Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
 	}
+	if st.Standby && c.needsWritable() {
+		return nil, stream.StandbyError()
+	}
 	if c.handler.needsLog && st.Durability == stream.Memory {
 		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", operationName(c.request), st.Name)
 		e.Reason = wire.ReasonNotDurable

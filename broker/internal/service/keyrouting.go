@@ -32,6 +32,9 @@ func (s *Service) admitForeignKeys(ctx context.Context, st *stream.Stream) *stre
 	if !st.Routed || s.KeyRouting == nil {
 		return nil
 	}
+	if st.Standby {
+		return stream.StandbyError()
+	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	if err := s.KeyRouting.ClearRouted(ctx, st); err != nil {

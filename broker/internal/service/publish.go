@@ -77,6 +77,9 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e != nil {
 		return nil, e
 	}
+	if rejectsPublish(r.stream, p) {
+		return nil, stream.StandbyError()
+	}
 	if e := s.svc.checkIDs(p); e != nil {
 		return nil, e
 	}

@@ -22,7 +22,7 @@ func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 	if c.Retention != nil {
 		retention = *c.Retention
 	}
-	if c.Shards != nil && *c.Shards > spec.Shards && retention.OnFull == catalog.RejectNew &&
+	if c.Mirror == nil && c.Shards != nil && *c.Shards > spec.Shards && retention.OnFull == catalog.RejectNew &&
 		sizelimit.Share(retention.MaxBytes, *c.Shards) < sizelimit.Share(spec.Retention.MaxBytes, spec.Shards) {
 		return &catalog.InvalidError{
 			Name: spec.Name, Err: fmt.Errorf("%d shards would each have less capacity than the current %d and could reject new records: "+

@@ -63,15 +63,20 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	if s.Entry.Spec.Compaction.Enabled {
 		tombstones = s.Entry.Spec.Compaction.TombstoneLifetime
 	}
-	if s.serving == nil || s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
+	role := s.Entry.Mirror
+	demoted := role.Demoted && s.Entry.Spec.HasLog()
+	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.Demoted != demoted ||
+		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
 		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
-		s.serving.TombstoneLifetime = tombstones
+		s.serving.TombstoneLifetime, s.serving.Standby, s.serving.Demoted = tombstones, role.Standby, demoted
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
+		} else if role.Origin != "" { // subscribers and consumers continue as in the same stream
+			s.serving.GroupIncarnation, s.serving.Copied = role.Origin, true
 		} else if s.Entry.Restore.Source != "" {
 			s.serving.GroupIncarnation = stream.RestoredPrefix + s.Entry.Incarnation
 		}

@@ -59,6 +59,9 @@ func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.C
 
 // resize applies a change to a stream's shard count or size limits.
 func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog.Change) (*registry.Stream, error) {
+	if e.Mirror.Standby { // the catalog accepts only the current settings
+		return a.Registry.Update(ctx, e.Spec.Name, requested)
+	}
 	onlyCount := requested.Shards != nil && requested == catalog.Change{Shards: requested.Shards, If: requested.If}
 	if e.Epochs.Sealing && onlyCount && *requested.Shards == e.Spec.Shards {
 		return nil, unavailableError("cannot cancel adding shards to stream %s while an attempt is in progress", e.Spec.Name)
@@ -210,6 +213,7 @@ func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (r
 }
 
 func (s *Peers) registerFences(streams *registry.Registry) {
+	s.registerRoles(streams)
 	s.Transport.HandleCall(methodFence, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 		var req fenceRequest
 		if err := json.Unmarshal(body, &req); err != nil {

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/stream"
 )
 
 const (
@@ -21,7 +22,8 @@ const (
 	sealScanRounds = 5
 )
 
-// Completer finishes the additions of shards that were interrupted or postponed. One goroutine calls its methods.
+// Completer finishes the additions of shards that were interrupted or postponed, and applies missed changes of a
+// mirror role to the local shards. One goroutine calls its methods.
 type Completer struct {
 	Streams Streams
 	// Failed receives the error of each attempt, on any goroutine.
@@ -53,14 +55,19 @@ func (c *Completer) Check(ctx context.Context, leadsMetadata bool) {
 		if last := c.attempts[e.Incarnation]; last != nil && last.finished() && e.Epochs.Sealing {
 			delete(c.attempts, e.Incarnation) // publishers are waiting
 		}
-		if due := orphaned || leadsMetadata && e.Epochs.Adding != nil; !due || c.attempts[e.Incarnation] != nil || len(c.attempts) >= maxCompletions {
+		var lacking map[uint32]*stream.Shard
+		if c.round%sealScanRounds == 0 {
+			lacking = shardsLackingRole(s)
+		}
+		if due := orphaned || len(lacking) > 0 || leadsMetadata && e.Epochs.Adding != nil; !due || c.attempts[e.Incarnation] != nil || len(c.attempts) >= maxCompletions {
 			continue
 		}
 		attempt := &completion{done: make(chan struct{})}
 		c.attempts[e.Incarnation] = attempt
 		c.tasks.Go(func() {
 			defer close(attempt.done)
-			if err := attempt.run(ctx, c.Streams, e, orphaned); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrConflict) {
+			err := errors.Join(adoptRoles(ctx, e, lacking), attempt.run(ctx, c.Streams, e, orphaned))
+			if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrConflict) {
 				c.Failed(e.Spec.Name, err)
 			}
 		})
@@ -110,7 +117,7 @@ func (c *completion) run(ctx context.Context, a Streams, seen *catalog.Entry, or
 func hasOrphanedSeal(s *registry.Stream) bool {
 	for _, k := range s.LocalShards() {
 		if k.Shard != nil && k.SealedEpoch() >= s.Entry.Epochs.Current() {
-			return !s.Entry.Epochs.Sealing
+			return !s.Entry.Epochs.Sealing && !s.Entry.Mirror.Standby
 		}
 	}
 	return false

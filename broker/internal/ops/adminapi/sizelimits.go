@@ -68,7 +68,7 @@ func (a Streams) LowerShardLimits(ctx context.Context) error {
 	var entries []*catalog.Entry
 	var views []admin.Stream
 	for _, s := range a.Registry.List() {
-		if e := s.Entry; e.Spec.ShardBytes != 0 && !e.Deleting && !e.Restore.Pending {
+		if e := s.Entry; e.Spec.ShardBytes != 0 && !e.Deleting && !e.Restore.Pending && !e.Mirror.Standby {
 			entries, views = append(entries, e), append(views, streamView(s))
 		}
 	}
@@ -85,7 +85,7 @@ func (a Streams) LowerShardLimits(ctx context.Context) error {
 		_, err := a.Registry.Update(ctx, e.Spec.Name, catalog.Change{
 			ShardLimit: &catalog.ShardLimit{Bytes: limit, Basis: e.Spec}, If: catalog.Condition{Incarnation: e.Incarnation},
 		})
-		if !errors.Is(err, catalog.ErrConflict) && !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrDeleting) {
+		if !errors.Is(err, catalog.ErrConflict) && !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrDeleting) && !errors.Is(err, catalog.ErrStandby) {
 			errs = append(errs, err)
 		}
 	}

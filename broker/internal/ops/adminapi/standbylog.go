@@ -41,6 +41,9 @@ func enterStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard, epoch
 // runOnStandby runs opImport or opFollow, and returns the standby's end.
 func (req *logRequest) runOnStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard) (uint64, error) {
 	ctx, err := enterStandby(ctx, e, s, req.Epoch)
+	if err == nil { // subscribers must learn of a seal before the records that follow it
+		err = adoptRole(ctx, e, s.Shard, req.Shard)
+	}
 	switch {
 	case err != nil:
 	case req.Op == opFollow:

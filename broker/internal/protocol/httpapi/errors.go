@@ -30,6 +30,7 @@ var (
 		wire.ReasonCacheKeyTooLarge: http.StatusRequestEntityTooLarge,
 		wire.ReasonKeyFilter:        http.StatusBadRequest,
 		reasonConditionFailed:       http.StatusPreconditionFailed,
+		stream.ReasonStandby:        http.StatusConflict,
 		reasonMethod:                http.StatusMethodNotAllowed,
 		reasonEncoding:              http.StatusUnsupportedMediaType,
 		wire.CursorTooOld:           http.StatusRequestedRangeNotSatisfiable,

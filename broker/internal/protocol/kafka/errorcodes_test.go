@@ -41,6 +41,7 @@ func TestProduceErrorCodes(t *testing.T) {
 		// All fail the batch.
 		kerr.InvalidRecord:            {failure(wire.CodeInvalidRequest), failure(wire.CodeFeatureNotEnabled), stream.MetadataError(wire.CodeLimitExceeded, "headers")},
 		kerr.TopicAuthorizationFailed: {failure(wire.CodeForbidden)},
+		kerr.PolicyViolation:          {stream.StandbyError()},
 		kerr.UnknownServerError:       {stream.LostShardError()},
 		// None retries this code, which is also the only error of InitProducerID.
 		kerr.TransactionalIDAuthorizationFailed: {errNoTransactions},
@@ -83,7 +84,7 @@ func TestAdminErrorCodes(t *testing.T) {
 		kerr.UnknownTopicOrPartition:  {catalog.ErrNotFound, failure(wire.CodeNotFound), growTo(5, catalog.ErrDeleting)},
 		kerr.InvalidPartitions:        {growTo(4, catalog.ErrConflict), growTo(3, &catalog.InvalidError{})},
 		kerr.InvalidConfig:            {growTo(5, &catalog.InvalidError{})},
-		kerr.PolicyViolation:          {catalog.ErrLimit, growTo(5, catalog.ErrConflict), failure(wire.CodeFeatureNotEnabled)},
+		kerr.PolicyViolation:          {catalog.ErrLimit, growTo(5, catalog.ErrStandby), growTo(5, catalog.ErrConflict), failure(wire.CodeFeatureNotEnabled)},
 		kerr.TopicAuthorizationFailed: {failure(wire.CodeForbidden)},
 		kerr.RequestTimedOut: {
 			catalog.ErrImporting, catalog.ErrStale, context.DeadlineExceeded, failure(wire.CodeUnauthenticated), growTo(4, failure(wire.CodeShardUnavailable)),

@@ -41,6 +41,8 @@ func topicError(err error, retry *kerr.Error) *codedError {
 	case e.Code == wire.CodeNotFound || e.Reason == wire.ReasonUnknownShard:
 		code = kerr.UnknownTopicOrPartition
 	case e.Retry != wire.RetryFatal:
+	case e.Reason == stream.ReasonStandby:
+		code = kerr.PolicyViolation
 	case e.Code == wire.CodeInvalidRequest:
 		code = kerr.InvalidRequest
 	case e.Code == wire.CodeLimitExceeded || e.Code == wire.CodeFeatureNotEnabled:

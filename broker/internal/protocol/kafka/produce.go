@@ -353,7 +353,7 @@ func produceError(err error) *codedError {
 	switch {
 	case service.IsOutcomeUnknown(err):
 		return errorf(kerr.RequestTimedOut, "%s", service.AsError(err).Message)
-	case !ok:
+	case !ok, e.Reason == stream.ReasonStandby:
 	case e.Code == wire.CodeUnauthenticated: // the token expired during the request, and the client will present a new one
 		return errorf(kerr.NotEnoughReplicas, "%s", e.Message)
 	case e.Reason == wire.ReasonTooLarge,

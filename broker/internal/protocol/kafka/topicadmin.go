@@ -39,7 +39,7 @@ func adminResult(err error) (code int16, message *string) {
 		e = errorf(kerr.TopicAlreadyExists, "%v", err)
 	case errors.Is(err, catalog.ErrNotFound):
 		e = errorf(kerr.UnknownTopicOrPartition, "%v", err)
-	case errors.Is(err, catalog.ErrLimit), errors.Is(err, catalog.ErrConflict):
+	case errors.Is(err, catalog.ErrLimit), errors.Is(err, catalog.ErrConflict), errors.Is(err, catalog.ErrStandby):
 		e = errorf(kerr.PolicyViolation, "%v", err)
 	case errors.Is(err, catalog.ErrImporting), errors.Is(err, catalog.ErrStale), errors.Is(err, catalog.ErrPlacement),
 		errors.Is(err, context.DeadlineExceeded), service.AsError(err).Code == wire.CodeUnauthenticated: // the client will renew its token

@@ -1,0 +1,219 @@
+package adminapi
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/stream"
+)
+
+// A role changes first in the catalog, where the epoch orders competing requests, and then in each shard's log. Only the
+// last step of a promotion has the opposite order, so that the catalog shows an interrupted promotion.
+
+var _ admin.Standbys = Backups{}
+
+// CreateStandby implements admin.Standbys.
+func (a Backups) CreateStandby(ctx context.Context, req admin.StandbyRequest) (admin.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	spec, source, err := sourceOf(&admin.StandbyUpdate{
+		Spec: &req.Spec, ShardHistory: req.ShardHistory, FirstOffsets: req.FirstOffsets, Layout: req.Layout, SourceVersion: req.SourceVersion,
+	})
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	if a.Peers == nil && spec.Durability == catalog.Quorum {
+		spec.Durability = catalog.Durable
+	}
+	if spec.Durability == catalog.Postgres {
+		if err := a.checkDatabaseStream(ctx, spec.Name, req.FirstOffsets); err != nil {
+			return admin.Stream{}, err
+		}
+	}
+	if req.Origin == "" {
+		if req.Origin = req.Source; req.Restored {
+			req.Origin = stream.RestoredPrefix + req.Source
+		}
+	}
+	s, _, err := a.Registry.CreateFrom(ctx, catalog.CreateStream{
+		Spec: *spec, Standby: &catalog.NewStandby{Peer: req.Source, Origin: req.Origin, Turn: req.Turn, Source: source},
+	})
+	if err != nil {
+		return admin.Stream{}, adminError(err)
+	}
+	return a.standbyView(ctx, s), nil
+}
+
+func sourceOf(req *admin.StandbyUpdate) (*catalog.StreamSpec, catalog.SourceState, error) {
+	spec, err := req.Spec.CatalogSpec()
+	spec.ShardBytes = max(req.Layout.ShardMaxBytes, 0)
+	return &spec, catalog.SourceState{
+		Version: req.SourceVersion, FirstOffsets: req.FirstOffsets, ShardHistory: req.ShardHistory,
+		EndedEpochs: req.Layout.EndedEpochs, Routed: req.Layout.Routed, RoutedTails: req.Layout.RoutedTails,
+	}, err
+}
+
+// standbyView applies a standby's entry to its available shards, and describes the stream.
+func (a Backups) standbyView(ctx context.Context, s *registry.Stream) admin.Stream {
+	adopting, cancel := context.WithTimeout(ctx, openWait)
+	defer cancel()
+	_, _ = a.stepShards(adopting, s.Entry, roleAdopt, 0) // the next import or a Completer applies it to the others
+	return a.view(ctx, s)
+}
+
+// UpdateStandby implements admin.Standbys.
+func (a Backups) UpdateStandby(ctx context.Context, name admin.Name, req admin.StandbyUpdate) (admin.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	e, err := a.roleEntry(ctx, name, req.Incarnation)
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	step := catalog.MirrorStep{Action: catalog.FollowSource, Epoch: req.Epoch}
+	switch {
+	case req.Stopped != "":
+		step.Action, step.Reason = catalog.StopStandby, strings.ToValidUTF8(req.Stopped[:min(len(req.Stopped), catalog.MaxStopReasonBytes)], "")
+	case req.Spec == nil:
+		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, `the update of a standby needs "spec" or "stopped"`)
+	case req.Spec.Shards > catalog.MaxShards:
+		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "shards %d: must be at most %d", req.Spec.Shards, catalog.MaxShards)
+	default:
+		if step.Spec, step.Source, err = sourceOf(&req); err != nil {
+			return admin.Stream{}, err
+		}
+	}
+	s, err := a.stepCatalog(ctx, e, step)
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	return a.standbyView(ctx, s), nil
+}
+
+// DemoteStream implements admin.Standbys.
+func (a Backups) DemoteStream(ctx context.Context, name admin.Name, req admin.DemoteRequest) (admin.Demoted, error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	e, err := a.roleEntry(ctx, name, req.Incarnation)
+	if err != nil {
+		return admin.Demoted{}, err
+	}
+	if _, err := a.stepShards(ctx, e, roleCheck, 0); err != nil { // an unavailable shard must not leave the others read-only
+		return admin.Demoted{}, err
+	}
+	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.Demote, Epoch: req.Epoch, Successor: req.Successor})
+	if err != nil {
+		return admin.Demoted{}, err
+	}
+	if m := s.Entry.Mirror; !m.Standby || m.Promoting || m.Peer != req.Successor || m.Epoch-req.Epoch > 1 {
+		return admin.Demoted{}, roleChangingError(e)
+	}
+	ends, err := a.stepShards(ctx, s.Entry, roleFence, 0)
+	if err != nil {
+		return admin.Demoted{}, err
+	}
+	return admin.Demoted{Stream: a.view(ctx, s), NextOffsets: ends}, nil
+}
+
+// PromoteStream implements admin.Standbys.
+func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.PromoteRequest) (admin.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	if req.HighestOffset > math.MaxInt64 {
+		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "highest_offset %d is out of range", req.HighestOffset)
+	}
+	e, err := a.roleEntry(ctx, name, req.Incarnation)
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	if m := e.Mirror; !req.Force && m.Standby && !m.Promoting && m.Stopped == "" && m.Epoch == req.Epoch {
+		err = a.checkCopied(ctx, e, req.NextOffsets)
+	} else if req.Epoch > m.Epoch { // the catalog could reach that epoch, and begin the promotion unchecked
+		err = fatalError(admin.CodeConflict, "the mirror epoch of stream %s is %d instead of %d", name, m.Epoch, req.Epoch)
+	}
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.BeginPromotion, Epoch: req.Epoch, Force: req.Force, Shards: e.Spec.Shards})
+	if err == nil && s.Entry.Mirror.Promoting {
+		s, err = a.finishPromotion(ctx, s.Entry, req.HighestOffset)
+	}
+	switch {
+	case err != nil:
+		return admin.Stream{}, err
+	case s.Entry.Mirror.Standby || s.Entry.Mirror.Epoch <= req.Epoch:
+		return admin.Stream{}, roleChangingError(e)
+	}
+	return a.view(ctx, s), nil
+}
+
+// checkCopied returns an error unless a standby has all records and state of a source with the given next offsets.
+func (a Backups) checkCopied(ctx context.Context, e *catalog.Entry, want []uint64) error {
+	if e.Mirror.Demoted {
+		return fatalError(admin.CodeConflict, "stream %s was demoted and has not followed its successor, so only a forced promotion can make it writable", e.Spec.Name)
+	}
+	ends, err := a.stepShards(ctx, e, roleCheckCopied, 0)
+	if err == nil && e.Spec.HasLog() && !slices.Equal(ends, want) {
+		return fatalError(admin.CodeConflict, "the shards of standby %s end at offsets %v instead of %v", e.Spec.Name, ends, want)
+	}
+	return err
+}
+
+// finishPromotion opens the shards and then the stream. After a forced promotion they continue above the highest offset.
+func (a Backups) finishPromotion(ctx context.Context, e *catalog.Entry, highest uint64) (*registry.Stream, error) {
+	ends, err := a.stepShards(ctx, e, roleAdopt, 0)
+	if err != nil {
+		return nil, err
+	}
+	var resume uint64
+	if e.Mirror.Forced {
+		for _, addition := range e.ShardHistory {
+			ends = append(ends, addition.Tails...)
+		}
+		resume = seglog.ResumeOffset(time.Now(), slices.Max(append(ends, highest)))
+	}
+	if _, err := a.stepShards(ctx, e, roleOpen, resume); err != nil {
+		return nil, err
+	}
+	return a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.FinishPromotion, Epoch: e.Mirror.Epoch, Resume: resume})
+}
+
+// roleEntry returns the newest entry of one incarnation of a stream.
+func (a Backups) roleEntry(ctx context.Context, name admin.Name, incarnation string) (*catalog.Entry, error) {
+	if err := a.requireCatalog(); err != nil {
+		return nil, err
+	}
+	e, err := a.newestEntry(ctx, name.CatalogName())
+	if err == nil {
+		err = a.Capabilities.Require(capability.Standby)
+	}
+	if err != nil {
+		return nil, logError(err)
+	}
+	s, err := a.lookupIncarnation(ctx, name, incarnation)
+	if err == nil && (e == nil || e.Incarnation != incarnation) {
+		err = roleChangingError(s.Entry)
+	}
+	return e, err
+}
+
+// stepCatalog stores a step. The result is the stream as this broker serves it, which can be older or newer than the step.
+func (a Backups) stepCatalog(ctx context.Context, e *catalog.Entry, step catalog.MirrorStep) (*registry.Stream, error) {
+	change := catalog.Change{Mirror: &step, If: catalog.Condition{Incarnation: e.Incarnation}}
+	if step.Spec != nil {
+		change.Shards = &step.Spec.Shards
+	}
+	s, err := a.Registry.Update(ctx, e.Spec.Name, change)
+	return s, adminError(err)
+}
+
+func roleChangingError(e *catalog.Entry) error {
+	return unavailableError("stream %s is being changed; repeat the request", e.Spec.Name)
+}
