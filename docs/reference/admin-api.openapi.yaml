@@ -210,6 +210,18 @@ paths:
           in: query
           description: First offset to return. Raised to the oldest retained offset.
           schema: {type: integer, format: uint64}
+        - name: max_bytes
+          in: query
+          description: With page version 2, the size of a page for a mirror, up to 8 MiB. The first two records can exceed it.
+          schema: {type: integer, format: uint64}
+        - name: wait_ms
+          in: query
+          description: Time to wait while the committed mark is `wait_for`, up to 10 seconds.
+          schema: {type: integer, format: uint64}
+        - name: wait_for
+          in: query
+          description: Committed mark that the caller has reached.
+          schema: {type: integer, format: uint64}
         - name: hold_tombstones
           in: query
           description: Delays the next removal of the shard's tombstones by 10 seconds, so that a slow copy can finish.
@@ -228,6 +240,12 @@ paths:
             Felix-Compaction:
               description: Marks and size of a compacted log, as in `point=9, cleaned=9, purged=4, bytes=512`.
               schema: {type: string}
+            Felix-Shards:
+              description: Shard count after a read with `max_bytes`.
+              schema: {type: integer, format: uint32}
+            Felix-Sealed-Epoch:
+              description: Newest epoch that the shard had sealed after such a read.
+              schema: {type: integer, format: uint32}
             Felix-Has-State:
               description: Present if the shard also has state.
               schema: {type: boolean}
@@ -239,7 +257,25 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     post:
       operationId: importLog
-      summary: Append log records to a stream that is being restored
+      summary: Append log records to a standby, or to a stream that is being restored
+      description: A standby compares the last offset that it shares with the page. It cannot continue after a conflict with reason `diverged` or `overtaken`.
+      parameters:
+        - name: epoch
+          in: query
+          description: Mirror epoch of the standby.
+          schema: {type: integer, format: uint64}
+        - name: point
+          in: query
+          description: For a standby, this mark of the page's Felix-Compaction header.
+          schema: {type: integer, format: uint64}
+        - name: cleaned
+          in: query
+          description: For a standby, this mark of the page's Felix-Compaction header.
+          schema: {type: integer, format: uint64}
+        - name: purged
+          in: query
+          description: For a standby, this mark of the page's Felix-Compaction header.
+          schema: {type: integer, format: uint64}
       requestBody:
         description: Records in the backup format that expand to at most 16 MiB. Records that the shard already has are ignored.
         content:
@@ -250,6 +286,67 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ImportResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/bounds:
+    parameters:
+      - name: tenant
+        in: path
+        required: true
+        description: Tenant name.
+        schema: {type: string}
+        example: shop
+      - name: namespace
+        in: path
+        required: true
+        description: Namespace within the tenant.
+        schema: {type: string}
+        example: default
+      - name: stream
+        in: path
+        required: true
+        description: Stream name.
+        schema: {type: string}
+        example: orders
+      - name: shard
+        in: path
+        required: true
+        description: Shard index, from 0.
+        schema: {type: integer, format: uint32}
+        example: 0
+      - name: incarnation
+        in: query
+        required: true
+        description: Incarnation of the stream.
+        schema: {type: string}
+    get:
+      operationId: readBounds
+      summary: Read what a shard has removed
+      responses:
+        '200':
+          description: The bounds.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LogBounds'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: followLog
+      summary: Let a standby remove what its source has removed
+      parameters:
+        - name: epoch
+          in: query
+          description: Mirror epoch of the standby.
+          schema: {type: integer, format: uint64}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/LogBounds'}
+            example: {oldest: 100}
+      responses:
+        '200':
+          description: The bounds are stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LogBounds'}
         default: {$ref: '#/components/responses/Error'}
   /v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/state:
     parameters:
@@ -1919,6 +2016,30 @@ components:
           description: Request for the source's next page. Absent when the copy is finished.
           type: string
           format: byte
+    LogBounds:
+      description: The records that retention, trims and compaction have removed from a shard.
+      type: object
+      properties:
+        oldest:
+          description: Oldest retained offset.
+          type: integer
+          format: uint64
+        trimmed:
+          description: First offset that the newest trim retained.
+          type: integer
+          format: uint64
+        trim_headers:
+          description: Headers of the newest trim.
+          type: string
+          format: byte
+        compacted:
+          description: Offset below which a record replaces the earlier records with its key.
+          type: integer
+          format: uint64
+        purged:
+          description: Offset below which tombstones may be missing.
+          type: integer
+          format: uint64
     ImportResult:
       description: The state of a shard after an import.
       type: object
