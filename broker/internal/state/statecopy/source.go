@@ -14,6 +14,7 @@ import (
 type Shard interface {
 	ReadState(ctx context.Context) (shardstate.View, error)
 	Execute(ctx context.Context, c shardstate.Command) (any, error)
+	Oldest() uint64
 	InGap(offset uint64) bool
 }
 

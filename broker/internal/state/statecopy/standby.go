@@ -115,7 +115,9 @@ func (p *page) clamp(end uint64) {
 	}
 }
 
-func equal(a, b shardstate.Entry) bool { return a.Version == b.Version && bytes.Equal(a.Value, b.Value) }
+func equal(a, b shardstate.Entry) bool {
+	return a.Version == b.Version && bytes.Equal(a.Value, b.Value)
+}
 
 // differences yields the changes that make the page's range of s equal to the page. Deletions come first, to free memory.
 func (p *page) differences(s *shardstate.State) iter.Seq[shardstate.Change] {
@@ -136,33 +138,6 @@ func (p *page) differences(s *shardstate.State) iter.Seq[shardstate.Change] {
 			if old, ok := s.Get(c.Table, c.Key); (!ok || !equal(old, c.Entry)) && !yield(c) {
 				return
 			}
-		}
-	}
-}
-
-// Copied reports whether a standby has all state of its demoted source.
-func Copied(view shardstate.View) bool { return isComplete(view) && storedCursor(view.State).all }
-
-// Settle ends all copies to a standby that is being promoted. Unless the state is complete, it leaves only the groups'
-// positions and settings. Call it after the last import of records and before appending a gap. It is idempotent.
-func Settle(ctx context.Context, shard Shard) error {
-	for {
-		view, err := shard.ReadState(ctx)
-		if err != nil || !view.Role().Standby || isSettled(view.State) {
-			return err
-		}
-		c := nextCursor(view, false) // the shard copies the positions from itself
-		c.tag = 0
-		if isComplete(view) {
-			c.all, c.from = Copied(view), pathOf(shardstate.Change{Table: shardstate.Tables}) // an empty range
-		}
-		p := readPage(view.State, c)
-		var final []shardstate.Change
-		if p.to == "" {
-			final = append(final, completeAt(settled))
-		}
-		if err := p.store(ctx, shard, view, true, final...); err != nil && !errors.Is(err, errOutdated) && !errors.Is(err, shardstate.ErrRole) {
-			return err
 		}
 	}
 }

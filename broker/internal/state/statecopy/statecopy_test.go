@@ -19,11 +19,14 @@ type testShard struct {
 	shardstate.View
 
 	turn      uint64
+	oldest    uint64
 	gap       uint64       // an offset inside a gap, or 0
 	onExecute func() error // runs before each command
 }
 
 func (s *testShard) ReadState(context.Context) (shardstate.View, error) { return s.View, nil }
+
+func (s *testShard) Oldest() uint64 { return s.oldest }
 
 func (s *testShard) InGap(offset uint64) bool { return offset != 0 && offset == s.gap }
 
@@ -237,6 +240,17 @@ func TestSettleKeepsADemotedShardsStateUntilItsLogGrows(t *testing.T) {
 			a.Next += 1000 // the gap
 		}
 	}
+}
+
+func TestSettleRaisesKafkaOffsetsToTheOldestRecord(t *testing.T) {
+	a, b := newPair(10)
+	a.put(kafkaGroup("behind", 2, shardstate.PageBytes), kafkaGroup("current", 8, 0), kafkaGroup("unset", 1<<64-1, 0))
+	mustCopy(t, a, b, false)
+	a.put(kafkaGroup("current", 9, 0))
+	_, err := newProcess(a, b, false).withPage(t).step(t.Context()) // stores only the first page
+	b.oldest = 5
+	testkit.Must(t, errors.Join(err, Settle(t.Context(), b)))
+	checkContents(t, "Settle", b.State, map[string]string{"kafka_offsets/behind": "5", "kafka_offsets/current": "8", "kafka_offsets/unset": "-1"})
 }
 
 // Processes of both kinds and directions pause for any time, and commands fail. A forced promotion at any moment must

@@ -1,0 +1,47 @@
+package statecopy
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+// settleTag marks the cursor of Settle. The tags of a source's positions are odd.
+const settleTag = 2
+
+// Copied reports whether a standby has all state of its demoted source.
+func Copied(view shardstate.View) bool { return isComplete(view) && storedCursor(view.State).all }
+
+// Settle ends all copies to a standby that is being promoted. Unless the state is complete, it leaves only the groups'
+// positions and settings. Call it after the last import of records and before appending a gap. It is idempotent.
+func Settle(ctx context.Context, shard Shard) error {
+	for {
+		view, err := shard.ReadState(ctx)
+		if err != nil || !view.Role().Standby || isSettled(view.State) {
+			return err
+		}
+		c := nextCursor(view, false) // the shard copies the positions from itself
+		if c.tag != settleTag {
+			c.tag, c.from = settleTag, ""
+		}
+		if isComplete(view) {
+			c.all, c.from = Copied(view), pathOf(shardstate.Change{Table: shardstate.Tables}) // an empty range
+		}
+		p := readPage(view.State, c)
+		for i, e := range p.entries {
+			// The standby can have followed a trim but not the commits before it. Most Kafka consumers skip to the end if
+			// their offset is out of range.
+			if e.IsKafkaOffset() {
+				p.entries[i].Version = max(e.Version, min(shard.Oldest(), view.Next))
+			}
+		}
+		var final []shardstate.Change
+		if p.to == "" {
+			final = append(final, completeAt(settled))
+		}
+		if err := p.store(ctx, shard, view, true, final...); err != nil && !errors.Is(err, errOutdated) && !errors.Is(err, shardstate.ErrRole) {
+			return err
+		}
+	}
+}
