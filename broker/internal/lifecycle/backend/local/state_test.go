@@ -180,6 +180,20 @@ func TestStateAndRecordsAgreeAfterFaultsAndCrashes(t *testing.T) {
 	}
 }
 
+func TestDemotionSurvivesPowerLoss(t *testing.T) {
+	disk, spec := faultfs.New(1), catalog.StreamSpec{Fsync: catalog.Fsync{Mode: catalog.FsyncInterval, Every: time.Hour}}
+	f := openState(t, disk, spec)
+	testkit.Must(t, f.publish("unsynced"))
+	end, err := f.SetRole(t.Context(), stream.Role{Standby: true, Epoch: 1})
+	testkit.Must(t, err)
+	f = openState(t, disk.CrashImage(faultfs.Drop, 0), spec)
+	for _, op := range []string{"publish", "commit", "cursor"} {
+		if err := f.write(op); !errors.Is(err, stream.ErrStandby) || f.Mark() != end {
+			t.Errorf("%s after the restart: got %v at offset %d, want %v at %d", op, err, f.Mark(), stream.ErrStandby, end)
+		}
+	}
+}
+
 func TestFullDiskRejectsCommitsUntilSpaceReturns(t *testing.T) {
 	for skip, retry := range []wire.Retry{wire.RetryAfter, wire.RetryOutcomeUnknown} {
 		disk := faultfs.New(1)
