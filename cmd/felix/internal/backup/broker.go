@@ -6,21 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
-	"time"
 
 	"github.com/cenkalti/backoff/v5"
 
 	"felix.dev/felix/broker/admin"
-)
-
-const (
-	requestTimeout = time.Minute
-	// retryTimeout is how long an admin request is retried before it fails. It outlasts an election or a broker
-	// restart.
-	retryTimeout = 2 * time.Minute
-	// retryNoticeDelay is how long a request is retried before the user is notified.
-	retryNoticeDelay = 2 * time.Second
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 )
 
 // Broker is the part of the admin API that backups use.
@@ -31,8 +21,6 @@ type Broker interface {
 	ConsumerGroups(ctx context.Context, query admin.ConsumerGroupQuery) (admin.ConsumerGroupList, error)
 	Readiness(ctx context.Context) (admin.Readiness, error)
 }
-
-var errNotReady = errors.New("the broker is not ready")
 
 // listStreams waits until the broker is ready and returns its streams. Until a broker has responded, errors such as an
 // untrusted certificate or a wrong scheme are not retried.
@@ -48,65 +36,29 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 			return nil, err
 		}
 		reached = true
-		// Only a relay has an upstream check. A relay cannot be backed up, because it lists only some streams and no
-		// logs.
-		if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) {
-			return nil, errors.New("the admin address belongs to a relay; use that of a broker")
-		}
-		for _, check := range readiness.Checks {
-			if !check.Ready {
-				return nil, fmt.Errorf("%w (%s: %s); try again later or use another broker", errNotReady, check.Name, check.Message)
-			}
+		if err := adminretry.CheckReady(readiness); err != nil {
+			return nil, err
 		}
 		return b.Entries(ctx)
 	})
 }
 
-type noticesKey struct{}
-
 // WithNotices returns a context whose operations report warnings and delays to notify, possibly concurrently.
 func WithNotices(ctx context.Context, notify func(text string)) context.Context {
-	return context.WithValue(ctx, noticesKey{}, notify)
+	return adminretry.WithNotices(ctx, notify)
 }
 
 func noticef(ctx context.Context, format string, args ...any) {
-	if notify, ok := ctx.Value(noticesKey{}).(func(string)); ok {
-		notify(fmt.Sprintf(format, args...))
-	}
+	adminretry.Noticef(ctx, format, args...)
 }
 
-// retry repeats an idempotent request for up to retryTimeout while its failure is transient.
+// retry is adminretry.Do, with an explanation for a broker that lacks the route.
 func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
-	policy := backoff.NewExponentialBackOff()
-	policy.InitialInterval, policy.MaxInterval = 50*time.Millisecond, 2*time.Second
-	began, reported := time.Now(), false
-	report := func(err error, _ time.Duration) {
-		if !reported && time.Since(began) >= retryNoticeDelay {
-			reported = true
-			noticef(ctx, "retrying for up to %s: %v", retryTimeout, err)
-		}
-	}
-	v, err := backoff.Retry(ctx, func() (T, error) {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		v, err := request(ctx)
-		if err != nil && !isTransient(err) {
-			err = backoff.Permanent(err)
-		}
-		return v, err
-	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryTimeout), backoff.WithNotify(report))
+	v, err := adminretry.Do(ctx, request)
 	if admin.IsUnknownPath(err) {
 		err = fmt.Errorf("the broker does not support backups and must be upgraded: %w", err)
 	}
 	return v, err
-}
-
-func isTransient(err error) bool {
-	if e, ok := errors.AsType[*admin.Error](err); ok {
-		return e.Retry != admin.RetryFatal
-	}
-	_, network := errors.AsType[net.Error](err)
-	return network || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNotReady)
 }
 
 // isUnavailable reports whether a stopped or restarting broker can be the cause of err.

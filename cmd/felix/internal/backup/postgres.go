@@ -7,12 +7,13 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 )
 
 // noteDatabaseGroups records the positions of the groups of Postgres streams. An unavailable database does not fail the
 // backup of the other streams.
 func (c *backupRun) noteDatabaseGroups(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, adminretry.RequestTimeout)
 	defer cancel()
 	for _, s := range c.streams {
 		if s.Spec.Durability != string(catalog.Postgres) || s.deleted.Load() {

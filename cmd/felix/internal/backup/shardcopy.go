@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -59,7 +60,7 @@ func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) {
 		p, err := w.broker.ReadLog(ctx, ref, from)
 		if err == nil && p.NextOffset < w.mark { // a deposed leader has responded
-			err = fmt.Errorf("%w: its log ends at offset %d, below the committed mark %d", errNotReady, p.NextOffset, w.mark)
+			err = fmt.Errorf("%w: its log ends at offset %d, below the committed mark %d", adminretry.ErrNotReady, p.NextOffset, w.mark)
 		}
 		return p, err
 	})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/s3server"
 )
@@ -178,7 +179,7 @@ func TestBackupWaitsForItsFirstResponse(t *testing.T) {
 		"no DNS record":      {&net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}, time.Minute, time.Minute},
 		"closed":             {io.EOF, time.Minute, time.Minute},
 		"timeout":            {context.DeadlineExceeded, time.Minute, time.Minute},
-		"never returns":      {refused, time.Hour, retryTimeout},
+		"never returns":      {refused, time.Hour, adminretry.Timeout},
 		"wrong scheme":       {http.ErrSchemeMismatch, time.Hour, 0},
 		"untrusted broker":   {x509.UnknownAuthorityError{}, time.Hour, 0},
 		"rejected handshake": {&net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")}, time.Hour, 0},

@@ -61,7 +61,9 @@ func (s *Settings) Client(log *slog.Logger) (client.Config, error) {
 
 // Admin returns an admin API client that uses the first reachable address, or a *MissingError if a required
 // setting is missing. The caller should release its connections with HTTP.CloseIdleConnections.
-func (s *Settings) Admin() (*admin.Client, error) {
+func (s *Settings) Admin() (*admin.Client, error) { return s.newAdmin(new(http.Transport)) }
+
+func (s *Settings) newAdmin(transport *http.Transport) (*admin.Client, error) {
 	need := []string{"admin address"}
 	if !s.adminUsesCertificate() {
 		need = append(need, "token")
@@ -74,7 +76,7 @@ func (s *Settings) Admin() (*admin.Client, error) {
 		return nil, fmt.Errorf("admin address %q from %s: %w", s.AdminAddr.Value, s.AdminAddr.From, err)
 	}
 	base := urls[0]
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport.Proxy = http.ProxyFromEnvironment
 	if s.network != nil {
 		transport.Proxy, transport.DialContext = nil, s.network.DialContext
 	}

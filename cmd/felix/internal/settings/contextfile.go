@@ -26,6 +26,8 @@ type ContextFile struct {
 	// CertFile and KeyFile are the paths of a client certificate and its key. They are resolved like CAFile.
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
+	// ServerName overrides the name that verifies the broker's certificate.
+	ServerName string `json:"server_name,omitempty"`
 	// Transport is "quic", "tcp", "auto" or "prefer-tcp".
 	Transport string `json:"transport,omitempty"`
 	// Device sets client.Config.Device.

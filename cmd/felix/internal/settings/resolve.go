@@ -113,7 +113,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 		KeyFile:    pick("--key-file", f.KeyFile, EnvKeyFile, file.KeyFile),
 		Transport:  pick("--transport", f.Transport, EnvTransport, file.Transport),
 		Zone:       pick("--zone", f.Zone, EnvZone, ""),
-		ServerName: f.ServerName,
+		ServerName: cmp.Or(f.ServerName, file.ServerName),
 		Context:    path,
 		searched:   searched,
 		network:    src.Network,

@@ -1,0 +1,46 @@
+package mirror
+
+import (
+	"errors"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestCopiesOnlyToThePeersStandby(t *testing.T) {
+	random := testkit.Rand(t)
+	stream := func(id string) *admin.Stream {
+		return &admin.Stream{Incarnation: id, Mirror: admin.Mirror{
+			Standby: random.IntN(2) == 0, Demoted: random.IntN(2) == 0, Promoting: random.IntN(4) == 0,
+			Peer: string(rune('a' + random.IntN(3))), Turn: random.Uint64N(3),
+		}}
+	}
+	for range 10000 {
+		a, b := stream("a"), stream("b")
+		if decide(pair{a, b}).copies && (!b.Mirror.Standby || b.Mirror.Promoting || b.Mirror.Peer != "a" || decide(pair{b, a}).copies) {
+			t.Fatalf("decide from %+v to %+v: got a copy, want none", a.Mirror, b.Mirror)
+		}
+	}
+}
+
+func TestPageWaitsForItsLayout(t *testing.T) {
+	standby := &admin.Stream{Spec: admin.StreamSpec{Shards: 1}}
+	for _, page := range []admin.LogPage{{Shards: 2}, {Shards: 1, SealedEpoch: 1}} {
+		if err := checkPage(&page, 0, standby); !errors.Is(err, errLayout) {
+			t.Errorf("check %+v: got %v, want %v", page, err, errLayout)
+		}
+	}
+}
+
+func TestLagOmitsSkippedOffsets(t *testing.T) {
+	const gap = 1 << 50
+	stream := func(next, skipped uint64) *admin.Stream {
+		return &admin.Stream{Spec: admin.StreamSpec{Shards: 1, Durability: "Durable"}, Shards: []admin.Shard{{NextOffset: next, GapOffsets: skipped}}}
+	}
+	for want, standby := range map[uint64]*admin.Stream{10: nil, 7: stream(3, 0), 5: stream(gap+5, gap), 1: stream(2*gap+9, 2*gap), 0: stream(2*gap+11, 2*gap)} {
+		if got := (pair{stream(2*gap+10, 2*gap), standby}).lagRecords(); got != want {
+			t.Errorf("lag of %+v: got %d, want %d", standby, got, want)
+		}
+	}
+}

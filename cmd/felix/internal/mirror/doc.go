@@ -1,0 +1,15 @@
+// Package mirror copies streams to standby streams in another cluster, and promotes them.
+//
+// It stores nothing: each step starts from the two catalogs and the end of the standby's log. Brokers reject requests
+// with an outdated mirror epoch and compare overlapping records, so stale and duplicate processes are harmless.
+//
+// Invariants:
+//   - A page is imported only after the standby has the shard layout with which its records were written.
+//   - Only a conflict between the logs stops a standby permanently. Conflicts between the catalogs are derived anew on
+//     each pass, because a listing can be stale or come from the wrong cluster.
+//   - Buffered records and connections are limited by constants in limits.go.
+//   - Only Resync deletes a stream.
+//
+// decide.go and lag.go contain the decisions, as pure functions. Run owns a goroutine for each stream, which owns those
+// of its shards. The methods of Mirror are safe for concurrent use, and return only after their goroutines have ended.
+package mirror

@@ -1,0 +1,108 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/term"
+)
+
+// sourceTimeout is how long a forced promotion waits for a source that is presumed lost.
+const sourceTimeout = 3 * time.Second
+
+// Plan is a destructive change that awaits confirmation.
+type Plan struct {
+	// Effects describes what the change loses. It is empty if nothing is lost.
+	Effects []string
+	// Apply performs the change. It fails if the stream was replaced or changed its role after the preview.
+	Apply func(context.Context) error
+}
+
+var errChanged = errors.New("the stream was replaced or its role has changed; repeat the command")
+
+// ForcePromote is PreviewForce without the confirmation.
+func (m *Mirror) ForcePromote(ctx context.Context, name admin.Name) error {
+	plans, err := m.PreviewForce(ctx, name)
+	if err != nil {
+		return err
+	}
+	return plans[0].Apply(ctx)
+}
+
+// PreviewForce returns a plan for each standby, which makes it writable without its source.
+func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan, error) {
+	var source listing
+	if m.Source != nil {
+		ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+		defer cancel()
+		source = source.refresh(ctx, m.Source)
+	}
+	plans := make([]Plan, len(names))
+	for i, name := range names {
+		dst, err := describe(ctx, m.Target, name)
+		if err == nil && (dst == nil || dst.Mirror.Peer == "") {
+			err = errNoStandby
+		}
+		if err != nil {
+			return nil, wrap("promote "+name.String(), err)
+		}
+		p := pair{source.streams[name], dst}
+		plans[i].Apply = func(ctx context.Context) error { return wrap("promote "+name.String(), m.force(ctx, p)) }
+		if dst.Mirror.Standby {
+			newest, _ := m.newestRecord(ctx, dst) // the time is only informative
+			plans[i].Effects = forceEffects(p, newest, time.Now())
+		}
+	}
+	return plans, nil
+}
+
+func (m *Mirror) force(ctx context.Context, p pair) error {
+	req := admin.PromoteRequest{Force: true}
+	for i := range logShards(p.src) {
+		shard, _ := shardOf(p.src, i)
+		req.HighestOffset = max(req.HighestOffset, shard.NextOffset)
+	}
+	return retry(ctx, func(ctx context.Context) error {
+		switch dst, err := describe(ctx, m.Target, p.dst.Spec.Name); {
+		case err != nil:
+			return err
+		case dst == nil || dst.Incarnation != p.dst.Incarnation:
+			return errChanged
+		case !dst.Mirror.Standby && dst.Mirror.Epoch >= p.dst.Mirror.Epoch:
+			return nil
+		case dst.Mirror.Turn != p.dst.Mirror.Turn:
+			return errChanged
+		default:
+			return m.open(ctx, dst, req)
+		}
+	})
+}
+
+func forceEffects(p pair, newest, now time.Time) (effects []string) {
+	add := func(format string, args ...any) { effects = append(effects, fmt.Sprintf(format, args...)) }
+	reachable := p.src != nil && p.src.Incarnation == p.dst.Mirror.Peer
+	switch {
+	case logShards(p.dst) == 0:
+		add("only its settings were copied")
+	case reachable:
+		add("it lacks at least %s of the source", term.Plural(p.lagRecords(), "record"))
+	default:
+		add("the number of records that were not copied is unknown")
+	}
+	if !newest.IsZero() {
+		add("its newest record is from %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
+	}
+	if p.dst.Mirror.Stopped != "" {
+		add("copying has stopped: %s", p.dst.Mirror.Stopped)
+	}
+	if p.dst.Mirror.Demoted {
+		add("it was demoted, and its successor in the other cluster may accept writes")
+	}
+	if reachable && decide(p).copies {
+		add("the source responds, so a promotion without --force would lose nothing")
+	}
+	return effects
+}

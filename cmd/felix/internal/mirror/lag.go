@@ -1,0 +1,125 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/mirrorstatus"
+)
+
+// shardOf returns a shard's description, and whether its offsets are known.
+func shardOf(st *admin.Stream, i int) (_ admin.Shard, known bool) {
+	if st == nil || i >= len(st.Shards) {
+		return admin.Shard{}, false
+	}
+	s := st.Shards[i]
+	return s, s.Error == "" && s.Reason == ""
+}
+
+// shardLag returns the number of offsets that a standby's shard lacks, without those that the source skipped.
+func (p pair) shardLag(i int) (offsets uint64, known bool) {
+	src, srcKnown := shardOf(p.src, i)
+	dst, dstKnown := shardOf(p.dst, i)
+	if i >= logShards(p.dst) || p.src != nil && p.dst.Mirror.Peer != p.src.Incarnation {
+		dst, dstKnown = admin.Shard{NextOffset: src.OldestOffset}, true
+	}
+	if !dstKnown && dst.NextOffset == 0 {
+		return 0, false
+	}
+	offsets = src.NextOffset - min(src.NextOffset, max(dst.NextOffset, src.OldestOffset))
+	if offsets >= src.GapOffsets {
+		offsets -= src.GapOffsets
+	} else if skipped := src.GapOffsets - min(src.GapOffsets, dst.GapOffsets); offsets >= skipped {
+		offsets -= skipped
+	}
+	return offsets, srcKnown && dstKnown
+}
+
+func (p pair) lagRecords() (sum uint64) {
+	for i := range logShards(p.src) {
+		n, _ := p.shardLag(i)
+		sum += n
+	}
+	return sum
+}
+
+// unavailableShard describes the first shard that has an error, or returns "".
+func unavailableShard(st *admin.Stream, side string) string {
+	for i := range logShards(st) {
+		if s, known := shardOf(st, i); !known {
+			return fmt.Sprintf("shard %d of the %s is unavailable: %s", i, side, cmp.Or(s.Error, s.Reason))
+		}
+	}
+	return ""
+}
+
+func (p pair) unavailableShard() string {
+	return cmp.Or(unavailableShard(p.src, "source"), unavailableShard(p.dst, "target"))
+}
+
+// status returns what the listings show about a stream. It omits the lag in seconds.
+func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
+	p := c.pair(name)
+	v := decide(p)
+	if c.source.streams == nil {
+		v = decideAlone(p.dst)
+	}
+	s := mirrorstatus.Stream{Name: name.String(), State: v.state, Reason: v.reason}
+	if v.state != mirrorstatus.Promoted && c.target.streams != nil {
+		s.LagRecords = p.lagRecords()
+	}
+	switch problem := p.unavailableShard(); {
+	case v.state != mirrorstatus.Copying && v.state != mirrorstatus.Standby:
+	case c.source.err != nil:
+		s.State, s.Reason = mirrorstatus.Retrying, "the source is unavailable"
+	case c.target.err != nil:
+		s.State, s.Reason = mirrorstatus.Retrying, "the target is unavailable"
+	case problem != "":
+		s.State, s.Reason = mirrorstatus.Retrying, problem
+	}
+	return s
+}
+
+// report returns the status of the given streams, in their order.
+func (c catalogs) report(names []admin.Name) mirrorstatus.Report {
+	r := mirrorstatus.Report{Streams: make([]mirrorstatus.Stream, len(names))}
+	selected := make(map[admin.Name]bool, len(names))
+	for i, name := range names {
+		r.Streams[i], selected[name] = c.status(name), true
+	}
+	for name := range c.source.streams {
+		if reason := c.pair(name).unprotected(selected[name]); reason != "" {
+			r.Unprotected = append(r.Unprotected, mirrorstatus.Item{Name: name.String(), Reason: reason})
+		}
+	}
+	slices.SortFunc(r.Unprotected, func(a, b mirrorstatus.Item) int { return strings.Compare(a.Name, b.Name) })
+	if c.source.err != nil {
+		r.SourceError = c.source.err.Error()
+	}
+	if c.target.err != nil {
+		r.TargetError = c.target.err.Error()
+	}
+	return r
+}
+
+// unprotected describes the source's data that is not copied, or returns "".
+func (p pair) unprotected(selected bool) string {
+	switch spec := &p.src.Spec; {
+	case p.src.Mirror.Standby:
+	case spec.IsCache():
+		return "caches and counters are not mirrored; back them up"
+	case !selected && (p.dst == nil || !p.isRelated()):
+		return "the stream is not selected"
+	case spec.Durability == string(catalog.Memory):
+		return "only the settings of a Memory stream are copied"
+	case spec.Durability == string(catalog.Postgres):
+		return "only the settings of a Postgres stream are copied; replicate its database"
+	case slices.ContainsFunc(p.src.Shards, func(s admin.Shard) bool { return s.StateBytes["commit_state"] > 0 }):
+		return "only a planned promotion copies its commit values"
+	}
+	return ""
+}

@@ -1,0 +1,188 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/mirrorstatus"
+)
+
+// listTimeout limits a request for stream descriptions.
+const listTimeout = 15 * time.Second
+
+var errSameCluster = errors.New("the source and the target are the same cluster; --source must name the other cluster")
+
+// Mirror connects a target cluster to its source. Its fields must not change while it is in use.
+type Mirror struct {
+	// Source may be nil for Status, Standbys, PreviewForce and ForcePromote.
+	Source, Target *admin.Client
+	// Streams defaults to all streams that the source's token can see.
+	Streams []admin.Name
+	// Log, if set, receives changes of state.
+	Log *slog.Logger
+	// Started, if set, is called by Run with a function that returns the current status without blocking.
+	Started func(report func() mirrorstatus.Report)
+}
+
+func (m *Mirror) log() *slog.Logger {
+	if m.Log == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return m.Log
+}
+
+// listing contains the streams and caches of one cluster. After an error, it retains those of the last success.
+type listing struct {
+	streams map[admin.Name]*admin.Stream
+	at      time.Time // when the last successful request began
+	err     error
+}
+
+func (l listing) refresh(ctx context.Context, c *admin.Client) listing {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	readiness, err := c.Readiness(ctx)
+	if err == nil {
+		err = adminretry.CheckReady(readiness)
+	}
+	at := time.Now()
+	var entries []admin.Stream
+	if err == nil {
+		entries, err = c.Entries(ctx)
+	}
+	if err != nil {
+		if c.HTTP != nil { // a load balancer may select another broker for new connections
+			c.HTTP.CloseIdleConnections()
+		}
+		return listing{l.streams, l.at, err}
+	}
+	l = listing{streams: make(map[admin.Name]*admin.Stream, len(entries)), at: at}
+	for _, st := range entries {
+		l.streams[st.Spec.Name] = &st
+	}
+	return l
+}
+
+// catalogs contains the listings of both clusters.
+type catalogs struct{ source, target listing }
+
+// list reads the source first, so that a standby that keeps up has no lag.
+func (m *Mirror) list(ctx context.Context, c catalogs) (catalogs, error) {
+	if m.Source != nil {
+		c.source = c.source.refresh(ctx, m.Source)
+	}
+	c.target = c.target.refresh(ctx, m.Target)
+	for name := range c.source.streams {
+		if c.pair(name).isSame() {
+			return c, errSameCluster
+		}
+	}
+	return c, nil
+}
+
+func (c catalogs) pair(name admin.Name) pair {
+	return pair{c.source.streams[name], c.target.streams[name]}
+}
+
+// names returns the mirrored streams in order.
+func (c catalogs) names(selected []admin.Name) []admin.Name {
+	names := slices.Clone(selected)
+	if len(selected) == 0 {
+		names = slices.Collect(maps.Keys(c.source.streams))
+		for name, st := range c.target.streams {
+			if st.Mirror.Peer != "" {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.SortFunc(names, func(a, b admin.Name) int { return strings.Compare(a.String(), b.String()) })
+	return slices.DeleteFunc(slices.Compact(names), admin.Name.IsCache)
+}
+
+// describe returns a stream, or nil if the cluster lacks it.
+func describe(ctx context.Context, c *admin.Client, name admin.Name) (*admin.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	switch st, err := c.Stream(ctx, name); {
+	case hasCode(err, admin.CodeNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	default:
+		return &st, nil
+	}
+}
+
+func (m *Mirror) describePair(ctx context.Context, name admin.Name) (p pair, err error) {
+	if p.src, err = describe(ctx, m.Source, name); err != nil {
+		return p, fmt.Errorf("source: %w", err)
+	}
+	if p.dst, err = describe(ctx, m.Target, name); err != nil {
+		return p, fmt.Errorf("target: %w", err)
+	}
+	if p.isSame() {
+		return p, errSameCluster
+	}
+	return p, nil
+}
+
+// copySettings creates or updates the standby, and returns the pair with its new description.
+func (m *Mirror) copySettings(ctx context.Context, p pair) (pair, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if p.dst == nil {
+		return m.createStandby(ctx, p.src)
+	}
+	update, needed, err := admin.NewStandbyUpdate(*p.dst, *p.src)
+	if err != nil || !needed {
+		return p, err
+	}
+	st, err := m.Target.UpdateStandby(ctx, p.src.Spec.Name, update)
+	if err != nil {
+		return p, fmt.Errorf("copy the settings: %w", err)
+	}
+	return pair{p.src, &st}, nil
+}
+
+func (m *Mirror) createStandby(ctx context.Context, src *admin.Stream) (pair, error) {
+	req, err := m.standbyRequest(ctx, src)
+	if err != nil {
+		return pair{src: src}, err
+	}
+	st, err := m.Target.CreateStandby(ctx, req)
+	if err != nil {
+		return pair{src: src}, fmt.Errorf("create the standby: %w", explainOldRelease(err))
+	}
+	return pair{src, &st}, nil
+}
+
+// standbyRequest also checks that the source's release and token permit copying.
+func (m *Mirror) standbyRequest(ctx context.Context, src *admin.Stream) (admin.StandbyRequest, error) {
+	if logShards(src) > 0 {
+		if _, err := m.Source.ReadBounds(ctx, sourceRef(src, 0)); err != nil {
+			return admin.StandbyRequest{}, fmt.Errorf("read the source: %w", explainOldRelease(err))
+		}
+	}
+	return admin.NewStandbyRequest(*src)
+}
+
+func explainOldRelease(err error) error {
+	if admin.IsUnknownPath(err) {
+		return fmt.Errorf("the broker does not support mirrors and must be upgraded: %w", err)
+	}
+	return err
+}
+
+func sourceRef(st *admin.Stream, shard int) admin.ShardRef {
+	return admin.ShardRef{Name: st.Spec.Name, Incarnation: st.Incarnation, Shard: uint32(shard), PageVersion: admin.StoredPages}
+}
+
+func hasCode(err error, code admin.Code) bool { return errors.Is(err, &admin.Error{Code: code}) }

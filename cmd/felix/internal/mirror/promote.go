@@ -1,0 +1,231 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/mirrorstatus"
+)
+
+// shortRound is the duration of a round of copying after which little remains, so that writes pause only briefly.
+const shortRound = 3 * time.Second
+
+var errNoStandby = errors.New("the target has no standby with this name; 'felix mirror run' creates it")
+
+// promotion is one planned promotion.
+type promotion struct {
+	*Mirror
+
+	name       admin.Name
+	limits     *limits
+	progressed atomic.Bool // whether records were copied since the retries began
+	demoted    bool        // whether the source may reject writes
+}
+
+// Prepare runs the checks of Promote and copies the backlog, without changing a role.
+func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
+	return m.promote(ctx, name, false)
+}
+
+// Promote demotes the source, copies its remaining records and state, and makes the standby writable. It needs no
+// running mirror. Repeating it completes an interrupted promotion.
+func (m *Mirror) Promote(ctx context.Context, name admin.Name) error {
+	return m.promote(ctx, name, true)
+}
+
+func (m *Mirror) promote(ctx context.Context, name admin.Name, switchRoles bool) error {
+	w := &promotion{Mirror: m, name: name, limits: newLimits()}
+	// A promotion that has begun in the target needs no source. Otherwise a lost source is reported without retries.
+	dst, err := describe(ctx, m.Target, name)
+	if err == nil && (dst == nil || !dst.Mirror.Promoting) {
+		if _, err = describe(ctx, m.Source, name); err != nil {
+			err = fmt.Errorf("source: %w; if the source is lost, use --force", err)
+		}
+	}
+	for again := err == nil; again; {
+		err = retry(ctx, func(ctx context.Context) error { return w.attempt(ctx, switchRoles) })
+		again = w.progressed.Swap(false) && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+	}
+	if err != nil && w.demoted {
+		err = fmt.Errorf("%w; the source may already reject writes, so repeat the command, or use --force in one cluster", err)
+	}
+	return wrap("promote "+name.String(), err)
+}
+
+// maxConflicts limits the retries after conflicts, which a stale description or a concurrent command can cause.
+const maxConflicts = 10
+
+// retry repeats an attempt that begins by describing its streams.
+func retry(ctx context.Context, attempt func(context.Context) error) error {
+	conflicts := 0
+	_, err := adminretry.Do(ctx, func(ctx context.Context) (struct{}, error) {
+		err := attempt(ctx)
+		if hasCode(err, admin.CodeConflict) && conflicts < maxConflicts {
+			conflicts++
+			err = fmt.Errorf("%w: %s", adminretry.ErrNotReady, err.Error())
+		}
+		return struct{}{}, err
+	})
+	return err
+}
+
+func conflict(reason string) error {
+	return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: reason}
+}
+
+func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
+	dst, err := describe(ctx, w.Target, w.name)
+	switch {
+	case err != nil:
+		return wrap("target", err)
+	case dst != nil && dst.Mirror.Promoting && switchRoles:
+		w.demoted = true
+		return w.open(ctx, dst, admin.PromoteRequest{})
+	case dst != nil && dst.Mirror.Promoting:
+		return nil
+	}
+	p, err := w.describePair(ctx, w.name)
+	if err != nil {
+		return err
+	}
+	if done, err := checkPromotion(p); done || err != nil {
+		return err
+	}
+	if p.src.Mirror.Standby {
+		w.demoted = true
+	} else if p, err = w.catchUp(ctx, p); err != nil {
+		return err
+	}
+	if !switchRoles {
+		return nil
+	}
+	return w.switchRoles(ctx, p)
+}
+
+// checkPromotion returns an error unless a planned promotion can proceed or is done.
+func checkPromotion(p pair) (done bool, _ error) {
+	switch v := decide(p); {
+	case p.dst == nil:
+		return false, errNoStandby
+	case v.state == mirrorstatus.Stopped:
+		return false, errors.New(v.reason)
+	case v.state == mirrorstatus.Promoted && (p.src == nil || !p.isRelated()):
+		return false, errors.New("the target's stream accepts writes and is not mirrored with the source")
+	case v.state == mirrorstatus.Promoted && (!p.src.Mirror.Standby || p.src.Mirror.Turn != p.dst.Mirror.Turn):
+		return false, conflict(cmp.Or(v.reason, "the target's stream accepts writes, but the source is not its standby"))
+	case v.state == mirrorstatus.Promoted:
+		return true, nil
+	case !v.copies, v.state == mirrorstatus.Retrying:
+		return false, conflict(v.reason)
+	case p.src.Mirror.Standby:
+		return false, nil
+	case p.src.PendingShards > 0:
+		return false, errLayout
+	case p.unavailableShard() != "":
+		return false, conflict(p.unavailableShard())
+	}
+	return false, nil
+}
+
+// catchUp copies the writable source until a round is short, or the rounds stop shrinking.
+func (w *promotion) catchUp(ctx context.Context, p pair) (pair, error) {
+	for last := adminretry.Timeout; ; {
+		began := time.Now()
+		var err error
+		if p, err = w.copyAll(ctx, p, nil); err != nil {
+			return p, err
+		}
+		took := time.Since(began)
+		if took < shortRound || took > last*3/4 {
+			return p, nil
+		}
+		last = took
+	}
+}
+
+func (w *promotion) switchRoles(ctx context.Context, p pair) error {
+	d, err := w.Source.DemoteStream(ctx, w.name, admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: p.dst.Incarnation})
+	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Retry != admin.RetryFatal || e.Code == admin.CodeStorage {
+		w.demoted = true
+	}
+	if err != nil {
+		return wrap("demote the source", explainOldRelease(err))
+	}
+	p.src = &d.Stream
+	if len(d.NextOffsets) != logShards(p.src) {
+		return fmt.Errorf("demote the source: got %d offsets for %d shards", len(d.NextOffsets), logShards(p.src))
+	}
+	if p, err = w.copyAll(ctx, p, d.NextOffsets); err != nil {
+		return err
+	}
+	return w.open(ctx, p.dst, admin.PromoteRequest{NextOffsets: d.NextOffsets})
+}
+
+// copyAll copies the settings, records and groups. Given the final offsets of a demoted source, it copies all state.
+func (w *promotion) copyAll(ctx context.Context, p pair, final []uint64) (pair, error) {
+	p, err := w.copySettings(ctx, p)
+	if err != nil {
+		return p, err
+	}
+	if v := decide(p); !v.copies || p.src.Spec.Shards != p.dst.Spec.Shards {
+		return p, conflict(cmp.Or(v.reason, "the source and the standby have different roles or shard counts"))
+	}
+	var latest atomic.Pointer[pair]
+	latest.Store(&p)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxImports)
+	for i := range logShards(p.dst) {
+		g.Go(func() error {
+			return wrap(fmt.Sprint("shard ", i), w.copyShard(ctx, w.newShardCopy(w.limits, &latest, i), final))
+		})
+	}
+	return p, g.Wait()
+}
+
+func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64) error {
+	var goal uint64
+	if len(final) > 0 {
+		goal = final[c.src.Shard]
+	}
+	err := c.transfer(ctx, func(ctx context.Context, previous *page) (*page, error) {
+		switch goal = cmp.Or(goal, previous.NextOffset); {
+		case previous.end >= goal:
+			return nil, errCaughtUp
+		case previous.isLast():
+			return nil, fmt.Errorf("%w: the source's log ends below its final offset %d", adminretry.ErrNotReady, goal)
+		}
+		return c.readAfter(ctx, previous, 0)
+	}, func(p *page) {
+		if !p.isLast() {
+			w.progressed.Store(true)
+		}
+	})
+	if err == nil {
+		err = c.copyBounds(ctx)
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(final) == 0:
+		return c.copyGroups(ctx)
+	}
+	return withSlot(ctx, w.limits.chores, func(ctx context.Context) error { return copyAllState(ctx, w.Source, w.Target, c.src, c.dst) })
+}
+
+// open makes a standby writable.
+func (m *Mirror) open(ctx context.Context, dst *admin.Stream, req admin.PromoteRequest) error {
+	req.Incarnation, req.Epoch = dst.Incarnation, dst.Mirror.Epoch
+	st, err := m.Target.PromoteStream(ctx, dst.Spec.Name, req)
+	if err == nil && st.Mirror.Forced && !req.Force {
+		return errors.New("the stream accepts writes, but its promotion was forced and may have lost records")
+	}
+	return err
+}

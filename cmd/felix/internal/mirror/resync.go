@@ -1,0 +1,105 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/term"
+)
+
+// Resync is PreviewResync without the confirmation.
+func (m *Mirror) Resync(ctx context.Context, name admin.Name) error {
+	plan, err := m.PreviewResync(ctx, name)
+	if err != nil {
+		return err
+	}
+	return plan.Apply(ctx)
+}
+
+// PreviewResync returns a plan that replaces the target's stream with an empty standby, which Run then fills.
+func (m *Mirror) PreviewResync(ctx context.Context, name admin.Name) (Plan, error) {
+	operation := "resync " + name.String()
+	p, err := m.describePair(ctx, name)
+	if err == nil {
+		err = checkResync(p)
+	}
+	if err != nil {
+		return Plan{}, wrap(operation, err)
+	}
+	return Plan{Effects: resyncEffects(p), Apply: func(ctx context.Context) error {
+		return wrap(operation, retry(ctx, func(ctx context.Context) error { return m.replace(ctx, name, p) }))
+	}}, nil
+}
+
+func (m *Mirror) replace(ctx context.Context, name admin.Name, previewed pair) error {
+	p, err := m.describePair(ctx, name)
+	if err == nil {
+		err = checkResync(p)
+	}
+	switch {
+	case err != nil:
+		return err
+	case p.src.Incarnation != previewed.src.Incarnation:
+		return errChanged
+	case p.dst == nil:
+	case previewed.dst == nil || p.dst.Incarnation != previewed.dst.Incarnation:
+		if decide(p).copies { // an earlier attempt or a running mirror has created the standby
+			return nil
+		}
+		return errChanged
+	case p.dst.Mirror.Epoch != previewed.dst.Mirror.Epoch:
+		return errChanged
+	default:
+		if err := m.discard(ctx, p); err != nil {
+			return err
+		}
+	}
+	_, err = m.createStandby(ctx, p.src)
+	return err
+}
+
+// discard deletes the target's stream if the source can replace it.
+func (m *Mirror) discard(ctx context.Context, p pair) error {
+	if problem := unavailableShard(p.src, "source"); problem != "" {
+		return conflict(problem)
+	}
+	req, err := m.standbyRequest(ctx, p.src)
+	if err != nil {
+		return err
+	}
+	// While the name is taken, this request only checks the target's format version and the token's permissions.
+	_, err = m.Target.CreateStandby(ctx, req)
+	if err != nil && !hasCode(err, admin.CodeAlreadyExists) && !hasCode(err, admin.CodeConflict) {
+		return wrap("create the standby", explainOldRelease(err))
+	}
+	if err = m.Target.DeleteStreamIf(ctx, p.dst.Spec.Name, admin.StreamCondition{Incarnation: p.dst.Incarnation}); hasCode(err, admin.CodeNotFound) {
+		return nil
+	}
+	return wrap("delete the stream", err)
+}
+
+func resyncEffects(p pair) []string {
+	if p.dst == nil {
+		return nil
+	}
+	effects := []string{fmt.Sprintf("the target's stream is deleted with its consumer groups and %s; the source has %s", contents(p.dst), contents(p.src))}
+	if !p.dst.Mirror.Standby {
+		effects = append(effects, "the target's stream accepts writes, so it can have records that exist nowhere else")
+	}
+	if p.isRelated() && p.dst.Mirror.Turn > p.src.Mirror.Turn {
+		effects = append(effects, "the target was promoted more recently than the source; check that you have not swapped the clusters")
+	}
+	if v := decide(p); v.copies {
+		effects = append(effects, "copying has not stopped, so a resync may be unnecessary")
+	}
+	return effects
+}
+
+// contents counts offsets, which include control records and compacted records.
+func contents(st *admin.Stream) string {
+	if unavailableShard(st, "") != "" || logShards(st) == 0 {
+		return "an unknown number of records"
+	}
+	return "up to " + term.Plural(pair{src: st}.lagRecords(), "record")
+}

@@ -1,0 +1,128 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/sleep"
+)
+
+const listInterval = time.Second
+
+var errNotListed = errors.New("no response yet")
+
+// runner is the state of one call to Run.
+type runner struct {
+	*Mirror
+
+	limits *limits
+	relist chan struct{}
+	view   atomic.Pointer[view]
+}
+
+// view is the immutable result of one pass.
+type view struct {
+	catalogs
+
+	names     []admin.Name
+	followers map[admin.Name]*streamFollower
+}
+
+// Run copies the streams until ctx ends, and then returns nil. It retries every failure, and returns an error only if
+// the source is the target.
+func (m *Mirror) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r := &runner{Mirror: m, limits: newLimits(), relist: make(chan struct{}, 1)}
+	r.view.Store(&view{catalogs: catalogs{source: listing{err: errNotListed}}})
+	if m.Started != nil {
+		m.Started(r.report)
+	}
+	for logged := (mirrorstatus.Report{}); ctx.Err() == nil; {
+		c, err := m.list(ctx, r.view.Load().catalogs)
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		r.follow(ctx, &wg, c)
+		report := r.report()
+		logChanges(ctx, m.log(), logged, report)
+		logged = report
+		_ = sleep.UntilWoken(ctx, listInterval, r.relist) // the loop checks ctx
+	}
+	return nil
+}
+
+// follow passes new listings to the followers, which it starts and stops as streams come and go.
+func (r *runner) follow(ctx context.Context, wg *sync.WaitGroup, c catalogs) {
+	old := r.view.Load()
+	v := &view{catalogs: c, names: c.names(r.Streams), followers: map[admin.Name]*streamFollower{}}
+	for _, name := range v.names {
+		f := old.followers[name]
+		if f == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			f = &streamFollower{runner: r, name: name, wake: make(chan struct{}, 1), cancel: cancel}
+			f.settledMicros.Store(time.Now().UnixMicro())
+			wg.Go(func() { f.run(ctx) })
+		}
+		v.followers[name] = f
+	}
+	r.view.Store(v)
+	for name, f := range old.followers {
+		if v.followers[name] == nil {
+			f.cancel()
+		}
+	}
+	for _, name := range v.names {
+		sleep.Wake(v.followers[name].wake)
+	}
+}
+
+func (r *runner) report() mirrorstatus.Report {
+	v := r.view.Load()
+	report := v.report(v.names)
+	for i, name := range v.names {
+		v.followers[name].amend(&report.Streams[i])
+	}
+	return report
+}
+
+func logChanges(ctx context.Context, log *slog.Logger, before, after mirrorstatus.Report) {
+	cluster := func(side, before, after string) {
+		if before == "" && after != "" {
+			log.Warn("cannot list streams; retrying", "cluster", side, "error", after)
+		} else if before != "" && after == "" {
+			log.Info("cluster is available again", "cluster", side)
+		}
+	}
+	cluster("source", before.SourceError, after.SourceError)
+	cluster("target", before.TargetError, after.TargetError)
+	known := map[mirrorstatus.Item]bool{}
+	for _, s := range before.Streams {
+		known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State)}] = true
+	}
+	for _, item := range before.Unprotected {
+		known[item] = true
+	}
+	for _, s := range after.Streams {
+		level, attrs := slog.LevelInfo, []any{"stream", s.Name, "state", s.State}
+		if s.Reason != "" {
+			level, attrs = slog.LevelWarn, append(attrs, "reason", s.Reason)
+		}
+		if !known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State)}] {
+			log.Log(ctx, level, "mirror state changed", attrs...)
+		}
+	}
+	for _, item := range after.Unprotected {
+		if !known[item] {
+			log.Warn("data is not protected", "name", item.Name, "reason", item.Reason)
+		}
+	}
+}

@@ -1,0 +1,227 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/logpage"
+)
+
+// shardCopy transfers the pages of one shard during one mirror epoch.
+type shardCopy struct {
+	*Mirror
+
+	limits    *limits
+	latest    *atomic.Pointer[pair]
+	src, dst  admin.ShardRef
+	pageBytes int
+}
+
+func (m *Mirror) newShardCopy(l *limits, latest *atomic.Pointer[pair], shard int) *shardCopy {
+	p := latest.Load()
+	c := &shardCopy{Mirror: m, limits: l, latest: latest, src: sourceRef(p.src, shard), dst: sourceRef(p.dst, shard), pageBytes: smallPageBytes}
+	c.dst.Epoch = p.dst.Mirror.Epoch
+	return c
+}
+
+// page is a response of the source. It occupies a slot until it is released.
+type page struct {
+	admin.LogPage
+
+	space      *reservation
+	start, end uint64    // the standby's end before and after the import
+	completeAt time.Time // after the import, the standby has every record from before this time
+}
+
+func (p *page) release() {
+	p.Records = nil
+	p.space.release()
+}
+
+func (p *page) isLast() bool { return p.end >= p.NextOffset }
+
+// errCaughtUp ends a transfer without an error.
+var errCaughtUp = errors.New("caught up")
+
+// transfer imports each page while it reads the next. The first page compares the standby's last record with the source.
+// next reads the later pages, and imported observes each page that the standby has accepted.
+func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *page) (*page, error), imported func(*page)) error {
+	end, err := c.standbyEnd(ctx, c.limits.imports)
+	if err != nil {
+		return err
+	}
+	pages := make(chan *page)
+	g, readCtx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		compared := false
+		for p := range pages {
+			var err error
+			if len(p.Records) > 0 && (p.end > p.start || !p.isLast() || !compared) {
+				err = c.importPage(ctx, p)
+			}
+			if p.release(); err != nil {
+				return err
+			}
+			compared = true
+			imported(p)
+		}
+		return nil
+	})
+	p, err := c.read(readCtx, end, true, 0)
+	for err == nil {
+		select {
+		case pages <- p:
+			end = p.end
+			p, err = next(readCtx, p)
+		case <-readCtx.Done():
+			p.release()
+			err = readCtx.Err()
+		}
+	}
+	close(pages)
+	if importErr := g.Wait(); importErr != nil {
+		err = importErr
+	}
+	if errors.Is(err, errCaughtUp) {
+		return nil
+	}
+	return c.stopOnConflict(ctx, end, err)
+}
+
+func (c *shardCopy) standbyEnd(ctx context.Context, slots *semaphore.Weighted) (end uint64, err error) {
+	err = withSlot(ctx, slots, func(ctx context.Context) error {
+		result, err := c.Target.ImportLog(ctx, c.dst, nil)
+		end = result.NextOffset
+		return err
+	})
+	return end, wrap("read the end of the standby", err)
+}
+
+func (c *shardCopy) importPage(ctx context.Context, p *page) error {
+	ref := c.dst
+	ref.Source = p.Compaction
+	return wrap("import records", withSlot(ctx, c.limits.imports, func(ctx context.Context) error {
+		_, err := c.Target.ImportLog(ctx, ref, p.Records)
+		return err
+	}))
+}
+
+// readAfter returns the page that follows previous. It waits up to wait for a new record.
+func (c *shardCopy) readAfter(ctx context.Context, previous *page, wait time.Duration) (*page, error) {
+	// A page makes no progress if the overlap and the next batch together exceed the largest page.
+	return c.read(ctx, previous.end, previous.isLast() || previous.end > previous.start, wait)
+}
+
+// read returns the page that continues a standby from end, preceded by its last offset if overlap is set.
+func (c *shardCopy) read(ctx context.Context, end uint64, overlap bool, wait time.Duration) (_ *page, err error) {
+	space, err := c.limits.reserve(ctx, c.pageBytes)
+	if err != nil {
+		return nil, err
+	}
+	ref, from := c.src, end
+	if overlap && end > 0 {
+		from--
+	}
+	if ref.MaxBytes = space.pageBytes; wait > 0 {
+		ref.Wait, ref.WaitFor = wait, end
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	began := time.Now()
+	p := &page{space: space, start: end, end: end, completeAt: began}
+	defer func() {
+		c.pageBytes = nextPageBytes(c.pageBytes, time.Since(began), err == nil && !p.isLast())
+		if err != nil {
+			p.release()
+		}
+	}()
+	// A backlog in the compacted part of the log must be copied before its tombstones are removed.
+	shard, _ := shardOf(c.latest.Load().src, int(ref.Shard))
+	ref.HoldTombstones = shard.NextOffset > end && ref.Wait == 0
+	if p.LogPage, err = space.meter(c.Source).ReadLog(ctx, ref, from); err != nil {
+		return nil, wrap("read the source", err)
+	}
+	records, err := logpage.Split(p.Records) // the target validates them
+	if err != nil {
+		return nil, wrap("read the source", err)
+	}
+	if n := len(records); n > 0 {
+		p.end = max(end, records[n-1].Next())
+		if written := time.UnixMicro(records[n-1].TimeMicros); !p.isLast() && written.Before(began) {
+			p.completeAt = written
+		}
+	}
+	if err := checkPage(&p.LogPage, end, c.latest.Load().dst); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// stopOnConflict stops the standby if err shows that the source cannot continue it. end is the standby's assumed end.
+func (c *shardCopy) stopOnConflict(ctx context.Context, end uint64, err error) error {
+	reason, conflict := rejectedHistory(err)
+	if stop, ok := errors.AsType[stopError](err); ok {
+		if err := c.confirmEnd(ctx, end, stop.overtaken); err != nil {
+			return err
+		}
+		reason, conflict = stop.reason, true
+	}
+	if !conflict {
+		return err
+	}
+	update := admin.StandbyUpdate{Incarnation: c.dst.Incarnation, Epoch: c.dst.Epoch, Stopped: fmt.Sprintf("shard %d: %.250s", c.dst.Shard, reason)}
+	if err := withSlot(ctx, c.limits.chores, func(ctx context.Context) error {
+		_, err := c.Target.UpdateStandby(ctx, c.dst.Name, update)
+		return err
+	}); err != nil {
+		return fmt.Errorf("%s; stop the standby: %w", reason, err)
+	}
+	return stopError{reason: reason + resyncOrForce}
+}
+
+// confirmEnd returns a transient error unless the standby ends at end. Another process may have copied more, and
+// the bounds move a shard forward that was overtaken before its first record.
+func (c *shardCopy) confirmEnd(ctx context.Context, end uint64, overtaken bool) error {
+	if overtaken {
+		if err := c.copyBounds(ctx); err != nil && !hasCode(err, admin.CodeConflict) {
+			return err
+		}
+	}
+	actual, err := c.standbyEnd(ctx, c.limits.imports)
+	if err == nil && actual != end {
+		err = fmt.Errorf("%w: the end of the standby has moved", adminretry.ErrNotReady)
+	}
+	return err
+}
+
+// copyBounds removes the records that the source has removed, and copies its compaction marks.
+func (c *shardCopy) copyBounds(ctx context.Context) error {
+	return wrap("copy the oldest offset", withSlot(ctx, c.limits.chores, func(ctx context.Context) error {
+		bounds, err := c.Source.ReadBounds(ctx, c.src)
+		if err != nil {
+			return err
+		}
+		return c.Target.FollowLog(ctx, c.dst, bounds)
+	}))
+}
+
+func (c *shardCopy) copyGroups(ctx context.Context) error {
+	return wrap("copy consumer groups", withSlot(ctx, c.limits.chores, func(ctx context.Context) error {
+		return copyGroups(ctx, c.Source, c.Target, c.src, c.dst)
+	}))
+}
+
+func wrap(operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", operation, err)
+}

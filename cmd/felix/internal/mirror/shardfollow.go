@@ -1,0 +1,186 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/sleep"
+)
+
+const (
+	// pollWait is below the time after which a client with several addresses tries the next broker.
+	pollWait = 2 * time.Second
+	// A shard is active for activeTime after a record. If the polls do not suffice for all shards, the other shards wait
+	// until a listing shows new records, or for idleInterval.
+	activeTime     = 5 * time.Second
+	activeInterval = 100 * time.Millisecond
+	idleInterval   = 30 * time.Second
+	groupInterval  = 5 * time.Second
+	// graceTime is how long a failure or a missing confirmation is not reported. It outlasts an election.
+	graceTime = 5 * time.Second
+)
+
+// failure is the latest error of an operation that has failed since a time.
+type failure struct {
+	err   error
+	since time.Time
+}
+
+// outcome tracks a repeated operation. It has one writer at a time.
+type outcome struct{ atomic.Pointer[failure] }
+
+func (o *outcome) note(err error) {
+	switch previous := o.Load(); {
+	case err == nil:
+		o.Store(nil)
+	case previous == nil:
+		o.Store(&failure{err, time.Now()})
+	default:
+		o.Store(&failure{err, previous.since})
+	}
+}
+
+// lasting returns the error if the operation has failed for graceTime.
+func (o *outcome) lasting() error {
+	if f := o.Load(); f != nil && time.Since(f.since) >= graceTime {
+		return f.err
+	}
+	return nil
+}
+
+// shardFollower copies a shard continuously.
+type shardFollower struct {
+	*shardCopy
+
+	wake           chan struct{} // a listing shows a change
+	relist         chan<- struct{}
+	activeAt       time.Time
+	imported       atomic.Pointer[page] // the last page, or nil
+	completeMicros atomic.Int64         // see page.completeAt; 0 if unknown
+	records, state outcome
+}
+
+func (f *shardFollower) run(ctx context.Context) {
+	f.limits.shards.Add(1)
+	defer f.limits.shards.Add(-1)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { f.followState(ctx) })
+	for delay := sleep.Doubling(50*time.Millisecond, 2*time.Second); ; {
+		err := f.probe(ctx)
+		if err == nil {
+			err = f.transfer(ctx, f.next, f.noteImport)
+		}
+		if f.records.Load() == nil {
+			delay.Reset()
+			if _, stopped := errors.AsType[stopError](err); stopped || errors.Is(err, errLayout) {
+				sleep.Wake(f.relist)
+			}
+		}
+		f.records.note(err)
+		if sleep.For(ctx, sleep.Jitter(delay.NextBackOff())) != nil {
+			return
+		}
+	}
+}
+
+// probe checks that a shard responds in both clusters, if it is listed as unavailable.
+func (f *shardFollower) probe(ctx context.Context) error {
+	p, i := f.latest.Load(), int(f.src.Shard)
+	if _, known := shardOf(p.dst, i); !known {
+		if _, err := f.standbyEnd(ctx, f.limits.probes); err != nil {
+			return err
+		}
+	}
+	if _, known := shardOf(p.src, i); known {
+		return nil
+	}
+	return wrap("read the source", withSlot(ctx, f.limits.probes, func(ctx context.Context) error {
+		_, err := f.Source.ReadBounds(ctx, f.src)
+		return err
+	}))
+}
+
+// next waits until the source may have new records, and reads them.
+func (f *shardFollower) next(ctx context.Context, previous *page) (*page, error) {
+	if previous.end > previous.start {
+		f.activeAt = time.Now()
+	}
+	if !previous.isLast() {
+		return f.readAfter(ctx, previous, 0)
+	}
+	pause := idleInterval
+	if time.Since(f.activeAt) < activeTime || f.limits.shards.Load() <= maxPolls {
+		pause = activeInterval
+		if f.limits.polls.TryAcquire(1) {
+			defer f.limits.polls.Release(1)
+			if previous.end == previous.start { // a broker that is stopping or busy may not wait
+				_ = sleep.For(ctx, activeInterval-time.Since(previous.completeAt)) // the read checks ctx
+			}
+			return f.readAfter(ctx, previous, pollWait)
+		}
+	}
+	if err := sleep.UntilWoken(ctx, sleep.Jitter(pause), f.wake); err != nil {
+		return nil, err
+	}
+	// The shortest wait omits the overlap unless there are new records.
+	return f.readAfter(ctx, previous, time.Millisecond)
+}
+
+func (f *shardFollower) noteImport(p *page) {
+	f.imported.Store(p)
+	f.noteComplete(p.completeAt)
+	f.records.note(nil)
+}
+
+func (f *shardFollower) noteComplete(at time.Time) {
+	for old := f.completeMicros.Load(); old < at.UnixMicro() && !f.completeMicros.CompareAndSwap(old, at.UnixMicro()); {
+		old = f.completeMicros.Load()
+	}
+}
+
+// noteListing compares the last page with the source as it was listed at a time.
+func (f *shardFollower) noteListing(src *admin.Stream, at time.Time) {
+	last := f.imported.Load()
+	shard, known := shardOf(src, int(f.src.Shard))
+	if last == nil || !known {
+		return
+	}
+	if shard.NextOffset != last.end || shard.OldestOffset != last.OldestOffset {
+		sleep.Wake(f.wake)
+	}
+	if shard.NextOffset <= last.end && f.records.Load() == nil {
+		f.noteComplete(at)
+	}
+}
+
+// followState copies groups and bounds, while the records are known to match the source's.
+func (f *shardFollower) followState(ctx context.Context) {
+	var followed *page
+	for pause := time.Second; sleep.For(ctx, sleep.Jitter(pause)) == nil; {
+		last := f.imported.Load()
+		if pause = time.Second; last == nil || f.records.Load() != nil {
+			continue
+		}
+		var err error
+		if followed == nil || !followed.isLast() || !sameBounds(followed, last) {
+			if err = f.copyBounds(ctx); err == nil {
+				followed = last
+			}
+		}
+		err = errors.Join(err, f.copyGroups(ctx))
+		if f.state.note(err); err == nil {
+			pause = groupInterval
+		}
+	}
+}
+
+func sameBounds(a, b *page) bool {
+	marks := a.Compaction
+	marks.LogBytes = b.Compaction.LogBytes
+	return a.OldestOffset == b.OldestOffset && marks == b.Compaction
+}

@@ -1,0 +1,110 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/mirrorstatus"
+)
+
+// Status compares the clusters. It needs no running mirror, and fails only if the target does.
+//
+// The lag in seconds is the age of the oldest missing record. Without the source it is the age of the standby's newest
+// record, which overstates the lag of an idle stream.
+func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
+	c, err := m.list(ctx, catalogs{})
+	if err := cmp.Or(err, wrap("target", c.target.err)); err != nil {
+		return mirrorstatus.Report{}, err
+	}
+	names := c.names(m.Streams)
+	report := c.report(names)
+	var g errgroup.Group
+	g.SetLimit(largePages)
+	for i, name := range names {
+		g.Go(func() error {
+			m.measureLag(ctx, c.pair(name), &report.Streams[i])
+			return nil
+		})
+	}
+	return report, cmp.Or(g.Wait(), ctx.Err())
+}
+
+func (m *Mirror) measureLag(ctx context.Context, p pair, s *mirrorstatus.Stream) {
+	var since time.Time
+	var err error
+	switch {
+	case s.State == mirrorstatus.Promoted:
+	case p.src == nil, s.State == mirrorstatus.Stopped:
+		since, err = m.newestRecord(ctx, p.dst)
+	default:
+		since, err = m.oldestMissing(ctx, p)
+	}
+	if !since.IsZero() {
+		s.LagSeconds = max(time.Since(since), 0).Round(time.Millisecond).Seconds()
+	}
+	if err != nil {
+		s.Reason = cmp.Or(s.Reason, "the lag in seconds is unknown: "+err.Error())
+	} else if s.LagSeconds > idleInterval.Seconds() && p.src != nil {
+		s.Reason = cmp.Or(s.Reason, "if the lag does not fall, check 'felix mirror run' and its log")
+	}
+}
+
+func (m *Mirror) oldestMissing(ctx context.Context, p pair) (time.Time, error) {
+	times, err := recordTimes(ctx, m.Source, p.src, func(i int) (uint64, bool) {
+		dst, _ := shardOf(p.dst, i)
+		lag, known := p.shardLag(i)
+		return dst.NextOffset, known && lag > 0
+	})
+	if len(times) == 0 {
+		return time.Time{}, err
+	}
+	return slices.MinFunc(times, time.Time.Compare), err
+}
+
+// newestRecord returns the time of the last record of the target's stream, or zero if it has none.
+func (m *Mirror) newestRecord(ctx context.Context, dst *admin.Stream) (time.Time, error) {
+	times, err := recordTimes(ctx, m.Target, dst, func(i int) (uint64, bool) {
+		s, known := shardOf(dst, i)
+		return s.NextOffset - 1, known && s.NextOffset > s.OldestOffset
+	})
+	return slices.MaxFunc(append(times, time.Time{}), time.Time.Compare), err
+}
+
+// recordTimes returns the append time at one offset of each shard that offsetOf selects.
+func recordTimes(ctx context.Context, c *admin.Client, st *admin.Stream, offsetOf func(shard int) (uint64, bool)) ([]time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	times := make([]time.Time, logShards(st))
+	var g errgroup.Group
+	g.SetLimit(largePages)
+	for i := range times {
+		offset, selected := offsetOf(i)
+		if !selected {
+			continue
+		}
+		g.Go(func() error {
+			ref := sourceRef(st, i)
+			ref.MaxBytes = 1
+			page, err := c.ReadLog(ctx, ref, offset)
+			records, splitErr := logpage.Split(page.Records)
+			if len(records) > 0 {
+				times[i] = time.UnixMicro(records[0].TimeMicros)
+			}
+			return cmp.Or(err, splitErr)
+		})
+	}
+	err := g.Wait()
+	return slices.DeleteFunc(times, time.Time.IsZero), err
+}
+
+// Standbys returns the names of the target's standby streams.
+func (m *Mirror) Standbys(ctx context.Context) ([]admin.Name, error) {
+	c := catalogs{target: listing{}.refresh(ctx, m.Target)}
+	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.target.streams[n].Mirror.Standby }), c.target.err
+}

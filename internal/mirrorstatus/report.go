@@ -1,0 +1,42 @@
+package mirrorstatus
+
+// State is the condition of a mirrored stream in the target cluster.
+type State string
+
+// The states.
+const (
+	Pending   State = "Pending"   // the standby has not been created yet
+	Copying   State = "Copying"   // the standby follows its source
+	Retrying  State = "Retrying"  // copying is failing, and resumes automatically
+	Stopped   State = "Stopped"   // copying cannot continue without a user's decision
+	Promoting State = "Promoting" // a promotion has begun; if it was interrupted, it must be repeated
+	Promoted  State = "Promoted"  // the stream accepts writes in the target cluster
+	Standby   State = "Standby"   // the source was not consulted, so the lag is unknown
+)
+
+// Report describes the streams of a mirror, sorted by name.
+type Report struct {
+	Streams []Stream `json:"streams"`
+	// Unprotected lists the source's data that a failover would lose.
+	Unprotected []Item `json:"unprotected,omitempty"`
+	// SourceError and TargetError are set if the streams of that cluster could not be listed.
+	SourceError string `json:"source_error,omitempty"`
+	TargetError string `json:"target_error,omitempty"`
+}
+
+// Stream is the status of one stream.
+type Stream struct {
+	Name   string `json:"name"` // tenant/namespace/stream
+	State  State  `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// LagRecords counts the offsets that the standby is known to lack, in all shards.
+	LagRecords uint64 `json:"lag_records"`
+	// LagSeconds is the time since the standby was last known to be complete.
+	LagSeconds float64 `json:"lag_seconds"`
+}
+
+// Item is a stream or cache that is not copied, or is copied only in part.
+type Item struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
