@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . hack/steps.sh
 
-all=(test sim sim-bugs sim-limits postgres clients felixctl rust kafka-compare kafka-apps kafka-clients kafka-suites kafka-faults chaos memory stalled ageing dist controllers e2e)
+all=(test sim sim-bugs sim-limits postgres clients felixctl rust clients-upgrade kafka-compare kafka-apps kafka-clients kafka-suites kafka-faults chaos memory stalled ageing dist controllers e2e)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
 	[[ " ${all[*]} " == *" $name "* ]] || { echo "unknown step '$name'; the steps are: ${all[*]}" >&2; exit 2; }
@@ -28,6 +28,7 @@ for name; do
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;
 	felixctl) step felixctl 30 test/conformance/felixctl.sh ;;
 	rust) step rust 30 test/conformance/rust.sh ;;
+	clients-upgrade) step clients-upgrade 30 env RACE=0 hack/test.sh -tags compat,conformance -count=1 -timeout 28m -run PublishedClients ./test/compat ;;
 	kafka-compare) step kafka-compare 20 make test-kafka-compare ;;
 	kafka-apps) step kafka-apps 20 make test-kafka-apps ;;
 	kafka-clients) step kafka-clients 30 make test-kafka-clients ;;

@@ -2,6 +2,7 @@
 # Runs the published Python client against a standalone broker and a three-broker cluster: `make conformance`.
 #
 #   test/conformance/run.sh [-k PATTERN] [--on broker|cluster] [--jobs N]
+#   test/conformance/run.sh --install    only installs the client, and prints the path of its interpreter
 #
 # README.md lists the environment variables. The last line of output is 'N passed, N failed'.
 # Exit status: 0 passed, 1 a case or the build failed, 2 usage error, 3 the client could not be installed,
@@ -57,6 +58,11 @@ prepare() {
 	if command -v flock >/dev/null; then flock 9; fi # concurrent runs share one environment
 	prepare
 ) 9>"$cache/.lock" || exit
+
+if [ "${1:-}" = --install ]; then
+	echo "$venv/bin/python"
+	exit
+fi
 
 cd "$root"
 if [ -z "${FELIX_BIN:-}" ]; then

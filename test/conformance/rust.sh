@@ -2,6 +2,7 @@
 # Runs the program in rust/, which checks the published Rust library on its default settings. Part of `make soak`.
 #
 # cargo builds the program in the user's cache directory. FELIX_BIN selects the broker (bin/felix).
+# With --install, it only builds the program and prints its path.
 # Exit status: 0 passed, 1 failed, 3 the program could not be built.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -16,6 +17,10 @@ fail() {
 [ -x "$felix" ] || fail "$felix does not exist; run make build"
 cargo build --locked --ignore-rust-version --manifest-path "$root/test/conformance/rust/Cargo.toml" --target-dir "$target" ||
 	fail "NOT RUN: cargo could not build the program" 3
+if [ "${1:-}" = --install ]; then
+	echo "$target/debug/felix-conformance"
+	exit
+fi
 
 # shellcheck source=devbroker.sh
 . "$root/test/conformance/devbroker.sh"

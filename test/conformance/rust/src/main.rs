@@ -1,5 +1,5 @@
 //! Checks the published Rust client, on its default settings, against a running broker. `../rust.sh` starts the broker
-//! and creates the streams and the cache.
+//! and creates the streams and the cache. With a stream and a number of subscribers, it runs only `crowd`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[tokio::main]
 async fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [addr, ca_file, token_file] = args.as_slice() else {
-        bail!("usage: felix-conformance ADDR CA_FILE TOKEN_FILE");
+    let [addr, ca_file, token_file, rest @ ..] = args.as_slice() else {
+        bail!("usage: felix-conformance ADDR CA_FILE TOKEN_FILE [STREAM SUBSCRIBERS]");
     };
     let roots = Arc::new(root_store_from_pem_file(ca_file)?);
     let mut config = ClientConfig::optimized_defaults(quic_client_config(Some(roots), true)?);
@@ -30,6 +30,9 @@ async fn main() -> Result<()> {
     config.auth_token = Some(std::fs::read_to_string(token_file)?.trim().into());
     let client = Arc::new(Client::connect(&[addr.parse()?], "localhost", config).await?);
 
+    if let [stream, subscribers] = rest {
+        return check("crowd", crowd(&client, stream, subscribers.parse()?)).await;
+    }
     check("live delivery", live_delivery(&client)).await?;
     check("history", history(&client)).await?;
     check("keys on several shards", keyed(&client)).await?;
@@ -75,6 +78,22 @@ async fn live_delivery(client: &Arc<Client>) -> Result<()> {
     let stored = client.publish_batch(TENANT, NAMESPACE, "live", batch.clone(), AckMode::PerBatch);
     assert_eq!(stored.await?, Some(3));
     expect(&mut events, 3, &batch).await
+}
+
+/// Many subscribers receive each record once and in order.
+async fn crowd(client: &Arc<Client>, stream: &str, subscribers: usize) -> Result<()> {
+    let mut subscriptions = Vec::new();
+    for _ in 0..subscribers {
+        subscriptions.push(client.subscribe(TENANT, NAMESPACE, stream).await?);
+    }
+    for payload in numbered(10) {
+        let stored = client.publish(TENANT, NAMESPACE, stream, payload.clone(), ACKED);
+        let offset = stored.await?.context("the publish returned no offset")?;
+        for events in &mut subscriptions {
+            expect(events, offset, std::slice::from_ref(&payload)).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn history(client: &Arc<Client>) -> Result<()> {
