@@ -184,17 +184,19 @@ func (c *logCopy) checkLongPolls(api *admin.Client) {
 func TestStandbyLogFollowsItsSource(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		nodes := simcluster.Start(t, 3).Nodes()
+		nodes := simcluster.Start(t, 2).Nodes()
 		var checks sync.WaitGroup
-		for _, durability := range []string{"Durable", "Quorum"} {
+		for i, durability := range []string{"Durable", "Quorum"} {
 			checks.Go(newLogCopy(t, nodes[0], keytable.New(t, named("keys"+durability)).Spec(durability, time.Second)).checkCompaction)
 			checks.Go(newLogCopy(t, nodes[0], keytable.New(t, named("part"+durability)).Spec(durability, time.Second)).checkIncompletePromotion)
 			c := newLogCopy(t, nodes[1], admin.StreamSpec{
 				Name: named("aged" + durability), Durability: durability, Retention: admin.Retention{MaxAge: admin.Duration(8 * time.Second)},
 			})
-			c.checkRetention()
-			c.checkDivergence()
-			c.checkLongPolls(nodes[2].Admin())
+			checks.Go(func() {
+				c.checkRetention()
+				c.checkDivergence()
+				c.checkLongPolls(nodes[(i+1)%len(nodes)].Admin())
+			})
 		}
 		checks.Wait()
 	})
