@@ -189,6 +189,11 @@ func brokerExamples() []example {
 		{name: "a most below the voters", to: "image: felix\nautoscaling: {mode: 'Off', maxReplicas: 2}", want: "maxReplicas must be at least voters"},
 		{name: "a least of relays", to: relay + "autoscaling: {mode: 'Off', minReplicas: 1, maxReplicas: 4}"},
 
+		{name: "mirror", to: volumes + "mirror: {sourceSecret: east, streams: [a/b/c]}\nmirrorAccess: {sourceRanges: [192.0.2.0/24]}"},
+		{name: "mirror without storage", to: "image: felix\nmirror: {sourceSecret: east}", want: "mirror requires spec.storage"},
+		{name: "mirror access for no source", to: volumes + "mirrorAccess: {type: NodePort}", want: "requires sourceRanges or namespaces"},
+		{name: "mirror access without storage", to: "image: felix\nmirrorAccess: {namespaces: [a]}", want: "mirrorAccess requires spec.storage"},
+		{name: "listener named like mirror access", to: volumes + "mirrorAccess: {namespaces: [a]}\nlisteners: [{name: mirror-access, port: 5000}]", want: "named mirror-access"},
 		{name: "backups", to: backup + "schedule: '0 3 * * *', retention: {keep: 7, keepWithin: 720h}}"},
 		{name: "schedule with seconds", to: backup + "schedule: '0 0 3 * * *'}", want: "five cron fields"},
 		{name: "zero staleAfter", to: backup + "schedule: '@daily', staleAfter: 0s}", want: "staleAfter must be at least"},

@@ -101,6 +101,10 @@ type FelixBrokerStatus struct {
 	// +optional
 	Backup *BackupStatus `json:"backup,omitempty"`
 
+	// Lag and stream counts of spec.mirror. The condition MirrorHealthy reports its problems.
+	// +optional
+	Mirror *MirrorStatus `json:"mirror,omitempty"`
+
 	// Progress of spec.restore.
 	// +optional
 	Restore *OperationStatus `json:"restore,omitempty"`
@@ -111,7 +115,7 @@ type FelixBrokerStatus struct {
 
 	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
 	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent,
-	// OIDCRulesRestricted, QuorumSpread, Reconciling and Stalled.
+	// OIDCRulesRestricted, QuorumSpread, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -1,6 +1,6 @@
 package v1alpha1
 
-// Condition types of a FelixBroker. The operator sets all of them, starting with the first reconcile.
+// Condition types of a FelixBroker. The operator sets all that apply, starting with the first reconcile.
 const (
 	// ConditionReady is True for a FelixBroker that serves clients and has a leader in every Raft group, and for a
 	// FelixStream that accepts publishes and subscriptions.
@@ -35,6 +35,8 @@ const (
 	ConditionSupported = "Supported"
 	// ConditionQuorumSpread is False when the loss of one node or zone would cost a Raft group its quorum.
 	ConditionQuorumSpread = "QuorumSpread"
+	// ConditionMirrorHealthy is True when every standby stream follows its source. It is set only with spec.mirror.
+	ConditionMirrorHealthy = "MirrorHealthy"
 )
 
 // Condition types of every kind, which deployment tools read through the kstatus library. At most one is True, and both
@@ -68,7 +70,7 @@ func BrokerConditions() []string {
 		ConditionReady, ConditionHealthy, ConditionQuorumHealthy, ConditionProgressing, ConditionScaleSafe,
 		ConditionStorageReady, ConditionCertificatesValid, ConditionAutoscalingActive, ConditionUDPBuffersSufficient,
 		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported, ConditionHistoryConsistent, ConditionOIDCRulesRestricted,
-		ConditionQuorumSpread, ConditionReconciling, ConditionStalled,
+		ConditionQuorumSpread, ConditionMirrorHealthy, ConditionReconciling, ConditionStalled,
 	}
 }
 
@@ -187,6 +189,16 @@ const (
 	ReasonMajorityInZone = "MajorityInZone"
 )
 
+// Reasons for the MirrorHealthy condition.
+const (
+	ReasonMirrorStarting    = "MirrorStarting"
+	ReasonMirrorDown        = "MirrorDown"    // the mirror's pod cannot run or does not respond
+	ReasonMirrorStopped     = "MirrorStopped" // a stream cannot be copied until a user intervenes
+	ReasonSourceUnreachable = "SourceUnreachable"
+	ReasonLagging           = "Lagging"
+	ReasonPromoting         = "Promoting"
+)
+
 // ReasonBroadRule is the reason why OIDCRulesRestricted is False.
 const ReasonBroadRule = "BroadRule"
 
@@ -212,6 +224,8 @@ const (
 	ReasonSecretNotFound = "SecretNotFound" // the Secret is missing or lacks LabelPostgres
 	ReasonSecretInvalid  = "SecretInvalid"  // the Secret contains no connection string
 	ReasonNeedsStorage   = "NeedsStorage"   // the stream needs a disk, but the brokers have no volumes
+	ReasonAwaitingMirror = "AwaitingMirror" // the mirror has not created the stream yet
+	ReasonStandby        = "Standby"        // the stream is a read-only copy of another cluster's stream
 
 	ReasonDatabaseUnreachable = "DatabaseUnreachable" // the database is unreachable or unusable
 )
@@ -235,6 +249,7 @@ func Reasons() []string {
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,
-		ReasonDatabaseUnreachable,
+		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby,
+		ReasonMirrorStarting, ReasonMirrorDown, ReasonMirrorStopped, ReasonSourceUnreachable, ReasonLagging, ReasonPromoting,
 	}
 }

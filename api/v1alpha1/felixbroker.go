@@ -70,6 +70,9 @@ type FelixBrokerList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.kafka) || self.listeners.all(l, !l.name.matches('^kafka(-[0-9]+)?$') && l.port != self.kafka.port)",message="with spec.kafka, no listener may be named kafka or kafka-NUMBER, or use kafka.port",fieldPath=.kafka
 // +kubebuilder:validation:XValidation:rule="!has(self.kafka) || !has(self.http) || self.kafka.port != self.http.port",message="kafka.port must differ from http.port",fieldPath=.kafka.port
 // +kubebuilder:validation:XValidation:rule="!has(self.kafka) || !has(self.upstream) || !has(self.kafka.advertisedHostTemplate) || !self.kafka.advertisedHostTemplate.contains('{')",message="kafka.advertisedHostTemplate of a relay pool must not contain {pod} or {ordinal}, because relays share one address",fieldPath=.kafka.advertisedHostTemplate
+// +kubebuilder:validation:XValidation:rule="!has(self.mirror) || has(self.storage)",message="mirror requires spec.storage",fieldPath=.mirror
+// +kubebuilder:validation:XValidation:rule="!has(self.mirrorAccess) || has(self.storage)",message="mirrorAccess requires spec.storage",fieldPath=.mirrorAccess
+// +kubebuilder:validation:XValidation:rule="!has(self.mirrorAccess) || self.listeners.all(l, l.name != 'mirror-access')",message="with spec.mirrorAccess, no listener may be named mirror-access",fieldPath=.mirrorAccess
 type FelixBrokerSpec struct {
 	// Container image of the brokers. Changing it restarts the brokers.
 	// +required
@@ -114,6 +117,15 @@ type FelixBrokerSpec struct {
 	// restore has completed. Requires storage. Can be changed or removed, but not added after creation.
 	// +optional
 	Restore *Restore `json:"restore,omitempty"`
+
+	// Continuous copy of another cluster's streams, which you can promote with kubectl felix mirror. Requires storage.
+	// Can be changed without restarting the brokers. Removing it leaves the standby streams as they are.
+	// +optional
+	Mirror *Mirror `json:"mirror,omitempty"`
+
+	// Network access for the mirrors that copy from this cluster. Can be changed without restarting the brokers.
+	// +optional
+	MirrorAccess *MirrorAccess `json:"mirrorAccess,omitempty"`
 
 	// Forced recovery from one broker after quorum is permanently lost. It can lose acknowledged records and cannot be
 	// undone. Set it with kubectl felix recover --survivor, which lists the losses. Remove it when the cluster is healthy

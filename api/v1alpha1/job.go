@@ -2,7 +2,7 @@ package v1alpha1
 
 import "k8s.io/apimachinery/pkg/runtime"
 
-// JobPodTemplate contains overrides that are merged into the pod of a backup or restore Job.
+// JobPodTemplate contains overrides that are merged into the pod of a backup, restore or mirror.
 type JobPodTemplate struct {
 	// Additional pod labels. They cannot override the operator's labels.
 	// +optional

@@ -2,7 +2,7 @@ package main
 
 // The operator's namespaced permissions. They form one ClusterRole, which is granted cluster-wide by a ClusterRoleBinding
 // or per namespace by RoleBindings. It has no wildcards and no unused verbs or resources. The operator uses the Secrets
-// that it creates, the TLS Secrets that specs reference, and Secrets labelled felix.dev/postgres. RBAC cannot select by
+// that it creates, the Secrets that specs reference, and Secrets labelled felix.dev/postgres. RBAC cannot select by
 // label, so only a dedicated namespace keeps the operator away from other Secrets.
 //
 // Felix resources. Finalizers are set with patch, and owner references that block deletion need the finalizers subresource.
@@ -28,8 +28,9 @@ package main
 // +kubebuilder:rbac:groups="",resources=persistentvolumeclaims,verbs=get;list;watch;patch;delete
 // +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=create;patch
 //
-// Backups and restores run as Jobs.
+// Backups and restores run as Jobs, and a mirror as a Deployment.
 //
+// +kubebuilder:rbac:groups=apps,resources=deployments,verbs=get;create;patch;delete
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=get;create;patch;delete
 // +kubebuilder:rbac:groups=batch,resources=jobs,verbs=get;list;create;patch;delete
 //

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -40,9 +41,15 @@ func JobSelector(b *v1alpha1.FelixBroker) map[string]string {
 // BackupBlocked returns why no backup may start, or "". A backup of a partly restored cluster would become the newest
 // backup, and retention could then delete the backup that is being restored.
 func BackupBlocked(b *v1alpha1.FelixBroker) string {
-	switch {
-	case b.Spec.Backup == nil:
+	if b.Spec.Backup == nil {
 		return "spec.backup is not set"
+	}
+	return copyBlocked(b)
+}
+
+// copyBlocked returns why streams can be copied neither from nor to the cluster, or "".
+func copyBlocked(b *v1alpha1.FelixBroker) string {
+	switch {
 	case b.Spec.State == v1alpha1.StateHibernated:
 		return "the brokers are hibernated"
 	case b.Restoring():
@@ -113,16 +120,19 @@ func restoreSettings(s *v1alpha1.Restore) jobSettings {
 	return jobSettings{field: "restore", location: &s.Source, resources: s.Resources, timeout: s.Timeout.Duration, overrides: s.PodTemplate}
 }
 
-// jobProblems returns a Problem for each ignored podTemplate override of the backup and restore Jobs.
+// jobProblems returns a Problem for each ignored podTemplate override of the backup, restore and mirror pods.
 func jobProblems(b *v1alpha1.FelixBroker) []Problem {
-	var backup, restore []Problem
+	var backup, restore, mirror []Problem
 	if s := b.Spec.Backup; s != nil {
 		_, backup = overriddenJobPod(b, backupSettings(s))
 	}
 	if s := b.Spec.Restore; s != nil {
 		_, restore = overriddenJobPod(b, restoreSettings(s))
 	}
-	return append(backup, restore...)
+	if b.Spec.Mirror != nil {
+		_, mirror = overriddenMirrorPod(b)
+	}
+	return slices.Concat(backup, restore, mirror)
 }
 
 // serverNameFlag returns the flag that makes a Job verify the brokers' certificate against a pod's DNS name, as the

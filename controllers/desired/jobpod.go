@@ -53,20 +53,24 @@ func jobPod(b *v1alpha1.FelixBroker, s jobSettings, steps ...jobStep) *corev1.Po
 // overriddenJobPod merges the Job's podTemplate into baseJobPod, and returns a problem for each ignored override.
 func overriddenJobPod(b *v1alpha1.FelixBroker, s jobSettings) (pod *corev1.PodTemplateSpec, problems []Problem) {
 	pod = baseJobPod(b, s.location, s.resources)
-	o := s.overrides
+	return pod, overridePod(pod, s.field, JobSelector(b), s.overrides)
+}
+
+// overridePod merges o, the podTemplate of the named spec field, into pod. It preserves the labels of selector.
+func overridePod(pod *corev1.PodTemplateSpec, field string, selector map[string]string, o *v1alpha1.JobPodTemplate) []Problem {
 	if o == nil {
-		return pod, nil
+		return nil
 	}
-	own, problems := mergeMetadata("labels", JobSelector(b), o.Labels, nil)
+	own, problems := mergeMetadata("labels", selector, o.Labels, nil)
 	maps.Copy(pod.Labels, own)
 	maps.Copy(pod.Annotations, o.Annotations)
 	if o.Spec != nil && len(o.Spec.Raw) > 0 {
 		problems = append(problems, patchJobPod(&pod.Spec, o.Spec.Raw)...)
 	}
 	for i := range problems {
-		problems[i].Field = "spec." + s.field + strings.TrimPrefix(problems[i].Field, "spec")
+		problems[i].Field = "spec." + field + strings.TrimPrefix(problems[i].Field, "spec")
 	}
-	return pod, problems
+	return problems
 }
 
 func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
@@ -79,11 +83,11 @@ func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
 	}
 	if spec.ServiceAccountName != base.ServiceAccountName || spec.DeprecatedServiceAccount != "" {
 		spec.ServiceAccountName, spec.DeprecatedServiceAccount = base.ServiceAccountName, ""
-		problems = append(problems, ignoredOverride("spec.serviceAccountName", "override ignored: Jobs use the brokers' ServiceAccount"))
+		problems = append(problems, ignoredOverride("spec.serviceAccountName", "override ignored: the pod uses the brokers' ServiceAccount"))
 	}
 	if spec.RestartPolicy != base.RestartPolicy {
 		spec.RestartPolicy = base.RestartPolicy
-		problems = append(problems, ignoredOverride("spec.restartPolicy", "override ignored: the Job retries with a new pod"))
+		problems = append(problems, ignoredOverride("spec.restartPolicy", "override ignored: the operator sets the restart policy"))
 	}
 	if len(spec.Containers[0].Args) > 0 {
 		problems = append(problems, ignoredOverride("spec.containers["+Container+"].args", "override ignored: the operator sets the arguments of each step"))
@@ -138,8 +142,12 @@ func (s jobStep) args(location *v1alpha1.BackupLocation) []string {
 	if location.CAConfigMap != "" {
 		args = append(args, "--s3-ca-file="+storeCADir+"/"+caKey)
 	}
+	return escapeArgs(args)
+}
+
+// escapeArgs escapes "$" in place, because the kubelet would replace $(NAME) with a value that may be a credential.
+func escapeArgs(args []string) []string {
 	for i := range args {
-		// Escape "$", because the kubelet would replace $(NAME) with a variable's value, which may be a credential.
 		args[i] = strings.ReplaceAll(args[i], "$", "$$")
 	}
 	return args

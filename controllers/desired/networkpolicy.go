@@ -13,7 +13,7 @@ import (
 
 // NetworkPolicy returns the ingress policy of the broker pods. Client ports are open to all sources, because clients may be
 // external. Without a TCP listener, the TCP client port admits only pods that may be relays.
-// The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs and the operator's
+// The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs, mirrors and the operator's
 // namespace. The health port exposes no secrets and is open to all sources, because kubelets are not pods and Prometheus
 // may run in any namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
@@ -26,6 +26,7 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 		if b.Spec.Backup != nil || b.Spec.Restore != nil {
 			admin.From = append(admin.From, networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: JobSelector(b)}})
 		}
+		admin.From = append(admin.From, mirrorPeers(b)...)
 	}
 	rules := []networkingv1.NetworkPolicyIngressRule{ingressRule(corev1.ProtocolUDP, QUICPort(b))}
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
@@ -42,16 +43,25 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	if !b.IsRelay() {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, PortPeer, own))
 	}
+	rules = append(rules, additionalRules(b)...)
+	return ingressPolicy(b, b.Name, Selector(b), append(rules, admin, ingressRule(corev1.ProtocolTCP, PortHealth)))
+}
+
+func additionalRules(b *v1alpha1.FelixBroker) (rules []networkingv1.NetworkPolicyIngressRule) {
 	for _, port := range b.Spec.NetworkPolicy.AdditionalPorts {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, port))
 	}
+	return rules
+}
+
+func ingressPolicy(b *v1alpha1.FelixBroker, name string, pods map[string]string, rules []networkingv1.NetworkPolicyIngressRule) *networkingv1.NetworkPolicy {
 	return &networkingv1.NetworkPolicy{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "NetworkPolicy"},
-		ObjectMeta: ownedMeta(b, b.Name),
+		ObjectMeta: ownedMeta(b, name),
 		Spec: networkingv1.NetworkPolicySpec{
-			PodSelector: metav1.LabelSelector{MatchLabels: Selector(b)},
+			PodSelector: metav1.LabelSelector{MatchLabels: pods},
 			PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress},
-			Ingress:     append(rules, admin, ingressRule(corev1.ProtocolTCP, PortHealth)),
+			Ingress:     rules,
 		},
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // Objects returns the objects of a FelixBroker in creation order, and a Problem for each setting that is not fully
 // applied. Each object has its kind, the FelixBroker's labels and an owner reference. The cluster-scoped
-// ClusterRoleBinding cannot have a namespaced owner, so the finalizer deletes it. Secrets, Jobs and the backup CronJob
-// are not included. Any other object with these labels and this owner is obsolete.
+// ClusterRoleBinding cannot have a namespaced owner, so the finalizer deletes it. Secrets, Jobs, the backup CronJob
+// and the mirror's Deployment are not included. Any other object with these labels and this owner is obsolete.
 //
 // A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
 // port. Problems in the spec never cause an error, so an error indicates a bug.
@@ -66,7 +66,7 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	if m := PodMonitor(b, f); m != nil {
 		objects = append(objects, m)
 	}
-	return objects, problems, nil
+	return append(objects, mirrorObjects(b, f)...), problems, nil
 }
 
 func ownedMeta(b *v1alpha1.FelixBroker, name string) metav1.ObjectMeta {

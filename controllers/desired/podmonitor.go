@@ -18,8 +18,12 @@ func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 	if !f.PodMonitorKind {
 		return nil
 	}
-	monitor := newUnstructured(b, PodMonitorKind, b.Name, map[string]any{
-		"selector": map[string]any{"matchLabels": toAnyMap(Selector(b))},
+	return podMonitor(b, f, b.Name, Selector(b))
+}
+
+func podMonitor(b *v1alpha1.FelixBroker, f Facts, name string, pods map[string]string) *unstructured.Unstructured {
+	monitor := newUnstructured(b, PodMonitorKind, name, map[string]any{
+		"selector": map[string]any{"matchLabels": toAnyMap(pods)},
 		"podMetricsEndpoints": []any{
 			map[string]any{"port": PortNameHealth, "path": "/metrics"},
 		},

@@ -161,12 +161,12 @@ func (r *Reconciler) readerFor(object client.Object) client.Reader {
 }
 
 // pollsBetweenReads returns the number of poll intervals between reads of an object while its FelixBroker is idle. It
-// returns 0 for a watched kind. Jobs, cluster-scoped objects and kinds that may not be installed are not watched.
+// returns 0 for a watched kind. Jobs, Deployments, cluster-scoped objects and optional kinds are not watched.
 func pollsBetweenReads(object client.Object) int {
 	switch object.(type) {
 	case *rbacv1.ClusterRoleBinding:
 		return bindingPolls
-	case *batchv1.CronJob, *batchv1.Job, *unstructured.Unstructured:
+	case *batchv1.CronJob, *batchv1.Job, *appsv1.Deployment, *unstructured.Unstructured:
 		return idlePolls
 	default:
 		return 0

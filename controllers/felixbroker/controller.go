@@ -32,6 +32,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/internal/spread"
 	"felix.dev/felix/controllers/plan"
+	"felix.dev/felix/internal/mirrorstatus"
 )
 
 // Config configures the controller. Client, Live, Dialer and Recorder are required.
@@ -108,6 +109,7 @@ type Reconciler struct {
 	applied         *appliedState
 	kinds           *kindCache
 	nodeList        atomic.Pointer[nodeList]
+	mirrorReport    func(ctx context.Context, addr string) (*mirrorstatus.Report, error)
 }
 
 // New returns a Reconciler. Call SetupWithManager to register it.
@@ -133,6 +135,7 @@ func New(cfg Config) (*Reconciler, error) {
 		zones: newStateCache[zoneTable](), accessChecks: newStateCache[accessCheck](), prunedGeneration: newStateCache[int64](), wasHealthy: newStateCache[bool](),
 		deferredWarnings: newStateCache[[]string](),
 		majorityDomains:  newStateCache[[]spread.Domain](),
+		mirrorReport:     fetchMirrorReport,
 	}
 	if cfg.Registry != nil {
 		if err := r.metrics.register(cfg.Registry); err != nil {

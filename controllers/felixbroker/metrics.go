@@ -99,6 +99,9 @@ func (m *controllerMetrics) update(b *v1alpha1.FelixBroker) {
 		}
 		m.conditions.WithLabelValues(c.Type, b.Namespace, b.Name).Set(value)
 	}
+	if b.Spec.Mirror == nil {
+		m.conditions.DeleteLabelValues(v1alpha1.ConditionMirrorHealthy, b.Namespace, b.Name)
+	}
 	for state, n := range map[string]int32{
 		"target": b.Status.TargetReplicas, "current": b.Status.Replicas, "ready": b.Status.ReadyReplicas,
 	} {

@@ -28,6 +28,8 @@ type pollState struct {
 	warnedUnguarded bool
 	// jobPodVersions records the resource versions of the Job pods when the Jobs were last read.
 	jobPodVersions string
+	// mirrorExpiry caches when the certificate for the mirror's source expires.
+	mirrorExpiry time.Time
 	// podsExistedAt is when the StatefulSet last had all of its pods.
 	podsExistedAt time.Time
 }

@@ -69,6 +69,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 		o.addError(r.recordRestore(ctx, &b))
 	}
 	o.addError(r.reconcileJobs(ctx, &b, o))
+	o.addError(r.reconcileMirror(ctx, &b, &o.mirror))
 	if protected != "" {
 		o.plan.Waits = append([]plan.Wait{{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonDeleting, Message: protected, Stopped: true,

@@ -36,6 +36,7 @@ type outcome struct {
 	nodeAddresses    []string
 	zones            map[string]string // zone of each Kubernetes node
 	jobs             *status.Jobs
+	mirror           status.Mirror
 	podCreateFailure string
 	cluster          fleet.Cluster // admin API client; nil while paused, or if there is no pod or client certificate
 	failures         []error
@@ -52,7 +53,7 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreignClusterID,
 		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodeAddresses, Jobs: o.jobs,
-		RefusedPods: o.podCreateFailure,
+		RefusedPods: o.podCreateFailure, Mirror: o.mirror,
 	}
 	if o.input.Name != "" {
 		s.Target, s.Scaling = new(o.target), o.scaling

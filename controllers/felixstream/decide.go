@@ -85,6 +85,8 @@ func decide(s *snapshot) decision {
 	switch {
 	case s.actual == nil:
 		return decideCreate(s, d)
+	case s.actual.Mirror.Standby:
+		return withDSNProblem(s, decideStandby(s, d))
 	case s.actual.Spec.Owner != ownerOf(s.stream):
 		return withDSNProblem(s, decideAdoption(s, d))
 	default:
@@ -129,6 +131,10 @@ func decideCreate(s *snapshot, d decision) decision {
 	switch {
 	case s.broker.DeletionTimestamp != nil:
 		d.blockingProblem = newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
+		return d
+	case awaitsMirror(s):
+		d.blockingProblem, d.retry = newProblem(v1alpha1.ReasonAwaitingMirror,
+			"waiting for the mirror to copy stream %s; only a new FelixStream creates it here, and only if FelixBroker %s has spec.mirror.createStreams", wireName(s.stream), s.broker.Name), true
 		return d
 	case unsupportedSetting(s.stream) != "":
 		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupportedSetting(s.stream))

@@ -22,7 +22,7 @@ import (
 
 // reconcileGroups applies spec.groups to a stream that the FelixStream owns, and returns d with the result.
 func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
-	if len(s.stream.ConsumerGroups()) == 0 || d.blockingProblem != nil || s.actual == nil {
+	if len(s.stream.ConsumerGroups()) == 0 || d.blockingProblem != nil || s.actual == nil || s.actual.Mirror.Standby {
 		return d
 	}
 	d.groups = &status.GroupsObservation{Confirmed: map[string]v1alpha1.ConsumerGroupStatus{}}

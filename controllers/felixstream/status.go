@@ -33,6 +33,8 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	}
 	want, _ := targetSpec(s.stream, s.actual.Spec)
 	switch _, diffs := diffSpec(want, s.actual.Spec); {
+	case s.actual.Mirror.Standby:
+		o.Applied = appliedHash(s.stream) // after a promotion, driftPolicy decides about the copied settings
 	case o.Settings != nil:
 	case len(diffs) > 0:
 		o.Settings = newProblem(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", diffs[0])

@@ -31,6 +31,7 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 		Brokers:             brokerStatuses(b, &o, members),
 		Volumes:             volumeStatuses(b, &o),
 		Backup:              backupStatus(b, &o),
+		Mirror:              mirrorStatus(b, &o),
 		Restore:             restoreStatus(b, &o),
 		Recovery:            recoveryStatus(b, &o),
 		Conditions:          brokerConditions(b, &o, members),
@@ -69,6 +70,9 @@ func brokerConditions(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		v1alpha1.ConditionPaused:               pausedCondition(b),
 		v1alpha1.ConditionPodTemplateAccepted:  fromProblems(o, v1alpha1.ConditionPodTemplateAccepted, "all spec.podTemplate overrides are accepted"),
 		v1alpha1.ConditionSupported:            fromProblems(o, v1alpha1.ConditionSupported, "all settings in the spec are supported"),
+	}
+	if b.Spec.Mirror != nil {
+		states[v1alpha1.ConditionMirrorHealthy] = mirrorCondition(b, o)
 	}
 	if b.IsRelay() {
 		overrideForRelays(states, b, o, members)

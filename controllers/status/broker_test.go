@@ -364,7 +364,7 @@ func TestBrokerConditions(t *testing.T) {
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("conditions (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(v1alpha1.BrokerConditions(), types); diff != "" {
+			if diff := cmp.Diff(conditionsWithoutMirror(), types); diff != "" {
 				t.Errorf("types (-want +got):\n%s", diff)
 			}
 		})
@@ -454,7 +454,7 @@ func TestForeignConditionsArePreserved(t *testing.T) {
 	b := broker()
 	b.Status.Conditions = []metav1.Condition{{Type: "Backup", Status: isTrue, Reason: "Done"}}
 	got := Conditions(b, observation())
-	if meta.FindStatusCondition(got, "Backup") == nil || len(got) != len(v1alpha1.BrokerConditions())+1 {
+	if meta.FindStatusCondition(got, "Backup") == nil || len(got) != len(conditionsWithoutMirror())+1 {
 		t.Errorf("conditions are %+v, want ours and one from another controller", got)
 	}
 }

@@ -100,6 +100,8 @@ func streamConvergence(s *v1alpha1.FelixStream, o StreamObservation) convergence
 		switch c.Reason {
 		case v1alpha1.ReasonHibernated:
 			return converged(c.Reason, c.Message)
+		case v1alpha1.ReasonStandby:
+			result = converged(c.Reason, c.Message)
 		case v1alpha1.ReasonDrifted:
 			if kind == v1alpha1.ConditionReady {
 				return stalled(c.Reason, c.Message)

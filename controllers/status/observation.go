@@ -54,6 +54,8 @@ type Observation struct {
 
 	// Jobs is nil if the backup and restore Jobs were not read.
 	Jobs *Jobs
+	// Mirror is the state of the Deployment of spec.mirror.
+	Mirror Mirror
 
 	// Services are the FelixBroker's Services. NodeAddresses are the node addresses for NodePort listeners.
 	Services      []corev1.Service

@@ -171,6 +171,9 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 			bad = append(bad, fmt.Sprintf("shard %d has no leader", k.Shard))
 		}
 	}
+	if len(bad) == 0 && o.Actual.Mirror.Standby {
+		return trueCondition(v1alpha1.ReasonStandby, "the stream serves reads, and rejects writes until it is promoted")
+	}
 	if len(bad) == 0 {
 		return trueCondition(v1alpha1.ReasonServing, "")
 	}

@@ -10,7 +10,7 @@ import (
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
 	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
-	"internal/kernelmem", "internal/logvalue", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
+	"internal/kernelmem", "internal/logvalue", "internal/mirrorstatus", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
 	"internal/reload", "internal/sleep", "internal/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
 }
 
@@ -43,8 +43,8 @@ var allowedPackages = map[string][]string{
 	"controllers/":          controllerImports,
 	"controllers":           append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
-	// The plugin uses the operator's object names and volume checks, and the public clients. It embeds felix pub and sub.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/plan", "internal/buildinfo", "internal/steering"},
+	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/buildinfo", "internal/steering"},
 }
 
 // controllerImports lists the packages that a controller may import.

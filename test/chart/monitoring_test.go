@@ -25,11 +25,11 @@ var (
 	operator = regexp.MustCompile(`Name:\s+"(felix_operator_[a-z_]+)"`)
 )
 
-// documented returns the documented metrics of brokers and the operator.
+// documented returns the documented metrics of brokers, mirrors and the operator.
 func documented(t *testing.T) map[string]metric {
 	t.Helper()
 	metrics := map[string]metric{}
-	for _, document := range []string{"reference/metrics.md", "guides/kubernetes.md"} {
+	for _, document := range []string{"reference/metrics.md", "guides/kubernetes.md", "operations/mirroring.md"} {
 		for line := range strings.Lines(read(t, filepath.Join(root, "docs", document))) {
 			cells := strings.Split(line, "|")
 			if !strings.HasPrefix(line, "| `felix_") || len(cells) < 6 {
@@ -37,7 +37,7 @@ func documented(t *testing.T) map[string]metric {
 			}
 			m := metric{kind: strings.TrimSpace(cells[2])}
 			labels := cells[4]
-			if document == "guides/kubernetes.md" {
+			if document != "reference/metrics.md" {
 				labels = cells[3]
 			}
 			for _, label := range word.FindAllStringSubmatch(labels, -1) {

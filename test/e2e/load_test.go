@@ -163,12 +163,15 @@ func (l *load) awaitAcks(t *testing.T, records uint64, within time.Duration) rep
 	return last
 }
 
+func (l *load) post(path string) error {
+	return kube.kube.CoreV1().RESTClient().Post().Namespace(l.b.namespace).Resource("pods").
+		Name(l.name + ":9090").SubResource("proxy").Suffix(path).Do(suiteCtx).Error()
+}
+
 // finish stops the load and returns its final report.
 func (l *load) finish(t *testing.T) report.Report {
 	t.Helper()
-	err := kube.kube.CoreV1().RESTClient().Post().Namespace(l.b.namespace).Resource("pods").
-		Name(l.name + ":9090").SubResource("proxy").Suffix("stop").Do(suiteCtx).Error()
-	if err != nil {
+	if err := l.post("stop"); err != nil {
 		t.Fatalf("telling the load client to stop: %v", err)
 	}
 	var last report.Report

@@ -285,6 +285,30 @@ groups:
           summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} has no recent backup.
           description: No backup has succeeded for spec.backup.staleAfter. Check status.backup and the backup Jobs.
           runbook: docs/operations/alerts.md#felixbackupstale
+      - alert: FelixMirrorUnhealthy
+        expr: felix_operator_broker_condition{condition="MirrorHealthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror of FelixBroker {{ $labels.namespace }}/{{ $labels.name }} needs attention.
+          description: Its standby streams may be out of date. The MirrorHealthy condition gives the reason.
+          runbook: docs/operations/alerts.md#felixmirrorunhealthy
+      - alert: FelixMirrorLagging
+        expr: max by (namespace, stream) (felix_mirror_lag_seconds) > 60 or max by (namespace, stream) (felix_mirror_retrying) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Standby stream {{ $labels.stream }} is falling behind its source.
+          description: A forced promotion would lose the newer records. Run kubectl felix mirror status.
+          runbook: docs/operations/alerts.md#felixmirrorlagging
+      - alert: FelixMirrorStopped
+        expr: max by (namespace, stream) (felix_mirror_stopped) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Stream {{ $labels.stream }} is no longer mirrored.
+          description: Copying does not resume automatically. Run kubectl felix mirror status for the reason.
+          runbook: docs/operations/alerts.md#felixmirrorstopped
       - alert: FelixOperatorActionsFail
         expr: sum by (action) (increase(felix_operator_actions_total{result="failed"}[15m])) > 3
         for: 15m

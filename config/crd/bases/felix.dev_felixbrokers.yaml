@@ -1239,6 +1239,167 @@ spec:
                 x-kubernetes-validations:
                 - message: listener ports must be unique
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
+              mirror:
+                description: |-
+                  Continuous copy of another cluster's streams, which you can promote with kubectl felix mirror. Requires storage.
+                  Can be changed without restarting the brokers. Removing it leaves the standby streams as they are.
+                properties:
+                  createStreams:
+                    description: |-
+                      If true, a new FelixStream creates its stream here instead of waiting for the mirror to copy it. When two clusters
+                      mirror each other, set it only on the one that receives writes. It promotes nothing. Defaults to false.
+                    type: boolean
+                  podTemplate:
+                    description: Overrides for the mirror pod, which inherits the
+                      same settings from the brokers as a backup pod.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Additional pod annotations. They override those
+                          inherited from the brokers.
+                        maxProperties: 64
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Additional pod labels. They cannot override the
+                          operator's labels.
+                        maxProperties: 64
+                        type: object
+                      spec:
+                        description: |-
+                          Strategic merge patch applied to the pod spec. Settings of the container "felix" apply to every step of the Job.
+                          The patch cannot add containers other than init containers, or change the ServiceAccount or the arguments.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                  resources:
+                    description: Compute resources of the mirror pod. If unset, it
+                      requests 50m CPU and 256Mi of memory and is limited to 1Gi.
+                    properties:
+                      claims:
+                        description: |-
+                          Dynamic resource claims that the broker container uses, defined in podTemplate.spec.resourceClaims. Changing them
+                          restarts the brokers.
+                        items:
+                          description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                          properties:
+                            name:
+                              description: |-
+                                Name must match the name of one entry in pod.spec.resourceClaims of
+                                the Pod where this field is used. It makes that resource available
+                                inside a container.
+                              type: string
+                            request:
+                              description: |-
+                                Request is the name chosen for a request in the referenced claim.
+                                If empty, everything from the claim is made available, otherwise
+                                only the result of this request.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource limits of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.limits must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          x-kubernetes-int-or-string: true
+                        description: Resource requests of the broker container, such
+                          as cpu and memory. Changing them restarts the brokers.
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: resources.requests must be valid quantities
+                          rule: self.all(name, isQuantity(string(self[name])))
+                    type: object
+                  sourceSecret:
+                    description: |-
+                      Name of a Secret whose key context.yaml is a context file for the source's admin API. The file can refer to the
+                      Secret's other keys by relative path. kubectl felix mirror secret generates such a Secret.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  streams:
+                    description: Streams to copy, as TENANT/NAMESPACE/NAME. If unset,
+                      all streams are copied, including new ones.
+                    items:
+                      maxLength: 800
+                      pattern: ^[^/]+/[^/]+/[^/]+$
+                      type: string
+                    maxItems: 1000
+                    type: array
+                    x-kubernetes-list-type: set
+                required:
+                - sourceSecret
+                type: object
+              mirrorAccess:
+                description: Network access for the mirrors that copy from this cluster.
+                  Can be changed without restarting the brokers.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of the Service, for example to request
+                      a private load balancer. It must not terminate TLS.
+                    maxProperties: 64
+                    type: object
+                  namespaces:
+                    description: Namespaces of this Kubernetes cluster whose mirror
+                      pods may connect.
+                    items:
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 64
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                  sourceRanges:
+                    description: |-
+                      Address ranges, in CIDR notation, that may connect through the Service BROKER-mirror-access. Include the load
+                      balancer's range if it replaces client addresses. If unset, the Service is not created.
+                    items:
+                      maxLength: 43
+                      pattern: ^[0-9a-f.:]+/[0-9]{1,3}$
+                      type: string
+                    maxItems: 64
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                  type:
+                    description: |-
+                      Type of the Service, LoadBalancer or NodePort. A node port is served by the nodes that run a broker, and only the
+                      NetworkPolicy restricts it to sourceRanges. Defaults to LoadBalancer.
+                    enum:
+                    - LoadBalancer
+                    - NodePort
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: mirrorAccess requires sourceRanges or namespaces
+                  rule: has(self.sourceRanges) || has(self.namespaces)
               networkPolicy:
                 description: Settings of the NetworkPolicy that restricts access to
                   the peer and admin ports. Can be changed.
@@ -2293,6 +2454,15 @@ spec:
                 {pod} or {ordinal}, because relays share one address
               rule: '!has(self.kafka) || !has(self.upstream) || !has(self.kafka.advertisedHostTemplate)
                 || !self.kafka.advertisedHostTemplate.contains(''{'')'
+            - fieldPath: .mirror
+              message: mirror requires spec.storage
+              rule: '!has(self.mirror) || has(self.storage)'
+            - fieldPath: .mirrorAccess
+              message: mirrorAccess requires spec.storage
+              rule: '!has(self.mirrorAccess) || has(self.storage)'
+            - fieldPath: .mirrorAccess
+              message: with spec.mirrorAccess, no listener may be named mirror-access
+              rule: '!has(self.mirrorAccess) || self.listeners.all(l, l.name != ''mirror-access'')'
           status:
             default:
               observedGeneration: 0
@@ -2422,7 +2592,7 @@ spec:
                 description: |-
                   Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
                   AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent,
-                  OIDCRulesRestricted, QuorumSpread, Reconciling and Stalled.
+                  OIDCRulesRestricted, QuorumSpread, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -2555,6 +2725,40 @@ spec:
                 description: Node ID of the broker that leads the metadata Raft group.
                 maxLength: 253
                 type: string
+              mirror:
+                description: Lag and stream counts of spec.mirror. The condition MirrorHealthy
+                  reports its problems.
+                properties:
+                  lagRecords:
+                    description: Records that the standbys are known to lack, in total.
+                      Unset while the mirror does not report.
+                    format: int64
+                    type: integer
+                  lagSeconds:
+                    description: Longest time in seconds since a standby was known
+                      to be complete. Unset while the mirror does not report.
+                    format: int64
+                    type: integer
+                  promoted:
+                    description: Number of mirrored streams that accept writes in
+                      this cluster.
+                    format: int32
+                    type: integer
+                  standby:
+                    description: Number of streams that are, or are about to become,
+                      standbys in this cluster.
+                    format: int32
+                    type: integer
+                  unprotected:
+                    description: Number of the source's streams and caches that are
+                      not fully copied. kubectl felix mirror status lists them.
+                    format: int32
+                    type: integer
+                  updateTime:
+                    description: Time at which these values last changed.
+                    format: date-time
+                    type: string
+                type: object
               observedGeneration:
                 description: The metadata.generation that this status describes.
                 format: int64

@@ -12,5 +12,7 @@
 //
 // With --kafka it produces the --once records with franz-go, then consumes them in a group and commits.
 //
+// With --sites it reads by subscription, SSE, native group and Kafka group. POST /move moves it to the next cluster.
+//
 // It publishes at a fixed rate, so that pauses can be attributed to the cluster.
 package main

@@ -73,23 +73,27 @@ func (k *kafkaRun) produceAndConsume(ctx context.Context) error {
 	return nil
 }
 
-// newClient returns a client that reads the stream from its start, in a group of its own.
-func (k *kafkaRun) newClient() (*kgo.Client, error) {
-	bundle, caErr := os.ReadFile(k.caFile)
-	text, tokenErr := os.ReadFile(k.tokenFile)
-	if err := errors.Join(caErr, tokenErr); err != nil {
-		return nil, err
-	}
+func (s settings) credentials() (_ *tls.Config, token string, _ error) {
+	bundle, caErr := os.ReadFile(s.caFile)
+	text, tokenErr := os.ReadFile(s.tokenFile)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(bundle)
-	token := strings.TrimSpace(string(text))
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, strings.TrimSpace(string(text)), errors.Join(caErr, tokenErr)
+}
+
+// newClient returns a client that reads the stream from its start, in a group of its own.
+func (k *kafkaRun) newClient() (*kgo.Client, error) {
+	config, token, err := k.credentials()
+	if err != nil {
+		return nil, err
+	}
 	namespace, topic, _ := strings.Cut(k.stream, "/")
 	mechanism := plain.Auth{User: k.tenant + "/" + namespace, Pass: token}.AsMechanism()
 	if k.kafkaMechanism == "OAUTHBEARER" { // the tenant defaults to the ServiceAccount's namespace
 		mechanism = oauth.Auth{Token: token, Extensions: map[string]string{"namespace": namespace}}.AsMechanism()
 	}
 	return kgo.NewClient(
-		kgo.SeedBrokers(k.kafkaAddr), kgo.DialTLSConfig(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}), kgo.SASL(mechanism),
+		kgo.SeedBrokers(k.kafkaAddr), kgo.DialTLSConfig(config), kgo.SASL(mechanism),
 		kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(k.runID), kgo.DisableAutoCommit(),
 	)
 }

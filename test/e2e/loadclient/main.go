@@ -44,6 +44,7 @@ type settings struct {
 	timeout           time.Duration
 	kafkaAddr         string
 	kafkaMechanism    string
+	sites             []string
 }
 
 type workload interface {
@@ -74,6 +75,7 @@ func parseFlags(args []string) (settings, error) {
 	flags.BoolVar(&s.idle, "idle", false, "connect a crowd over TCP with rare probes and long timeouts, so that it needs little CPU")
 	flags.StringVar(&s.kafkaMechanism, "kafka", "", "use the Kafka protocol with this SASL mechanism, PLAIN or OAUTHBEARER; requires --once")
 	flags.StringVar(&s.kafkaAddr, "kafka-addr", "", "bootstrap host:port for --kafka")
+	flags.StringSliceVar(&s.sites, "sites", nil, "FelixBrokers that mirror each other, with their credentials in /sites/NAME")
 	flags.DurationVar(&s.timeout, "patience", 2*time.Minute, "how long to wait for the first answer, and for what is due at the end")
 	if err := flags.Parse(args); err != nil {
 		return s, err
@@ -100,6 +102,9 @@ func realMain(ctx context.Context, args []string) int {
 	}
 	if s.kafkaMechanism != "" {
 		w = &kafkaRun{settings: s}
+	}
+	if len(s.sites) > 0 {
+		w = newFailoverRun(s, log)
 	}
 	if s.recordLimit > 0 {
 		w.execute(ctx)
@@ -130,6 +135,9 @@ func serve(ctx context.Context, listen string, load workload, log *slog.Logger) 
 		load.stop()
 		w.WriteHeader(http.StatusAccepted)
 	})
+	if f, ok := load.(*failoverRun); ok {
+		mux.HandleFunc("POST /move", func(http.ResponseWriter, *http.Request) { f.moves <- struct{}{} })
+	}
 	server := &http.Server{Addr: listen, Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	done := make(chan struct{})
 	go func() {

@@ -82,6 +82,8 @@ func TestCommandsUseDocumentedPermissions(t *testing.T) {
 			prep: func(w *testEnv) { w.decideRecovery(v1alpha1.OperationCompleted) },
 		},
 		{row: "backup", args: []string{"backup", "felix"}, prep: func(w *testEnv) { w.configureBackup(batchv1.JobComplete) }},
+		{row: "mirror", args: []string{"mirror", "status", "--broker", "felix"}, prep: (*testEnv).configureMirror},
+		{row: "mirror secret", args: []string{"mirror", "secret", "felix"}, prep: (*testEnv).configureMirror},
 		{row: "report", args: []string{"report", "felix"}, also: slices.Concat(status, statusMore)},
 	} {
 		t.Run(c.row, func(t *testing.T) {

@@ -88,6 +88,7 @@ const (
 	claims     = "persistentvolumeclaims"
 	volumes    = "persistentvolumes"
 	secrets    = "secrets"
+	services   = "services"
 	configMaps = "configmaps"
 	accounts   = "serviceaccounts"
 	events     = "events"

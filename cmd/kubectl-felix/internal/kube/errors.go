@@ -59,7 +59,7 @@ func (m *MissingError) Error() string {
 var kindByResource = map[string]string{
 	brokers: "FelixBroker", streams: "FelixStream", caches: "FelixCache", pods: "pod", claims: "PersistentVolumeClaim",
 	secrets: "Secret", configMaps: "ConfigMap", accounts: "ServiceAccount", events: "Event",
-	volumes: "PersistentVolume", jobs: "Job", cronJobs: "CronJob",
+	volumes: "PersistentVolume", jobs: "Job", cronJobs: "CronJob", services: "Service",
 }
 
 // translateError converts an API server error to a typed error or a clearer message.

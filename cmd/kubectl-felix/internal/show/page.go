@@ -100,6 +100,7 @@ func printHeadline(w io.Writer, s *Snapshot) {
 		fmt.Fprintln(w, "warning: the status does not reflect the latest spec; the operator is lagging or not running")
 	}
 	printBackups(w, st)
+	printMirror(w, st.Mirror)
 	for _, l := range st.Listeners {
 		fmt.Fprintf(w, "listener %s: %s\n", l.Name, strings.Join(l.Addresses, " "))
 	}

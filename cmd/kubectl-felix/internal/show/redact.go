@@ -85,6 +85,12 @@ func RedactBroker(b *v1alpha1.FelixBroker) {
 	if j := b.Spec.Backup; j != nil && j.PodTemplate != nil {
 		redactTemplate(j.PodTemplate.Annotations, j.PodTemplate.Spec)
 	}
+	if m := b.Spec.Mirror; m != nil && m.PodTemplate != nil {
+		redactTemplate(m.PodTemplate.Annotations, m.PodTemplate.Spec)
+	}
+	if a := b.Spec.MirrorAccess; a != nil {
+		redactAnnotations(a.Annotations)
+	}
 	if j := b.Spec.Restore; j != nil && j.PodTemplate != nil {
 		redactTemplate(j.PodTemplate.Annotations, j.PodTemplate.Spec)
 	}

@@ -1,9 +1,11 @@
 package kubetest
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,12 +13,12 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
-// serveUpgrade switches a request to SPDY, and serves its streams as an attach or a port-forward.
+// serveUpgrade switches a request to SPDY, and serves its streams as an attach, an exec or a port-forward.
 func (s *Server) serveUpgrade(w http.ResponseWriter, r *http.Request, q request) {
 	s.openConns.Add(1) // count the connection now, because httptest stops tracking it once it is hijacked
 	defer s.openConns.Done()
 	protocol := "portforward.k8s.io"
-	if q.subresource == "attach" {
+	if q.subresource != "portforward" {
 		protocol = "v4.channel.k8s.io"
 	}
 	if _, err := httpstream.Handshake(r, w, []string{protocol}); err != nil {
@@ -32,7 +34,11 @@ func (s *Server) serveUpgrade(w http.ResponseWriter, r *http.Request, q request)
 	}
 	defer func() { _ = conn.Close() }() // the connection may already be closed
 	got := map[string]httpstream.Stream{}
-	for len(got) < 2 {
+	count := 2
+	if q.subresource == "exec" {
+		count = 3 + len(r.URL.Query()["stdin"])
+	}
+	for len(got) < count {
 		select {
 		case st := <-streams:
 			got[st.Headers().Get(corev1.StreamType)] = st
@@ -47,11 +53,30 @@ func (s *Server) serveUpgrade(w http.ResponseWriter, r *http.Request, q request)
 		_ = got[corev1.StreamTypeError].Close() // an empty error stream means success
 		return
 	}
+	if q.subresource == "exec" {
+		s.exec(q.name, r.URL.Query()["command"], got)
+		<-conn.CloseChan()
+		return
+	}
 	if s.Brokers.isHung(q.name) {
 		<-conn.CloseChan()
 		return
 	}
 	s.forward(conn, q.name, got[corev1.StreamTypeError], got[corev1.StreamTypeData])
+}
+
+func (s *Server) exec(pod string, command []string, streams map[string]httpstream.Stream) {
+	if in := streams[corev1.StreamTypeStdin]; in != nil {
+		s.recordStdin(pod, in)
+	}
+	fmt.Fprint(streams[corev1.StreamTypeStdout], strings.Join(command, " "))
+	if s.ExecStatus != 0 {
+		fmt.Fprintf(streams[corev1.StreamTypeError],
+			`{"status":"Failure","reason":"NonZeroExitCode","details":{"causes":[{"reason":"ExitCode","message":"%d"}]}}`, s.ExecStatus)
+	}
+	for _, stream := range streams {
+		_ = stream.Close() // fails only if the client has disconnected
+	}
 }
 
 func (s *Server) recordStdin(pod string, in io.Reader) {

@@ -14,6 +14,7 @@ import (
 var resourceByKind = map[string]string{
 	"FelixBroker": "felixbrokers", "FelixStream": "felixstreams", "FelixCache": "felixcaches", "Pod": "pods", "PersistentVolumeClaim": "persistentvolumeclaims",
 	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events", "CronJob": "cronjobs", "PersistentVolume": "persistentvolumes",
+	"Service": "services",
 }
 
 // Put adds or replaces an object, whose kind must be set.

@@ -20,6 +20,8 @@ type Server struct {
 	Brokers *Brokers
 	// JobStatus is the status of every created Job.
 	JobStatus batchv1.JobStatus
+	// ExecStatus is the exit status of every command executed in a pod. The command prints its arguments.
+	ExecStatus int
 	// OnPod is called with each created pod and may modify it, to simulate the kubelet.
 	OnPod func(*corev1.Pod)
 	// Intercept, if set, is called before each request is served. If it returns true, the server writes no response.
@@ -149,7 +151,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		Fail(w, http.StatusNotFound, "NotFound", "no such path")
 		return
 	}
-	if q.subresource == "portforward" || q.subresource == "attach" {
+	if q.subresource == "portforward" || q.subresource == "attach" || q.subresource == "exec" {
 		if r.Method == http.MethodGet { // reject WebSockets, so that the client falls back to SPDY
 			Fail(w, http.StatusBadRequest, "BadRequest", "no websockets here")
 			return
@@ -167,7 +169,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch q.subresource {
-	case "portforward", "attach":
+	case "portforward", "attach", "exec":
 		s.serveUpgrade(w, r, q)
 	case "log":
 		s.mu.Lock()

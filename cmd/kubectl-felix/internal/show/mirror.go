@@ -1,0 +1,20 @@
+package show
+
+import (
+	"fmt"
+	"io"
+
+	"felix.dev/felix/api/v1alpha1"
+)
+
+// printMirror prints a summary of the mirror. s is nil if there is none.
+func printMirror(w io.Writer, s *v1alpha1.MirrorStatus) {
+	if s == nil {
+		return
+	}
+	lag := "unknown"
+	if s.LagRecords != nil && s.LagSeconds != nil {
+		lag = fmt.Sprintf("%d records, %d s", *s.LagRecords, *s.LagSeconds)
+	}
+	fmt.Fprintf(w, "mirror: %d standby, %d promoted, %d unprotected; lag %s\n", s.Standby, s.Promoted, s.Unprotected, lag)
+}

@@ -1,0 +1,22 @@
+package pki
+
+import (
+	"cmp"
+	"errors"
+	"time"
+)
+
+// IssueMirror issues a client certificate with the operator's permissions, for another cluster's mirror. The ca
+// parameter is the contents of the CA's Secret. During a rotation the new CA signs, so that the certificate outlasts it.
+func IssueMirror(ca Data, now time.Time, validFor time.Duration) (_ Data, notAfter time.Time, _ error) {
+	s := readState(ca)
+	signer := cmp.Or(s.next, s.current)
+	if signer == nil || signer.invalidAt(now) {
+		return nil, time.Time{}, errors.New("issue certificate mirror: the CA or its key is missing or invalid")
+	}
+	data, cert, err := issueLeaf(signer, Leaf{Name: "mirror", Subject: "felix mirror", URIs: []string{operatorURI}, Client: true}, now, validFor)
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	return data, cert.NotAfter, nil
+}

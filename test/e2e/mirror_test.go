@@ -1,0 +1,180 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	felixv1 "felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
+)
+
+// TestMirrorFailover follows docs/operations/mirroring.md: it switches over and back under load, then loses a cluster.
+// Both FelixBrokers are in one namespace, because the namespace is the streams' tenant.
+func TestMirrorFailover(t *testing.T) {
+	long(t)
+	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
+	east, west := mirroredPair(t, "felix-e2e-mirror")
+	l := east.startLoad(t, func(p *corev1.Pod) {
+		c := &p.Spec.Containers[0]
+		c.Args = append(c.Args, "--stream", "default/"+streamName, "--sites", "east,west", "--rate", "20")
+		for _, b := range []*broker{east, west} {
+			for _, v := range b.loadPod("load").Spec.Volumes {
+				mount := corev1.VolumeMount{Name: b.name + "-" + v.Name, MountPath: "/sites/" + b.name + "/" + v.Name}
+				v.Name = mount.Name
+				p.Spec.Volumes, c.VolumeMounts = append(p.Spec.Volumes, v), append(c.VolumeMounts, mount)
+			}
+		}
+	})
+	for _, move := range []struct{ from, to *broker }{{east, west}, {west, east}} {
+		l.awaitReaders(t)
+		move.to.awaitMirror(t, felixv1.ReasonAsExpected, 1)
+		eventually(t, time.Minute, "the standby follows its source", func(context.Context) error {
+			return containsAll(move.to.felix(t, move.to.mirror("status")), streamName, "Copying")
+		})
+		t.Log(move.to.felix(t, move.to.mirror("promote", "--all")))
+		move.from.requireFailure(t, []string{"pub", move.from.stream, "rejected", "--account", "load"}, "standby")
+		testkit.Must(t, l.post("move"))
+		move.from.createStreams(t, false)
+		move.to.createStreams(t, true)
+		move.from.awaitStream(t, felixv1.ReasonStandby)
+		move.to.awaitStream(t, felixv1.ReasonServing)
+	}
+	l.awaitReaders(t)
+	r := l.finish(t)
+	if wrong := r.Wrong(); len(wrong) > 0 {
+		t.Fatalf("switching over and back: %q, want every record; %q", wrong, r.Trouble)
+	}
+	measured("mirror: records that each of four readers received across two switches", r.Acked)
+	copied := east.records(t, east.stream)
+	west.awaitRecords(t, copied)
+
+	east.felix(t, []string{"hibernate", east.name, "--wait"})
+	west.awaitMirror(t, felixv1.ReasonSourceUnreachable, 1)
+	west.requireFailure(t, west.mirror("promote", "--all", "--force"), "Continue?")
+	if out, errs, err := west.plugin("yes\n", west.mirror("promote", "--all", "--force")...); err != nil {
+		t.Fatalf("forced promotion: %v\n%s%s", err, out, errs)
+	}
+	west.requireNewOffsets(t, copied, copied)
+	east.createStreams(t, false)
+	west.createStreams(t, true)
+	east.felix(t, []string{"wake", east.name})
+	east.settled(t, 3, 3*time.Minute)
+	east.awaitMirror(t, felixv1.ReasonMirrorStopped, 1)
+	t.Log(east.felix(t, east.mirror("resync", streamName, "--yes")))
+	east.awaitMirror(t, felixv1.ReasonAsExpected, 1)
+	east.felix(t, east.mirror("promote", "--all"))
+	east.awaitRecords(t, west.records(t, west.stream))
+	east.felix(t, []string{"pub", east.stream, "back", "--account", "load"})
+}
+
+// mirroredPair creates two FelixBrokers that mirror each other and declare the same stream. West reaches east through a
+// node port, as it would from another Kubernetes cluster.
+func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
+	t.Helper()
+	east, west = &broker{namespace: namespace, name: "east", stream: "east"}, &broker{namespace: namespace, name: "west", stream: "west"}
+	testkit.Must(t, kube.clearNamespace(suiteCtx, namespace))
+	testkit.Must(t, kube.createNamespace(suiteCtx, namespace))
+	t.Cleanup(func() {
+		if t.Failed() {
+			kube.saveDiagnostics(title(t))
+		}
+		if !env.keep {
+			_ = kube.Delete(context.WithoutCancel(suiteCtx), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
+		}
+	})
+	testkit.Must(t, east.grant(suiteCtx, "load", "publish", "subscribe"))
+	create := func(b *broker, mirror felixv1.Mirror, access felixv1.MirrorAccess) {
+		fb, stream := b.object(), b.streamObject(b.stream, felixv1.DurabilityQuorum)
+		fb.Spec.HTTP, fb.Spec.Mirror, fb.Spec.MirrorAccess = &felixv1.HTTPListener{}, &mirror, &access
+		stream.Spec.StreamName, stream.Spec.Shards = streamName, shards
+		testkit.Must(t, kube.Create(suiteCtx, fb, owner))
+		testkit.Must(t, kube.Create(suiteCtx, stream, owner))
+	}
+	create(east, felixv1.Mirror{SourceSecret: "west-source", CreateStreams: true}, felixv1.MirrorAccess{Type: "NodePort", SourceRanges: []string{"0.0.0.0/0"}})
+	create(west, felixv1.Mirror{SourceSecret: "east-source"}, felixv1.MirrorAccess{Namespaces: []string{namespace}})
+	east.settled(t, 3, 4*time.Minute)
+	west.awaitStream(t, felixv1.ReasonAwaitingMirror)
+	var service corev1.Service
+	testkit.Must(t, kube.get(suiteCtx, namespace, "east-mirror-access", &service))
+	address := fmt.Sprintf("%s:%d", east.pods(t)["east-0"].Status.HostIP, service.Spec.Ports[0].NodePort)
+	for _, args := range [][]string{{"east", "--address", address}, {"west"}} {
+		var secret corev1.Secret
+		testkit.Must(t, yaml.Unmarshal([]byte(east.felix(t, append([]string{"mirror", "secret"}, args...))), &secret))
+		secret.Namespace = namespace
+		testkit.Must(t, kube.Create(suiteCtx, &secret))
+	}
+	west.settled(t, 3, 4*time.Minute)
+	east.awaitMirror(t, felixv1.ReasonAsExpected, 0)
+	return east, west
+}
+
+func (b *broker) mirror(args ...string) []string {
+	return append(append([]string{"mirror"}, args...), "--broker", b.name)
+}
+
+func (b *broker) createStreams(t *testing.T, create bool) {
+	t.Helper()
+	b.patch(t, fmt.Sprintf(`{"spec":{"mirror":{"createStreams":%t}}}`, create))
+}
+
+// awaitMirror waits until MirrorHealthy has the given reason, and the status has the lag of that many standbys.
+func (b *broker) awaitMirror(t *testing.T, reason string, standbys int32) {
+	t.Helper()
+	eventually(t, 3*time.Minute, fmt.Sprintf("%s reports %s and %d standbys", b.name, reason, standbys), func(ctx context.Context) error {
+		fb, err := b.get(ctx)
+		c, s := meta.FindStatusCondition(fb.Status.Conditions, felixv1.ConditionMirrorHealthy), fb.Status.Mirror
+		if err == nil && (c == nil || c.Reason != reason || s == nil || s.Standby != standbys || s.LagRecords == nil) {
+			err = fmt.Errorf("got %+v and %+v", c, s)
+		}
+		return err
+	})
+}
+
+// awaitStream waits until the FelixStream's Ready condition has the given reason.
+func (b *broker) awaitStream(t *testing.T, reason string) {
+	t.Helper()
+	eventually(t, 3*time.Minute, "FelixStream "+b.stream+" reports "+reason, func(ctx context.Context) error {
+		var s felixv1.FelixStream
+		err := kube.get(ctx, b.namespace, b.stream, &s)
+		if c := meta.FindStatusCondition(s.Status.Conditions, felixv1.ConditionReady); err == nil && (c == nil || c.Reason != reason) {
+			err = fmt.Errorf("got %+v", c)
+		}
+		return err
+	})
+}
+
+// awaitRecords waits until the stream has exactly the given records, at the same offsets.
+func (b *broker) awaitRecords(t *testing.T, want shardRecords) {
+	t.Helper()
+	var got shardRecords
+	eventually(t, time.Minute, "the records of "+b.name, func(context.Context) error {
+		if got = b.records(t, b.stream); got.count() != want.count() {
+			return fmt.Errorf("got %d, want %d", got.count(), want.count())
+		}
+		return nil
+	})
+	requirePrefix(t, "the records of "+b.name, want, got)
+}
+
+// awaitReaders waits until every reader has received records that are not published yet.
+func (l *load) awaitReaders(t *testing.T) {
+	t.Helper()
+	want := l.awaitAcks(t, 500, 2*time.Minute).Acked
+	eventually(t, 2*time.Minute, "all readers continue", func(ctx context.Context) error {
+		r, err := l.report(ctx)
+		if err == nil && r.Received < want {
+			err = fmt.Errorf("%q, want %d", r.Trouble, want)
+		}
+		return err
+	})
+}
