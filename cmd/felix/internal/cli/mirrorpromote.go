@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/cmd/felix/internal/mirror"
 	"felix.dev/felix/internal/steering"
 	"felix.dev/felix/internal/usertext"
@@ -58,17 +59,35 @@ the command is interrupted, repeat it. To switch back, run it with the clusters 
 		if force {
 			return a.promoteByForce(ctx, m, yes)
 		}
-		return a.promotePlanned(ctx, m)
+		if err := a.promotePlanned(ctx, m); err != nil || !all {
+			return err
+		}
+		return m.checkNothingRemains(ctx)
 	})
+}
+
+func (m *mirrorSession) checkNothingRemains(ctx context.Context) error {
+	switch absent, err := m.Absent(ctx); {
+	case err != nil:
+		return fmt.Errorf("check for streams without a standby: %w", err)
+	case len(absent) > 0:
+		return fmt.Errorf("the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
+	}
+	return nil
 }
 
 // promotePlanned checks all streams before it switches any. It stops at the first failure, so that at most one stream
 // rejects writes in both clusters.
 func (a *app) promotePlanned(ctx context.Context, m *mirrorSession) error {
-	for i := 1; i < len(m.Streams); i++ { // Promote checks the first stream
-		if err := m.Prepare(ctx, m.Streams[i]); err != nil {
-			return err
+	var failed error
+	for i := 0; len(m.Streams) > 1 && i < len(m.Streams); i++ {
+		err := m.Prepare(ctx, m.Streams[i])
+		if failed = errors.Join(failed, err); adminretry.IsTransient(err) { // an outage would delay each further stream
+			break
 		}
+	}
+	if failed != nil {
+		return fmt.Errorf("no stream was promoted: %w", failed)
 	}
 	for _, name := range m.Streams {
 		if err := m.Promote(ctx, name); err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -87,6 +88,11 @@ func (m *mirrorSession) runUntilSourceChanges(ctx context.Context) error {
 		file, ok := settings.RereadContextFile(m.sourceFile)
 		if file.Token != "" && !strings.HasPrefix(file.Token, "@") {
 			file.Token = "inline" // the client reloads it
+		}
+		// Connections through a proxy do not reload certificates, so compare their contents too.
+		for _, path := range []*string{&file.CAFile, &file.CertFile, &file.KeyFile} {
+			contents, _ := os.ReadFile(*path) // loadSource reports an unreadable file
+			*path += string(contents)
 		}
 		return file, ok && file.Admin != ""
 	}

@@ -6,7 +6,6 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/mirrorstatus"
 )
 
@@ -144,11 +143,13 @@ type stopError struct {
 
 func (e stopError) Error() string { return e.reason }
 
-var errLayout = fmt.Errorf("%w: shards are being added", adminretry.ErrNotReady)
+const errLayout = transientError("shards are being added to the source")
 
 // checkPage returns an error unless a page can continue a standby's shard that ends at end.
 func checkPage(page *admin.LogPage, end uint64, dst *admin.Stream) error {
 	switch {
+	case page.Shards == 0: // the page is neither synced nor confirmed by a leader
+		return errors.New("the response lacks the Felix-Shards header; upgrade all brokers of the source, and check that no proxy removes it")
 	case page.NextOffset < end:
 		return stopError{reason: fmt.Sprintf("the source has diverged: it lost records and ends at offset %d, but the standby ends at %d", page.NextOffset, end)}
 	case page.OldestOffset > end:

@@ -33,12 +33,19 @@ func TestPageWaitsForItsLayout(t *testing.T) {
 	}
 }
 
+func TestPageOfAnEarlierReleaseDoesNotStopTheStandby(t *testing.T) {
+	wantFailure(t, "check a page without a shard count", checkPage(&admin.LogPage{}, 1, &admin.Stream{}), "upgrade")
+}
+
 func TestLagOmitsSkippedOffsets(t *testing.T) {
 	const gap = 1 << 50
 	stream := func(next, skipped uint64) *admin.Stream {
-		return &admin.Stream{Spec: admin.StreamSpec{Shards: 1, Durability: "Durable"}, Shards: []admin.Shard{{NextOffset: next, GapOffsets: skipped}}}
+		return &admin.Stream{
+			Spec: admin.StreamSpec{Shards: 1, Durability: "Durable"}, Mirror: admin.Mirror{Standby: true},
+			Shards: []admin.Shard{{NextOffset: next, GapOffsets: skipped}},
+		}
 	}
-	for want, standby := range map[uint64]*admin.Stream{10: nil, 7: stream(3, 0), 5: stream(gap+5, gap), 1: stream(2*gap+9, 2*gap), 0: stream(2*gap+11, 2*gap)} {
+	for want, standby := range map[uint64]*admin.Stream{10: stream(50, 0), 7: stream(3, 0), 5: stream(gap+5, gap), 1: stream(2*gap+9, 2*gap), 0: stream(2*gap+11, 2*gap)} {
 		if got := (pair{stream(2*gap+10, 2*gap), standby}).lagRecords(); got != want {
 			t.Errorf("lag of %+v: got %d, want %d", standby, got, want)
 		}

@@ -53,10 +53,24 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 		plans[i].Apply = func(ctx context.Context) error { return wrap("promote "+name.String(), m.force(ctx, p)) }
 		if dst.Mirror.Standby {
 			newest, _ := m.newestRecord(ctx, dst) // the time is only informative
-			plans[i].Effects = forceEffects(p, newest, time.Now())
+			plans[i].Effects = forceEffects(p, newest, time.Now(), m.lacksKeys(ctx, dst))
 		}
 	}
 	return plans, nil
+}
+
+// lacksKeys reports whether a shard is known to end below its compaction point.
+func (m *Mirror) lacksKeys(ctx context.Context, dst *admin.Stream) bool {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for i := range logShards(dst) {
+		if shard, known := shardOf(dst, i); known {
+			if bounds, err := m.Target.ReadBounds(ctx, sourceRef(dst, i)); err == nil && bounds.Compacted > shard.NextOffset {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (m *Mirror) force(ctx context.Context, p pair) error {
@@ -81,7 +95,7 @@ func (m *Mirror) force(ctx context.Context, p pair) error {
 	})
 }
 
-func forceEffects(p pair, newest, now time.Time) (effects []string) {
+func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []string) {
 	add := func(format string, args ...any) { effects = append(effects, fmt.Sprintf(format, args...)) }
 	reachable := p.src != nil && p.src.Incarnation == p.dst.Mirror.Peer
 	switch {
@@ -94,6 +108,9 @@ func forceEffects(p pair, newest, now time.Time) (effects []string) {
 	}
 	if !newest.IsZero() {
 		add("its newest record is from %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
+	}
+	if lacksKeys {
+		add("its copy of the compacted log is incomplete, so keys can be missing entirely")
 	}
 	if p.dst.Mirror.Stopped != "" {
 		add("copying has stopped: %s", p.dst.Mirror.Stopped)

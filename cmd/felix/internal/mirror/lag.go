@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/mirrorstatus"
 )
 
@@ -24,17 +25,20 @@ func shardOf(st *admin.Stream, i int) (_ admin.Shard, known bool) {
 func (p pair) shardLag(i int) (offsets uint64, known bool) {
 	src, srcKnown := shardOf(p.src, i)
 	dst, dstKnown := shardOf(p.dst, i)
-	if i >= logShards(p.dst) || p.src != nil && p.dst.Mirror.Peer != p.src.Incarnation {
+	if i >= logShards(p.dst) || !p.dst.Mirror.Standby || p.src != nil && p.dst.Mirror.Peer != p.src.Incarnation {
 		dst, dstKnown = admin.Shard{NextOffset: src.OldestOffset}, true
 	}
 	if !dstKnown && dst.NextOffset == 0 {
 		return 0, false
 	}
-	offsets = src.NextOffset - min(src.NextOffset, max(dst.NextOffset, src.OldestOffset))
+	offsets = src.NextOffset - min(src.NextOffset, dst.NextOffset)
 	if offsets >= src.GapOffsets {
 		offsets -= src.GapOffsets
 	} else if skipped := src.GapOffsets - min(src.GapOffsets, dst.GapOffsets); offsets >= skipped {
 		offsets -= skipped
+	}
+	if offsets >= seglog.MinGap { // the standby can end inside a gap, or before one that the source has removed
+		offsets = min(offsets, src.NextOffset-src.OldestOffset-src.GapOffsets)
 	}
 	return offsets, srcKnown && dstKnown
 }
@@ -45,6 +49,17 @@ func (p pair) lagRecords() (sum uint64) {
 		sum += n
 	}
 	return sum
+}
+
+// isOvertaken reports whether the source has removed records that must follow the standby's.
+func (p pair) isOvertaken() bool {
+	for i := range logShards(p.src) {
+		src, _ := shardOf(p.src, i)
+		if dst, known := shardOf(p.dst, i); known && dst.OldestOffset < dst.NextOffset && dst.NextOffset < src.OldestOffset {
+			return true
+		}
+	}
+	return false
 }
 
 // unavailableShard describes the first shard that has an error, or returns "".
@@ -78,6 +93,8 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 		s.State, s.Reason = mirrorstatus.Retrying, "the source is unavailable"
 	case c.target.err != nil:
 		s.State, s.Reason = mirrorstatus.Retrying, "the target is unavailable"
+	case p.isOvertaken():
+		s.State, s.Reason = mirrorstatus.Stopped, "retention or a trim has overtaken the standby"+resyncOrForce
 	case problem != "":
 		s.State, s.Reason = mirrorstatus.Retrying, problem
 	}

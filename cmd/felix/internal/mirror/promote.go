@@ -70,12 +70,18 @@ func retry(ctx context.Context, attempt func(context.Context) error) error {
 		err := attempt(ctx)
 		if hasCode(err, admin.CodeConflict) && conflicts < maxConflicts {
 			conflicts++
-			err = fmt.Errorf("%w: %s", adminretry.ErrNotReady, err.Error())
+			err = transientError(err.Error())
 		}
 		return struct{}{}, err
 	})
 	return err
 }
+
+// transientError is a message that adminretry retries.
+type transientError string
+
+func (e transientError) Error() string { return string(e) }
+func (transientError) Unwrap() error   { return adminretry.ErrNotReady }
 
 func conflict(reason string) error {
 	return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: reason}
@@ -115,12 +121,12 @@ func checkPromotion(p pair) (done bool, _ error) {
 	switch v := decide(p); {
 	case p.dst == nil:
 		return false, errNoStandby
-	case v.state == mirrorstatus.Stopped:
+	case v.state == mirrorstatus.Stopped, v.state == mirrorstatus.Promoted && v.reason != "":
 		return false, errors.New(v.reason)
 	case v.state == mirrorstatus.Promoted && (p.src == nil || !p.isRelated()):
 		return false, errors.New("the target's stream accepts writes and is not mirrored with the source")
 	case v.state == mirrorstatus.Promoted && (!p.src.Mirror.Standby || p.src.Mirror.Turn != p.dst.Mirror.Turn):
-		return false, conflict(cmp.Or(v.reason, "the target's stream accepts writes, but the source is not its standby"))
+		return false, conflict("the target's stream accepts writes, but the source is not its standby")
 	case v.state == mirrorstatus.Promoted:
 		return true, nil
 	case !v.copies, v.state == mirrorstatus.Retrying:
@@ -200,7 +206,7 @@ func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64)
 		case previous.end >= goal:
 			return nil, errCaughtUp
 		case previous.isLast():
-			return nil, fmt.Errorf("%w: the source's log ends below its final offset %d", adminretry.ErrNotReady, goal)
+			return nil, transientError(fmt.Sprint("the source's log ends below its final offset ", goal))
 		}
 		return c.readAfter(ctx, previous, 0)
 	}, func(p *page) {

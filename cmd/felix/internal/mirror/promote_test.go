@@ -7,9 +7,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/keytable"
 )
 
 func TestPromotionIsRepeatableAfterEachRequest(t *testing.T) {
@@ -49,6 +51,33 @@ func TestMirrorsInBothDirectionsFollowPromotions(t *testing.T) {
 			back.await(mirrorstatus.Copying, "")
 			east, west, forward, back = west, east, back, forward
 		}
+	})
+}
+
+func TestForcedPromotionWarnsOfMissingKeys(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		name, m := nameOf("table"), west.mirrorOf(east)
+		table := keytable.New(t, name)
+		east.create(table.Spec("Durable", time.Hour))
+		table.Write(east.Client(), 100, "a", "b", "c", "d", "a")
+		table.AwaitCompacted(east.api, 0)
+		testkit.Must(t, m.Resync(t.Context(), name))
+		p, err := m.describePair(t.Context(), name)
+		testkit.Must(t, err)
+		var latest atomic.Pointer[pair]
+		latest.Store(&p)
+		c := m.newShardCopy(newLimits(), &latest, 0)
+		c.pageBytes = 1
+		testkit.Must(t, c.transfer(t.Context(), func(context.Context, *page) (*page, error) { return nil, errCaughtUp }, func(*page) {}))
+		for _, want := range []bool{true, false} {
+			plans, err := m.PreviewForce(t.Context(), name)
+			testkit.Must(t, err)
+			if got := strings.Join(plans[0].Effects, "; "); strings.Contains(got, "keys can be missing") != want {
+				t.Errorf("preview: got %q, want a warning: %t", got, want)
+			}
+			testkit.Must(t, m.Prepare(t.Context(), name))
+		}
+		table.Verify(west.api)
 	})
 }
 

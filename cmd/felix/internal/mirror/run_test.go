@@ -153,5 +153,11 @@ func TestStatusNeedsNoRunningMirror(t *testing.T) {
 				t.Errorf("status: got %+v, want %+v", got, want)
 			}
 		}
+		east.trim(5)
+		report, err := west.mirrorOf(east).Status(t.Context())
+		testkit.Must(t, err)
+		if got := report.Streams[0]; got.State != mirrorstatus.Stopped || got.LagRecords != 3 {
+			t.Errorf("status after a trim: got %+v, want Stopped with a lag of 3", got)
+		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -197,7 +196,7 @@ func (c *shardCopy) confirmEnd(ctx context.Context, end uint64, overtaken bool) 
 	}
 	actual, err := c.standbyEnd(ctx, c.limits.imports)
 	if err == nil && actual != end {
-		err = fmt.Errorf("%w: the end of the standby has moved", adminretry.ErrNotReady)
+		err = transientError("the end of the standby has moved")
 	}
 	return err
 }

@@ -108,3 +108,12 @@ func (m *Mirror) Standbys(ctx context.Context) ([]admin.Name, error) {
 	c := catalogs{target: listing{}.refresh(ctx, m.Target)}
 	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.target.streams[n].Mirror.Standby }), c.target.err
 }
+
+// Absent returns the names of the source's writable streams that the target lacks.
+func (m *Mirror) Absent(ctx context.Context) ([]admin.Name, error) {
+	c, err := m.list(ctx, catalogs{})
+	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
+		p := c.pair(n)
+		return p.dst != nil || p.src.Mirror.Standby
+	}), cmp.Or(err, wrap("source", c.source.err), wrap("target", c.target.err))
+}
