@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -88,7 +89,7 @@ func overriddenMirrorPod(b *v1alpha1.FelixBroker) (*corev1.PodTemplateSpec, []Pr
 
 // mirrorObjects returns the objects for spec.mirror and spec.mirrorAccess, except the Deployment.
 func mirrorObjects(b *v1alpha1.FelixBroker, f Facts) (objects []client.Object) {
-	if a := b.Spec.MirrorAccess; a != nil && len(a.SourceRanges) > 0 {
+	if ranges, _ := mirrorRanges(b); len(ranges) > 0 {
 		objects = append(objects, mirrorAccessService(b))
 	}
 	if b.Spec.Mirror == nil {
@@ -111,9 +112,22 @@ func mirrorAccessService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s.Spec.Ports = []corev1.ServicePort{tcpPort(PortNameAdmin, PortAdmin)}
 	setServiceType(s, v1alpha1.Listener{Type: cmp.Or(v1alpha1.ListenerType(a.Type), v1alpha1.ListenerLoadBalancer)})
 	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
-		s.Spec.LoadBalancerSourceRanges = slices.Clone(a.SourceRanges)
+		s.Spec.LoadBalancerSourceRanges, _ = mirrorRanges(b)
 	}
 	return s
+}
+
+// mirrorRanges returns the usable entries of spec.mirrorAccess.sourceRanges and the others. One invalid range would make
+// the API server reject the brokers' whole NetworkPolicy.
+func mirrorRanges(b *v1alpha1.FelixBroker) (valid, invalid []string) {
+	for _, text := range cmp.Or(b.Spec.MirrorAccess, &v1alpha1.MirrorAccess{}).SourceRanges {
+		if p, err := netip.ParsePrefix(text); err == nil && p == p.Masked() && !p.Addr().Is4In6() {
+			valid = append(valid, p.String())
+		} else {
+			invalid = append(invalid, text)
+		}
+	}
+	return valid, invalid
 }
 
 // mirrorPeers returns the mirrors that may connect to the admin port.
@@ -125,7 +139,8 @@ func mirrorPeers(b *v1alpha1.FelixBroker) (peers []networkingv1.NetworkPolicyPee
 	if a == nil {
 		return peers
 	}
-	for _, cidr := range a.SourceRanges {
+	ranges, _ := mirrorRanges(b)
+	for _, cidr := range ranges {
 		peers = append(peers, networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: cidr}})
 	}
 	anyMirror := MirrorSelector(b)

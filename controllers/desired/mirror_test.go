@@ -27,6 +27,14 @@ func TestMirrorPod(t *testing.T) {
 	}
 }
 
+func TestInvalidMirrorRangesExposeNothing(t *testing.T) {
+	b := broker()
+	b.Spec.MirrorAccess = &v1alpha1.MirrorAccess{SourceRanges: []string{"10.0.0/8", "10.0.0.0/33", "10.0.0.1/8"}}
+	if objects, peers, problems := mirrorObjects(b, Facts{}), mirrorPeers(b), unsupportedSettings(b); len(objects)+len(peers) > 0 || len(problems) != 1 {
+		t.Errorf("invalid ranges yield objects %v, peers %v and problems %v, want only one problem", objects, peers, problems)
+	}
+}
+
 func TestMirrorAccessOpensOnlyTheAdminPort(t *testing.T) {
 	b, ranges := broker(), []string{"192.0.2.0/24"}
 	b.Spec.MirrorAccess = &v1alpha1.MirrorAccess{SourceRanges: ranges, Namespaces: []string{"west"}}

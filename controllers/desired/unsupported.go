@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// unsupportedSettings returns a problem for each OIDC, delivery or Job setting that the CRD accepts but is not applied.
+// unsupportedSettings returns a problem for each OIDC, delivery, mirror or Job setting that the CRD accepts but is not applied.
 func unsupportedSettings(b *v1alpha1.FelixBroker) []Problem {
 	_, problems := oidcIssuers(b)
 	report := func(field, format string, args ...any) {
@@ -21,6 +21,9 @@ func unsupportedSettings(b *v1alpha1.FelixBroker) []Problem {
 	}
 	if size := v1alpha1.Bytes(s.Delivery.FanoutBatch.MaxBytes); size > maxBatchBytes {
 		report("delivery.fanoutBatch.maxBytes", "reduced to %d bytes so that a batch fits in one frame", maxBatchBytes)
+	}
+	if _, invalid := mirrorRanges(b); len(invalid) > 0 {
+		report("mirrorAccess.sourceRanges", "%q ignored: a range must be a network address and prefix length, such as 192.0.2.0/24", invalid)
 	}
 	return append(problems, jobProblems(b)...)
 }

@@ -13,7 +13,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 	// If the recorded owner has this FelixStream's namespace and name, this FelixStream is the recreated owner, because
 	// two objects with one name cannot coexist.
 	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
-	if !recreated && !isNewlyPromoted(s.actual) && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
+	if !recreated && !isNewlyPromoted(s) && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
 			name, describeOwner(owner))
 		return d
@@ -28,7 +28,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 		return d
 	}
 	change, _ := diffSpec(want, s.actual.Spec)
-	if isNewlyPromoted(s.actual) {
+	if isNewlyPromoted(s) {
 		change = admin.StreamChange{} // the next reconcile treats differences as drift
 	}
 	change.Owner = &self

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/status"
@@ -30,7 +32,11 @@ func decideStandby(s *snapshot, d decision) decision {
 	return d
 }
 
-// isNewlyPromoted reports whether a writable stream was created by a mirror and has not been adopted yet.
-func isNewlyPromoted(s *admin.Stream) bool {
-	return s.Mirror.Peer != "" && s.Spec.Owner == admin.Owner{}
+// isNewlyPromoted reports whether a writable stream without an owner is the standby that the FelixStream has observed
+// or waited for. Any other stream is subject to adoptionPolicy.
+func isNewlyPromoted(s *snapshot) bool {
+	ready := meta.FindStatusCondition(s.stream.Status.Conditions, v1alpha1.ConditionReady)
+	// A resync changes the incarnation, possibly between two reconciles.
+	expected := s.stream.Status.StreamID != "" || ready != nil && ready.Reason == v1alpha1.ReasonAwaitingMirror
+	return expected && s.actual.Mirror.Peer != "" && s.actual.Spec.Owner == admin.Owner{}
 }

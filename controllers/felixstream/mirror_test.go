@@ -48,6 +48,9 @@ func TestStandbyKeepsCopiedSettings(t *testing.T) {
 			t.Errorf("conditions of a standby = %+v, want Ready and not Reconciling", c)
 		}
 		s.actual.Mirror.Standby = false
+		if got := summarize(decide(&snapshot{stream: newStream(), broker: s.broker, actual: s.actual})); got.stopped != v1alpha1.ReasonAlreadyExists {
+			t.Errorf("decide for a FelixStream created after the promotion = %+v, want AlreadyExists", got)
+		}
 		if d := decide(s); d.change.Owner == nil || d.change.Retention != nil {
 			t.Errorf("change after the promotion = %+v, want only the owner", d.change)
 		}

@@ -106,8 +106,11 @@ func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
 	west.awaitStream(t, felixv1.ReasonAwaitingMirror)
 	var service corev1.Service
 	testkit.Must(t, kube.get(suiteCtx, namespace, "east-mirror-access", &service))
-	address := fmt.Sprintf("%s:%d", east.pods(t)["east-0"].Status.HostIP, service.Spec.Ports[0].NodePort)
-	for _, args := range [][]string{{"east", "--address", address}, {"west"}} {
+	viaNodes := []string{"east"}
+	for _, p := range east.pods(t) { // a node drops connections while its broker is not ready
+		viaNodes = append(viaNodes, fmt.Sprintf("--address=%s:%d", p.Status.HostIP, service.Spec.Ports[0].NodePort))
+	}
+	for _, args := range [][]string{viaNodes, {"west"}} {
 		var secret corev1.Secret
 		testkit.Must(t, yaml.Unmarshal([]byte(east.felix(t, append([]string{"mirror", "secret"}, args...))), &secret))
 		secret.Namespace = namespace
