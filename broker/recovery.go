@@ -97,6 +97,11 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 				continue
 			}
 			err := m.skipShardOffsets(ctx, e, shard)
+			if err == nil && m.hasLaterRole(e, shard) {
+				step := catalog.MirrorStep{Action: catalog.RecoverDemotion, Epoch: e.Mirror.Epoch}
+				r, proposeErr := m.cluster.Propose(ctx, catalog.UpdateStream{Name: e.Spec.Name, Change: catalog.Change{Mirror: &step}})
+				err = cmp.Or(proposeErr, r.Err)
+			}
 			if errors.Is(err, raft.ErrSealed) { // the stream was being deleted, but the recovered catalog lacks the deletion
 				if err = m.finishDeletion(ctx, e); err == nil {
 					break
@@ -116,6 +121,12 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 	return nil
 }
 
+// hasLaterRole reports whether a shard has applied a demotion that the recovered catalog lacks.
+func (m *member) hasLaterRole(e *catalog.Entry, shard int) bool {
+	s := m.b.streams.Status(backend.Key(e, shard)).Shard
+	return s != nil && s.Role().Epoch > e.Mirror.Epoch
+}
+
 // finishDeletion deletes a stream using estimated final offsets. The shards' own final offsets could be too low,
 // because the lost brokers may have recreated the stream and assigned later offsets.
 func (m *member) finishDeletion(ctx context.Context, e *catalog.Entry) error {
@@ -132,7 +143,7 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 	defer cancel()
 	log := m.b.log.With("stream", e.Spec.Name.String(), "shard", shard)
 	gap := func(end uint64) stream.Import {
-		if e.Mirror.Standby { // the mirror copies the lost records again
+		if e.Mirror.Standby || m.hasLaterRole(e, shard) { // the mirror copies the lost records again
 			return stream.Import{}
 		}
 		in := stream.Import{SkipTo: resumeOffset(end), TimeMicros: m.b.clock.Now().UnixMicro()}

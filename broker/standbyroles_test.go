@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -199,6 +200,48 @@ func TestDemotionIsRepeatableAndCanBeUndone(t *testing.T) {
 	}
 }
 
+func TestRestoredStandbyIsWritable(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: newCluster(t)}
+		s.core = s.c.AddStandalone("core", withHTTP).Start()
+		s.at = s.core
+		source := s.addSource("Durable")
+		source.publish("a")
+		s.createStandbyOf(source, "Durable")
+		s.copyFrom(source, 0)
+		s.restoreUpTo(1)
+		s.publish("b")
+		if got, _ := s.follow("from", "earliest", 2); got != "ab" {
+			t.Errorf("read the restored stream: got %q, want ab", got)
+		}
+	})
+}
+
+// recoverWithLostDemotion recovers a cluster of one broker whose shard has applied a demotion that its catalog lacks.
+func (s *httpSite) recoverWithLostDemotion() {
+	s.t.Helper()
+	st := s.core.Broker().Streams().Get(named("s").CatalogName())
+	_, err := st.Status(0).Shard.SetRole(s.t.Context(), stream.Role{Standby: true, Epoch: st.Entry.Mirror.Epoch + 1})
+	testkit.Must(s.t, err)
+	request := &broker.Recovery{Cluster: s.core.Broker().Cluster().State().Cluster(), Survivor: s.core.Name}
+	s.core.Stop()
+	s.core.Config.Cluster.Recover = request
+	s.core.Start()
+}
+
+func (s *httpSite) wantNoPromotionWithout(owner *simcluster.Node) {
+	s.t.Helper()
+	st := s.streamInfo()
+	owner.Stop()
+	_, err := s.core.Admin().PromoteStream(s.t.Context(), named("s"), admin.PromoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Force: true})
+	if got := s.streamInfo().Mirror; err == nil || got != st.Mirror {
+		s.t.Errorf("promote without the shard's owner: got %+v, %v; want an error and %+v", got, err, st.Mirror)
+	}
+	owner.Start()
+	s.c.AwaitInSync()
+}
+
 func TestStandbySurvivesAMoveAndAForcedRecovery(t *testing.T) {
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
@@ -215,6 +258,9 @@ func TestStandbySurvivesAMoveAndAForcedRecovery(t *testing.T) {
 					if s.copyFrom(source, 0); durability == "Durable" {
 						testkit.Must(t, z.Admin().PinShard(t.Context(), named("s"), 0, admin.PinRequest{To: owner.Name}))
 						testkit.Eventually(t, "the shard has moved", func() bool { k := s.streamInfo().Shards[0]; return k.Owner == owner.Name && k.Error == "" })
+						if owner != z {
+							s.wantNoPromotionWithout(owner)
+						}
 					}
 				}
 				z.Config.Cluster.Recover = &broker.Recovery{Cluster: z.Broker().Cluster().State().Cluster(), Survivor: "z"}
@@ -238,6 +284,10 @@ func TestStandbySurvivesAMoveAndAForcedRecovery(t *testing.T) {
 				if got, _ := s.follow("lastEventId", want, 1); got != "d" {
 					t.Errorf("read after the promotion: got %q, want d", got)
 				}
+				s.recoverWithLostDemotion()
+				s.wantReadOnly()
+				s.forcePromotion()
+				s.publish("e")
 			})
 		})
 	}

@@ -37,6 +37,8 @@ type Entry struct {
 	Mirror       Mirror
 	// Version rises with each update since format version 8 was finalized. A standby has the version of its source.
 	Version uint64
+	// DemotedShards is the shard count that a standby had at its demotion, or 0 if its shards may lack that fence.
+	DemotedShards uint32
 
 	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)
 	// starts at floor. Unless the stream was restored or mirrored, a shard starts above the offsets that it had in earlier

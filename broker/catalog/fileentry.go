@@ -72,6 +72,8 @@ type fileStream struct {
 	WasCompacted bool              `json:"was_compacted,omitempty"` // added in format version 8
 	Mirror       Mirror            `json:"mirror,omitzero"`         // added in format version 8
 	Version      uint64            `json:"version,omitempty"`       // added in format version 8
+
+	DemotedShards uint32 `json:"demoted_shards,omitempty"` // added in format version 8
 }
 
 type fileTombstone struct {
@@ -110,7 +112,7 @@ func entryToFile(e *Entry) fileStream {
 	return fileStream{
 		fileName: spec.fileName, fileSettings: spec.fileSettings,
 		Incarnation: e.Incarnation, Created: e.CreatedAt, RequestID: e.RequestID, Owner: e.Owner,
-		Floors: e.floors, Floor: e.floor, Reserved: e.Reserved, WasCompacted: e.wasCompacted, Mirror: e.Mirror, Version: e.Version,
+		Floors: e.floors, Floor: e.floor, Reserved: e.Reserved, WasCompacted: e.wasCompacted, Mirror: e.Mirror, Version: e.Version, DemotedShards: e.DemotedShards,
 		Places: e.Places, Deleting: e.Deleting, Ends: e.Ends, Restore: e.Restore, ShardHistory: e.ShardHistory, Epochs: e.Epochs,
 	}
 }
@@ -140,7 +142,7 @@ func entryFromFile(f fileStream) (*Entry, error) {
 	e := &Entry{
 		Spec: spec, Incarnation: f.Incarnation, CreatedAt: f.Created, RequestID: f.RequestID, Owner: f.Owner, Restore: f.Restore, Epochs: f.Epochs,
 		Reserved: f.Reserved, Places: f.Places, Deleting: f.Deleting, Ends: f.Ends, floors: f.Floors, floor: f.Floor, ShardHistory: f.ShardHistory,
-		wasCompacted: f.WasCompacted, Mirror: f.Mirror, Version: f.Version,
+		wasCompacted: f.WasCompacted, Mirror: f.Mirror, Version: f.Version, DemotedShards: f.DemotedShards,
 	}
 	return e.withShards(f.Shards), nil
 }

@@ -70,6 +70,8 @@ const (
 	BeginPromotion MirrorAction = "begin_promotion"
 	// FinishPromotion makes the stream writable. Shards that are added later begin at or above the step's Resume.
 	FinishPromotion MirrorAction = "finish_promotion"
+	// RecoverDemotion makes a stream a stopped standby, after a forced recovery has lost a demotion that a shard retains.
+	RecoverDemotion MirrorAction = "recover_demotion"
 )
 
 // MirrorStep changes a stream's role, or the settings of a standby. It fails with ErrConflict unless Epoch is current or
@@ -146,6 +148,8 @@ func (s *MirrorStep) apply(t *transition, existing *Entry, places []ShardPlace) 
 		err = fmt.Errorf("%w: its role has changed, and its mirror epoch is %d instead of %d", ErrConflict, m.Epoch, s.Epoch)
 	case s.Action == Demote:
 		err = s.demote(&e)
+	case s.Action == RecoverDemotion:
+		e.recoverDemotion()
 	case !m.Standby:
 		err = fmt.Errorf("%w: it is not a standby", ErrConflict)
 	case m.Promoting && s.Action == FinishPromotion:
@@ -184,6 +188,8 @@ func (s *MirrorStep) isRepeated(m Mirror) bool {
 		return recent && m.Demoted && m.Peer == s.Successor
 	case BeginPromotion:
 		return recent && m.Promoting || (s.Epoch+1 == m.Epoch || s.Epoch+2 == m.Epoch) && m.Peer != "" && !m.Standby
+	case RecoverDemotion:
+		return m.Standby
 	case FinishPromotion:
 		return s.Epoch+1 == m.Epoch && m.Peer != "" && !m.Standby
 	default:
@@ -206,13 +212,26 @@ func (s *MirrorStep) demote(e *Entry) error {
 		return fmt.Errorf("%w: shards are being added", ErrStale)
 	}
 	e.Mirror = Mirror{Standby: true, Demoted: true, Epoch: m.Epoch + 1, Origin: m.Origin, Peer: s.Successor, Turn: m.Turn + 1}
+	e.DemotedShards = e.Spec.Shards
 	return nil
+}
+
+func (e *Entry) recoverDemotion() {
+	m := e.Mirror
+	e.Mirror = Mirror{
+		Standby: true, Epoch: m.Epoch + lostChanges, Origin: m.Origin, Turn: m.Turn + 1,
+		Peer:    cmp.Or(m.Peer, e.Incarnation), // the successor is unknown
+		Stopped: "a forced recovery lost the demotion; resync if the other cluster's stream is writable, and otherwise promote by force",
+	}
+	if e.Epochs.Adding != nil {
+		e.Epochs = e.Epochs.ended()
+	}
 }
 
 func (s *MirrorStep) finishPromotion(e *Entry) {
 	m := e.Mirror
 	e.Mirror = Mirror{Epoch: m.Epoch + 1, Origin: m.Origin, Peer: m.Peer, Turn: m.Turn + 1, Forced: m.Forced}
-	if !m.Forced {
+	if e.DemotedShards = 0; !m.Forced {
 		return
 	}
 	if e.Version += lostChanges; e.Spec.HasLog() {

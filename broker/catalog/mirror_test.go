@@ -39,6 +39,7 @@ func TestMirrorCommandsRequireVersion8(t *testing.T) {
 		{Action: BeginPromotion, Epoch: 1, Force: true, Shards: 2},
 		{Action: FinishPromotion, Epoch: 2, Resume: 99},
 		{Action: Demote, Epoch: 3, Successor: incarnation(2)},
+		{Action: RecoverDemotion, Epoch: 3},
 	} {
 		commands = append(commands, UpdateStream{Name: name("s"), Change: Change{Mirror: step}})
 	}
@@ -84,6 +85,10 @@ func TestStandbyFollowsOnlyItsSource(t *testing.T) {
 			t.Fatalf("%s: got %+v, want version 3 of the source, with the first offsets 5 and 2", tc.what, e)
 		}
 	}
+	_, _, err := c.Create(StreamSpec{Name: name("demoted")}, "")
+	testkit.Must(t, err)
+	_, err = c.Update(name("demoted"), Change{Mirror: &MirrorStep{Action: Demote, Successor: incarnation(99)}})
+	testkit.Must(t, err)
 	goldenFile(t, "testdata/catalog-v9-mirror.json", cfg, c)
 }
 

@@ -64,7 +64,7 @@ func (s *Stream) setHandles(handles []stream.Place) {
 		tombstones = s.Entry.Spec.Compaction.TombstoneLifetime
 	}
 	role := s.Entry.Mirror
-	demoted := role.Demoted && s.Entry.Spec.HasLog()
+	demoted := s.Entry.DemotedShards == s.Entry.Spec.Shards && s.Entry.Spec.HasLog()
 	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.Demoted != demoted ||
 		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
 		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {

@@ -213,7 +213,6 @@ func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (r
 }
 
 func (s *Peers) registerFences(streams *registry.Registry) {
-	s.registerRoles(streams)
 	s.Transport.HandleCall(methodFence, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 		var req fenceRequest
 		if err := json.Unmarshal(body, &req); err != nil {

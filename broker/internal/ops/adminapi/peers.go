@@ -42,6 +42,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)
+	s.registerRoles(streams)
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
 	handleShardCall[markRequest](s, streams, methodMark)

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -133,10 +134,14 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 	if err != nil {
 		return admin.Stream{}, err
 	}
-	if m := e.Mirror; !req.Force && m.Standby && !m.Promoting && m.Stopped == "" && m.Epoch == req.Epoch {
-		err = a.checkCopied(ctx, e, req.NextOffsets)
-	} else if req.Epoch > m.Epoch { // the catalog could reach that epoch, and begin the promotion unchecked
+	switch m := e.Mirror; {
+	case req.Epoch > m.Epoch: // the catalog could reach that epoch, and begin the promotion unchecked
 		err = fatalError(admin.CodeConflict, "the mirror epoch of stream %s is %d instead of %d", name, m.Epoch, req.Epoch)
+	case req.Epoch < m.Epoch || !m.Standby || m.Promoting: // the catalog tells a repeated request from a stale one
+	case req.Force:
+		err = a.checkAvailable(ctx, e)
+	case m.Stopped == "":
+		err = a.checkCopied(ctx, e, req.NextOffsets)
 	}
 	if err != nil {
 		return admin.Stream{}, err
@@ -152,6 +157,17 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 		return admin.Stream{}, roleChangingError(e)
 	}
 	return a.view(ctx, s), nil
+}
+
+// checkAvailable returns an error if a shard would keep a forced promotion from completing.
+func (a Backups) checkAvailable(ctx context.Context, e *catalog.Entry) error {
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
+	defer cancel()
+	_, err := a.stepShards(ctx, e, roleAdopt, 0)
+	if cause, ok := errors.AsType[*admin.Error](err); ok {
+		cause.Message += "; the promotion has not begun: make the shard available, or abandon a Durable shard by removing its broker by force"
+	}
+	return err
 }
 
 // checkCopied returns an error unless a standby has all records and state of a source with the given next offsets.

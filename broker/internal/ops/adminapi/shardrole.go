@@ -23,9 +23,9 @@ const methodRole = "shard.role.v1"
 type roleStep string
 
 const (
-	roleCheck       roleStep = "check"        // fail if the shard is unavailable
+	roleAdopt       roleStep = "adopt"        // apply the catalog's role, as every step does
+	roleCheck       roleStep = "check"        // fail if the shard is lost
 	roleCheckCopied roleStep = "check_copied" // also fail if it lacks state of its source
-	roleAdopt       roleStep = "adopt"        // apply the catalog's role
 	roleFence       roleStep = "fence"        // also fail unless the shard is then a standby in Epoch
 	roleOpen        roleStep = "open"         // skip to Offset, and become writable in the epoch after Epoch
 )
@@ -110,8 +110,7 @@ func (req *roleRequest) apply(ctx context.Context, e *catalog.Entry, s *backend.
 		return 0, err
 	}
 	switch req.Step {
-	case roleAdopt:
-	case roleCheck:
+	case roleAdopt, roleCheck:
 		err = s.ConfirmMark(ctx)
 	case roleCheckCopied:
 		err = req.checkState(ctx, s)

@@ -40,6 +40,9 @@ func TestProducerAndConsumerMoveToAStandby(t *testing.T) {
 		to, err = target.PromoteStream(ctx, name, admin.PromoteRequest{Incarnation: to.Incarnation, Epoch: to.Mirror.Epoch, Force: true})
 		testkit.Must(t, err)
 		equal(t, "offset of a retry after the promotion", moved.produce("orders", first, nil), 0)
+		_, err = source.UpdateStandby(ctx, name, admin.StandbyUpdate{Incarnation: from.Incarnation, Epoch: 1, Spec: &to.Spec, SourceVersion: to.Version})
+		testkit.Must(t, err)
+		equal(t, "offset of a retry at the following source", old.produce("orders", first, nil), 0)
 		equal(t, "offset of the next batch", moved.produce("orders", second, nil), int64(to.Shards[0].NextOffset))
 	})
 }

@@ -27,6 +27,7 @@ type streamCopy struct {
 	notes   streamNotes
 	copies  []*shardCopy
 	deleted atomic.Bool
+	standby bool
 }
 
 // copyStreams copies the streams and records them in m. It omits those that are deleted meanwhile.
@@ -109,6 +110,9 @@ func (c *backupRun) eachShard(ctx context.Context, pass func(*shardCopy, context
 					s.deleted.Store(true)
 					return nil
 				}
+				if s.standby && errors.Is(err, errBehindCompaction) {
+					err = errors.New("the standby lacks keys until it has caught up with its compacted source; check 'felix mirror status' or use --exclude")
+				}
 				if _, rejected := errors.AsType[*admin.Error](err); rejected {
 					err = fmt.Errorf("%w; to back up the other streams, use --exclude", err)
 				}
@@ -147,6 +151,7 @@ func (c *backupRun) addStreams(streams []admin.Stream) {
 			continue
 		}
 		s.Spec, s.notes.Created, s.notes.FirstOffset, s.notes.ShardHistory = st.Spec, st.CreatedAt, st.FirstOffset, st.ShardHistory
+		s.standby = st.Mirror.Standby
 		s.notes.LargestShardBytes = max(s.notes.LargestShardBytes, largestShardBytes(st))
 		for j := range st.Shards {
 			s.Highest = max(s.Highest, st.Shards[j].NextOffset)

@@ -117,8 +117,10 @@ func (w *shardCopy) copyWithSnapshot(ctx context.Context) error {
 			return w.appendState(ctx, u)
 		}
 	}
-	return errors.New("compaction removes records faster than the backup copies them; raise the minimum lag or use --exclude")
+	return errBehindCompaction
 }
+
+var errBehindCompaction = errors.New("compaction removes records faster than the backup copies them; raise the minimum lag or use --exclude")
 
 // appendState closes an upload, and adds its pages and those of the groups to the result.
 func (w *shardCopy) appendState(ctx context.Context, u *stateUpload) error {
