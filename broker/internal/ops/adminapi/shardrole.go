@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
-	"felix.dev/felix/broker/internal/state/statecopy"
+	"felix.dev/felix/broker/internal/lifecycle/statecopy"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/shardplan"
 )

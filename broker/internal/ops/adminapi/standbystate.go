@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
-	"felix.dev/felix/broker/internal/state/statecopy"
+	"felix.dev/felix/broker/internal/lifecycle/statecopy"
 )
 
 const (
