@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/sleep"
 )
 
 // shortRound is the duration of a round of copying after which little remains, so that writes pause only briefly.
@@ -56,6 +57,8 @@ func (m *Mirror) promote(ctx context.Context, name admin.Name, switchRoles bool)
 	}
 	if err != nil && w.demoted {
 		err = fmt.Errorf("%w; the source may already reject writes, so repeat the command, or use --force in one cluster", err)
+	} else if err != nil && switchRoles {
+		err = fmt.Errorf("%w; this attempt did not demote the source", err)
 	}
 	return wrap("promote "+name.String(), err)
 }
@@ -65,16 +68,13 @@ const maxConflicts = 10
 
 // retry repeats an attempt that begins by describing its streams.
 func retry(ctx context.Context, attempt func(context.Context) error) error {
-	conflicts := 0
-	_, err := adminretry.Do(ctx, func(ctx context.Context) (struct{}, error) {
-		err := attempt(ctx)
-		if hasCode(err, admin.CodeConflict) && conflicts < maxConflicts {
-			conflicts++
-			err = transientError(err.Error())
+	delay := sleep.Doubling(50*time.Millisecond, 2*time.Second)
+	for conflicts := 0; ; conflicts++ {
+		_, err := adminretry.Do(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, attempt(ctx) })
+		if !hasCode(err, admin.CodeConflict) || adminretry.IsTransient(err) || conflicts == maxConflicts || sleep.For(ctx, delay.NextBackOff()) != nil {
+			return err
 		}
-		return struct{}{}, err
-	})
-	return err
+	}
 }
 
 // transientError is a message that adminretry retries.
