@@ -19,21 +19,52 @@ func afterOverlap(log backend.Archive, page []seglog.Record, end uint64) ([]segl
 		return page, nil
 	}
 	offset := min(end, page[len(page)-1].Next()) - 1
-	page = page[slices.IndexFunc(page, func(r seglog.Record) bool { return offset < r.Next() }):]
-	same, err := logAgrees(log, &page[0], offset)
+	last := slices.IndexFunc(page, func(r seglog.Record) bool { return offset < r.Next() })
+	same, err := logAgrees(log, &page[last], offset)
+	if errors.Is(err, errCompacted) {
+		same, err = retainedEventAgrees(log, page[:last+1], offset)
+	}
 	if err != nil {
 		return nil, err
 	}
-	rest, err := seglog.RecordsFrom(slices.Clone(page), end)
+	rest, err := seglog.RecordsFrom(slices.Clone(page[last:]), end)
 	if !same || len(rest) > 0 && rest[0].Base != end { // a gap cannot be split
-		diverged := fatalError(admin.CodeConflict, "the source and the standby have different records at offset %d", offset)
+		diverged := fatalError(admin.CodeConflict, "the source and the standby have different records at or below offset %d", offset)
 		diverged.Detail = &admin.Detail{Reason: admin.ReasonDiverged}
 		return nil, diverged
 	}
 	return rest, err
 }
 
-// logAgrees reports whether log and r can stem from the same history at an offset of r. A removed record agrees.
+// maxOverlapReads limits the search for an event that compaction has left in both logs.
+const maxOverlapReads = 256
+
+var errCompacted = errors.New("compaction has removed the record from one of the logs")
+
+// retainedEventAgrees compares the newest event below end that both page and log retain. It reports true if it finds none.
+func retainedEventAgrees(log backend.Archive, page []seglog.Record, end uint64) (bool, error) {
+	reads := 0
+	for _, r := range slices.Backward(page) {
+		for offset := min(end, r.Next()); offset > r.Base && reads < maxOverlapReads; {
+			offset--
+			part, err := r.PartAt(offset)
+			if err != nil {
+				return false, err
+			}
+			if part.Kind != seglog.KindEvents {
+				offset = min(offset, part.Base)
+				continue
+			}
+			reads++
+			if same, err := logAgrees(log, &r, offset); !errors.Is(err, errCompacted) {
+				return same, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// logAgrees reports whether log and r can stem from the same history at an offset of r. A trimmed record agrees.
 func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, error) {
 	stored, _, err := log.StoredRecords(offset, 1)
 	if _, removed := errors.AsType[*seglog.TooOldError](err); removed || err == nil && len(stored) > 0 && stored[0].Base > offset {
@@ -53,7 +84,7 @@ func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, erro
 	case a.Kind == seglog.KindGap || b.Kind == seglog.KindGap:
 		return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count, nil
 	case a.Kind == seglog.KindCompacted || b.Kind == seglog.KindCompacted:
-		return true, nil
+		return false, errCompacted
 	case a.Kind != b.Kind || a.TimeMicros != b.TimeMicros:
 		return false, nil
 	case a.Kind != seglog.KindEvents:

@@ -38,6 +38,8 @@ type page struct {
 	space      *reservation
 	start, end uint64    // the standby's end before and after the import
 	completeAt time.Time // after the import, the standby has every record from before this time
+
+	beginsCompacted bool
 }
 
 func (p *page) release() {
@@ -74,7 +76,7 @@ func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *pa
 		}
 		return nil
 	})
-	p, err := c.read(readCtx, end, true, 0)
+	p, err := c.readFirst(readCtx, end)
 	for err == nil {
 		select {
 		case pages <- p:
@@ -116,19 +118,38 @@ func (c *shardCopy) importPage(ctx context.Context, p *page) error {
 // readAfter returns the page that follows previous. It waits up to wait for a new record.
 func (c *shardCopy) readAfter(ctx context.Context, previous *page, wait time.Duration) (*page, error) {
 	// A page makes no progress if the overlap and the next batch together exceed the largest page.
-	return c.read(ctx, previous.end, previous.isLast() || previous.end > previous.start, wait)
+	if !previous.isLast() && previous.end == previous.start {
+		return c.read(ctx, previous.end, 0, wait)
+	}
+	return c.read(ctx, previous.end, 1, wait)
 }
 
-// read returns the page that continues a standby from end, preceded by its last offset if overlap is set.
-func (c *shardCopy) read(ctx context.Context, end uint64, overlap bool, wait time.Duration) (_ *page, err error) {
+// readFirst returns the first page of a transfer. If compaction may have removed the overlap, the standby first compares
+// earlier records, so that it detects a source that was rolled back.
+func (c *shardCopy) readFirst(ctx context.Context, end uint64) (*page, error) {
+	p, err := c.read(ctx, end, 1, 0)
+	if err != nil || end <= p.OldestOffset || !p.beginsCompacted {
+		return p, err
+	}
+	p.release()
+	for overlap := uint64(1 << 16); ; overlap >>= 4 {
+		if p, err = c.read(ctx, end, overlap, 0); err != nil || p.end > end || overlap == 1 {
+			return p, err
+		}
+		err = c.importPage(ctx, p) // has no new record
+		if p.release(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// read returns the page that continues a standby from end, preceded by up to overlap of its offsets.
+func (c *shardCopy) read(ctx context.Context, end, overlap uint64, wait time.Duration) (_ *page, err error) {
 	space, err := c.limits.reserve(ctx, c.pageBytes)
 	if err != nil {
 		return nil, err
 	}
-	ref, from := c.src, end
-	if overlap && end > 0 {
-		from--
-	}
+	ref, from := c.src, end-min(end, overlap)
 	if ref.MaxBytes = space.pageBytes; wait > 0 {
 		ref.Wait, ref.WaitFor = wait, end
 	}
@@ -153,7 +174,7 @@ func (c *shardCopy) read(ctx context.Context, end uint64, overlap bool, wait tim
 		return nil, wrap("read the source", err)
 	}
 	if n := len(records); n > 0 {
-		p.end = max(end, records[n-1].Next())
+		p.end, p.beginsCompacted = max(end, records[n-1].Next()), logpage.IsCompacted(records[0])
 		if written := time.UnixMicro(records[n-1].TimeMicros); !p.isLast() && written.Before(began) {
 			p.completeAt = written
 		}
