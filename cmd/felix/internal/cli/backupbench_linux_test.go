@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -21,20 +22,24 @@ import (
 )
 
 var (
-	backupSizes   = flag.String("backup-mib", "8", "comma-separated stream sizes for BenchmarkBackup, in MiB")
+	backupSizes   = flag.String("backup-mib", "8", "comma-separated stream sizes for BenchmarkBackup and BenchmarkMirrorCatchUp, in MiB")
 	backupBrokers = flag.Int("backup-brokers", 3, "cluster size for BenchmarkBackup")
+	benchBinary   = flag.String("felix", "", "absolute path of the binary that benchmarks run; defaults to the test binary")
 )
 
 // BenchmarkBackup backs up and restores a Quorum stream of 1 KiB records. Brokers and commands
 // are separate processes, so that their peak memory can be measured.
-func BenchmarkBackup(b *testing.B) {
+func BenchmarkBackup(b *testing.B) { measureSizes(b, measureBackup) }
+
+func measureSizes(b *testing.B, measure func(b *testing.B, mib int)) {
+	b.Helper()
 	b.Setenv("GOGC", "100") // the brokers must not inherit a setting meant for the compiler
 	for size := range strings.SplitSeq(*backupSizes, ",") {
 		mib, err := strconv.Atoi(size)
 		testkit.Must(b, err)
 		b.Run(size+"MiB", func(b *testing.B) {
 			for b.Loop() {
-				measureBackup(b, mib)
+				measure(b, mib)
 			}
 		})
 	}
@@ -42,7 +47,7 @@ func BenchmarkBackup(b *testing.B) {
 
 func felixBinary(b *testing.B) string {
 	b.Helper()
-	binary, err := exec.LookPath("felix") // installed by TestMain
+	binary, err := exec.LookPath(cmp.Or(*benchBinary, "felix")) // installed by TestMain
 	testkit.Must(b, err)
 	return binary
 }
@@ -61,21 +66,11 @@ func runMeasured(b *testing.B, contextFile string, stdin io.Reader, args ...stri
 	return stdout, usage.Maxrss
 }
 
-func measureBackup(b *testing.B, mib int) {
+// loadStream creates the Quorum stream "load" and fills it with 1 KiB records.
+func loadStream(b *testing.B, cluster *devcluster.Cluster, mib int) {
 	b.Helper()
-	cluster, err := devcluster.Prepare(b.Context(), devcluster.Config{Dir: b.TempDir(), Brokers: *backupBrokers, FreePorts: true, Binary: felixBinary(b)})
-	testkit.Must(b, err)
-	defer cluster.Kill()
-	start := func() {
-		testkit.Must(b, cluster.Start(b.Context()))
-		testkit.Must(b, cluster.Settled(b.Context()))
-	}
-	felix := func(stdin io.Reader, args ...string) (stdout []byte, peakKiB int64) {
-		return runMeasured(b, cluster.ContextFile, stdin, args...)
-	}
 	const shards = 4
-	start()
-	felix(nil, "stream", "create", "load", "--durability", "Quorum", "--shards", strconv.Itoa(shards))
+	runMeasured(b, cluster.ContextFile, nil, "stream", "create", "load", "--durability", "Quorum", "--shards", strconv.Itoa(shards))
 	block := strings.Repeat(strings.Repeat("x", 1024)+"\n", 1024/shards)
 	for shard, key := uint32(0), 0; shard < shards; key++ {
 		if wire.ShardOf([]byte(strconv.Itoa(key)), true, shards, wire.RoutingModulo) != shard {
@@ -85,16 +80,29 @@ func measureBackup(b *testing.B, mib int) {
 		for i := range input {
 			input[i] = strings.NewReader(block)
 		}
-		felix(io.MultiReader(input...), "pub", "load", "--idempotent", "--key", strconv.Itoa(key))
+		runMeasured(b, cluster.ContextFile, io.MultiReader(input...), "pub", "load", "--idempotent", "--key", strconv.Itoa(key))
 		shard++
 	}
+}
+
+func measureBackup(b *testing.B, mib int) {
+	b.Helper()
+	cluster, err := devcluster.Prepare(b.Context(), devcluster.Config{Dir: b.TempDir(), Brokers: *backupBrokers, FreePorts: true, Binary: felixBinary(b)})
+	testkit.Must(b, err)
+	defer cluster.Kill()
+	start := func() {
+		testkit.Must(b, cluster.Start(b.Context()))
+		testkit.Must(b, cluster.Settled(b.Context()))
+	}
+	start()
+	loadStream(b, cluster, mib)
 	testkit.Must(b, cluster.Stop(b.Context())) // a heap grown by the load would hide the backup's memory
 	start()
 
 	target := b.TempDir()
 	measure := func(name string, result any, args ...string) {
 		before, began := memoryKiB(b, cluster, "VmRSS"), time.Now()
-		stdout, peak := felix(nil, append(append([]string{"backup"}, args...), target, "-o", "json")...)
+		stdout, peak := runMeasured(b, cluster.ContextFile, nil, append(append([]string{"backup"}, args...), target, "-o", "json")...)
 		b.ReportMetric(time.Since(began).Seconds(), name+"-s")
 		b.ReportMetric(float64(peak)/1024, name+"-command-MiB")
 		growth := 0
@@ -120,11 +128,16 @@ func memoryKiB(b *testing.B, cluster *devcluster.Cluster, field string) []int {
 	b.Helper()
 	sizes := make([]int, len(cluster.Brokers))
 	for i, broker := range cluster.Brokers {
-		proc := fmt.Sprintf("/proc/%d/", broker.Pid())
-		_, value, _ := strings.Cut(string(testkit.ReadFile(b, proc+"status")), field+":")
-		_, err := fmt.Sscan(value, &sizes[i])
-		testkit.Must(b, err)
-		testkit.Must(b, os.WriteFile(proc+"clear_refs", []byte("5"), 0o600))
+		sizes[i] = statusKiB(b, broker.Pid(), field)
+		testkit.Must(b, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", broker.Pid()), []byte("5"), 0o600))
 	}
 	return sizes
+}
+
+func statusKiB(b *testing.B, pid int, field string) (size int) {
+	b.Helper()
+	_, value, _ := strings.Cut(string(testkit.ReadFile(b, fmt.Sprintf("/proc/%d/status", pid))), field+":")
+	_, err := fmt.Sscan(value, &size)
+	testkit.Must(b, err)
+	return size
 }
