@@ -94,7 +94,7 @@ test: ## Run the unit tests with the race detector, and the simulated clusters
 		$(SLOWEST) $(filter-out $(SLOWEST) $(NO_RACE),$(PACKAGES))
 
 .PHONY: sim
-sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a random first SEED; SIM=Growth adds shards, SIM=Storage compacts, SIM=Zones reads from followers)
+sim: ## Explore random faults in simulated clusters (SEEDS=100 of them, from a random first SEED; SIM=Growth adds shards, SIM=Storage compacts, SIM=Zones reads from followers, SIM=Mirror runs two clusters)
 	FELIX_SEED=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))) SIM_SEEDS=$(or $(SEEDS),100) RACE=0 TEST_FORMAT=$${TEST_FORMAT:-testname} \
 		hack/test.sh -count=1 -timeout 0 -run '^TestExplore$(SIM)$$' ./test/sim
 

@@ -22,7 +22,7 @@ make bin/felix
 for name; do
 	case $name in
 	test) step test 40 env RAPID_CHECKS="${RAPID_CHECKS:-1000}" make test ;;
-	sim) step sim 240 make sim sim-large SIM='(Growth|Storage|Zones)?' SEED="$FELIX_SEED" SEEDS="${SEEDS:-1000}" ;;
+	sim) step sim 240 make sim sim-large SIM='(Growth|Storage|Zones|Mirror)?' SEED="$FELIX_SEED" SEEDS="${SEEDS:-1000}" ;;
 	sim-bugs | sim-limits) step "$name" 60 make "$name" SEED="$FELIX_SEED" SEEDS=100 ;;
 	postgres) step postgres 25 make test-postgres ;;
 	clients) step clients 20 env FELIX_CLIENTS=latest make conformance ;;

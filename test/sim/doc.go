@@ -28,6 +28,11 @@
 // It cuts the power between the steps of a segment's replacement, and keeps replicas away beyond the tombstone lifetime.
 // A third of its runs start at format version 7 and finalize during a fault. See tableModel.
 //
+// TestExploreMirror runs two clusters, with mirror processes in both directions on a link that loses and delays requests.
+// Clients write to both. Each copy must be a prefix of one history, with no group beyond its end, and at most one may
+// accept writes. Promotions and resyncs are interrupted at successive requests. Sources are also recreated, restored,
+// rolled back, recovered, and trimmed or compacted beyond the standby. See mirrorHistory.
+//
 // # Failure limits
 //
 // Any number of brokers may crash, lose power, be partitioned or have a faulty disk. The schedule stays within the

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,6 +73,7 @@ func runSeeds(t *testing.T, count int, failed []uint64, explore func(*testing.T,
 // run is one simulation. Only the test's goroutine uses it.
 type run struct {
 	t      *testing.T
+	label  string // of the cluster, if the simulation has several
 	rand   *rand.Rand
 	c      *simcluster.Cluster
 	load   *workload
@@ -237,7 +239,7 @@ func (r *run) drawFrom(source *rand.Rand, f func()) {
 func (r *run) logf(format string, args ...any) {
 	r.t.Helper()
 	text := fmt.Sprintf(format, args...)
-	r.t.Log(timestamp(), text)
+	r.t.Log(strings.TrimSpace(timestamp()+" "+r.label), text)
 	r.c.Log.Info("SCHEDULE " + text)
 }
 

@@ -1,0 +1,56 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestMirrorDetectsARollbackBelowACompactedOverlap(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, ctx, name := simcluster.New(t, 1), t.Context(), adminName(tableStream)
+		source := c.AddStandalone("source", func(c *broker.Config) { c.Tuning.CompactionInterval = time.Second }).Start()
+		mirror := &backuptest.Mirror{Source: source.Admin(), Target: c.AddStandalone("target").Start().Admin()}
+		_, _, err := mirror.Source.CreateStream(ctx, admin.StreamSpec{
+			Name: name, Durability: "Durable", Compaction: admin.Compaction{Enabled: true, MaxLag: admin.Duration(time.Second)},
+		}, "")
+		testkit.Must(t, err)
+		publish := func(keys ...string) *client.Client {
+			publisher := source.Client()
+			for _, key := range keys {
+				_, err := publisher.Publish(ctx, clientName(tableStream), client.Message{Key: []byte(key), Payload: []byte("v")})
+				testkit.Must(t, err)
+			}
+			return publisher
+		}
+		publish("shared")
+		volume := source.SnapshotVolume()
+		publish("lost", "also lost")
+		testkit.Must(t, mirror.Resync(ctx, name))
+		testkit.Must(t, mirror.Prepare(ctx, name))
+
+		source.RestoreVolume(volume)
+		source.Start()
+		reader := publish("cold", "hot", "hot", "last")
+		testkit.Retry(t, "offset 2 is compacted", time.Second, func(ctx context.Context) error {
+			events, _, err := reader.Read(ctx, clientName(tableStream), client.ReadConfig{From: 2})
+			if err == nil && events[0].Offset != 3 {
+				err = fmt.Errorf("read from offset 2: got offset %d, want 3", events[0].Offset)
+			}
+			return err
+		})
+		if err := mirror.Prepare(ctx, name); err == nil || !strings.Contains(err.Error(), "different records") {
+			t.Errorf("copy the source after its rollback: got %v, want an error about different records", err)
+		}
+	})
+}
