@@ -110,7 +110,7 @@ func decideWritable(p pair) verdict {
 
 func decideStandby(p pair) verdict {
 	if p.src == nil {
-		return idle(mirrorstatus.Stopped, "the source was deleted, or its token cannot see it; delete the standby, or make it writable with 'felix mirror promote --force'")
+		return idle(mirrorstatus.Stopped, "the source was deleted, or its token cannot see it; check --source first, then delete the standby or make it writable with 'felix mirror promote --force'")
 	}
 	stop := func(cause string) verdict { return idle(mirrorstatus.Stopped, cause+resyncOrForce) }
 	switch src, dst := p.src.Mirror, p.dst.Mirror; {

@@ -47,9 +47,10 @@ func (m *Mirror) promote(ctx context.Context, name admin.Name, switchRoles bool)
 	// A promotion that has begun in the target needs no source. Otherwise a lost source is reported without retries.
 	dst, err := describe(ctx, m.Target, name)
 	if err == nil && (dst == nil || !dst.Mirror.Promoting) {
-		if _, err = describe(ctx, m.Source, name); err != nil {
-			err = fmt.Errorf("source: %w; if the source is lost, use --force", err)
+		if _, err = describe(ctx, m.Source, name); adminretry.IsTransient(err) {
+			err = fmt.Errorf("%w; if the source is lost, use --force", err)
 		}
+		err = wrap("source", err)
 	}
 	for again := err == nil; again; {
 		err = retry(ctx, func(ctx context.Context) error { return w.attempt(ctx, switchRoles) })
