@@ -116,6 +116,21 @@ func TestRolledBackSettingsPreventPromotion(t *testing.T) {
 	})
 }
 
+func TestRolledBackStandbyOfIdleSourceIsRefilled(t *testing.T) {
+	withRegions(t, func(_ *testing.T, east, west *region) {
+		west.follow(east)
+		west.awaitRecordsOf(east)
+		volume := west.SnapshotVolume()
+		east.publish("d")
+		west.awaitRecordsOf(east)
+		time.Sleep(time.Second)
+		west.Kill()
+		west.RestoreVolume(volume)
+		west.Start()
+		west.awaitRecordsOf(east)
+	})
+}
+
 func TestFirstCopyIsNotOvertaken(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
 		testkit.Must(t, west.mirrorOf(east).Resync(t.Context(), ordersName))

@@ -113,6 +113,11 @@ func (f *shardFollower) next(ctx context.Context, previous *page) (*page, error)
 	if !previous.isLast() {
 		return f.readAfter(ctx, previous, 0)
 	}
+	if previous.end == previous.start {
+		if err := f.checkStandby(ctx); err != nil {
+			return nil, err
+		}
+	}
 	pause := idleInterval
 	if time.Since(f.activeAt) < activeTime || f.limits.shards.Load() <= maxPolls {
 		pause = activeInterval
@@ -129,6 +134,20 @@ func (f *shardFollower) next(ctx context.Context, previous *page) (*page, error)
 	}
 	// The shortest wait omits the overlap unless there are new records.
 	return f.readAfter(ctx, previous, time.Millisecond)
+}
+
+// checkStandby returns an error if the standby has lost imported records. On an idle shard, no import reveals that.
+func (f *shardFollower) checkStandby(ctx context.Context) error {
+	last := f.imported.Load()
+	if listed, known := shardOf(f.latest.Load().dst, int(f.dst.Shard)); last == nil || !known || listed.NextOffset >= last.end {
+		return nil
+	}
+	end, err := f.standbyEnd(ctx, f.limits.imports)
+	if err == nil && end < last.end {
+		f.completeMicros.Store(0)
+		return transientError("the standby has lost records")
+	}
+	return err
 }
 
 func (f *shardFollower) noteImport(p *page) {
