@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"testing"
 	"time"
@@ -77,8 +78,8 @@ func TestMirrorFailover(t *testing.T) {
 	east.felix(t, []string{"pub", east.stream, "back", "--account", "load"})
 }
 
-// mirroredPair creates two FelixBrokers that mirror each other and declare the same stream. West reaches east through a
-// node port, as it would from another Kubernetes cluster.
+// mirroredPair creates two FelixBrokers that mirror each other and declare the same stream. West reaches east at an
+// address that east's certificate lacks, as it would from another Kubernetes cluster.
 func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
 	t.Helper()
 	east, west = &broker{namespace: namespace, name: "east", stream: "east"}, &broker{namespace: namespace, name: "west", stream: "west"}
@@ -106,11 +107,9 @@ func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
 	west.awaitStream(t, felixv1.ReasonAwaitingMirror)
 	var service corev1.Service
 	testkit.Must(t, kube.get(suiteCtx, namespace, "east-mirror-access", &service))
-	viaNodes := []string{"east"}
-	for _, p := range east.pods(t) { // a node drops connections while its broker is not ready
-		viaNodes = append(viaNodes, fmt.Sprintf("--address=%s:%d", p.Status.HostIP, service.Spec.Ports[0].NodePort))
-	}
-	for _, args := range [][]string{viaNodes, {"west"}} {
+	// Avoid the node port, because a pod's connections to that of another node can hang.
+	address := net.JoinHostPort(service.Spec.ClusterIP, "5001")
+	for _, args := range [][]string{{"east", "--address", address}, {"west"}} {
 		var secret corev1.Secret
 		testkit.Must(t, yaml.Unmarshal([]byte(east.felix(t, append([]string{"mirror", "secret"}, args...))), &secret))
 		secret.Namespace = namespace
