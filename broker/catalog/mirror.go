@@ -231,6 +231,9 @@ func (e *Entry) recoverDemotion() {
 func (s *MirrorStep) finishPromotion(e *Entry) {
 	m := e.Mirror
 	e.Mirror = Mirror{Epoch: m.Epoch + 1, Origin: m.Origin, Peer: m.Peer, Turn: m.Turn + 1, Forced: m.Forced}
+	if s.Resume > 0 && e.Spec.HasLog() {
+		e.floors, e.floor = e.FirstOffsets, max(s.Resume, (&tombstone{floors: e.floors, floor: e.floor}).highestFloor())
+	}
 	if e.DemotedShards = 0; !m.Forced {
 		return
 	}
@@ -238,7 +241,6 @@ func (s *MirrorStep) finishPromotion(e *Entry) {
 		// A subscriber that saw a seal in the source waits for a later epoch.
 		e.Epochs = e.Epochs.clearRouted(unroutedByPromotion)
 		e.Epochs.Ended += lostChanges
-		e.floors, e.floor = e.FirstOffsets, max(s.Resume, (&tombstone{floors: e.floors, floor: e.floor}).highestFloor())
 	}
 }
 

@@ -110,6 +110,21 @@ func TestStandbyIgnoresButRetainsTheTombstone(t *testing.T) {
 	}
 }
 
+func TestShardsAddedAfterAPlannedPromotionSkipLostOffsets(t *testing.T) {
+	st, r := emptyStandalone(t).Apply(0, createStandby(incarnation(2)), epoch)
+	for _, change := range []Change{
+		{Mirror: &MirrorStep{Action: BeginPromotion, Epoch: 1, Shards: 1}},
+		{Mirror: &MirrorStep{Action: FinishPromotion, Epoch: 2, Resume: 99}},
+		{Shards: new(uint32(2))},
+	} {
+		st, r = st.Apply(0, UpdateStream{Name: name("s"), Change: change}, epoch)
+		testkit.Must(t, r.Err)
+	}
+	if got, want := r.Entry.FirstOffsets, []uint64{5, 99}; !slices.Equal(got, want) {
+		t.Errorf("add a shard: got first offsets %v, want %v", got, want)
+	}
+}
+
 // Every step that was valid at some time can arrive late, and more than once.
 func TestStaleStepsNeverMakeBothStreamsWritable(t *testing.T) {
 	empty := emptyStandalone(t)

@@ -198,6 +198,9 @@ func (a Backups) finishPromotion(ctx context.Context, e *catalog.Entry, highest 
 	if _, err := a.stepShards(ctx, e, roleOpen, resume); err != nil {
 		return nil, err
 	}
+	if end := slices.Max(append(ends, resume)); end >= seglog.MinGapEnd {
+		resume = end // an earlier gap may stand for whole shards, whose offsets added shards must not reuse
+	}
 	return a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.FinishPromotion, Epoch: e.Mirror.Epoch, Resume: resume})
 }
 
