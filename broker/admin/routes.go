@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -95,7 +96,8 @@ func (s *Server) wrap(h handler) http.Handler {
 			return
 		}
 		e := toError(err)
-		if e.Code == CodeInternal || e.Code == CodeStorage {
+		abandoned := errors.Is(err, context.Canceled) && r.Context().Err() != nil
+		if !abandoned && (e.Code == CodeInternal || e.Code == CodeStorage) {
 			s.cfg.Log.Error("admin request failed", "method", r.Method, "path", r.URL.Path, "remote", r.RemoteAddr, "error", err)
 		}
 		e.write(w)

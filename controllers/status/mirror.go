@@ -62,7 +62,7 @@ func mirrorStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.MirrorStatu
 func summarizeMirror(r *mirrorstatus.Report) v1alpha1.MirrorStatus {
 	s := v1alpha1.MirrorStatus{Unprotected: int32(len(r.Unprotected)), LagRecords: new(int64), LagSeconds: new(int64)}
 	for _, stream := range r.Streams {
-		if stream.State == mirrorstatus.Promoted {
+		if stream.State == mirrorstatus.Writable {
 			s.Promoted++
 			continue
 		}
@@ -111,7 +111,7 @@ func reportCondition(r *mirrorstatus.Report) conditionState {
 		return describe(func(s mirrorstatus.Stream) bool { return slices.Contains(states, s.State) })
 	}
 	lagging := describe(func(s mirrorstatus.Stream) bool {
-		return s.State != mirrorstatus.Promoted && s.LagSeconds > maxMirrorLag.Seconds()
+		return s.State != mirrorstatus.Writable && s.LagSeconds > maxMirrorLag.Seconds()
 	})
 	for _, p := range []struct{ reason, summary, detail string }{
 		{v1alpha1.ReasonMirrorStopped, "copying has stopped for ", in(mirrorstatus.Stopped)},

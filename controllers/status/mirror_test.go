@@ -22,7 +22,7 @@ func withMirror(b *v1alpha1.FelixBroker) { b.Spec.Mirror = &v1alpha1.Mirror{Sour
 func reportOf(state mirrorstatus.State, lag float64, reason string) *mirrorstatus.Report {
 	return &mirrorstatus.Report{Streams: []mirrorstatus.Stream{
 		{Name: "a/b/c", State: state, Reason: reason, LagSeconds: lag, LagRecords: uint64(lag)},
-		{Name: "a/b/d", State: mirrorstatus.Promoted, LagSeconds: 900},
+		{Name: "a/b/d", State: mirrorstatus.Writable, LagSeconds: 900},
 	}}
 }
 

@@ -10,7 +10,7 @@ const (
 	Retrying  State = "Retrying"  // copying is failing, and resumes automatically
 	Stopped   State = "Stopped"   // copying cannot continue without a user's decision
 	Promoting State = "Promoting" // a promotion has begun; if it was interrupted, it must be repeated
-	Promoted  State = "Promoted"  // the stream accepts writes in the target cluster
+	Writable  State = "Writable"  // the stream accepts writes in the target cluster
 	Standby   State = "Standby"   // the source was not consulted, so the lag is unknown
 )
 

@@ -23,6 +23,10 @@ func TestGoldenCompactionCalls(t *testing.T) {
 		`{"oldest":0,"next":0,"shards":1,"sealed_epoch":2,"bounds":{"oldest":3}}`: logResponse{
 			Shards: 1, SealedEpoch: 2, Bounds: admin.LogBounds{Oldest: 3},
 		},
+		`"shard.role.v1"`: methodRole,
+		`{"op":"",` + shard + `,"offset":2,"mirror_epoch":3,"step":"open"}`: roleRequest{
+			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2, Epoch: 3}, roleOpen,
+		},
 		`"shard.livekey.v1"`:                      methodLiveKey,
 		`{"op":"",` + shard + `,"keys":["aw=="]}`: liveKeyRequest{logRequest{Name: name, Incarnation: "i", Shard: 1}, [][]byte{[]byte("k")}},
 		`{"found":true,"key":"aw=="}`:             liveKeyResponse{Found: true, Key: []byte("k")},

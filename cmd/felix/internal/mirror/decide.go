@@ -66,14 +66,14 @@ func decideAlone(dst *admin.Stream) verdict {
 	case dst.Mirror.Standby:
 		return idle(mirrorstatus.Standby, "")
 	}
-	return idle(mirrorstatus.Promoted, "")
+	return idle(mirrorstatus.Writable, "")
 }
 
 func decide(p pair) verdict {
 	switch alone := decideAlone(p.dst); alone.state {
 	case mirrorstatus.Pending:
 		return decideMissing(p.src)
-	case mirrorstatus.Promoted:
+	case mirrorstatus.Writable:
 		return decideWritable(p)
 	case mirrorstatus.Standby:
 		return decideStandby(p)
@@ -97,15 +97,15 @@ func decideMissing(src *admin.Stream) verdict {
 func decideWritable(p pair) verdict {
 	switch {
 	case p.src == nil, p.src.Mirror.Standby:
-		return idle(mirrorstatus.Promoted, "")
+		return idle(mirrorstatus.Writable, "")
 	case !p.isRelated():
 		return idle(mirrorstatus.Stopped, "the target has an unrelated stream with this name; delete that stream to mirror the source")
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
 		return idle(mirrorstatus.Stopped, "both clusters accept writes after a forced promotion; 'felix mirror resync' replaces the target's stream")
 	case p.dst.Mirror.Forced:
-		return idle(mirrorstatus.Promoted, "the former source still accepts writes; run 'felix mirror resync' in its cluster")
+		return idle(mirrorstatus.Writable, "the former source still accepts writes; run 'felix mirror resync' in its cluster")
 	}
-	return idle(mirrorstatus.Promoted, "") // the source was listed before its demotion
+	return idle(mirrorstatus.Writable, "") // the source was listed before its demotion
 }
 
 func decideStandby(p pair) verdict {

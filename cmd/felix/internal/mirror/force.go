@@ -101,6 +101,8 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	switch {
 	case logShards(p.dst) == 0:
 		add("only its settings were copied")
+	case reachable && p.lagRecords() == 0:
+		add("no record is known to be missing, but later writes to the source are not copied")
 	case reachable:
 		add("it lacks at least %s of the source", term.Plural(p.lagRecords(), "record"))
 	default:

@@ -84,7 +84,7 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 		v = decideAlone(p.dst)
 	}
 	s := mirrorstatus.Stream{Name: name.String(), State: v.state, Reason: v.reason}
-	if v.state != mirrorstatus.Promoted && c.target.streams != nil {
+	if v.state != mirrorstatus.Writable && c.target.streams != nil {
 		s.LagRecords = p.lagRecords()
 	}
 	switch problem := p.unavailableShard(); {

@@ -122,13 +122,13 @@ func checkPromotion(p pair) (done bool, _ error) {
 	switch v := decide(p); {
 	case p.dst == nil:
 		return false, errNoStandby
-	case v.state == mirrorstatus.Stopped, v.state == mirrorstatus.Promoted && v.reason != "":
+	case v.state == mirrorstatus.Stopped, v.state == mirrorstatus.Writable && v.reason != "":
 		return false, errors.New(v.reason)
-	case v.state == mirrorstatus.Promoted && (p.src == nil || !p.isRelated()):
+	case v.state == mirrorstatus.Writable && (p.src == nil || !p.isRelated()):
 		return false, errors.New("the target's stream accepts writes and is not mirrored with the source")
-	case v.state == mirrorstatus.Promoted && (!p.src.Mirror.Standby || p.src.Mirror.Turn != p.dst.Mirror.Turn):
+	case v.state == mirrorstatus.Writable && (!p.src.Mirror.Standby || p.src.Mirror.Turn != p.dst.Mirror.Turn):
 		return false, conflict("the target's stream accepts writes, but the source is not its standby")
-	case v.state == mirrorstatus.Promoted:
+	case v.state == mirrorstatus.Writable:
 		return true, nil
 	case !v.copies, v.state == mirrorstatus.Retrying:
 		return false, conflict(v.reason)

@@ -47,7 +47,7 @@ func TestMirrorsInBothDirectionsFollowPromotions(t *testing.T) {
 			testkit.Must(t, west.mirrorOf(east).Promote(t.Context(), ordersName))
 			west.publish("d")
 			east.awaitRecordsOf(west)
-			forward.await(mirrorstatus.Promoted, "")
+			forward.await(mirrorstatus.Writable, "")
 			back.await(mirrorstatus.Copying, "")
 			east, west, forward, back = west, east, back, forward
 		}

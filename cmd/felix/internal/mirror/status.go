@@ -39,7 +39,7 @@ func (m *Mirror) measureLag(ctx context.Context, p pair, s *mirrorstatus.Stream)
 	var since time.Time
 	var err error
 	switch {
-	case s.State == mirrorstatus.Promoted:
+	case s.State == mirrorstatus.Writable:
 	case p.src == nil, s.State == mirrorstatus.Stopped:
 		since, err = m.newestRecord(ctx, p.dst)
 	default:

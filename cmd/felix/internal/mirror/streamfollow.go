@@ -49,7 +49,7 @@ func (f *streamFollower) run(ctx context.Context) {
 func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 	p := c.pair(f.name)
 	if v := decide(p); !v.copies {
-		if f.stop(); v.state == mirrorstatus.Promoted {
+		if f.stop(); v.state == mirrorstatus.Writable {
 			f.settledMicros.Store(c.target.at.UnixMicro())
 		}
 		return nil
@@ -140,7 +140,7 @@ func (f *streamFollower) amend(s *mirrorstatus.Stream) {
 		s.State, s.Reason = mirrorstatus.Retrying, err.Error()
 	}
 	lag := max(time.Since(f.completeAt()), 0)
-	if s.State != mirrorstatus.Promoted && (s.State != mirrorstatus.Copying || s.LagRecords > 0 || lag > graceTime) {
+	if s.State != mirrorstatus.Writable && (s.State != mirrorstatus.Copying || s.LagRecords > 0 || lag > graceTime) {
 		s.LagSeconds = lag.Round(time.Millisecond).Seconds()
 	}
 }
