@@ -76,7 +76,7 @@ type MirrorStatus struct {
 
 	// Number of mirrored streams that accept writes in this cluster.
 	// +optional
-	Promoted int32 `json:"promoted"`
+	Writable int32 `json:"writable"`
 
 	// Number of the source's streams and caches that are not fully copied. kubectl felix mirror status lists them.
 	// +optional

@@ -51,7 +51,7 @@ func mirrorStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.MirrorStatu
 		s = summarizeMirror(r)
 		s.UpdateTime = last.UpdateTime
 	}
-	onlyLag := s.Standby == last.Standby && s.Promoted == last.Promoted && s.Unprotected == last.Unprotected && s.LagRecords != nil && last.LagRecords != nil
+	onlyLag := s.Standby == last.Standby && s.Writable == last.Writable && s.Unprotected == last.Unprotected && s.LagRecords != nil && last.LagRecords != nil
 	if equality.Semantic.DeepEqual(&s, last) || onlyLag && o.Now.Sub(last.UpdateTime.Time).Abs() < lagWriteInterval {
 		return last
 	}
@@ -63,7 +63,7 @@ func summarizeMirror(r *mirrorstatus.Report) v1alpha1.MirrorStatus {
 	s := v1alpha1.MirrorStatus{Unprotected: int32(len(r.Unprotected)), LagRecords: new(int64), LagSeconds: new(int64)}
 	for _, stream := range r.Streams {
 		if stream.State == mirrorstatus.Writable {
-			s.Promoted++
+			s.Writable++
 			continue
 		}
 		s.Standby++

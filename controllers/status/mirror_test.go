@@ -67,7 +67,7 @@ func TestMirrorLagIsWrittenOnceAMinute(t *testing.T) {
 		}
 	}
 	failed := Mirror{Report: &mirrorstatus.Report{SourceError: "no such file"}}
-	if s := mirrorStatus(b, &Observation{Now: now.Add(time.Minute), Mirror: failed}); s.LagSeconds != nil || s.Standby != 1 || s.Promoted != 1 {
+	if s := mirrorStatus(b, &Observation{Now: now.Add(time.Minute), Mirror: failed}); s.LagSeconds != nil || s.Standby != 1 || s.Writable != 1 {
 		t.Errorf("status without a listing = %+v, want the last counts and no lag", s)
 	}
 }

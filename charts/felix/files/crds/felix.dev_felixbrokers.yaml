@@ -2739,11 +2739,6 @@ spec:
                       to be complete. Unset while the mirror does not report.
                     format: int64
                     type: integer
-                  promoted:
-                    description: Number of mirrored streams that accept writes in
-                      this cluster.
-                    format: int32
-                    type: integer
                   standby:
                     description: Number of streams that are, or are about to become,
                       standbys in this cluster.
@@ -2758,6 +2753,11 @@ spec:
                     description: Time at which these values last changed.
                     format: date-time
                     type: string
+                  writable:
+                    description: Number of mirrored streams that accept writes in
+                      this cluster.
+                    format: int32
+                    type: integer
                 type: object
               observedGeneration:
                 description: The metadata.generation that this status describes.

@@ -16,5 +16,5 @@ func printMirror(w io.Writer, s *v1alpha1.MirrorStatus) {
 	if s.LagRecords != nil && s.LagSeconds != nil {
 		lag = fmt.Sprintf("%d records, %d s", *s.LagRecords, *s.LagSeconds)
 	}
-	fmt.Fprintf(w, "mirror: %d standby, %d promoted, %d unprotected; lag %s\n", s.Standby, s.Promoted, s.Unprotected, lag)
+	fmt.Fprintf(w, "mirror: %d standby, %d writable, %d unprotected; lag %s\n", s.Standby, s.Writable, s.Unprotected, lag)
 }
