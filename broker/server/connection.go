@@ -12,7 +12,6 @@ import (
 
 	"felix.dev/felix/broker/internal/protocol/native"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/broker/udp"
 	"felix.dev/felix/internal/transport"
 )
 
@@ -39,7 +38,7 @@ type connection struct {
 	transport.Conn
 	srv      *Server
 	native   native.Conn
-	path     udp.PathWatch // detects a dead network path; used only by Server.watchPaths
+	path     clientPath // detects a dead network path; used only by Server.watchPaths
 	sessions sync.WaitGroup
 
 	authenticated    chan struct{}              // closed when the first stream has authenticated

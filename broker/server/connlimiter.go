@@ -107,6 +107,13 @@ func (l *connLimiter) verifyAddress(net.Addr) bool {
 	return l.total-l.established >= max(minVerifyHandshakes, l.max/verifyShare)
 }
 
+// inBurst reports whether many handshakes are in progress.
+func (l *connLimiter) inBurst() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total-l.established >= minBurst
+}
+
 // hasQUIC reports whether there is a QUIC connection.
 func (l *connLimiter) hasQUIC() bool {
 	l.mu.Lock()

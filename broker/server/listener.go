@@ -125,7 +125,7 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		},
 		VerifySourceAddress: limiter.verifyAddress,
 	}
-	listener, err := s.transport.Listen(tlsConfig(cfg, line), quicConfig(cfg, w))
+	listener, err := s.transport.Listen(tlsConfig(cfg, line), withBurstTimeout(quicConfig(cfg, w), limiter))
 	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("server: listen on %s: %w", cfg.Addr, err)
