@@ -45,8 +45,8 @@ type SubscribeConfig struct {
 	// NoReconnect disables retries and automatic resumption. After an interruption, Next returns a *LaggedError or a
 	// *LostError. The shard's leader serves such a subscription, regardless of Config.Zone.
 	NoReconnect bool
-	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s, or to
-	// ResumeForever if Config.Device is set.
+	// ResumeTimeout is how long Next tries to resume before it returns a *LostError. Defaults to 30s plus the broker's
+	// redial spread, or to ResumeForever if Config.Device is set.
 	ResumeTimeout time.Duration
 	// SkipLost resumes at the oldest retained record if retention has removed the resume position. Event.Gap reports
 	// the number of records missed. If SkipLost is false, Next returns a *CursorError. SkipLost also continues in a

@@ -29,8 +29,8 @@
 //   - A failed append to a shard log is retried until it succeeds. Meanwhile the replica is
 //     stalled, publishes are rejected and package quorum transfers leadership.
 //   - Repair discards a shard's corrupt data only after storing a complete copy of the
-//     records. Without space for that, a majority must have them, and without
-//     Config.StateDir, one other broker.
+//     records. Without space for that, two other brokers must have them and a trial fetch must
+//     succeed. Without Config.StateDir, one other broker suffices.
 //   - Every publish receives exactly one response, within the proposal timeout of package
 //     quorum.
 //

@@ -87,7 +87,7 @@ func (g *Group) repairOne(s *shard) error {
 }
 
 // repair fetches lost state and the records that the log lacks, or all records if the log is corrupt. It discards
-// no record until its replacement is stored or, without space for that, a majority has it.
+// no record until its replacement is stored or, without space for that, two peers have it and a trial fetch succeeds.
 // The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
 	err := s.repairCause()

@@ -10,7 +10,6 @@ import (
 const (
 	// minRedialSpread is the spread up to which all subscribers reconnect at once.
 	minRedialSpread = 500 * time.Millisecond
-	maxRedialSpread = time.Minute
 	// harmlessBacklog is the work that may queue up before handshakes time out and have to be repeated.
 	harmlessBacklog = 2500 * time.Millisecond
 )
@@ -46,7 +45,7 @@ func (p *probeSchedule) currentSpread() time.Duration {
 	if spread <= minRedialSpread {
 		return 0
 	}
-	return min(spread, maxRedialSpread).Round(time.Millisecond)
+	return min(spread, transport.MaxRedialSpread).Round(time.Millisecond)
 }
 
 // CountArrival implements httpapi.RedialPacer.

@@ -13,6 +13,9 @@ const ShutdownReason = "broker shutting down"
 
 const spreadPrefix = ShutdownReason + "; reconnect within "
 
+// MaxRedialSpread limits the spread that a broker announces and a client accepts.
+const MaxRedialSpread = time.Minute
+
 // ShutdownReasonWithSpread returns a close reason that replaces the client's redial spread.
 func ShutdownReasonWithSpread(spread time.Duration) string { return spreadPrefix + spread.String() }
 

@@ -10,16 +10,13 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// maxRedialSpread limits the spread that a broker can ask for.
-const maxRedialSpread = time.Minute
-
 // RedialSpread returns the time over which the broker wants its subscribers to reconnect after it has stopped.
 func (cn *Conn) RedialSpread() time.Duration {
 	spread, ok := transport.SpreadOfShutdown(cn.Err())
 	if !ok {
 		spread = cn.activity.snapshot().spread
 	}
-	return min(spread, maxRedialSpread)
+	return min(spread, transport.MaxRedialSpread)
 }
 
 // RedialDelay returns how long a subscriber should wait before it gets a connection to target. It has had no stream on
