@@ -69,7 +69,7 @@ func (s *Subscription) Filtered() bool { return s.keys != nil }
 
 // AddToPrefetch adds the memory that Direct and Advance use.
 func (s *Subscription) AddToPrefetch(l *prefetch.List) {
-	l.AddPath(s)
+	l.AddObject(s)
 	l.Add(s.queue.Load())
 	if s.keys != nil {
 		l.Add(s.keys, s.keys.feed.shape)

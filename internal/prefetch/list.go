@@ -1,15 +1,12 @@
 package prefetch
 
-import (
-	"reflect"
-	"unsafe"
-)
+import "reflect"
 
 const (
 	lineBytes = 64
 	// maxObjectBytes limits the prefetched part of an object.
 	maxObjectBytes = 1 << 10
-	// opaqueBytes is the size that is assumed for a channel, a closure or an object whose type is unknown.
+	// opaqueBytes is the size that is assumed for a channel or an object whose type is unknown.
 	opaqueBytes = 96
 )
 
@@ -34,33 +31,17 @@ func (l *List) Add(values ...any) {
 		if s, ok := v.(Source); ok {
 			s.AddToPrefetch(l)
 		} else {
-			l.AddPath(v)
+			l.AddObject(v)
 		}
 	}
 }
 
-// AddPath adds the object that v refers to, and every object on a path of field names from there. The fields may be
-// unexported, but must not be written concurrently. The path ends early at a nil value or a missing field, so a new
-// version of a library can only make the list less useful. A uintptr field counts as an address.
-func (l *List) AddPath(v any, fields ...string) {
-	at := reflect.ValueOf(v)
-	if v != nil && at.Kind() != reflect.Pointer { // the interface's data word points to the channel, closure or boxed value
-		l.addRange((*[2]uintptr)(unsafe.Pointer(&v))[1], opaqueBytes) //nolint:gosec // the address is never dereferenced
-	}
-	for {
-		if at.Kind() == reflect.Interface {
-			at = at.Elem()
-		}
-		if at.Kind() == reflect.Pointer {
-			l.addRange(at.Pointer(), at.Type().Elem().Size())
-			at = at.Elem()
-		} else if at.Kind() == reflect.Uintptr {
-			l.addRange(uintptr(at.Uint()), opaqueBytes)
-		}
-		if len(fields) == 0 || at.Kind() != reflect.Struct {
-			return
-		}
-		at, fields = at.FieldByName(fields[0]), fields[1:]
+// AddObject adds the object that a pointer or channel refers to, even if it is a Source. It ignores other values.
+func (l *List) AddObject(v any) {
+	if at := reflect.ValueOf(v); at.Kind() == reflect.Pointer {
+		l.addRange(at.Pointer(), at.Type().Elem().Size())
+	} else if at.Kind() == reflect.Chan {
+		l.addRange(at.Pointer(), opaqueBytes)
 	}
 }
 

@@ -6,13 +6,7 @@ import (
 	"testing"
 )
 
-type node struct {
-	next    *node
-	boxed   any
-	inner   struct{ address uintptr }
-	number  int
-	padding [200]byte
-}
+type node [240]byte
 
 func covers(l *List, pointer any) bool {
 	v := reflect.ValueOf(pointer)
@@ -30,24 +24,16 @@ func newNode() *node {
 	return heap[len(heap)-1]
 }
 
-func TestAddPathFollowsUnexportedFields(t *testing.T) {
-	first, second, third := newNode(), newNode(), newNode()
-	first.next, second.boxed, third.inner.address = second, third, 8 // an address that is not mapped
+func TestAddCoversPointersAndChannels(t *testing.T) {
 	var l List
-	l.AddPath(first, "next", "boxed", "inner", "address")
-	if l.Len() != 4 || !covers(&l, first) || !covers(&l, second) || !covers(&l, third) {
-		t.Errorf("the ranges %x do not cover the path", l.ranges)
+	n := newNode()
+	if l.Add(n, make(chan int)); l.Len() != 2 || !covers(&l, n) {
+		t.Errorf("Add: got the ranges %x, want two, of which one covers %p", l.ranges, n)
 	}
 	l.Load()
 }
 
-func TestAddPathEndsAtNilOrUnknownField(t *testing.T) {
-	for _, path := range [][]string{{"next", "next"}, {"boxed", "next"}, {"missing", "next"}, {"number", "next"}, {"inner", "address"}} {
-		var l List
-		if l.AddPath(newNode(), path...); l.Len() != 1 {
-			t.Errorf("%v: got %d objects, want 1", path, l.Len())
-		}
-	}
+func TestAddIgnoresValuesWithoutMemory(t *testing.T) {
 	var l List
 	if l.Add(nil, (*node)(nil), new(struct{})); l.Len() != 0 {
 		t.Errorf("got %d objects for values without memory", l.Len())

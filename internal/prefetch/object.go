@@ -1,6 +1,9 @@
 package prefetch
 
-import "unsafe"
+import (
+	"reflect"
+	"unsafe"
+)
 
 // Object starts loading the object that p points to, if p is not nil.
 func Object[T any](p *T) { loadRange(unsafe.Pointer(p), unsafe.Sizeof(*p)) } //nolint:gosec // the address is never dereferenced
@@ -14,5 +17,9 @@ func loadRange(p unsafe.Pointer, size uintptr) {
 	}
 }
 
-// Value starts loading the beginning of the object that v refers to.
-func Value(v any) { loadRange((*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1], opaqueBytes) } //nolint:gosec // the address is never dereferenced
+// Value starts loading the beginning of the object that v points to.
+func Value(v any) {
+	if at := reflect.ValueOf(v); at.Kind() == reflect.Pointer {
+		loadRange(at.UnsafePointer(), opaqueBytes)
+	}
+}

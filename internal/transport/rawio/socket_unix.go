@@ -70,11 +70,10 @@ func (w *Writer) TryWrite(p []byte) int {
 // AddToPrefetch adds the memory that TryWrite uses, apart from w itself. It may be called from any goroutine.
 func (w *Writer) AddToPrefetch(l *prefetch.List) {
 	if w.raw != nil {
-		l.Add(w.attempt)
 		if w.Queue != nil {
 			l.Add(w.Queue)
 		}
-		_ = w.raw.Control(func(uintptr) { l.AddPath(w.raw, "fd", "pfd", "pd", "runtimeCtx") }) // Control delays Close, which clears the last field
+		l.Add(w.raw)
 	}
 }
 

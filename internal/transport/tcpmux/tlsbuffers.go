@@ -14,7 +14,7 @@ import (
 // Go release could change their meaning. Without it, connections only use more memory and CPU time.
 var privateTLSAccess = isTestedGo(runtime.Version())
 
-// isTestedGo reports whether releaseReadBuffers and addWritePath have been checked against a Go version's crypto/tls.
+// isTestedGo reports whether releaseReadBuffers has been checked against a Go version's crypto/tls.
 func isTestedGo(version string) bool { return strings.HasPrefix(version, "go1.26.") }
 
 // readBufferOffsets locates the private buffers into which a tls.Conn reads records and handshake messages. They keep

@@ -5,7 +5,7 @@ import "felix.dev/felix/internal/prefetch"
 // AddToPrefetch adds the memory that TryWriteAll uses.
 func (s *shardWriter) AddToPrefetch(l *prefetch.List) {
 	w := s.out
-	l.AddPath(s)
+	l.AddObject(s)
 	l.Add(w, w.ctx, w.writeLock, w.sink)
 	if w.tryLock() { // the lock guards the cursor, and a hint is not worth a wait
 		l.Add(&w.cursor[s.index])
@@ -15,12 +15,12 @@ func (s *shardWriter) AddToPrefetch(l *prefetch.List) {
 
 // AddToPrefetch adds the memory that write uses.
 func (c *socketCall) AddToPrefetch(l *prefetch.List) {
-	l.AddPath(c)
+	l.AddObject(c)
 	l.Add(c.out)
 }
 
 // AddToPrefetch adds the memory that write uses.
 func (s *connSink) AddToPrefetch(l *prefetch.List) {
-	l.AddPath(s)
+	l.AddObject(s)
 	s.raw.PrefetchPush(l, s.conn)
 }

@@ -52,7 +52,7 @@ func (e *eventStream) Write(b []byte) (int, error) {
 
 // AddToPrefetch implements prefetch.Source.
 func (e *eventStream) AddToPrefetch(l *prefetch.List) {
-	l.AddPath(e)
+	l.AddObject(e)
 	l.Add(e.SendStream)
 }
 

@@ -49,7 +49,7 @@ func (w *Writer) Writable() bool { return w.raw.Writable() }
 
 // AddToPrefetch adds the memory that SendNow uses.
 func (w *Writer) AddToPrefetch(l *prefetch.List) {
-	l.AddPath(w)
+	l.AddObject(w)
 	w.raw.PrefetchPush(l, w.conn)
 }
 
