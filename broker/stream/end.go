@@ -56,7 +56,7 @@ type Moved struct {
 }
 
 // Stop asks the feeder to end the subscription. With EndDeleted, EndShutdown and EndMoved, the feeder first delivers
-// the committed records. Only the first call has an effect.
+// the committed records. Only the first call has an effect, except that a removal (see AtOnce) replaces EndMoved.
 func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
 // StopError returns the error passed to StopWithError if the subscription was stopped with reason, and otherwise nil.
@@ -69,17 +69,21 @@ func (s *Subscription) StopError(reason EndReason) *wire.ErrorMsg {
 
 // StopWithError is Stop with an error that the subscriber receives as its last frame.
 func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
-	s.stopOnce.Do(func() {
+	stop := func() {
 		s.stopError.Store(m)
 		s.stopReason.Store(uint32(reason))
 		s.cancelHistoryRead(reason)
 		if f := s.onStop.Load(); f != nil {
 			(*f)(reason)
 		}
-	})
+	}
+	s.stopOnce.Do(stop)
+	if reason.AtOnce() && s.Stopped() == EndMoved { // the subscriber would otherwise continue elsewhere
+		s.removeOnce.Do(stop)
+	}
 }
 
-// OnStop sets a function that the first Stop calls to interrupt the feeder. Call it before the feeder starts.
+// OnStop sets a function that Stop calls to interrupt the feeder. Call it before the feeder starts.
 func (s *Subscription) OnStop(f func(EndReason)) { s.onStop.Store(&f) }
 
 // AtOnce reports whether r ends a subscription without waiting for committed records or for a stalled write.

@@ -47,3 +47,20 @@ func TestStopRacesWithOnStop(t *testing.T) {
 		sub.Close()
 	}
 }
+
+func TestRemovalReplacesPendingRedirect(t *testing.T) {
+	s := openShard(t, Config{}, nil)
+	sub := subscribe(t, s, offered(1))
+	var interrupts []EndReason
+	sub.OnStop(func(r EndReason) { interrupts = append(interrupts, r) })
+	mustPublish(t, s, "a")
+	sub.Redirect(nil)
+	s.End(1)
+	sub.Stop(EndForbidden)
+	if got, _ := drain(t, sub); len(got) > 0 || sub.End().Reason != EndRemoved {
+		t.Errorf("read after the removal: got %v and end %v, want no records and %v", got, sub.End().Reason, EndRemoved)
+	}
+	if d := cmp.Diff([]EndReason{EndMoved, EndRemoved}, interrupts); d != "" {
+		t.Errorf("interrupts of the feeder (-want +got):\n%s", d)
+	}
+}

@@ -56,6 +56,7 @@ type Subscription struct {
 	writeStarted     atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
 
 	stopOnce   sync.Once
+	removeOnce sync.Once
 	stopReason atomic.Uint32 // the EndReason passed to Stop, or 0 before Stop
 	onStop     atomic.Pointer[func(EndReason)]
 	endOffset  atomic.Uint64 // offset at which delivery ends after Unlead; MaxUint64 until then
