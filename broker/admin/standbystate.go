@@ -24,8 +24,10 @@ type StateScope string
 const (
 	// ScopePositions selects the positions and settings of native and Kafka groups. The source must be writable.
 	ScopePositions StateScope = "positions"
-	// ScopeAll selects all state. The source must be demoted, and the standby must have all its records.
+	// ScopeAll selects all key-value state. The source must be demoted, and the standby must have all its records.
 	ScopeAll StateScope = "all"
+	// ScopeProducers selects the sequences of idempotent producers. It has the requirements of ScopeAll.
+	ScopeProducers StateScope = "producers"
 )
 
 // StateProgress is the progress of a copy of state to a standby.
@@ -66,8 +68,8 @@ func (s *Server) importStandbyState(w http.ResponseWriter, r *http.Request, shar
 		return err
 	}
 	scope := cmp.Or(StateScope(r.URL.Query().Get("scope")), ScopePositions)
-	if scope != ScopePositions && scope != ScopeAll {
-		return invalidRequest("scope %q: want %s or %s", scope, ScopePositions, ScopeAll)
+	if scope != ScopePositions && scope != ScopeAll && scope != ScopeProducers {
+		return invalidRequest("scope %q: want %s, %s or %s", scope, ScopePositions, ScopeAll, ScopeProducers)
 	}
 	return importPage(w, r, shard, func(ctx context.Context, shard ShardRef, page []byte) (StateProgress, error) {
 		return b.ImportStandbyState(ctx, shard, scope, page)

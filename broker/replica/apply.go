@@ -39,7 +39,7 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	switch kind := data[1]; kind {
 	case kindBatch:
 		return g.applyBatch(index, term, body)
-	case kindImport, kindAdopt, kindStandby:
+	case kindImport, kindAdopt, kindStandby, kindProducers:
 		return g.applyImport(index, kind, body)
 	case kindTrim:
 		trims, err := readTrims(body)

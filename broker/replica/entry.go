@@ -26,6 +26,7 @@ const (
 	kindImport    = 9
 	kindAdopt     = 10 // an import of compacted records that the leader already stores
 	kindStandby   = 11 // an import with an epoch or a recovery count
+	kindProducers = 12 // an import of idempotent producers
 
 	entryHeaderLen    = 2
 	batchHeaderLen    = entryHeaderLen + 8 + 4

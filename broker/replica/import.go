@@ -113,7 +113,7 @@ func (s *shard) applyImport(index uint64, in stream.Import) (stream.Result, erro
 	}
 	before, state := s.Mark(), s.Tables()
 	result, err := s.ApplyImport(in)
-	if s.Mark() > before || s.Tables() != state {
+	if s.Mark() > before || s.Tables() != state || len(in.Producers) > 0 && result.Err == nil {
 		s.applied.Store(index)
 	}
 	return result, err
@@ -123,6 +123,10 @@ func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
 	b, err := (&change{kindImport, Opening{Key: key}}).encode()
 	if err != nil {
 		return nil, err
+	}
+	if len(in.Producers) > 0 {
+		b[1] = kindProducers
+		return append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, in.Epoch), in.ProducersAt), in.Producers...), nil
 	}
 	b = binary.BigEndian.AppendUint64(b, in.SkipTo)
 	b = binary.BigEndian.AppendUint64(b, uint64(in.TimeMicros))
@@ -135,6 +139,11 @@ func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
 
 func readImport(kind byte, b []byte) (key ShardKey, in stream.Import, err error) {
 	r := newReader(b)
+	if kind == kindProducers {
+		key, in.Epoch, in.ProducersAt = r.key(), r.Fixed64(), r.Fixed64()
+		in.Producers, r.Rest = r.Rest, nil
+		return key, in, r.end("an import of producers")
+	}
 	key, in.SkipTo, in.TimeMicros = r.key(), r.Fixed64(), int64(r.Fixed64())
 	if kind == kindStandby {
 		in.Epoch, in.Recovery = r.Fixed64(), r.Fixed64()

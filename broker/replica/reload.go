@@ -112,7 +112,7 @@ func (s *shard) replay(index, term uint64, data []byte) error {
 		return nil
 	}
 	switch body := data[entryHeaderLen:]; data[1] {
-	case kindImport, kindAdopt, kindStandby:
+	case kindImport, kindAdopt, kindStandby, kindProducers:
 		key, in, err := readImport(data[1], body)
 		if err == nil && key == s.key {
 			_, err = s.applyImport(index, in)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -14,6 +15,20 @@ import (
 func standbyImport(epoch, base uint64) stream.Import {
 	frame := wire.AppendOffsetFrame(nil, base, region("copied"))
 	return stream.Import{Epoch: epoch, Records: []seglog.Record{{Kind: seglog.KindEvents, Base: base, Count: 1, TimeMicros: 1, Frame: frame}}}
+}
+
+// producersImport has a producer that standbyImport's records lack.
+func producersImport(epoch, end uint64) stream.Import {
+	state, r := stream.NewProducerState(), standbyImport(epoch, 1).Records[0]
+	r.HasProducer, r.Producer, r.Sequence = true, 7, 5
+	state.Replay(r)
+	return stream.Import{Epoch: epoch, Producers: state.Snapshot(), ProducersAt: end}
+}
+
+func TestGoldenProducersImport(t *testing.T) {
+	entry, err := encodeImport(testKey(1), producersImport(2, 3))
+	testkit.Must(t, err)
+	golden(t, "entry-producers", entry)
 }
 
 func TestGoldenStandbyImport(t *testing.T) {
@@ -51,6 +66,10 @@ func TestRoleSurvivesSnapshotsAndElections(t *testing.T) {
 		tryImport(standbyImport(2, 1), stream.ErrImportOffset)
 		tryImport(standbyImport(1, 2), shardstate.ErrRole)
 		tryImport(stream.Import{Recovery: 1}, nil)
+		tryImport(producersImport(1, 2), shardstate.ErrRole)
+		tryImport(producersImport(2, 3), stream.ErrImportOffset)
+		tryImport(producersImport(2, 2), nil)
+		tryImport(producersImport(2, 2), nil)
 		k.snapshot()
 		testkit.Must(t, late.install(k))
 		late.pause(false)
@@ -65,7 +84,11 @@ func TestRoleSurvivesSnapshotsAndElections(t *testing.T) {
 		tryImport(standbyImport(2, 2), nil)
 		setRole(false, 3, 3)
 		tryImport(standbyImport(2, 3), shardstate.ErrRole)
+		tryImport(producersImport(2, 3), shardstate.ErrRole)
 		k.mustPublish(key, "promoted")
 		b.checkReplicasEqual(key)
+		if got, want := late.shard(key).State().Producers, producersImport(2, 2).Producers; !bytes.Equal(got, want) {
+			t.Errorf("producers after a snapshot: got %x, want %x", got, want)
+		}
 	})
 }

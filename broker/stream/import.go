@@ -27,6 +27,10 @@ type Import struct {
 	Epoch uint64
 	// Recovery, if not 0, makes a replica only raise its count of shardstate.KeyRecoveries to that number.
 	Recovery uint64
+	// Producers, if not empty, only replaces the idempotent producers of a standby in Epoch that ends at ProducersAt. It
+	// must have passed CheckProducers.
+	Producers   []byte
+	ProducersAt uint64
 }
 
 // recordsFrom returns the records, including any gap records, to append to a shard whose next offset is next.
@@ -71,6 +75,9 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	}
 	if in.Recovery != 0 {
 		return Result{Offset: r.next, Err: r.countRecovery(in.Recovery)}, nil
+	}
+	if len(in.Producers) > 0 {
+		return Result{Offset: r.next, Err: r.importProducers(in, s.Role())}, nil
 	}
 	records, rejected := in.recordsFrom(r.next, s.Role())
 	if len(records) == 0 {
@@ -136,6 +143,10 @@ func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) 
 func (d *durableShard) appendImport(in Import, done func(Result)) {
 	if err := d.shard.writeError(); err != nil {
 		done(Result{Err: err})
+		return
+	}
+	if len(in.Producers) > 0 {
+		done(Result{Offset: d.next, Err: d.storeProducers(in)})
 		return
 	}
 	records, err := in.recordsFrom(d.next, d.shard.Role())

@@ -80,7 +80,7 @@ func (t *producerTable) recordNumbered(id, sequence uint64, b batchInfo) {
 func (t *producerTable) leastRecent() (victim uint64) {
 	oldest := ^uint64(0)
 	for id, p := range t.byID {
-		if p.last.offset <= oldest {
+		if p.last.offset < oldest || p.last.offset == oldest && id > victim { // an imported table can have ties
 			oldest, victim = p.last.offset, id
 		}
 	}

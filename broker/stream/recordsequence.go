@@ -83,7 +83,7 @@ func (rs recordProducers) add(id, sequence uint64, b batchInfo) {
 	if !known && len(rs) >= maxProducers {
 		victim, oldest := uint64(0), ^uint64(0)
 		for id, other := range rs {
-			if other.latest[0].offset < oldest {
+			if other.latest[0].offset < oldest || other.latest[0].offset == oldest && id > victim {
 				victim, oldest = id, other.latest[0].offset
 			}
 		}

@@ -456,7 +456,7 @@ paths:
           schema: {type: string}
       responses:
         '200':
-          description: About 1 MiB of entries. Empty if there is nothing to copy.
+          description: About 1 MiB of entries, or up to 8 MiB of producers. Empty if there is nothing to copy.
           content:
             application/vnd.felix.log.v1: {}
         default: {$ref: '#/components/responses/Error'}
@@ -472,7 +472,7 @@ paths:
           example: 1
         - name: scope
           in: query
-          description: '`positions` (the default) for the groups of a writable source, or `all` for the state of a demoted source.'
+          description: '`positions` (the default) for the groups of a writable source, `all` for the state of a demoted source, or `producers` for its idempotent producers.'
           schema: {type: string}
           example: positions
       requestBody:

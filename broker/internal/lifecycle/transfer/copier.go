@@ -195,6 +195,9 @@ func (c *copier) handOver(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := c.copyImportedProducers(ctx); err != nil {
+		return err
+	}
 	if err := c.dst.Finish(c.handovers); err != nil {
 		return err
 	}
@@ -202,6 +205,18 @@ func (c *copier) handOver(ctx context.Context) error {
 	c.logBytes, c.stateBytes = 0, 0
 	c.reportProgress()
 	return nil
+}
+
+// copyImportedProducers copies the producers of a mirrored shard again, because a promotion replaces them without a record.
+func (c *copier) copyImportedProducers(ctx context.Context) error {
+	if c.dst.State().Role().Epoch == 0 {
+		return nil
+	}
+	c.needProducers = true
+	if err := c.refreshStatus(ctx); err != nil {
+		return err
+	}
+	return c.dst.Checkpoint(c.newestMicros)
 }
 
 // copyRecords copies pages until one reaches the end of the owner's log.

@@ -199,7 +199,7 @@ func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (res
 		resp.Next, err = req.runOnStandby(ctx, e, st.Shard)
 	case req.Op == opReadState:
 		resp, err = readState(ctx, st.Shard, req.Cursor)
-	case req.Op == opReadStandbyState, req.Op == opImportPositions, req.Op == opImportAllState:
+	case req.Op == opReadStandbyState, req.Op == opImportPositions, req.Op == opImportAllState, req.Op == opImportProducers:
 		resp, err = req.copyState(ctx, e, st.Shard)
 	case req.Op == opImportState:
 		resp, err = importState(ctx, e, st.Shard, req)

@@ -15,6 +15,7 @@ const (
 	opReadStandbyState logOp = "read_standby_state" // read the page that the cursor in Records requests
 	opImportPositions  logOp = "import_positions"   // store the page of group positions in Records
 	opImportAllState   logOp = "import_all_state"   // store the page of a demoted source's state in Records
+	opImportProducers  logOp = "import_producers"   // store the page of a demoted source's producers in Records
 )
 
 var _ admin.StandbyStates = Backups{}
@@ -32,6 +33,9 @@ func (a Backups) ImportStandbyState(ctx context.Context, shard admin.ShardRef, s
 	op := opImportPositions
 	if scope == admin.ScopeAll {
 		op = opImportAllState
+	}
+	if scope == admin.ScopeProducers {
+		op = opImportProducers
 	}
 	cursor, err := a.dispatchStateCopy(ctx, shard, op, page)
 	return admin.StateProgress{Cursor: cursor}, err
@@ -52,6 +56,10 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 	switch m := &e.Mirror; {
 	case e.Restore.Pending:
 		err = unavailableError("the restore of the stream is incomplete")
+	case req.Op == opImportProducers:
+		resp.Records, err = req.importProducers(ctx, e, s)
+	case req.Op == opReadStandbyState && len(req.Records) > 0 && req.Records[0] == producersTag:
+		resp.Records, err = req.readProducers(ctx, e, s)
 	case req.Op == opReadStandbyState:
 		resp.Records, err = statecopy.Read(ctx, s.Shard, source, m.Standby, req.Records)
 	default:

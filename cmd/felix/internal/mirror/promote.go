@@ -224,7 +224,13 @@ func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64)
 	case len(final) == 0:
 		return c.copyGroups(ctx)
 	}
-	return withSlot(ctx, w.limits.chores, func(ctx context.Context) error { return copyAllState(ctx, w.Source, w.Target, c.src, c.dst) })
+	return withSlot(ctx, w.limits.chores, func(ctx context.Context) error {
+		// The standby cannot learn the producers of compacted or expired records from its log.
+		if err := copyState(ctx, w.Source, w.Target, c.src, c.dst, admin.ScopeProducers); err != nil {
+			return err
+		}
+		return copyAllState(ctx, w.Source, w.Target, c.src, c.dst)
+	})
 }
 
 // open makes a standby writable.

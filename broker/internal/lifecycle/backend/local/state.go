@@ -14,6 +14,7 @@ import (
 // statefulLog combines a Durable shard's record log with the log of its key-value state.
 type statefulLog struct {
 	spaceCheckedLog
+	segments  *seglog.Log
 	state     *statelog.Log
 	recovered *shardstate.State
 	changes   *changeTracker
@@ -72,7 +73,7 @@ func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, k *Sha
 ) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, k.Segments)
 	cfg.Memory, cfg.Pinner, cfg.OnRecover = memory.ReserveLoad, memory, onRecover
-	l := &statefulLog{spaceCheckedLog: log, changes: &k.changes, detach: detach}
+	l := &statefulLog{spaceCheckedLog: log, segments: k.Segments, changes: &k.changes, detach: detach}
 	switch {
 	case err != nil:
 	case copied != nil:
@@ -93,6 +94,9 @@ func (l *statefulLog) TakeState() (state *shardstate.State) {
 	state, l.recovered = l.recovered, nil
 	return state
 }
+
+// SaveState stores the idempotent producers that a standby has imported.
+func (l *statefulLog) SaveState() error { return l.segments.SaveState() }
 
 func (l *statefulLog) CommitState(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
 	if err := l.checkSpace(); err != nil {
