@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -160,18 +159,8 @@ func (c *mirrorClients) startProducer(shard uint32) {
 	source, clients, id := &updateSource{name: fmt.Sprint("kafka-", c.sessions, "-", shard, "-")}, c.dialKafka(), int64(c.sessions)<<8
 	compressor, err := kgo.DefaultCompressor(pick(c.run, kgo.NoCompression(), kgo.SnappyCompression()))
 	testkit.Must(c.t, err)
-	turn, first := c.turn, 0
-	next := func(rng *rand.Rand) []update {
-		if c.spec.Compaction.Enabled && c.turn != turn { // see switchSites
-			if c.switching {
-				return nil
-			}
-			turn, first, id = c.turn, source.count, id+1
-		}
-		return source.batch(rng)
-	}
-	c.startWriter(source.name, shard, next, func(ctx context.Context, s *site, batch []update) (uint64, error) {
-		b := kafkatest.Batch{Producer: id, Sequence: int32(source.count - first - len(batch)), Compressor: compressor}
+	c.startWriter(source.name, shard, source.batch, func(ctx context.Context, s *site, batch []update) (uint64, error) {
+		b := kafkatest.Batch{Producer: id, Sequence: int32(source.count - len(batch)), Compressor: compressor}
 		for _, u := range batch {
 			b.Records = append(b.Records, kafkatest.Record{Key: bytesOrNil(u.key), Value: bytesOrNil(u.value), TimeMillis: 1e12})
 		}
@@ -246,17 +235,6 @@ func (c *mirrorClients) finishWrites() {
 		}
 		return nil
 	})
-}
-
-func (c *mirrorClients) checkProducersIdle(context.Context) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for name, err := range c.pending {
-		if strings.HasPrefix(name, "kafka") {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return nil
 }
 
 func (c *mirrorClients) checkPositions(context.Context) error {

@@ -68,16 +68,12 @@ func (m *mirrored) setRoles(primary *site, switching bool) {
 	m.roles = roles{primary: primary, turn: m.turn + 1, switching: switching}
 }
 
-// switchSites is a planned promotion, during which the clients continue. The Kafka producers of a compacted stream
-// stop and restart instead, because a standby learns sequences only from records that compaction has not rewritten.
+// switchSites is a planned promotion, during which the clients continue.
 func (m *mirrored) switchSites() {
-	if m.setLink(pick(m.run, linkUp, linkUp, linkLossy)); m.oneIn(2) || m.spec.Compaction.Enabled {
+	if m.setLink(pick(m.run, linkUp, linkUp, linkLossy)); m.oneIn(2) {
 		m.settleSites()
 	}
 	m.setRoles(m.primary, true)
-	if m.spec.Compaction.Enabled {
-		m.primary.within(majorityLimit, "the producers stop", m.clients.checkProducersIdle)
-	}
 	m.complete(promoteCommand, m.primary.other, m.changeEitherSite)
 	m.setRoles(m.primary.other, false)
 	m.pause(pick(m.run, time.Millisecond, 2*time.Second))
