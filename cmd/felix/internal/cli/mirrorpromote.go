@@ -71,7 +71,7 @@ func (m *mirrorSession) checkNothingRemains(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("check for streams without a standby: %w", err)
 	case len(absent) > 0:
-		return fmt.Errorf("the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
+		return fmt.Errorf("all standbys were promoted, but the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (a *app) promotePlanned(ctx context.Context, m *mirrorSession) error {
 		}
 	}
 	if failed != nil {
-		return fmt.Errorf("no stream was promoted: %w", failed)
+		return fmt.Errorf("no new promotion was started: %w", failed)
 	}
 	for _, name := range m.Streams {
 		if err := m.Promote(ctx, name); err != nil {

@@ -31,7 +31,8 @@ type promotion struct {
 	demoted    bool        // whether the source may reject writes
 }
 
-// Prepare runs the checks of Promote and copies the backlog, without changing a role.
+// Prepare runs the checks of Promote and copies the backlog. It changes roles only to complete an interrupted
+// promotion, because that stream accepts writes in neither cluster.
 func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
 	return m.promote(ctx, name, false)
 }
@@ -93,11 +94,9 @@ func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
 	switch {
 	case err != nil:
 		return wrap("target", err)
-	case dst != nil && dst.Mirror.Promoting && switchRoles:
+	case dst != nil && dst.Mirror.Promoting:
 		w.demoted = true
 		return w.open(ctx, dst, admin.PromoteRequest{})
-	case dst != nil && dst.Mirror.Promoting:
-		return nil
 	}
 	p, err := w.describePair(ctx, w.name)
 	if err != nil {
@@ -111,7 +110,7 @@ func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
 	} else if p, err = w.catchUp(ctx, p); err != nil {
 		return err
 	}
-	if !switchRoles {
+	if !switchRoles && !w.demoted {
 		return nil
 	}
 	return w.switchRoles(ctx, p)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"
@@ -36,6 +37,21 @@ func TestPromotionIsRepeatableAfterEachRequest(t *testing.T) {
 			east, west = west, east
 		}
 		wantFailure(t, "publish to the former source", west.tryPublish("x"), "standby")
+	})
+}
+
+func TestPrepareCompletesAnInterruptedPromotion(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		m := west.mirrorOf(east)
+		p, err := m.describePair(t.Context(), ordersName)
+		testkit.Must(t, err)
+		_, err = m.Source.DemoteStream(t.Context(), ordersName, admin.DemoteRequest{Incarnation: p.src.Incarnation, Successor: p.dst.Incarnation})
+		testkit.Must(t, err)
+		testkit.Must(t, m.Prepare(t.Context(), ordersName))
+		if err := west.tryPublish("d"); err != nil {
+			t.Errorf("publish to the successor: got %v, want success", err)
+		}
 	})
 }
 

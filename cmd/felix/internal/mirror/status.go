@@ -109,11 +109,11 @@ func (m *Mirror) Standbys(ctx context.Context) ([]admin.Name, error) {
 	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.target.streams[n].Mirror.Standby }), c.target.err
 }
 
-// Absent returns the names of the source's writable streams that the target lacks.
+// Absent returns the names of the source's writable streams of which the target has no copy.
 func (m *Mirror) Absent(ctx context.Context) ([]admin.Name, error) {
 	c, err := m.list(ctx, catalogs{})
 	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
 		p := c.pair(n)
-		return p.dst != nil || p.src.Mirror.Standby
+		return p.src == nil || p.src.Mirror.Standby || p.dst != nil && p.isRelated()
 	}), cmp.Or(err, wrap("source", c.source.err), wrap("target", c.target.err))
 }
