@@ -56,7 +56,7 @@ type Moved struct {
 }
 
 // Stop asks the feeder to end the subscription. With EndDeleted, EndShutdown and EndMoved, the feeder first delivers
-// the committed records. Only the first call has an effect, except that a removal (see AtOnce) replaces EndMoved.
+// the committed records. Only the first call has an effect, except that a removal (see AtOnce) replaces a move.
 func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
 // StopError returns the error passed to StopWithError if the subscription was stopped with reason, and otherwise nil.
@@ -78,7 +78,7 @@ func (s *Subscription) StopWithError(reason EndReason, m *wire.ErrorMsg) {
 		}
 	}
 	s.stopOnce.Do(stop)
-	if reason.AtOnce() && s.Stopped() == EndMoved { // the subscriber would otherwise continue elsewhere
+	if r := s.Stopped(); reason.AtOnce() && (r == EndMoved || r == EndDeposed) { // the subscriber would otherwise continue elsewhere
 		s.removeOnce.Do(stop)
 	}
 }
