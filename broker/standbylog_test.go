@@ -127,7 +127,7 @@ func (c *logCopy) checkRetention() {
 	_, err := c.client.Trim(ctx, client.Stream{Namespace: c.Name.Namespace, Name: c.Name.Stream}, client.Trim{Before: 2, Headers: []byte("h")})
 	testkit.Must(c.t, errors.Join(err, c.copyAll()))
 	_, err = c.client.Subscribe(ctx, client.Stream{Namespace: c.Name.Namespace, Name: c.dst.Name.Stream}, client.SubscribeConfig{Start: client.At(1)})
-	if e, ok := errors.AsType[*client.CursorError](err); !ok || string(e.TrimHeaders) != "h" {
+	if e, ok := errors.AsType[*client.CursorError](err); !ok || e.TrimHeaders != "h" {
 		c.t.Errorf("subscribe below the first copied offset: got %v, want too_old with the trim's headers", err)
 	}
 	time.Sleep(20 * time.Second)

@@ -246,7 +246,7 @@ func writeBinary(w http.ResponseWriter, body []byte) {
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	_, _ = w.Write(body) // if the write fails, the client detects the short body from Content-Length
+	_, _ = w.Write(body) //nolint:gosec // the type is binary; the client detects a failed write from Content-Length
 }
 
 func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRef) error {

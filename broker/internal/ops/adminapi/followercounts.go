@@ -19,11 +19,12 @@ func (a Streams) addFollowerCounts(ctx context.Context, streams []admin.Stream) 
 	}
 	at, byNode := make(map[followers.ShardID]*admin.Shard), make(map[string][]followers.ShardID)
 	for i := range streams {
-		for j := range streams[i].Shards {
-			k := &streams[i].Shards[j]
+		st := &streams[i]
+		for j := range st.Shards {
+			k := &st.Shards[j]
 			for _, node := range k.InSync {
 				if k.Group != 0 && node != k.Leader && node != s.Node {
-					key := followers.ShardID{Group: k.Group, Incarnation: streams[i].Incarnation, Shard: k.Shard}
+					key := followers.ShardID{Group: k.Group, Incarnation: st.Incarnation, Shard: k.Shard}
 					at[key], byNode[node] = k, append(byNode[node], key)
 				}
 			}

@@ -55,7 +55,7 @@ func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 		return nil
 	}
 	if c.source.err != nil {
-		return nil
+		return nil //nolint:nilerr // the report has the listing's error once for all streams
 	}
 	if needsSettings(p) {
 		err = withSlot(ctx, f.limits.chores, func(ctx context.Context) (err error) {
