@@ -5,7 +5,7 @@
 //
 // Invariants:
 //   - A page is imported only after the standby has the shard layout with which its records were written.
-//   - Only a conflict between the logs stops a standby permanently. Conflicts between the catalogs are derived anew on
+//   - Only a conflict between the logs stops a standby permanently. Conflicts between the catalogs are recomputed on
 //     each pass, because a listing can be stale or come from the wrong cluster.
 //   - Buffered records and connections are limited by constants in limits.go.
 //   - Only Resync deletes a stream.
