@@ -8,7 +8,7 @@ MAKEFLAGS += --no-print-directory
 
 # One build configuration for all targets; hack/env.sh gives the reason.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+export GOFLAGS := $(shell . hack/env.sh && echo "$$GOFLAGS")
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 DATA    ?= ./data

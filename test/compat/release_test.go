@@ -23,7 +23,7 @@ const (
 )
 
 // buildEnv matches the Makefile, so that all builds share the build cache.
-var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath", "GOWORK=off"}
+var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath " + os.Getenv("GOFLAGS"), "GOWORK=off"}
 
 // build is a source tree and the felix binary built from it.
 type build struct {

@@ -75,7 +75,7 @@ func offlineGoEnv(t *testing.T, repo string) []string {
 	proxy := httptest.NewServer(http.HandlerFunc(serveGoImport))
 	t.Cleanup(proxy.Close)
 	return slices.Concat(defaultGitConfig, []string{
-		"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath -modcacherw", "GOWORK=off",
+		"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath -modcacherw " + os.Getenv("GOFLAGS"), "GOWORK=off",
 		"GOMODCACHE=" + private, "GODEBUG=goindex=0", // the package index is keyed by path and would never be reused
 		"GOPROXY=file://" + filepath.Join(shared, "cache/download"), "GONOPROXY=" + domain + "," + gitHost,
 		"GONOSUMDB=*", "GOINSECURE=" + domain,
