@@ -77,7 +77,7 @@ rbac:
   create: true
   # Create the ClusterRole felix-broker, which brokers need to authenticate clients. It is retained on uninstall.
   brokerRole: true
-  # Add FelixBroker and FelixStream permissions to the built-in view, edit and admin roles.
+  # Add permissions on Felix resources to the built-in view, edit and admin roles.
   userRoles: true
 
 crds:
@@ -109,7 +109,7 @@ metrics:
     # Annotations for the dashboard ConfigMap.
     annotations: {}
 
-# Namespace for brokers, streams, access and helm test. Defaults to the release namespace or, if that is not watched,
+# Namespace for brokers, streams, caches, access and helm test. Defaults to the release namespace or, if that is not watched,
 # the first of watchNamespaces.
 namespace: ""
 # FelixBrokers to apply, as NAME: {spec, annotations}. spec.image defaults to the chart's image.
