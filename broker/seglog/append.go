@@ -48,7 +48,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 			}
 		}
 		if r.Compressed {
-			if err := l.Require(FeatureCompressed); err != nil {
+			if err := l.Require(featureCompressed); err != nil {
 				return err
 			}
 		}

@@ -18,10 +18,10 @@ const (
 )
 
 var (
-	// ErrIncomplete reports that a log cannot be compacted, because it ends below the compaction point.
-	ErrIncomplete = errors.New("seglog: compact: the log ends below the compaction point")
-	// ErrNotSealed reports that the owner must call SaveState before the log can be compacted.
-	ErrNotSealed = errors.New("seglog: compact: no state snapshot covers the compaction point")
+	// errIncomplete reports that a log cannot be compacted, because it ends below the compaction point.
+	errIncomplete = errors.New("seglog: compact: the log ends below the compaction point")
+	// errNotSealed reports that the owner must call SaveState before the log can be compacted.
+	errNotSealed = errors.New("seglog: compact: no state snapshot covers the compaction point")
 
 	errOutgrowsLimit = errors.New("compaction would exceed the shard's size limit")
 	errCompacting    = errors.New("seglog: compact: another compaction is in progress")
@@ -121,9 +121,9 @@ func (l *Log) beginCompaction(o *CompactOptions, cancel context.CancelCauseFunc)
 	case err != nil:
 		return err
 	case l.Next() < o.Point || l.pendingRepair != nil:
-		return ErrIncomplete
+		return errIncomplete
 	case l.SealedEnd() < o.Point:
-		return ErrNotSealed
+		return errNotSealed
 	case !l.compaction.running.TryLock():
 		return errCompacting
 	}

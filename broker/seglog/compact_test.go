@@ -169,7 +169,7 @@ func TestCompactionOnFullDisk(t *testing.T) {
 func TestCompactionPreconditions(t *testing.T) {
 	l, _ := mustOpen(t, newDisk(t).compactConfig())
 	newKeyedHistory(1, 3).extend(t, 5, l)
-	for point, want := range map[uint64]error{0: nil, l.Next(): ErrNotSealed, l.Next() + 1: ErrIncomplete} {
+	for point, want := range map[uint64]error{0: nil, l.Next(): errNotSealed, l.Next() + 1: errIncomplete} {
 		if _, err := l.Compact(t.Context(), CompactOptions{Point: point}); !errors.Is(err, want) || l.Requires(FeatureCompacted) {
 			t.Errorf("compact to %d = %v, want %v and no feature marker", point, err, want)
 		}
@@ -177,7 +177,7 @@ func TestCompactionPreconditions(t *testing.T) {
 }
 
 func TestCloseAndResetInterruptCompaction(t *testing.T) {
-	for want, stop := range map[error]func(*Log) error{ErrClosed: (*Log).Close, ErrIncomplete: func(l *Log) error { return l.Reset(5) }} {
+	for want, stop := range map[error]func(*Log) error{ErrClosed: (*Log).Close, errIncomplete: func(l *Log) error { return l.Reset(5) }} {
 		d, _, o := dirtyDisk(t, 1)
 		l, _ := mustOpen(t, d.compactConfig())
 		stopped := make(chan error, 1)
@@ -476,7 +476,7 @@ func TestCompactionReplacesCorruptStateSnapshotFirst(t *testing.T) {
 	d, h, o := dirtyDisk(t, 1)
 	l, _ := mustOpen(t, d.compactConfig())
 	d.flip(d.path(h.next, stateSuffix), stateHeaderLen, 0)
-	if p, err := l.Compact(t.Context(), o); !errors.Is(err, ErrNotSealed) || p.WrittenBytes > 0 || l.SealedEnd() >= o.Point {
+	if p, err := l.Compact(t.Context(), o); !errors.Is(err, errNotSealed) || p.WrittenBytes > 0 || l.SealedEnd() >= o.Point {
 		t.Fatalf("compact = %+v, %v, sealed to %d; want no writes and a request for SaveState", p, err, l.SealedEnd())
 	}
 	mustCompact(t, l, o)

@@ -174,7 +174,7 @@ const minWideSavings = 4 << 10
 
 // encodeSurvivors returns the replacement of r. Its records are valid only if the pass removes an event.
 func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
-	s := &survivors{compressAll: c.compressAll, mayCompressBatch: c.l.Requires(FeatureCompressed), original: r, pending: sparseBuilder{wide: wide}}
+	s := &survivors{compressAll: c.compressAll, mayCompressBatch: c.l.Requires(featureCompressed), original: r, pending: sparseBuilder{wide: wide}}
 	err := visitParts(*r, func(part Record) error {
 		events, removed, err := c.selectSurvivors(&part)
 		s.removed += removed

@@ -22,7 +22,7 @@ func (l *Log) storeSpareState() error {
 	state, err := readState(l.fs, l.cfg.Dir, base, l.cfg.Incarnation)
 	if errors.Is(err, errBadState) || errors.Is(err, fs.ErrNotExist) {
 		l.stateFrom.CompareAndSwap(base, 0)
-		return ErrNotSealed
+		return errNotSealed
 	}
 	if err == nil {
 		path, spare := filepath.Join(l.cfg.Dir, spareStateName), appendState(nil, base, l.cfg.Incarnation, state)

@@ -110,7 +110,7 @@ func (c *Cursor) Log() *Log { return c.l }
 // segment that has lost its index file counts as uncompressed until it is read.
 func (l *Log) ExpandedBytes() int64 {
 	total := l.size()
-	if l.Requires(FeatureCompressed) || l.Requires(FeatureCompacted) {
+	if l.Requires(featureCompressed) || l.Requires(FeatureCompacted) {
 		for _, s := range *l.segs.Load() {
 			total += s.savedBytes()
 		}

@@ -41,8 +41,8 @@ func TestCompressedLogReadsLikePlainLog(t *testing.T) {
 			mustAppend(t, l, r)
 		}
 		for _, when := range []string{"before", "after"} {
-			if got := l.ExpandedBytes() - l.Stats().Bytes; got != saved || !l.Requires(FeatureCompressed) {
-				t.Fatalf("seed %d, %s reopening: saved %d bytes with marker %t, want %d and true", seed, when, got, l.Requires(FeatureCompressed), saved)
+			if got := l.ExpandedBytes() - l.Stats().Bytes; got != saved || !l.Requires(featureCompressed) {
+				t.Fatalf("seed %d, %s reopening: saved %d bytes with marker %t, want %d and true", seed, when, got, l.Requires(featureCompressed), saved)
 			}
 			testkit.Must(t, l.Close())
 			l, _ = mustOpen(t, cfg)

@@ -16,8 +16,8 @@ const (
 	FeatureState Feature = iota
 	// FeatureMetadata means that records can have keys, headers and publishers.
 	FeatureMetadata
-	// FeatureCompressed means that records can be compressed batches.
-	FeatureCompressed
+	// featureCompressed means that records can be compressed batches.
+	featureCompressed
 	// FeatureCompacted means that the log can have KindCompacted records and CompactionMarks.
 	FeatureCompacted
 	featureCount

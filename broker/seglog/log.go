@@ -324,7 +324,7 @@ func (l *Log) Stats() Stats {
 		DamagedReads:    l.corruptReads.Load(),
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(), Skips: Skips{l},
-		NewestMicros: l.newestTime.Load(), Compressed: l.Requires(FeatureCompressed),
+		NewestMicros: l.newestTime.Load(), Compressed: l.Requires(featureCompressed),
 		Compaction: l.CompactionMarks(),
 	}
 }

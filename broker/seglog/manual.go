@@ -83,7 +83,7 @@ func (l *Log) Reset(base uint64) error {
 	}
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	l.stopCompaction(ErrIncomplete)
+	l.stopCompaction(errIncomplete)
 	l.syncMu.Lock() // syncMu blocks Sync during the reset, and trimMu blocks retention
 	defer l.syncMu.Unlock()
 	l.trimMu.Lock()
