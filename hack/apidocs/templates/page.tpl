@@ -12,14 +12,14 @@ A `quantity` is a Kubernetes quantity such as `500m`, `64Mi` or `1k`. A `duratio
 {{- $gv := . }}
 Group and version: `{{ $gv.GroupVersionString }}`. Kinds:
 {{- range $i, $kind := $gv.SortedKinds }}{{ if $i }},{{ end }} {{ markdownRenderLocalLink $kind }}{{ end }}.
-{{ $shown := list }}
+{{ $shown := list }}{{ $described := dict }}
 {{- range $kind := $gv.SortedKinds }}
 {{- range $suffix := list "" "Spec" "Status" }}
-{{- with index $gv.Types (print $kind $suffix) }}{{ $shown = append $shown .Name }}{{ template "section" . }}{{ end }}
+{{- with index $gv.Types (print $kind $suffix) }}{{ $shown = append $shown .Name }}{{ template "section" dict "type" . "described" $described }}{{ end }}
 {{- end }}
 {{- end }}
 {{- range $gv.SortedTypes }}
-{{- if and .Fields (not (has .Name $shown)) (markdownShouldRenderType .) }}{{ template "section" . }}{{ end }}
+{{- if and .Fields (not (has .Name $shown)) (markdownShouldRenderType .) }}{{ template "section" dict "type" . "described" $described }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end -}}
