@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/wstest"
 )
 
 func (s *sparseStream) remove(key string) {
@@ -143,6 +144,12 @@ func TestHTTPSubscriberLearnsOfExpiredTombstones(t *testing.T) {
 			beforeGap := s.wantFeed(n, old)
 			afterGap := s.wantFeed(n, beforeGap, `{"shard":0,"from":2,"to":2,"reason":"purged"}`)
 			s.wantFeed(other, afterGap, "2", "4")
+
+			resume := wstest.Request{Op: "GET", Path: socketStream + "events", Headers: map[string]string{"Last-Event-ID": old}}
+			events := ssetest.NewReader(openWebSocket(t, s.Cluster, n).Start(resume))
+			wantSocketEvent(t, events, "start", "")
+			wantSocketEvent(t, events, "gap", `"reason":"purged"`)
+			wantSocketEvent(t, events, "", "2")
 
 			var page struct{ Next, Horizon uint64 }
 			for _, want := range []uint64{2, 3, 5} {

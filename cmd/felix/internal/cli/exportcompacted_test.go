@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -34,6 +35,14 @@ func TestExportAndRecoveryOfACompactedReplica(t *testing.T) {
 		h.exec(t, 0, "pub", "s", "--key", record[0], record[1], "--context", files.ContextFile)
 	}
 	testkit.Must(t, b.Shutdown(t.Context()))
+	dir, err := offline.Open(data)
+	testkit.Must(t, err)
+	for _, s := range dir.Shards {
+		if dir.Entry(&s) == nil { // export would order a moved key by time instead of by the shard history
+			t.Errorf("catalog entry of %s in a cluster member's directory: got none, want one", s.Name)
+		}
+	}
+	dir.Close()
 	changeLog := func(change func(*seglog.Log) error) {
 		report, err := seglog.Inspect(vfs.OS, glob(t, data, "streams/*/*/s/*/0")[0])
 		testkit.Must(t, err)
