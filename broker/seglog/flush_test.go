@@ -156,6 +156,21 @@ func TestIntervalSyncsEarlyAfterLargeAppends(t *testing.T) {
 	})
 }
 
+func TestManualSyncsEarlyAfterLargeAppends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newDisk(t).config()
+		cfg.Fsync, cfg.SegmentBytes, cfg.Committed = FsyncManual, 4*writeBehindBytes, nil
+		l, _ := mustOpen(t, cfg)
+		for i, want := range []uint64{0, 2, 2, 4} {
+			mustAppend(t, l, batch(l.Next(), 1, writeBehindBytes/2))
+			if synctest.Wait(); l.Durable() != want {
+				t.Errorf("durable records after append %d: got %d, want %d", i, l.Durable(), want)
+			}
+		}
+		mustClose(t, l)
+	})
+}
+
 // In interval mode, a failed flush also poisons the log and is reported once.
 func TestIntervalPoison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
