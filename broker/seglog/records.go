@@ -118,6 +118,9 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 		if len(out) > 0 && len(buf)+size > maxBytes {
 			break
 		}
+		if form == formRaw && buf == nil { // the records would retain every smaller buffer
+			buf = make([]byte, 0, max(size, min(maxBytes, size+int(s.end.Load()-sc.pos))))
+		}
 		at := len(buf)
 		switch {
 		case unpack:

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -40,6 +41,14 @@ func Fit(records []seglog.Record) int {
 
 // Append appends the encoding of records to b.
 func Append(b []byte, records ...seglog.Record) []byte {
+	size := 0
+	for i := range records {
+		size += headerLen + len(records[i].Frame)
+		if records[i].HasProducer {
+			size += producerLen
+		}
+	}
+	b = slices.Grow(b, size)
 	for i := range records {
 		r := &records[i]
 		flags := byte(0)

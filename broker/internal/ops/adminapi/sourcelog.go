@@ -27,9 +27,11 @@ func (req *logRequest) readForMirror(ctx context.Context, streams *registry.Regi
 	resp.Oldest = min(resp.Oldest, resp.Next)
 	marks := s.Segments.CompactionMarks()
 	if from := max(req.Offset, resp.Oldest); max(from, req.WaitFor) < resp.Next {
-		if resp.Records, marks, err = readPage(s.Archive, from, resp.Next, req.MaxBytes); err == nil && s.CommitsBeforeSync.Load() {
+		var records []seglog.Record
+		if records, marks, err = readPage(s.Archive, from, resp.Next, req.MaxBytes); err == nil && s.CommitsBeforeSync.Load() {
 			err = s.Segments.Sync()
 		}
+		resp.Records = logpage.Append(nil, records...)
 	}
 	resp.Compaction, resp.SealedEpoch = describeCompaction(s, marks), s.SealedEpoch()
 	if e := streams.Stored(req.Name.CatalogName()); e != nil {
@@ -38,11 +40,11 @@ func (req *logRequest) readForMirror(ctx context.Context, streams *registry.Regi
 	return resp, err
 }
 
-// readPage encodes up to maxBytes of the records in [from, end). The first record may only overlap the standby, so the
+// readPage returns up to maxBytes of the records in [from, end). The first record may only overlap the standby, so the
 // second can exceed maxBytes too, provided that the page can be imported.
-func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []byte, marks seglog.CompactionMarks, _ error) {
-	for count, expanded := 0, 0; from < end && (count < 2 || len(page) < maxBytes); {
-		records, read, err := log.StoredRecords(from, max(1, min(maxBytes-len(page), logpage.TargetBytes)))
+func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []seglog.Record, marks seglog.CompactionMarks, _ error) {
+	for count, size, expanded := 0, 0, 0; from < end && (count < 2 || size < maxBytes); {
+		records, read, err := log.StoredRecords(from, max(1, min(maxBytes-size, logpage.TargetBytes)))
 		if err == nil {
 			records, err = seglog.RecordsFrom(records, from)
 		}
@@ -59,11 +61,12 @@ func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []byte,
 		}
 		marks = marks.Through(read)
 		for _, r := range records {
+			size += recordOverhead + len(r.Frame)
 			expanded += recordOverhead + max(len(r.Frame), r.ExpandedSize())
-			if r.Base >= end || count > 0 && expanded > logpage.MaxBytes || count > 1 && len(page)+recordOverhead+len(r.Frame) > maxBytes {
+			if r.Base >= end || count > 0 && expanded > logpage.MaxBytes || count > 1 && size > maxBytes {
 				return page, marks, nil
 			}
-			page, from, count = logpage.Append(page, r), r.Next(), count+1
+			page, from, count = append(page, r), r.Next(), count+1
 		}
 	}
 	return page, marks, nil
