@@ -17,6 +17,20 @@ import (
 
 func TestMirrorDetectsARollbackBelowACompactedOverlap(t *testing.T) {
 	t.Parallel()
+	for evidence, keys := range map[string][2][]string{
+		"retained record":          {{"lost", "also lost"}, {"cold", "hot", "hot", "hot", "last"}},
+		"time of a removed record": {{"lost", "also lost"}, {"hot", "hot", "hot", "last"}},
+		"record without a key":     {{"lost", ""}, {"hot", "hot", "hot", "hot", "last"}},
+	} {
+		t.Run(evidence, func(t *testing.T) {
+			t.Parallel()
+			checkCompactedRollback(t, keys[0], keys[1])
+		})
+	}
+}
+
+func checkCompactedRollback(t *testing.T, lostKeys, newKeys []string) {
+	t.Helper()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx, name := simcluster.New(t, 1), t.Context(), adminName(tableStream)
 		source := c.AddStandalone("source", func(c *broker.Config) { c.Tuning.CompactionInterval = time.Second }).Start()
@@ -28,24 +42,25 @@ func TestMirrorDetectsARollbackBelowACompactedOverlap(t *testing.T) {
 		publish := func(keys ...string) *client.Client {
 			publisher := source.Client()
 			for _, key := range keys {
-				_, err := publisher.Publish(ctx, clientName(tableStream), client.Message{Key: []byte(key), Payload: []byte("v")})
+				_, err := publisher.Publish(ctx, clientName(tableStream), client.Message{Key: append([]byte(nil), key...), Payload: []byte("v")})
 				testkit.Must(t, err)
 			}
 			return publisher
 		}
 		publish("shared")
 		volume := source.SnapshotVolume()
-		publish("lost", "also lost")
+		publish(lostKeys...)
 		testkit.Must(t, mirror.Resync(ctx, name))
 		testkit.Must(t, mirror.Prepare(ctx, name))
 
 		source.RestoreVolume(volume)
 		source.Start()
-		reader := publish("cold", "hot", "hot", "last")
+		time.Sleep(time.Millisecond)
+		reader := publish(newKeys...)
 		testkit.Retry(t, "offset 2 is compacted", time.Second, func(ctx context.Context) error {
 			events, _, err := reader.Read(ctx, clientName(tableStream), client.ReadConfig{From: 2})
-			if err == nil && events[0].Offset != 3 {
-				err = fmt.Errorf("read from offset 2: got offset %d, want 3", events[0].Offset)
+			if want := uint64(len(newKeys) - 1); err == nil && events[0].Offset != want {
+				err = fmt.Errorf("read from offset 2: got offset %d, want %d", events[0].Offset, want)
 			}
 			return err
 		})

@@ -22,7 +22,7 @@ func afterOverlap(log backend.Archive, page []seglog.Record, end uint64) ([]segl
 	last := slices.IndexFunc(page, func(r seglog.Record) bool { return offset < r.Next() })
 	same, err := logAgrees(log, &page[last], offset)
 	if errors.Is(err, errCompacted) {
-		same, err = retainedEventAgrees(log, page[:last+1], offset)
+		same, err = earlierOffsetAgrees(log, page[:last+1], offset)
 	}
 	if err != nil {
 		return nil, err
@@ -36,13 +36,14 @@ func afterOverlap(log backend.Archive, page []seglog.Record, end uint64) ([]segl
 	return rest, err
 }
 
-// maxOverlapReads limits the search for an event that compaction has left in both logs.
-const maxOverlapReads = 256
+// maxOverlapReads limits the search for a record that compaction has left in both logs.
+const maxOverlapReads = 512
 
 var errCompacted = errors.New("compaction has removed the record from one of the logs")
 
-// retainedEventAgrees compares the newest event below end that both page and log retain. It reports true if it finds none.
-func retainedEventAgrees(log backend.Archive, page []seglog.Record, end uint64) (bool, error) {
+// earlierOffsetAgrees compares the newest offset below end at which compaction has left enough evidence. It reports true
+// if it finds none.
+func earlierOffsetAgrees(log backend.Archive, page []seglog.Record, end uint64) (bool, error) {
 	reads := 0
 	for _, r := range slices.Backward(page) {
 		for offset := min(end, r.Next()); offset > r.Base && reads < maxOverlapReads; {
@@ -51,13 +52,12 @@ func retainedEventAgrees(log backend.Archive, page []seglog.Record, end uint64) 
 			if err != nil {
 				return false, err
 			}
-			if part.Kind != seglog.KindEvents {
-				offset = min(offset, part.Base)
-				continue
-			}
 			reads++
 			if same, err := logAgrees(log, &r, offset); !errors.Is(err, errCompacted) {
 				return same, err
+			}
+			if part.Kind != seglog.KindEvents {
+				offset = min(offset, part.Base)
 			}
 		}
 	}
@@ -83,8 +83,10 @@ func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, erro
 		return false, err
 	case a.Kind == seglog.KindGap || b.Kind == seglog.KindGap:
 		return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count, nil
-	case a.Kind == seglog.KindCompacted || b.Kind == seglog.KindCompacted:
-		return false, errCompacted
+	case a.Kind == seglog.KindCompacted:
+		return false, checkRemoved(&a, &b, offset)
+	case b.Kind == seglog.KindCompacted:
+		return false, checkRemoved(&b, &a, offset)
 	case a.Kind != b.Kind || a.TimeMicros != b.TimeMicros:
 		return false, nil
 	case a.Kind != seglog.KindEvents:
@@ -93,6 +95,33 @@ func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, erro
 	keyA, payloadA, errA := eventAt(&a, offset)
 	keyB, payloadB, errB := eventAt(&b, offset)
 	return bytes.Equal(keyA, keyB) && bytes.Equal(payloadA, payloadB), errors.Join(errA, errB)
+}
+
+// checkRemoved returns errCompacted if a run of removed offsets can stand for r at an offset, and nil if it cannot. A run
+// has the append time of its last offset, append times never fall, and compaction removes only events with keys.
+func checkRemoved(run, r *seglog.Record, offset uint64) error {
+	isLater := func(a, b *seglog.Record) bool {
+		return a.TimeMicros > b.TimeMicros && (a.Kind != seglog.KindCompacted || a.Next() <= b.Next())
+	}
+	switch {
+	case run.TimeMicros == 0 || r.TimeMicros == 0: // the placeholder of followBounds
+		return errCompacted
+	case isLater(run, r) || isLater(r, run):
+		return nil
+	case r.Kind == seglog.KindCompacted:
+		return errCompacted
+	case r.Kind != seglog.KindEvents:
+		return nil
+	}
+	events, err := logpage.Events(r)
+	if err != nil {
+		return err
+	}
+	event := events.Slice(uint32(offset-r.Base), uint32(offset-r.Base)+1)
+	if attributes := event.Meta.Reader(0); attributes.Next().Keyed {
+		return errCompacted
+	}
+	return nil
 }
 
 // eventAt returns the parts of an event whose encoding is the same after compression, compaction and slicing.
