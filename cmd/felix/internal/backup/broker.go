@@ -43,15 +43,6 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 	})
 }
 
-// WithNotices returns a context whose operations report warnings and delays to notify, possibly concurrently.
-func WithNotices(ctx context.Context, notify func(text string)) context.Context {
-	return adminretry.WithNotices(ctx, notify)
-}
-
-func noticef(ctx context.Context, format string, args ...any) {
-	adminretry.Noticef(ctx, format, args...)
-}
-
 // retry is adminretry.Do, with an explanation for a broker that lacks the route.
 func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
 	v, err := adminretry.Do(ctx, request)

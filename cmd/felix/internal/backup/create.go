@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 )
 
 // CreateOptions configures a backup.
@@ -51,7 +52,7 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 	}
 	for _, name := range o.Exclude {
 		if !slices.ContainsFunc(streams, func(st admin.Stream) bool { return st.Spec.Name == name }) {
-			noticef(ctx, "--exclude %s matches no stream", name)
+			adminretry.Noticef(ctx, "--exclude %s matches no stream", name)
 		}
 	}
 	if err := checkStreams(streams, o.Exclude); err != nil {

@@ -12,7 +12,8 @@ const kafkaStampBytes = 24
 
 // resetKafkaOffsets prepares the offsets of Kafka groups among the entries for a shard whose records end at next. A
 // group that is ahead of next moves there, because its offset would otherwise be out of range. The fence belongs to
-// another deployment and the time of last use would expire the groups of an old backup, so both are cleared.
+// another deployment and the time of last use would expire the groups of an old backup, so both are cleared. Unlike a
+// standby, a restore also clears the flags in those fields, which a broker of an earlier release would misread.
 func resetKafkaOffsets(entries []shardstate.Change, next uint64) {
 	for i := range entries {
 		c := &entries[i]

@@ -21,7 +21,7 @@ func (c *backupRun) noteDatabaseGroups(ctx context.Context) {
 		}
 		list, err := c.broker.ConsumerGroups(ctx, admin.ConsumerGroupQuery{Tenant: s.Spec.Tenant, Namespace: s.Spec.Namespace, Stream: s.Spec.Stream})
 		if err != nil || list.MissingShards > 0 {
-			noticef(ctx, "the positions of the consumer groups of Postgres stream %s are unavailable and were not recorded", s.Spec.Name)
+			adminretry.Noticef(ctx, "the positions of the consumer groups of Postgres stream %s are unavailable and were not recorded", s.Spec.Name)
 			continue
 		}
 		s.notes.Groups = make(map[string]uint64, len(list.Groups))

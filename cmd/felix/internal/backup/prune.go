@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 )
 
 // PruneOptions selects the backups to retain: the Keep newest backups and all those younger than KeepWithin. Prune also
@@ -210,7 +212,7 @@ func (c *replacementCheck) retains(ctx context.Context, b *backupUsage, keep boo
 		}
 		_, err := c.readObject(ctx, c.stored.chunks[i].object())
 		if isUnusable(err) {
-			noticef(ctx, "backup %s is retained because backup %s failed verification: %v", b.ID, c.replacement.ID, err)
+			adminretry.Noticef(ctx, "backup %s is retained because backup %s failed verification: %v", b.ID, c.replacement.ID, err)
 			c.replacement = b
 			return true, nil
 		}

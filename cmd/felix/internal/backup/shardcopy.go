@@ -43,7 +43,7 @@ type shardCopy struct {
 }
 
 func (w *shardCopy) notice(ctx context.Context, text string) {
-	noticef(ctx, "stream %s shard %d %s", w.ref.Name, w.ref.Shard, text)
+	adminretry.Noticef(ctx, "stream %s shard %d %s", w.ref.Name, w.ref.Shard, text)
 }
 
 type page struct {
@@ -107,6 +107,9 @@ func (w *shardCopy) copyRecords(ctx context.Context) error {
 			w.result, w.buf, end = shardBackup{First: p.oldest, Next: p.oldest}, w.buf[:0], 0
 		}
 		end = max(cmp.Or(end, p.next), p.marks.Point, w.result.Compaction.Point)
+		if w.result.Next >= p.next && !w.result.isComplete() { // only a standby ends below its compaction point
+			return errBehindCompaction
+		}
 		if w.result.Next < end {
 			if err := w.appendPage(ctx, p, recordsBelow(p.records, end)); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -37,7 +38,7 @@ func (c *backupRun) isIntact(ctx context.Context, o object) (bool, error) {
 	}
 	_, err := c.readObject(ctx, o)
 	if isUnusable(err) {
-		noticef(ctx, "copying data again: %v", err)
+		adminretry.Noticef(ctx, "copying data again: %v", err)
 		return false, nil
 	}
 	return err == nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/cmd/felix/internal/backup"
 	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/cmd/felix/internal/settings"
@@ -52,7 +53,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 		progress := term.NewLoggedProgress(a.env.Stderr, "backup "+cmd.Name())
 		var mu sync.Mutex
 		shown := map[string]bool{} // notices already printed; many shards can report the same delay
-		ctx := backup.WithNotices(cmd.Context(), func(text string) {
+		ctx := adminretry.WithNotices(cmd.Context(), func(text string) {
 			mu.Lock()
 			defer mu.Unlock()
 			if !shown[text] {
