@@ -144,13 +144,21 @@ func NewStandbyRequest(source Stream) (StandbyRequest, error) {
 func NewStandbyUpdate(standby, source Stream) (_ StandbyUpdate, needed bool, _ error) {
 	first, err := source.oldestOffsets(standby.Spec.Shards)
 	// The version of a source stays 0 until its format version is finalized.
-	have, want := standby.Spec, source.Spec
-	have.Name, have.Owner, have.Durability, have.Database = want.Name, want.Owner, want.Durability, want.Database
-	needed = standby.Mirror.Demoted || source.Version > standby.Version || standby.Version == 0 && have != want
+	needed = standby.Mirror.Demoted || source.Version > standby.Version || standby.Version == 0 && !standby.HasSettingsOf(source)
 	return StandbyUpdate{
 		Incarnation: standby.Incarnation, Epoch: standby.Mirror.Epoch, Spec: &source.Spec,
 		FirstOffsets: first, ShardHistory: source.ShardHistory, Layout: source.layout(), SourceVersion: source.Version,
 	}, needed, err
+}
+
+// HasSettingsOf reports whether a standby has all the settings that it adopts from source.
+func (s Stream) HasSettingsOf(source Stream) bool {
+	have, want := s.Spec, source.Spec
+	if have.Durability != want.Durability {
+		have.Fsync = want.Fsync
+	}
+	have.Name, have.Owner, have.Durability, have.Database = want.Name, want.Owner, want.Durability, want.Database
+	return have == want
 }
 
 func (s Stream) layout() SourceLayout {

@@ -20,6 +20,7 @@ type mirrorCommand struct {
 var (
 	promoteCommand = mirrorCommand{"promote", (*backuptest.Mirror).Promote}
 	forceCommand   = mirrorCommand{"promote --force", (*backuptest.Mirror).ForcePromote}
+	fenceCommand   = mirrorCommand{"fence", (*backuptest.Mirror).Fence}
 	resyncCommand  = mirrorCommand{"resync", (*backuptest.Mirror).Resync}
 )
 
@@ -133,8 +134,13 @@ func (m *mirrored) continueIn(winner *site) {
 	m.setRoles(winner, false)
 	m.branch(reads, false)
 	m.setLink(linkUp)
+	writable := source != winner && !source.awaitStream().Mirror.Standby
+	if writable && m.oneIn(2) {
+		m.complete(fenceCommand, winner, m.restartProcess)
+		m.settleSites()
+	}
 	m.writeUnobserved()
-	if source != winner && !source.awaitStream().Mirror.Standby {
+	if writable {
 		testkit.Must(m.t, old.checkWhole(m.readSite(source)))
 	}
 	m.resync()

@@ -24,17 +24,13 @@ func (p pair) isSame() bool {
 // isRelated reports whether one of two existing streams is or was a standby of the other, or both of a third.
 func (p pair) isRelated() bool {
 	src, dst := p.src.Mirror, p.dst.Mirror
-	return dst.Peer == p.src.Incarnation || src.Peer == p.dst.Incarnation || src.Origin != "" && src.Origin == dst.Origin
+	return dst.Peer == p.src.Incarnation || src.Peer == p.dst.Incarnation || src.Origin != "" && src.Origin == dst.Origin ||
+		wasFencedBy(p.src, p.dst) || wasFencedBy(p.dst, p.src)
 }
 
 // settingsRolledBack reports whether the standby would ignore the source's settings as outdated.
 func (p pair) settingsRolledBack() bool {
-	have, want := p.dst.Spec, p.src.Spec
-	if have.Durability != want.Durability {
-		have.Fsync = want.Fsync
-	}
-	have.Owner, have.Durability, have.Database = want.Owner, want.Durability, want.Database
-	return p.src.Version < p.dst.Version || p.src.Version == p.dst.Version && p.src.Version > 0 && have != want
+	return p.src.Version < p.dst.Version || p.src.Version == p.dst.Version && p.src.Version > 0 && !p.dst.HasSettingsOf(*p.src)
 }
 
 // logShards returns the number of shards whose records can be copied.
@@ -96,6 +92,8 @@ func decideMissing(src *admin.Stream) verdict {
 
 func decideWritable(p pair) verdict {
 	switch {
+	case p.src != nil && p.src.Mirror.Standby && wasFencedBy(p.src, p.dst):
+		return idle(mirrorstatus.Writable, "the former source is read-only and copies nothing; run 'felix mirror resync' in its cluster")
 	case p.src == nil, p.src.Mirror.Standby:
 		return idle(mirrorstatus.Writable, "")
 	case !p.isRelated():
@@ -103,7 +101,7 @@ func decideWritable(p pair) verdict {
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
 		return idle(mirrorstatus.Stopped, "both clusters accept writes after a forced promotion; 'felix mirror resync' replaces the target's stream")
 	case p.dst.Mirror.Forced:
-		return idle(mirrorstatus.Writable, "the former source still accepts writes; run 'felix mirror resync' in its cluster")
+		return idle(mirrorstatus.Writable, "the former source still accepts writes; repeat 'felix mirror promote --force' to make it read-only, or run 'felix mirror resync' in one cluster")
 	}
 	return idle(mirrorstatus.Writable, "") // the source was listed before its demotion
 }
@@ -114,6 +112,8 @@ func decideStandby(p pair) verdict {
 	}
 	stop := func(cause string) verdict { return idle(mirrorstatus.Stopped, cause+resyncOrForce) }
 	switch src, dst := p.src.Mirror, p.dst.Mirror; {
+	case wasFencedBy(p.dst, p.src):
+		return stop(fencedReason)
 	case dst.Peer != p.src.Incarnation && p.src.Restore.Source != "":
 		return stop("the source was restored from a backup")
 	case dst.Peer != p.src.Incarnation:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/term"
 )
 
@@ -19,11 +20,15 @@ type Plan struct {
 	Effects []string
 	// Apply performs the change. It fails if the stream was replaced or changed its role after the preview.
 	Apply func(context.Context) error
+	// Fence reports whether Mirror.Fence should follow a successful Apply.
+	Fence bool
+	// Delayed reports whether Apply may wait for an unavailable shard, so that other plans should precede it.
+	Delayed bool
 }
 
 var errChanged = errors.New("the stream was replaced or its role has changed; repeat the command")
 
-// ForcePromote is PreviewForce without the confirmation.
+// ForcePromote is PreviewForce without the confirmation and the fence.
 func (m *Mirror) ForcePromote(ctx context.Context, name admin.Name) error {
 	plans, err := m.PreviewForce(ctx, name)
 	if err != nil {
@@ -34,12 +39,7 @@ func (m *Mirror) ForcePromote(ctx context.Context, name admin.Name) error {
 
 // PreviewForce returns a plan for each standby, which makes it writable without its source.
 func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan, error) {
-	var source listing
-	if m.Source != nil {
-		ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
-		defer cancel()
-		source = source.refresh(ctx, m.Source)
-	}
+	source := m.listLostSource(ctx)
 	plans := make([]Plan, len(names))
 	for i, name := range names {
 		dst, err := describe(ctx, m.Target, name)
@@ -50,13 +50,32 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 			return nil, wrap("promote "+name.String(), err)
 		}
 		p := pair{source.streams[name], dst}
+		plans[i].Delayed = unavailableShard(dst, "target") != ""
 		plans[i].Apply = func(ctx context.Context) error { return wrap("promote "+name.String(), m.force(ctx, p)) }
 		if dst.Mirror.Standby {
 			newest, _ := m.newestRecord(ctx, dst) // the time is only informative
 			plans[i].Effects = forceEffects(p, newest, time.Now(), m.lacksKeys(ctx, dst))
 		}
+		switch plans[i].Fence = p.needsFence() && !m.KeepSource; {
+		case plans[i].Fence:
+			plans[i].Effects = append(plans[i].Effects, "the source becomes read-only and retains its records; for a drill, use --keep-source")
+		case m.KeepSource && dst.Mirror.Standby, p.src != nil && !p.src.Mirror.Standby && dst.Mirror.Standby:
+			plans[i].Effects = append(plans[i].Effects, "the source is not made read-only")
+		case source.streams == nil && !m.KeepSource:
+			adminretry.Noticef(ctx, "the source of %s was not reached and may accept writes; once it responds, repeat the command to make it read-only", name)
+		}
 	}
 	return plans, nil
+}
+
+// listLostSource returns an empty listing unless the source responds promptly.
+func (m *Mirror) listLostSource(ctx context.Context) listing {
+	if m.Source == nil {
+		return listing{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	return listing{}.refresh(ctx, m.Source)
 }
 
 // lacksKeys reports whether a shard is known to end below its compaction point.
@@ -100,7 +119,7 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	reachable := p.src != nil && p.src.Incarnation == p.dst.Mirror.Peer
 	switch {
 	case logShards(p.dst) == 0:
-		add("only its settings were copied")
+		add("%s", uncopiedRecords(p.dst))
 	case reachable && p.lagRecords() == 0:
 		add("no record is known to be missing, but later writes to the source are not copied")
 	case reachable:
@@ -120,7 +139,7 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	if p.dst.Mirror.Demoted {
 		add("it was demoted, and its successor in the other cluster may accept writes")
 	}
-	if reachable && decide(p).copies {
+	if reachable && logShards(p.dst) > 0 && decide(p).copies {
 		add("the source responds, so a promotion without --force would lose nothing")
 	}
 	return effects

@@ -22,7 +22,9 @@ const (
 	smallPageBytes = 1 << 20
 	largePageBytes = 8 << 20
 	smallPages     = 32
-	largePages     = 3
+	// Pages above smallPageBytes share largeBytes instead of occupying a slot.
+	largeBytes = 32 << 20
+	largePages = 8
 	// maxPolls of the small pages may wait for new records. Each needs a connection, and a broker accepts 64 from one address.
 	maxPolls = 24
 	// A broker runs 8 transfers at once.
@@ -42,13 +44,14 @@ const (
 type limits struct {
 	small, large, polls, imports, chores, probes, bytes *semaphore.Weighted
 
-	shards atomic.Int64 // number of shards that are being followed
+	shards   atomic.Int64 // number of shards that are being followed
+	backlogs atomic.Int64 // number of transfers whose last page left a backlog
 }
 
 func newLimits() *limits {
 	slots := semaphore.NewWeighted
 	return &limits{
-		small: slots(smallPages), large: slots(largePages), polls: slots(maxPolls),
+		small: slots(smallPages), large: slots(largeBytes), polls: slots(maxPolls),
 		imports: slots(maxImports), chores: slots(maxChores), probes: slots(maxProbes), bytes: slots(bufferBytes),
 	}
 }
@@ -57,16 +60,18 @@ func newLimits() *limits {
 type reservation struct {
 	pageBytes     int
 	slots, budget *semaphore.Weighted
-	bytes         int64
+	weight, bytes int64 // acquired from slots and from budget
 	transport     http.RoundTripper
 }
 
 // reserve waits for a slot. It settles for a small page if all large pages are in use.
 func (l *limits) reserve(ctx context.Context, pageBytes int) (*reservation, error) {
-	if pageBytes > smallPageBytes && l.large.TryAcquire(1) {
-		return &reservation{pageBytes: pageBytes, slots: l.large, budget: l.bytes}, nil
+	// A transfer reads one page while it imports another.
+	share := min(max(largeBytes/max(2*l.backlogs.Load(), 1), largeBytes/largePages), largePageBytes)
+	if pageBytes > smallPageBytes && l.large.TryAcquire(share) {
+		return &reservation{pageBytes: min(pageBytes, int(share)), slots: l.large, weight: share, budget: l.bytes}, nil
 	}
-	return &reservation{pageBytes: min(pageBytes, smallPageBytes), slots: l.small, budget: l.bytes}, l.small.Acquire(ctx, 1)
+	return &reservation{pageBytes: min(pageBytes, smallPageBytes), slots: l.small, weight: 1, budget: l.bytes}, l.small.Acquire(ctx, 1)
 }
 
 // meter returns a copy of c that reserves the size of a response before reading its body.
@@ -99,7 +104,7 @@ func (r *reservation) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func (r *reservation) release() {
 	r.budget.Release(r.bytes)
-	r.slots.Release(1)
+	r.slots.Release(r.weight)
 }
 
 // withSlot runs an idempotent request once a slot is free. It repeats the request while the broker is overloaded.

@@ -26,6 +26,8 @@ type Mirror struct {
 	Source, Target *admin.Client
 	// Streams defaults to all streams that the source's token can see.
 	Streams []admin.Name
+	// KeepSource makes PreviewForce plan no fence, as in a failover drill.
+	KeepSource bool
 	// Log, if set, receives changes of state.
 	Log *slog.Logger
 	// Started, if set, is called by Run with a function that returns the current status without blocking.
@@ -121,13 +123,21 @@ func describe(ctx context.Context, c *admin.Client, name admin.Name) (*admin.Str
 	}
 }
 
-func (m *Mirror) describePair(ctx context.Context, name admin.Name) (p pair, err error) {
-	if p.src, err = describe(ctx, m.Source, name); err != nil {
-		return p, fmt.Errorf("source: %w", err)
+func (m *Mirror) describePair(ctx context.Context, name admin.Name) (pair, error) {
+	dst, err := describe(ctx, m.Target, name)
+	if err != nil {
+		return pair{}, wrap("target", err)
 	}
-	if p.dst, err = describe(ctx, m.Target, name); err != nil {
-		return p, fmt.Errorf("target: %w", err)
+	return m.pairWith(ctx, name, dst)
+}
+
+// pairWith describes the source of the target's stream.
+func (m *Mirror) pairWith(ctx context.Context, name admin.Name, dst *admin.Stream) (pair, error) {
+	src, err := describe(ctx, m.Source, name)
+	if err != nil {
+		return pair{}, wrap("source", err)
 	}
+	p := pair{src, dst}
 	if p.isSame() {
 		return p, errSameCluster
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/cmd/felix/internal/adminretry"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/sleep"
@@ -29,6 +30,30 @@ type promotion struct {
 	limits     *limits
 	progressed atomic.Bool // whether records were copied since the retries began
 	demoted    bool        // whether the source may reject writes
+}
+
+// PreviewPromote returns a plan for each standby, which calls Promote.
+func (m *Mirror) PreviewPromote(ctx context.Context, names ...admin.Name) ([]Plan, error) {
+	plans := make([]Plan, len(names))
+	for i, name := range names {
+		dst, err := describe(ctx, m.Target, name)
+		if err != nil {
+			return nil, wrap("promote "+name.String(), err)
+		}
+		plans[i].Apply = func(ctx context.Context) error { return m.Promote(ctx, name) }
+		if dst != nil && dst.Mirror.Standby && logShards(dst) == 0 {
+			plans[i].Effects = []string{uncopiedRecords(dst)}
+		}
+	}
+	return plans, nil
+}
+
+// uncopiedRecords describes what any promotion of a standby without a log leaves behind.
+func uncopiedRecords(dst *admin.Stream) string {
+	if dst.Spec.Durability == string(catalog.Postgres) {
+		return "the records and groups of a Postgres stream are not copied, so it has only those in the target's database"
+	}
+	return "the records of a Memory stream are not copied, and its subscribers cannot resume at their offsets"
 }
 
 // Prepare runs the checks of Promote and copies the backlog. It changes roles only to complete an interrupted
@@ -98,7 +123,7 @@ func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
 		w.demoted = true
 		return w.open(ctx, dst, admin.PromoteRequest{})
 	}
-	p, err := w.describePair(ctx, w.name)
+	p, err := w.pairWith(ctx, w.name, dst)
 	if err != nil {
 		return err
 	}
@@ -228,7 +253,7 @@ func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64)
 		if err := copyState(ctx, w.Source, w.Target, c.src, c.dst, admin.ScopeProducers); err != nil {
 			return err
 		}
-		return copyAllState(ctx, w.Source, w.Target, c.src, c.dst)
+		return copyState(ctx, w.Source, w.Target, c.src, c.dst, admin.ScopeAll)
 	})
 }
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/backup"
+	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"
@@ -85,6 +88,12 @@ func TestForcedPromotionWarnsOfMissingKeys(t *testing.T) {
 		c := m.newShardCopy(newLimits(), &latest, 0)
 		c.pageBytes = 1
 		testkit.Must(t, c.transfer(t.Context(), func(context.Context, *page) (*page, error) { return nil, errCaughtUp }, func(*page) {}))
+		store, err := objstore.Open(t.TempDir(), objstore.S3Options{})
+		testkit.Must(t, err)
+		defer store.Close()
+		backups := &backup.Repository{Store: store, Now: time.Now, Progress: func(int) {}}
+		_, err = backups.Create(t.Context(), west.api, backup.CreateOptions{})
+		wantFailure(t, "back up the incomplete standby", err, "lacks keys until it has caught up")
 		for _, want := range []bool{true, false} {
 			plans, err := m.PreviewForce(t.Context(), name)
 			testkit.Must(t, err)
@@ -94,6 +103,8 @@ func TestForcedPromotionWarnsOfMissingKeys(t *testing.T) {
 			testkit.Must(t, m.Prepare(t.Context(), name))
 		}
 		table.Verify(west.api)
+		_, err = backups.Create(t.Context(), west.api, backup.CreateOptions{})
+		testkit.Must(t, err)
 	})
 }
 
@@ -123,5 +134,52 @@ func TestForcedPromotionAndResync(t *testing.T) {
 		testkit.Must(t, east.mirrorOf(west).Resync(t.Context(), ordersName))
 		east.awaitRecordsOf(west)
 		testkit.Must(t, east.mirrorOf(west).Promote(t.Context(), ordersName))
+	})
+}
+
+func TestFencedSourceRetainsItsRecordsAndNeverFollows(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		for range 3 { // each forced promotion reverses the last
+			east.publish("not copied")
+			want, err := east.records(t.Context())
+			testkit.Must(t, err)
+			m, back := west.mirrorOf(east), east.mirrorOf(west)
+			wantFailure(t, "fence before the promotion", m.Fence(t.Context(), ordersName), "no forced promotion")
+			testkit.Must(t, m.ForcePromote(t.Context(), ordersName))
+			wantFailure(t, "fence the promoted stream", back.Fence(t.Context(), ordersName), "no forced promotion")
+			testkit.Must(t, m.Fence(t.Context(), ordersName))
+			wantFailure(t, "publish to the source", east.tryPublish("x"), "standby")
+			wantFailure(t, "planned promotion", m.Promote(t.Context(), ordersName), "resync")
+			wantFailure(t, "planned promotion of the source", back.Promote(t.Context(), ordersName), fencedReason)
+			testkit.Must(t, m.Fence(t.Context(), ordersName))
+			if got, err := east.records(t.Context()); !slices.Equal(got, want) {
+				t.Fatalf("records of the source: got %v, %v, want %v", got, err, want)
+			}
+			east, west = west, east
+		}
+		testkit.Must(t, west.mirrorOf(east).Resync(t.Context(), ordersName))
+		west.copyOnce(east)
+	})
+}
+
+func TestResyncIsRepeatableAfterEachRequest(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		for limit, interrupted := int64(1), true; interrupted; limit++ {
+			ctx, cancel := context.WithCancel(t.Context())
+			var requests atomic.Int64
+			err := west.observed(func(*http.Request) {
+				if requests.Add(1) == limit {
+					cancel()
+				}
+			}).mirrorOf(east).Resync(ctx, ordersName)
+			if interrupted = ctx.Err() != nil; interrupted {
+				err = west.mirrorOf(east).Resync(t.Context(), ordersName)
+			}
+			cancel()
+			testkit.Must(t, err)
+			west.copyOnce(east)
+		}
 	})
 }

@@ -87,6 +87,9 @@ func resyncEffects(p pair) []string {
 	if !p.dst.Mirror.Standby {
 		effects = append(effects, "the target's stream accepts writes, so it can have records that exist nowhere else")
 	}
+	if p.dst.Mirror.Standby && wasFencedBy(p.dst, p.src) {
+		effects = append(effects, fencedReason)
+	}
 	if p.isRelated() && p.dst.Mirror.Turn > p.src.Mirror.Turn {
 		effects = append(effects, "the target was promoted more recently than the source; check that you have not swapped the clusters")
 	}

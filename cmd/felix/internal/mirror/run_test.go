@@ -117,18 +117,33 @@ func TestRolledBackSettingsPreventPromotion(t *testing.T) {
 }
 
 func TestRolledBackStandbyOfIdleSourceIsRefilled(t *testing.T) {
-	withRegions(t, func(_ *testing.T, east, west *region) {
-		west.follow(east)
-		west.awaitRecordsOf(east)
-		volume := west.SnapshotVolume()
-		east.publish("d")
-		west.awaitRecordsOf(east)
-		time.Sleep(time.Second)
-		west.Kill()
-		west.RestoreVolume(volume)
-		west.Start()
-		west.awaitRecordsOf(east)
-	})
+	for _, otherShards := range []uint32{1, maxPolls} {
+		withRegions(t, func(t *testing.T, east, west *region) {
+			east.create(admin.StreamSpec{Name: nameOf("other"), Shards: otherShards})
+			west.follow(east)
+			west.awaitRecordsOf(east)
+			volume := west.SnapshotVolume()
+			east.publish("d")
+			west.awaitRecordsOf(east)
+			time.Sleep(2 * activeTime)
+			west.Kill()
+			west.RestoreVolume(volume)
+			west.Start()
+			began := time.Now()
+			if west.awaitRecordsOf(east); time.Since(began) > graceTime {
+				t.Errorf("refill beside %d shards: got %s, want at most %s", otherShards, time.Since(began), graceTime)
+			}
+		})
+	}
+}
+
+func TestLagRisesWhenTheStandbyLosesRecords(t *testing.T) {
+	var f shardFollower
+	f.noteImport(&page{start: 8, end: 9, completeAt: time.UnixMicro(90)})
+	f.noteImport(&page{start: 2, end: 3, completeAt: time.UnixMicro(30)})
+	if got := f.completeMicros.Load(); got != 30 {
+		t.Errorf("time of completeness: got %d, want 30", got)
+	}
 }
 
 func TestFirstCopyIsNotOvertaken(t *testing.T) {

@@ -22,6 +22,7 @@ type shardCopy struct {
 	latest    *atomic.Pointer[pair]
 	src, dst  admin.ShardRef
 	pageBytes int
+	behind    bool // whether limits.backlogs counts this shard
 }
 
 func (m *Mirror) newShardCopy(l *limits, latest *atomic.Pointer[pair], shard int) *shardCopy {
@@ -59,6 +60,7 @@ func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *pa
 	if err != nil {
 		return err
 	}
+	defer c.setBehind(false)
 	pages := make(chan *page)
 	g, readCtx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -95,6 +97,15 @@ func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *pa
 		return nil
 	}
 	return c.stopOnConflict(ctx, end, err)
+}
+
+func (c *shardCopy) setBehind(behind bool) {
+	if behind && !c.behind {
+		c.limits.backlogs.Add(1)
+	} else if !behind && c.behind {
+		c.limits.backlogs.Add(-1)
+	}
+	c.behind = behind
 }
 
 func (c *shardCopy) standbyEnd(ctx context.Context, slots *semaphore.Weighted) (end uint64, err error) {
@@ -158,7 +169,8 @@ func (c *shardCopy) read(ctx context.Context, end, overlap uint64, wait time.Dur
 	began := time.Now()
 	p := &page{space: space, start: end, end: end, completeAt: began}
 	defer func() {
-		c.pageBytes = nextPageBytes(c.pageBytes, time.Since(began), err == nil && !p.isLast())
+		c.setBehind(err == nil && !p.isLast())
+		c.pageBytes = nextPageBytes(c.pageBytes, time.Since(began), c.behind)
 		if err != nil {
 			p.release()
 		}
@@ -233,9 +245,11 @@ func (c *shardCopy) copyBounds(ctx context.Context) error {
 	}))
 }
 
+// copyGroups copies the positions and settings of native and Kafka groups, and deletes the groups that the source lacks.
+// It does nothing once the source is demoted.
 func (c *shardCopy) copyGroups(ctx context.Context) error {
 	return wrap("copy consumer groups", withSlot(ctx, c.limits.chores, func(ctx context.Context) error {
-		return copyGroups(ctx, c.Source, c.Target, c.src, c.dst)
+		return copyState(ctx, c.Source, c.Target, c.src, c.dst, admin.ScopePositions)
 	}))
 }
 

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -132,6 +131,9 @@ func (f *shardFollower) next(ctx context.Context, previous *page) (*page, error)
 	if err := sleep.UntilWoken(ctx, sleep.Jitter(pause), f.wake); err != nil {
 		return nil, err
 	}
+	if err := f.checkStandby(ctx); err != nil {
+		return nil, err
+	}
 	// The shortest wait omits the overlap unless there are new records.
 	return f.readAfter(ctx, previous, time.Millisecond)
 }
@@ -144,14 +146,15 @@ func (f *shardFollower) checkStandby(ctx context.Context) error {
 	}
 	end, err := f.standbyEnd(ctx, f.limits.imports)
 	if err == nil && end < last.end {
-		f.completeMicros.Store(0)
 		return transientError("the standby has lost records")
 	}
 	return err
 }
 
 func (f *shardFollower) noteImport(p *page) {
-	f.imported.Store(p)
+	if last := f.imported.Swap(p); last != nil && p.start < last.end { // the standby has lost records
+		f.completeMicros.Store(p.completeAt.UnixMicro())
+	}
 	f.noteComplete(p.completeAt)
 	f.records.note(nil)
 }
@@ -162,17 +165,19 @@ func (f *shardFollower) noteComplete(at time.Time) {
 	}
 }
 
-// noteListing compares the last page with the source as it was listed at a time.
-func (f *shardFollower) noteListing(src *admin.Stream, at time.Time) {
+// noteListing compares the last page with both streams. The source was listed at the given time.
+func (f *shardFollower) noteListing(p pair, at time.Time) {
 	last := f.imported.Load()
-	shard, known := shardOf(src, int(f.src.Shard))
+	shard, known := shardOf(p.src, int(f.src.Shard))
 	if last == nil || !known {
 		return
 	}
-	if shard.NextOffset != last.end || shard.OldestOffset != last.OldestOffset {
+	standby, listed := shardOf(p.dst, int(f.dst.Shard))
+	mayHaveLost := listed && standby.NextOffset < min(last.end, shard.NextOffset)
+	if mayHaveLost || shard.NextOffset != last.end || shard.OldestOffset != last.OldestOffset {
 		sleep.Wake(f.wake)
 	}
-	if shard.NextOffset <= last.end && f.records.Load() == nil {
+	if !mayHaveLost && shard.NextOffset <= last.end && f.records.Load() == nil {
 		f.noteComplete(at)
 	}
 }

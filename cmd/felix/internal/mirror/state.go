@@ -7,17 +7,6 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// copyGroups copies the positions and settings of a shard's native and Kafka groups, and deletes the groups that the
-// source lacks. It does nothing once the source is demoted.
-func copyGroups(ctx context.Context, from, to *admin.Client, src, dst admin.ShardRef) error {
-	return copyState(ctx, from, to, src, dst, admin.ScopePositions)
-}
-
-// copyAllState replaces a standby's state with that of its demoted source. The standby must have all records.
-func copyAllState(ctx context.Context, from, to *admin.Client, src, dst admin.ShardRef) error {
-	return copyState(ctx, from, to, src, dst, admin.ScopeAll)
-}
-
 // copyState continues where the standby's last copy was interrupted.
 func copyState(ctx context.Context, from, to *admin.Client, src, dst admin.ShardRef, scope admin.StateScope) error {
 	for page := []byte(nil); ; {

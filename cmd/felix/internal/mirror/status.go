@@ -13,6 +13,9 @@ import (
 	"felix.dev/felix/internal/mirrorstatus"
 )
 
+// statusWorkers limits the streams that Status reads at once, and the shards of each.
+const statusWorkers = 3
+
 // Status compares the clusters. It needs no running mirror, and fails only if the target does.
 //
 // The lag in seconds is the age of the oldest missing record. Without the source it is the age of the standby's newest
@@ -25,7 +28,7 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	names := c.names(m.Streams)
 	report := c.report(names)
 	var g errgroup.Group
-	g.SetLimit(largePages)
+	g.SetLimit(statusWorkers)
 	for i, name := range names {
 		g.Go(func() error {
 			m.measureLag(ctx, c.pair(name), &report.Streams[i])
@@ -82,7 +85,7 @@ func recordTimes(ctx context.Context, c *admin.Client, st *admin.Stream, offsetO
 	defer cancel()
 	times := make([]time.Time, logShards(st))
 	var g errgroup.Group
-	g.SetLimit(largePages)
+	g.SetLimit(statusWorkers)
 	for i := range times {
 		offset, selected := offsetOf(i)
 		if !selected {

@@ -72,7 +72,7 @@ func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 	}
 	f.latest.Store(&p)
 	for _, s := range f.startShards(ctx, logShards(p.dst)) {
-		s.noteListing(p.src, c.source.at)
+		s.noteListing(p, c.source.at)
 	}
 	if err == nil && !slices.ContainsFunc(f.followers(), func(s *shardFollower) bool { return s.imported.Load() == nil }) {
 		f.settledMicros.Store(c.source.at.UnixMicro())

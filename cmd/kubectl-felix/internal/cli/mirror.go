@@ -40,6 +40,7 @@ becomes its standby. Repeat the command if it is interrupted.`,
 	})
 	promote.Flags().Bool("all", false, "promote all standby streams")
 	promote.Flags().Bool("force", false, "promote without the source, and lose the records that were not copied")
+	promote.Flags().Bool("keep-source", false, "with --force, leave the source writable, as in a drill")
 	resync := a.inMirrorPod(&cobra.Command{
 		Use: "resync STREAM", Short: "Discard a stream in this cluster and copy it again",
 		Example: "  kubectl felix mirror resync orders",
@@ -79,7 +80,7 @@ func (a *app) inMirrorPod(cmd *cobra.Command) *cobra.Command {
 			streams = b.Spec.Mirror.Streams
 		}
 		in := a.env.Stdin
-		if asks := cmd.Name() == "resync" || slices.Contains(flags, "--force=true"); !asks || slices.Contains(flags, "--yes=true") {
+		if cmd.Name() == "status" || slices.Contains(flags, "--yes=true") {
 			in = nil // leave the input to the script that runs this command
 		}
 		command := append([]string{"/felix"}, desired.MirrorArgs(b, cmd.Name(), flags, streams)...)

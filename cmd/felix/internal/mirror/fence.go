@@ -1,0 +1,69 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"felix.dev/felix/broker/admin"
+)
+
+const fencedReason = "its standby was promoted by force, so it can have records that exist nowhere else"
+
+// fenceID is the successor with which a forced promotion demotes its source. No stream has that incarnation, so the
+// source can neither follow the promoted stream nor take part in a planned promotion.
+func fenceID(promoted *admin.Stream) string {
+	sum := sha256.Sum256([]byte(promoted.Incarnation))
+	return hex.EncodeToString(sum[:16])
+}
+
+func wasFencedBy(st, promoted *admin.Stream) bool { return st.Mirror.Peer == fenceID(promoted) }
+
+// needsFence reports whether the source accepts writes although a forced promotion of the target, past or planned,
+// supersedes it.
+func (p pair) needsFence() bool {
+	if p.src == nil || p.dst == nil || p.isSame() || p.src.Mirror.Standby || !p.isRelated() {
+		return false
+	}
+	src, dst := p.src.Mirror, p.dst.Mirror
+	return dst.Standby && src.Turn <= dst.Turn || !dst.Standby && dst.Forced && src.Turn < dst.Turn
+}
+
+// Unfenced returns the names of the streams that were promoted by force and whose source is known to accept writes.
+func (m *Mirror) Unfenced(ctx context.Context) []admin.Name {
+	c := catalogs{target: listing{}.refresh(ctx, m.Target)}
+	names := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
+		role := c.target.streams[n].Mirror
+		return role.Standby || !role.Forced
+	})
+	if len(names) > 0 {
+		c.source = m.listLostSource(ctx)
+	}
+	return slices.DeleteFunc(names, func(n admin.Name) bool { return !c.pair(n).needsFence() })
+}
+
+// Fence makes the source of a stream that was promoted by force read-only, and discards nothing. Run never calls it,
+// because it cannot tell a failover from a drill.
+func (m *Mirror) Fence(ctx context.Context, name admin.Name) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return retry(ctx, func(ctx context.Context) error {
+		p, err := m.describePair(ctx, name)
+		switch {
+		case err != nil || p.src == nil || p.dst == nil:
+			return cmp.Or(err, errChanged)
+		case p.src.Mirror.Standby && !wasFencedBy(p.src, p.dst):
+			return nil
+		case p.dst.Mirror.Standby, !p.src.Mirror.Standby && !p.needsFence():
+			return conflict("no forced promotion of the target supersedes the source")
+		}
+		if problem := unavailableShard(p.src, "source"); problem != "" {
+			return errors.New(problem)
+		}
+		_, err = m.Source.DemoteStream(ctx, name, admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: fenceID(p.dst)})
+		return err
+	})
+}
