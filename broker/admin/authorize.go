@@ -87,14 +87,18 @@ func (n Name) authStream() auth.Stream {
 	return auth.Stream{Tenant: n.Tenant, Namespace: n.Namespace, Name: n.CatalogName().Base()}
 }
 
-// authenticated returns a handler that calls next if the request has the operator's certificate or a valid token.
+// authenticated returns a handler that calls next if the request has a certificate that permits it, or a valid token.
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if hasOperatorCertificate(r) {
-			return next(w, r, operatorPrincipal{})
-		}
 		token, ok := bearerToken(r)
-		if !ok {
+		switch mirror := hasCertificate(r, mirrorURI); {
+		case hasCertificate(r, OperatorURI):
+			return next(w, r, certificatePrincipal(OperatorURI))
+		case mirror && isMirrorRequest(r):
+			return next(w, r, certificatePrincipal(mirrorURI))
+		case mirror && !ok:
+			return &Error{Code: CodeForbidden, Retry: RetryFatal, Message: "a mirror's certificate permits only reading and demoting streams"}
+		case !ok:
 			return unauthenticated("a bearer token is required")
 		}
 		p, err := s.cfg.Authorizer.Authorize(r.Context(), token)

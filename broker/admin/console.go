@@ -20,7 +20,7 @@ func (s *Server) consoleRoutes(mux router) {
 // serveRecords passes a request to the HTTP data API. It requires a bearer token or the operator's certificate; unlike
 // the data API's own listener, it accepts no cookies or query tokens.
 func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request) {
-	operator := hasOperatorCertificate(r)
+	operator := hasCertificate(r, OperatorURI)
 	if _, ok := bearerToken(r); !ok && !operator {
 		unauthenticated("a bearer token is required").write(w)
 	} else if err := s.cfg.Records(w, r, operator); err != nil {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,6 +54,24 @@ func TestOperatorCertificate(t *testing.T) {
 	}
 	if _, err := as("", testkit.NewCA(t, "clients").Client(OperatorURI)).ClusterStatus(ctx); err == nil {
 		t.Error("a certificate that somebody else has signed: accepted")
+	}
+}
+
+func TestMirrorCertificateOnlyReadsAndDemotes(t *testing.T) {
+	h, _ := newClusterTestServer(t)
+	for request, want := range map[string]bool{
+		"GET /v1/streams": true, "GET /v1/caches": true, "GET /v1/streams/t/n/s": true, "POST /v1/standbys/t/n/s/demote": true,
+		"POST /v1/streams": false, "PATCH /v1/streams/t/n/s": false, "DELETE /v1/streams/t/n/demote": false,
+		"POST /v1/standbys": false, "PATCH /v1/standbys/t/n/demote": false, "POST /v1/standbys/t/n/s/promote": false,
+		"POST /v1/cluster/brokers/a/drain": false,
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		r, w := httptest.NewRequestWithContext(t.Context(), method, path, nil), httptest.NewRecorder()
+		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{URIs: []*url.URL{{Scheme: "felix", Host: "mirror"}}}}}}
+		h.server.Config.Handler.ServeHTTP(w, r)
+		if got := w.Code != http.StatusForbidden; got != want || w.Code == http.StatusUnauthorized || strings.Contains(w.Body.String(), reasonUnknownPath) {
+			t.Errorf("%s: got %d %s, want authorized = %t", request, w.Code, w.Body, want)
+		}
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// IssueMirror issues a client certificate with the operator's permissions, for another cluster's mirror. The ca
+// IssueMirror issues a client certificate with which another cluster's mirror can read and demote streams. The ca
 // parameter is the contents of the CA's Secret. During a rotation the new CA signs, so that the certificate outlasts it.
 func IssueMirror(ca Data, now time.Time, validFor time.Duration) (_ Data, notAfter time.Time, _ error) {
 	s := readState(ca)
@@ -14,7 +14,7 @@ func IssueMirror(ca Data, now time.Time, validFor time.Duration) (_ Data, notAft
 	if signer == nil || signer.invalidAt(now) {
 		return nil, time.Time{}, errors.New("issue certificate mirror: the CA or its key is missing or invalid")
 	}
-	data, cert, err := issueLeaf(signer, Leaf{Name: "mirror", Subject: "felix mirror", URIs: []string{operatorURI}, Client: true}, now, validFor)
+	data, cert, err := issueLeaf(signer, Leaf{Name: "mirror", Subject: "felix mirror", URIs: []string{mirrorURI}, Client: true}, now, validFor)
 	if err != nil {
 		return nil, time.Time{}, err
 	}

@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// The identities in the peer and operator certificates. Brokers require exactly these values.
+// The identities in the peer, operator and mirror certificates. Brokers require exactly these values.
 const (
 	peerName    = "felix-peer"
 	operatorURI = "felix://operator"
+	mirrorURI   = "felix://mirror"
 )
 
 // Leaves returns the certificates that a FelixBroker needs. The client-facing certificate is included only if server is

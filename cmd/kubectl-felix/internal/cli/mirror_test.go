@@ -11,7 +11,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/pki"
 	"felix.dev/felix/internal/testkit"
@@ -53,7 +52,7 @@ func TestMirrorSecret(t *testing.T) {
 	}
 	pair, err := tls.X509KeyPair(s.Data["tls.crt"], s.Data["tls.key"])
 	testkit.Must(t, err)
-	if c, want := pair.Leaf, now.Add(48*time.Hour); c.URIs[0].String() != admin.OperatorURI || !c.NotAfter.Equal(want) {
-		t.Errorf("certificate is for %v until %v, want %s until %v", c.URIs, c.NotAfter, admin.OperatorURI, want)
+	if c, want := pair.Leaf, now.Add(48*time.Hour); c.URIs[0].String() != "felix://mirror" || !c.NotAfter.Equal(want) {
+		t.Errorf("certificate is for %v until %v, want felix://mirror until %v", c.URIs, c.NotAfter, want)
 	}
 }

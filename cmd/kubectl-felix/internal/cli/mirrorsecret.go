@@ -25,7 +25,7 @@ func (a *app) mirrorSecretCommand() *cobra.Command {
 		Long: `Print a Secret for spec.mirror.sourceSecret of another FelixBroker. It contains the address of this
 cluster's admin API, its CA and a new client certificate.
 
-The certificate has all permissions in this cluster. To revoke it, rotate the CA.`,
+The certificate can read all data and demote every stream. To revoke it, rotate the CA.`,
 		Example: "  kubectl felix mirror secret --context east | kubectl apply --context west -f -",
 		Args:    argCount(0, 1),
 	}
@@ -96,7 +96,7 @@ func (a *app) printMirrorSecret(ctx context.Context, api *kube.API, b *v1alpha1.
 	data[pki.KeyBundle] = operator.Data[pki.KeyBundle]
 	data[desired.MirrorContextKey] = fmt.Appendf(nil, "admin: %q\nserver_name: %s\nca_file: %s\ncert_file: %s\nkey_file: %s\n",
 		urls, desired.PodHost(b, desired.PodName(b, 0)), pki.KeyBundle, pki.KeyCert, pki.KeyKey)
-	fmt.Fprintf(a.env.Stderr, "Secret %s grants full access to %s until %s\n", name, urls, expiry.UTC().Format(time.DateOnly))
+	fmt.Fprintf(a.env.Stderr, "Secret %s can read and demote all streams of %s until %s\n", name, urls, expiry.UTC().Format(time.DateOnly))
 	return a.printEncoded("yaml", &corev1.Secret{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data,
 	})
