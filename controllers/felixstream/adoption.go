@@ -28,7 +28,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 		return d
 	}
 	change, _ := diffSpec(want, s.actual.Spec)
-	if isNewlyPromoted(s) {
+	if isNewlyPromoted(s) || hasCopiedLimits(s) {
 		change = admin.StreamChange{} // the next reconcile treats differences as drift
 	}
 	change.Owner = &self

@@ -165,6 +165,7 @@ func decideUpdate(s *snapshot, d decision) decision {
 		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
 		return d
 	}
+	want, d.settingsProblem = protectCopiedRecords(s, want)
 	change, diffs := diffSpec(want, s.actual.Spec)
 	if unresolvable != "" {
 		d.settingsProblem = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", unresolvable)
@@ -173,7 +174,7 @@ func decideUpdate(s *snapshot, d decision) decision {
 		return d
 	}
 	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
-	drifted := s.stream.Status.Applied == appliedHash(s.stream)
+	drifted := s.stream.Status.Applied == appliedHash(s.stream) || s.stream.Status.Applied == standbyHash(s.stream)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
 		d.settingsProblem = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d

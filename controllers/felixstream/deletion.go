@@ -40,6 +40,9 @@ func decideDeletion(s *snapshot) decision {
 		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
 	case s.brokerProblem != nil:
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
+	case s.actual != nil && s.actual.Mirror.Standby:
+		// The same manifest may be deleting the source, or a promotion may still need these records.
+		return abandon("it is a standby and may be the only copy; delete it with 'felix stream delete'")
 	default:
 		return decision{
 			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))},

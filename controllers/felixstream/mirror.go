@@ -2,6 +2,8 @@ package felixstream
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
 )
 
@@ -39,4 +42,54 @@ func isNewlyPromoted(s *snapshot) bool {
 	// A resync changes the incarnation, possibly between two reconciles.
 	expected := s.stream.Status.StreamID != "" || ready != nil && ready.Reason == v1alpha1.ReasonAwaitingMirror
 	return expected && s.actual.Mirror.Peer != "" && s.actual.Spec.Owner == admin.Owner{}
+}
+
+// fetchRole fetches the stream before a deletion. It bypasses the list cache, which may predate a demotion.
+func fetchRole(ctx context.Context, s *snapshot, cluster fleet.Cluster) {
+	if actual, err := cluster.Stream(ctx, wireName(s.stream)); err == nil {
+		s.actual = &actual
+	} else if !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+		s.brokerProblem = unavailableProblem(s.broker, err)
+	}
+}
+
+// standbyHash returns status.applied for a standby. The value remains after a promotion until the stream matches the spec.
+func standbyHash(s *v1alpha1.FelixStream) string { return appliedHash(s) + limitsSuffix(s) }
+
+func limitsSuffix(s *v1alpha1.FelixStream) string {
+	want := desiredSpec(s)
+	return "-standby-" + shortHash(formatRetention(want.Retention)+formatCompaction(want.Compaction))
+}
+
+// hasCopiedLimits reports whether the spec's retention and compaction were neither applied nor edited since a promotion.
+func hasCopiedLimits(s *snapshot) bool {
+	return s.actual.Mirror.Peer != "" && strings.HasSuffix(s.stream.Status.Applied, limitsSuffix(s.stream))
+}
+
+// protectCopiedRecords returns want with the retention and compaction of the former source, if those of the spec could
+// remove records that the source retained. A failover must not delete data because two clusters' manifests differ.
+func protectCopiedRecords(s *snapshot, want admin.StreamSpec) (admin.StreamSpec, *status.StreamProblem) {
+	have := s.actual.Spec
+	if !hasCopiedLimits(s) || !retainsLess(want, have) {
+		return want, nil
+	}
+	want.Retention, want.Compaction = have.Retention, have.Compaction
+	return want, newProblem(v1alpha1.ReasonDrifted,
+		"the spec could remove copied records, so the promoted stream keeps retention %s and compaction %s until you edit spec.retention or spec.compaction",
+		formatRetention(have.Retention), formatCompaction(have.Compaction))
+}
+
+// retainsLess reports whether want can remove a record that have retains.
+func retainsLess(want, have admin.StreamSpec) bool {
+	lower := func(want, have int64) bool { return want > 0 && (have == 0 || want < have) }
+	trimsAt := func(r admin.Retention) int64 {
+		if r.OnFull == string(v1alpha1.RetentionRejectNew) {
+			return 0
+		}
+		return r.MaxBytes
+	}
+	w, h := want.Compaction, have.Compaction
+	return lower(int64(want.Retention.MaxAge), int64(have.Retention.MaxAge)) || lower(trimsAt(want.Retention), trimsAt(have.Retention)) ||
+		want.Retention.Compact && !have.Retention.Compact ||
+		w.Enabled && (!h.Enabled || w.MinLag < h.MinLag || w.TombstoneLifetime < h.TombstoneLifetime)
 }

@@ -1,12 +1,17 @@
 package felixstream
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
 )
 
@@ -57,6 +62,66 @@ func TestStandbyKeepsCopiedSettings(t *testing.T) {
 		s.actual.Spec.Owner = ownerOf(s.stream)
 		if got := decide(s).call; got != afterPromotion {
 			t.Errorf("call after the adoption with driftPolicy %s = %d, want %d", policy, got, afterPromotion)
+		}
+	}
+}
+
+// demotedCluster describes every stream as a standby. Its list of streams predates the demotion.
+type demotedCluster struct{ fleet.Cluster }
+
+func (c demotedCluster) Dial(context.Context, fleet.Target) (fleet.Cluster, error) { return c, nil }
+
+func (c demotedCluster) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
+	s, err := c.Cluster.Stream(ctx, name)
+	s.Mirror = admin.Mirror{Standby: true, Demoted: true, Peer: "west"}
+	return s, err
+}
+
+func TestDeletionLeavesStandby(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(withDeletePolicy))
+	sim := w.brokers(3)
+	w.reconcile("orders")
+	w.r.cfg.Dialer = demotedCluster{sim}
+	w.remove(w.stream("orders"))
+	w.reconcile("orders")
+	if _, err := sim.Stream(t.Context(), wireName(newStream())); err != nil || !w.isDeleted("orders") {
+		t.Errorf("deleting the FelixStream: got %v for its standby and deleted = %t, want nil and true", err, w.isDeleted("orders"))
+	}
+}
+
+func TestPromotionRemovesNoRecords(t *testing.T) {
+	for name, tighten := range map[string]func(*v1alpha1.FelixStream){
+		"age":        func(s *v1alpha1.FelixStream) { s.Spec.Retention.MaxAge = &metav1.Duration{Duration: time.Minute} },
+		"size":       func(s *v1alpha1.FelixStream) { s.Spec.Retention.MaxBytes = new(resource.MustParse("1Mi")) },
+		"compaction": func(s *v1alpha1.FelixStream) { s.Spec.Compaction = &v1alpha1.Compaction{Enabled: true} },
+	} {
+		for _, sawStandby := range []bool{false, true} {
+			s := &snapshot{stream: newStream(tighten), broker: newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Mirror = &v1alpha1.Mirror{} })}
+			step := func(when string, want bool) decision {
+				t.Helper()
+				d := decide(s)
+				if got := d.change.Retention != nil || d.change.Compaction != nil; got != want {
+					t.Errorf("%s, standby seen %t, %s: got limits changed = %t, want %t", name, sawStandby, when, got, want)
+				}
+				s.stream.Status = status.Stream(s.stream, observation(s, d))
+				return d
+			}
+			copied := clusterStream(newStream(), ownedBy(admin.Owner{}))
+			copied.Mirror = admin.Mirror{Standby: true, Peer: "east"}
+			if sawStandby {
+				s.actual = copied
+			}
+			step("before the promotion", false)
+			s.actual, copied.Mirror.Standby = copied, false
+			step("at the adoption", false)
+			copied.Spec.Owner = ownerOf(s.stream)
+			step("after the adoption", false)
+			s.stream.Spec.Compression = "Zstd"
+			if d := step("after an unrelated edit", false); d.change.Compression == nil || summarize(d).settings != v1alpha1.ReasonDrifted {
+				t.Errorf("%s, after an unrelated edit: got %+v, want an update and Drifted", name, summarize(d))
+			}
+			s.stream.Spec.Retention.MaxAge = &metav1.Duration{Duration: 2 * time.Minute}
+			step("after editing the retention", true)
 		}
 	}
 }

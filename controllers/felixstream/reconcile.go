@@ -52,8 +52,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
-// connect returns an admin client and, unless the FelixStream is being deleted, fetches the stream into s. It returns
-// nil if precheck fails or no client can be created. The error from creating the client is recorded in s.
+// connect returns an admin client and fetches the stream into s. It returns nil if precheck fails or no client can be
+// created. The error from creating the client is recorded in s.
 func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
 	if precheck(s) != nil {
 		return nil
@@ -69,6 +69,8 @@ func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
 	}
 	if s.stream.DeletionTimestamp == nil {
 		r.fetchStream(ctx, s, cluster)
+	} else if !wireName(s.stream).IsCache() {
+		fetchRole(ctx, s, cluster)
 	}
 	return cluster
 }

@@ -23,6 +23,9 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	if setting := unsupportedSetting(s.stream); setting != "" {
 		o.Unsupported = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 	}
+	if d.blockingProblem != nil && d.blockingProblem.Reason == v1alpha1.ReasonAwaitingMirror {
+		o.Applied = standbyHash(s.stream) // the standby can be created and promoted between two reconciles
+	}
 	if d.blockingProblem != nil || s.actual == nil {
 		return o
 	}
@@ -34,7 +37,7 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	want, _ := targetSpec(s.stream, s.actual.Spec)
 	switch _, diffs := diffSpec(want, s.actual.Spec); {
 	case s.actual.Mirror.Standby:
-		o.Applied = appliedHash(s.stream) // after a promotion, driftPolicy decides about the copied settings
+		o.Applied = standbyHash(s.stream)
 	case o.Settings != nil:
 	case len(diffs) > 0:
 		o.Settings = newProblem(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", diffs[0])
