@@ -51,6 +51,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	log.Info("starting", "version", version, "namespaces", o.namespaces, "leader_elect", o.leaderElect)
 	cluster, err := connect()
 	if err == nil {
+		err = awaitAPIServer(ctx, cluster, o.healthAddr, log)
+	}
+	if err == nil && ctx.Err() == nil {
 		err = runManager(ctx, cluster, o, log)
 	}
 	if err != nil {
