@@ -156,7 +156,7 @@ func (l *load) awaitAcks(t *testing.T, records uint64, within time.Duration) rep
 			until = r.Acked + records
 		}
 		if last = r; r.Acked < until {
-			return fmt.Errorf("%d are; trouble: %s", r.Acked, strings.Join(r.Trouble, "; "))
+			return fmt.Errorf("%d are; failure: %q; trouble: %s", r.Acked, r.Failed, strings.Join(r.Trouble, "; "))
 		}
 		return nil
 	})

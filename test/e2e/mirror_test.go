@@ -38,10 +38,7 @@ func TestMirrorFailover(t *testing.T) {
 	})
 	for _, move := range []struct{ from, to *broker }{{east, west}, {west, east}} {
 		l.awaitReaders(t)
-		move.to.awaitMirror(t, felixv1.ReasonAsExpected, 1)
-		eventually(t, time.Minute, "the standby follows its source", func(context.Context) error {
-			return containsAll(move.to.felix(t, move.to.mirror("status")), streamName, "Copying")
-		})
+		move.to.awaitStandby(t)
 		t.Log(move.to.felix(t, move.to.mirror("promote", "--all")))
 		move.from.requireFailure(t, []string{"pub", move.from.stream, "rejected", "--account", "load"}, "standby")
 		testkit.Must(t, l.post("move"))
@@ -72,7 +69,7 @@ func TestMirrorFailover(t *testing.T) {
 	east.settled(t, 3, 3*time.Minute)
 	east.awaitMirror(t, felixv1.ReasonMirrorStopped, 1)
 	t.Log(east.felix(t, east.mirror("resync", streamName, "--yes")))
-	east.awaitMirror(t, felixv1.ReasonAsExpected, 1)
+	east.awaitStandby(t)
 	east.felix(t, east.mirror("promote", "--all"))
 	east.awaitRecords(t, west.records(t, west.stream))
 	east.felix(t, []string{"pub", east.stream, "back", "--account", "load"})
@@ -117,6 +114,8 @@ func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
 	}
 	west.settled(t, 3, 4*time.Minute)
 	east.awaitMirror(t, felixv1.ReasonAsExpected, 0)
+	// The load client needs the stream in both clusters, and each kubelet mounts the new Secret at its own next sync.
+	west.awaitStandby(t)
 	return east, west
 }
 
@@ -127,6 +126,20 @@ func (b *broker) mirror(args ...string) []string {
 func (b *broker) createStreams(t *testing.T, create bool) {
 	t.Helper()
 	b.patch(t, fmt.Sprintf(`{"spec":{"mirror":{"createStreams":%t}}}`, create))
+}
+
+// awaitStandby waits until every shard of the standby has a leader and follows the source, as a promotion requires.
+func (b *broker) awaitStandby(t *testing.T) {
+	t.Helper()
+	b.awaitMirror(t, felixv1.ReasonAsExpected, 1)
+	b.awaitStream(t, felixv1.ReasonStandby)
+	eventually(t, time.Minute, "the standby follows its source", func(context.Context) error {
+		out, errs, err := b.plugin("", b.mirror("status")...)
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, errs)
+		}
+		return containsAll(out+errs, streamName, "Copying")
+	})
 }
 
 // awaitMirror waits until MirrorHealthy has the given reason, and the status has the lag of that many standbys.
