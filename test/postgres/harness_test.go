@@ -163,6 +163,7 @@ type testBroker struct {
 	dir    string
 	cfg    broker.Config
 	client *client.Client
+	api    *admin.Client
 }
 
 func startBroker(t testing.TB, change ...func(*broker.Config)) *testBroker {
@@ -208,6 +209,7 @@ func (b *testBroker) start() {
 	if err := yaml.Unmarshal(doc, &dev); err != nil {
 		b.t.Fatal(err)
 	}
+	b.api = &admin.Client{BaseURL: "http://" + b.AdminAddr().String(), Token: dev.Token}
 	b.client = dial(b.t, dev.Addr, dev.Token, filepath.Join(filepath.Dir(broker.DevContext(b.dir)), dev.CAFile))
 }
 

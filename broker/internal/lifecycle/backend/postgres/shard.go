@@ -22,8 +22,12 @@ type shard struct {
 }
 
 // settings returns the part of a stream's configuration that can change.
-func (b *Backend) settings(spec *catalog.StreamSpec) pglog.StreamConfig {
-	return pglog.StreamConfig{Shard: b.Env.ShardConfig(spec, 0), MaxBytes: spec.Retention.MaxBytes, MaxAge: spec.Retention.MaxAge}
+func (b *Backend) settings(e *catalog.Entry) pglog.StreamConfig {
+	cfg := pglog.StreamConfig{Shard: b.Env.ShardConfig(&e.Spec, 0)}
+	if !e.Mirror.Standby { // a standby can have outdated limits, and its source's database
+		cfg.MaxBytes, cfg.MaxAge = e.Spec.Retention.MaxBytes, e.Spec.Retention.MaxAge
+	}
+	return cfg
 }
 
 // connect opens a stream's shard in the background.
@@ -35,7 +39,7 @@ func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, err
 	d := &shard{}
 	assigned := make(chan struct{})
 	defer close(assigned)
-	cfg := b.settings(&e.Spec)
+	cfg := b.settings(e)
 	cfg.DSNFile, cfg.Stream, cfg.First = path, e.Spec.Database.Stream, e.FirstOffsets[0]
 	cfg.Opened = func() {
 		<-assigned

@@ -26,6 +26,7 @@ type databaseStream struct {
 	shard    atomic.Pointer[shard]
 	problem  atomic.Pointer[backend.Problem] // reason that the shard could not be opened; valid while shard is nil
 	spec     catalog.StreamSpec              // the settings in effect
+	standby  bool                            // the role in effect
 	sealedAt time.Time                       // time of the first call to Seal; zero before it
 	ends     []catalog.ShardEnd              // final offset; nil until Seal has queried the database
 }
@@ -34,13 +35,13 @@ type databaseStream struct {
 func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error {
 	var counts backend.Counts
 	if d := s.shard.Load(); d != nil {
-		if e.Deleting || s.sealedAt.IsZero() && s.spec == e.Spec {
+		if e.Deleting || s.sealedAt.IsZero() && s.spec == e.Spec && s.standby == e.Mirror.Standby {
 			return nil
 		}
 		if s.sealedAt.IsZero() {
-			err := d.Configure(s.settings(&e.Spec))
+			err := d.Configure(s.settings(e))
 			if err == nil {
-				s.spec = e.Spec
+				s.spec, s.standby = e.Spec, e.Mirror.Standby
 			}
 			return err
 		}
@@ -63,7 +64,7 @@ func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error 
 		}
 		return backend.NotReady("the stream's database cannot be opened", err)
 	}
-	s.spec, s.sealedAt, s.ends = e.Spec, time.Time{}, nil
+	s.spec, s.standby, s.sealedAt, s.ends = e.Spec, e.Mirror.Standby, time.Time{}, nil
 	s.shard.Store(d)
 	return nil
 }
@@ -92,7 +93,7 @@ func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.
 		return []catalog.ShardEnd{{End: backend.UnknownEnd(e, 0)}}, nil
 	}
 	if s.sealedAt.IsZero() {
-		s.sealedAt = time.Now()
+		s.sealedAt, s.standby = time.Now(), e.Mirror.Standby
 	}
 	drain, cancelDrain := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancelDrain()
@@ -117,7 +118,9 @@ func (s *databaseStream) Delete(ctx context.Context) error {
 		d.Stop()
 		query, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
 		defer cancel()
-		d.DeleteState(query)
+		if !s.standby { // the source can use the same rows
+			d.DeleteState(query)
+		}
 		return d.release(ctx, stream.EndDeleted)
 	}
 	return nil
