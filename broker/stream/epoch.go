@@ -23,15 +23,19 @@ func (s *Shard) SealEpoch(ctx context.Context, epoch uint32) (tail uint64, err e
 
 // AdoptSeal stores the seal of a standby's source, unless the shard has a later one. The tail can exceed the shard's end.
 func (s *Shard) AdoptSeal(ctx context.Context, epoch uint32, tail uint64) error {
-	c := sealCommand(epoch)
-	c.Data = binary.BigEndian.AppendUint64(c.Data, tail)
-	_, err := s.Execute(ctx, c)
+	_, err := s.Execute(ctx, adoptSealCommand(epoch, tail))
 	s.announceSeal()
 	return err
 }
 
 func sealCommand(epoch uint32) shardstate.Command {
 	return shardstate.Command{Machine: sealEpochMachine, Appends: true, Data: binary.BigEndian.AppendUint32(nil, epoch)}
+}
+
+func adoptSealCommand(epoch uint32, tail uint64) shardstate.Command {
+	c := sealCommand(epoch)
+	c.Data = binary.BigEndian.AppendUint64(c.Data, tail)
+	return c
 }
 
 var sealEpochMachine = shardstate.Register(shardstate.MachineSealEpoch, func(tx *shardstate.Tx, data []byte) (any, error) {

@@ -11,12 +11,18 @@ import (
 )
 
 func TestGoldenSeal(t *testing.T) {
-	command, b := sealCommand(5), new(shardstate.State).Begin()
+	checkGoldenSeal(t, "seal", sealCommand(5), 300)
+	checkGoldenSeal(t, "seal-adopted", adoptSealCommand(5, 300), 7)
+}
+
+func checkGoldenSeal(t *testing.T, file string, command shardstate.Command, end uint64) {
+	t.Helper()
+	b := new(shardstate.State).Begin()
 	if command.Machine != 49 || !command.Appends {
 		t.Errorf("build a seal: got %+v, want an appending command of machine 49", command)
 	}
-	testkit.Must(t, b.Run(command, shardstate.Input{Next: 300}).Err)
-	for name, got := range map[string][]byte{"seal": command.Data, "seal-state": shardstate.AppendChanges(nil, b.Changes()...)} {
+	testkit.Must(t, b.Run(command, shardstate.Input{Next: end}).Err)
+	for name, got := range map[string][]byte{file: command.Data, "seal-state": shardstate.AppendChanges(nil, b.Changes()...)} {
 		text, err := os.ReadFile("testdata/" + name + ".hex")
 		testkit.Must(t, err)
 		if want := strings.Join(strings.Fields(string(text)), ""); hex.EncodeToString(got) != want {
