@@ -81,6 +81,8 @@ func (c *logCopy) checkCompaction() {
 	standby.Name = c.dst.Name
 	c.Write(c.client, 300, "a", "b", "c", "d", "a", "-b", "e")
 	c.AwaitCompacted(c.api, 0)
+	early, err := c.client.Subscribe(c.t.Context(), client.Stream{Namespace: c.Name.Namespace, Name: c.dst.Name.Stream}, client.SubscribeConfig{Start: client.Earliest()})
+	testkit.Must(c.t, err)
 	var mirrors sync.WaitGroup
 	for range 2 {
 		mirrors.Go(func() {
@@ -90,6 +92,12 @@ func (c *logCopy) checkCompaction() {
 		})
 	}
 	mirrors.Wait()
+	for _, want := range []uint64{2, 3, 4, 6} {
+		if e, err := early.Next(bounded(c.t)); err != nil || e.Offset != want {
+			c.t.Errorf("read %s since it was empty: got offset %d and %v, want %d", c.dst.Name, e.Offset, err, want)
+		}
+	}
+	testkit.Must(c.t, early.Close())
 	c.Write(c.client, 300, "-c", "f")
 	testkit.Must(c.t, c.copyAll())
 	c.AwaitCompacted(c.api, 0)

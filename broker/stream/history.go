@@ -76,7 +76,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 		}
 		return s.finish(EndFailed, err), true
 	}
-	if err := s.shard.checkHorizon(s.Horizon(), s.next.Load()); err != nil {
+	if err := s.checkHorizon(); err != nil {
 		return s.finish(EndTooOld, err), true
 	}
 	if p.Need > 0 {

@@ -69,6 +69,17 @@ func (s *Shard) checkHorizon(h wire.Horizon, position uint64) error {
 	return nil
 }
 
+// checkHorizon is Shard.checkHorizon at the subscription's position. A standby can learn after the subscription's start
+// that its source has purged tombstones. Its log has none of their values, so they do not concern a subscriber that has
+// read only what the log retains.
+func (s *Subscription) checkHorizon() error {
+	h := s.Horizon()
+	if copied := wire.HorizonAt(s.shard.Tables().PurgedBeforeRestore()); copied > h && s.fresh && s.shard.Oldest() <= s.startOffset {
+		h = copied
+	}
+	return s.shard.checkHorizon(h, s.next.Load())
+}
+
 // SetTombstoneLifetime changes Config.TombstoneLifetime.
 func (s *Shard) SetTombstoneLifetime(d time.Duration) { s.cleaning.tombstoneLifetime.Store(int64(d)) }
 

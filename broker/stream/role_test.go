@@ -146,3 +146,25 @@ func TestImportsReachSubscribersBeyondTheirLagLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgesOfTheSourceConcernOnlySubscribersWithOtherValues(t *testing.T) {
+	for name, tc := range map[string]struct {
+		horizon wire.Horizon
+		oldest  uint64
+		wantErr bool
+	}{
+		"a new subscriber":                          {},
+		"a subscriber from the source":              {horizon: wire.HorizonAt(0), wantErr: true},
+		"a subscriber of records that were removed": {oldest: 2, wantErr: true},
+	} {
+		s := openStateful(t, Config{})
+		mustPublish(t, s, "a")
+		mustPublish(t, s, "b")
+		sub := subscribe(t, s, SubscribeOptions{Start: wire.Start{Kind: wire.StartOffset, Offset: 1, Horizon: tc.horizon}})
+		_, err := s.Execute(t.Context(), shardstate.Followed{Oldest: tc.oldest, Trimmed: tc.oldest, CopyPurged: 9}.Command(nil))
+		testkit.Must(t, err)
+		if err := sub.checkHorizon(); (err != nil) != tc.wantErr {
+			t.Errorf("check %s: got %v, want an error: %t", name, err, tc.wantErr)
+		}
+	}
+}

@@ -71,6 +71,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if err != nil {
 		return nil, err
 	}
+	sub.fresh = o.Start.Horizon == 0 || start == 0
 	sub.opts.Start.Horizon = s.NextHorizon(o.Start.Horizon, start)
 	if err := cmp.Or(s.checkCleaned(start), s.checkHorizon(sub.Horizon(), start)); err != nil {
 		return nil, err

@@ -42,6 +42,7 @@ type Subscription struct {
 	liveOffset  uint64
 	createdAt   time.Time
 	keys        *keyCursor // nil unless the subscription has a key filter
+	fresh       bool       // whether the subscriber had read nothing before this subscription
 
 	next             atomic.Uint64 // first offset not yet sent; advances only after a write
 	entries          atomic.Uint64 // entries and bytes form the cursor's position; valid if hasPosition is set
