@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/backend/raft"
@@ -88,7 +89,7 @@ func resumeOffset(highest uint64) uint64 { return seglog.ResumeOffset(time.Now()
 func (m *member) skipLostOffsets(ctx context.Context) error {
 	var lost []string // streams with lost shards; logged together because repeated lines are rate-limited
 	for e := range m.cluster.State().All() {
-		if d := e.Spec.Durability; d != catalog.Durable && d != catalog.Quorum || e.Deleting || e.Restore.Pending {
+		if !e.Spec.HasLog() || e.Deleting || e.Restore.Pending {
 			continue // a pending restore skips offsets itself when it finishes
 		}
 		for shard, p := range e.Places {
@@ -98,9 +99,7 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 			}
 			err := m.skipShardOffsets(ctx, e, shard)
 			if err == nil && m.hasLaterRole(e, shard) {
-				step := catalog.MirrorStep{Action: catalog.RecoverDemotion, Epoch: e.Mirror.Epoch}
-				r, proposeErr := m.cluster.Propose(ctx, catalog.UpdateStream{Name: e.Spec.Name, Change: catalog.Change{Mirror: &step}})
-				err = cmp.Or(proposeErr, r.Err)
+				err = m.recoverDemotion(ctx, e)
 			}
 			if errors.Is(err, raft.ErrSealed) { // the stream was being deleted, but the recovered catalog lacks the deletion
 				if err = m.finishDeletion(ctx, e); err == nil {
@@ -117,6 +116,36 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 	}
 	if len(lost) > 0 {
 		m.b.log.Warn("Durable shards were lost with their brokers; delete and recreate these streams", "streams", slices.Compact(lost))
+	}
+	return m.fenceDemotedShards(ctx)
+}
+
+// recoverDemotion stores a lost demotion in the catalog, which can also have lost the finalization that preceded it.
+func (m *member) recoverDemotion(ctx context.Context, e *catalog.Entry) error {
+	if err := m.cluster.FinalizeUnchecked(ctx, int(capability.Standby.Version())); err != nil {
+		return err
+	}
+	step := catalog.MirrorStep{Action: catalog.RecoverDemotion, Epoch: e.Mirror.Epoch}
+	r, err := m.cluster.Propose(ctx, catalog.UpdateStream{Name: e.Spec.Name, Change: catalog.Change{Mirror: &step}})
+	return cmp.Or(err, r.Err)
+}
+
+// fenceDemotedShards repeats the demotion of each shard that has lost it. Idempotent batches reach these shards, which must
+// acknowledge only retries.
+func (m *member) fenceDemotedShards(ctx context.Context) error {
+	for e := range m.cluster.State().All() {
+		for shard := range int(e.DemotedShards) {
+			s := m.b.streams.Status(backend.Key(e, shard)).Shard
+			if s == nil || s.Role().Standby || e.Deleting || !e.Spec.HasLog() {
+				continue
+			}
+			fencing, cancel := context.WithTimeout(ctx, recoverShardTimeout)
+			_, err := s.SetRole(fencing, stream.Role{Standby: true, Epoch: e.Mirror.Epoch})
+			cancel()
+			if _, corrupt := errors.AsType[*seglog.CorruptionError](err); err != nil && !corrupt { // a corrupt shard rejects publishes
+				return fmt.Errorf("demote stream %s, shard %d: %w; start again to resume", e.Spec.Name, shard, err)
+			}
+		}
 	}
 	return nil
 }

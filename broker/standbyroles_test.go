@@ -224,6 +224,10 @@ func (s *httpSite) recoverWithLostDemotion() {
 	st := s.core.Broker().Streams().Get(named("s").CatalogName())
 	_, err := st.Status(0).Shard.SetRole(s.t.Context(), stream.Role{Standby: true, Epoch: st.Entry.Mirror.Epoch + 1})
 	testkit.Must(s.t, err)
+	s.recoverAlone()
+}
+
+func (s *httpSite) recoverAlone() {
 	request := &broker.Recovery{Cluster: s.core.Broker().Cluster().State().Cluster(), Survivor: s.core.Name}
 	s.core.Stop()
 	s.core.Config.Cluster.Recover = request

@@ -49,7 +49,7 @@ func (c RecoverCluster) apply(t *transition) error {
 	for e := range t.old.All() {
 		if !e.Deleting {
 			recovered := c.recoverEntry(*e, &survivor)
-			recovered.Mirror, recovered.Version, recovered.DemotedShards = e.Mirror.recovered(), t.versionAfter(e, lostChanges), 0
+			recovered.Mirror, recovered.Version = e.Mirror.recovered(), t.versionAfter(e, lostChanges)
 			t.setEntry(recovered)
 			continue
 		}

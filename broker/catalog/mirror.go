@@ -223,6 +223,7 @@ func (e *Entry) recoverDemotion() {
 		Peer:    cmp.Or(m.Peer, e.Incarnation), // the successor is unknown
 		Stopped: "a forced recovery lost the demotion; resync if the other cluster's stream is writable, and otherwise promote by force",
 	}
+	e.DemotedShards = e.Spec.Shards
 	if e.Epochs.Adding != nil {
 		e.Epochs = e.Epochs.ended()
 	}

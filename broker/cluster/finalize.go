@@ -122,13 +122,7 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 	case v.Finalized == v.Supported:
 		return v, nil
 	}
-	if target > capability.Implicit {
-		if err := resultError(c.Propose(ctx, catalog.Finalize{Version: v.Supported})); err != nil {
-			return v, err
-		}
-		c.Spread(ctx)
-	}
-	if err := c.storeFinalized(target); err != nil {
+	if err := c.FinalizeUnchecked(ctx, v.Supported); err != nil {
 		return v, err
 	}
 	v.Finalized = v.Supported
@@ -139,6 +133,17 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 		}
 	}
 	return v, nil
+}
+
+// FinalizeUnchecked raises the finalized version. The caller must know that every broker supports the version.
+func (c *Cluster) FinalizeUnchecked(ctx context.Context, version int) error {
+	if version > int(capability.Implicit) {
+		if err := resultError(c.Propose(ctx, catalog.Finalize{Version: version})); err != nil {
+			return err
+		}
+		c.Spread(ctx)
+	}
+	return c.storeFinalized(capability.Version(version))
 }
 
 // finalizeImplicitly finalizes capability.Implicit, or fails if a broker is not known to support it. The capability

@@ -59,8 +59,8 @@ type Stream struct {
 	TombstoneLifetime time.Duration
 	// Standby makes this broker reject writes, also to a new shard that has not stored its role yet.
 	Standby bool
-	// Demoted reports that a standby's shards were all writable, so that they can decide about retried batches.
-	Demoted bool
+	// DemotedShards is the number of a standby's shards that were writable, and so decide about retried batches themselves.
+	DemotedShards uint32
 	// Copied reports that the shards began where a mirror started to copy, and so may lack earlier events.
 	Copied bool
 

@@ -77,7 +77,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e != nil {
 		return nil, e
 	}
-	if rejectsPublish(r.stream, p) {
+	if rejectsPublish(r.stream, p, 0) {
 		return nil, stream.StandbyError()
 	}
 	if e := s.svc.checkIDs(p); e != nil {
@@ -113,6 +113,9 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 		return nil, e
 	}
 	i := p.StoredShard
+	if rejectsPublish(r.stream, p, i) {
+		return nil, stream.StandbyError()
+	}
 	if r.limiters[i] == nil {
 		r.limiters[i] = s.conn.shardLimiter(r.stream.Places()[i])
 	}

@@ -44,6 +44,8 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 	r.stream, r.rejected, r.plan = st, false, planPublish(st.Layout(), r.p)
 	r.Place, r.p.StoredShard = st.Places()[r.plan.shard], r.plan.shard
 	switch {
+	case rejectsPublish(st, r.p, r.plan.shard): // a held publish is routed again after its admission
+		return stream.StandbyError()
 	case r.plan.outdated && (!r.p.HasProducer || st.Epoch == 1): // a restored stream has a history, but no seals or producers
 		return shardsSealedError()
 	case r.plan.foreign:

@@ -8,10 +8,10 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// rejectsPublish reports whether st is a standby that cannot have stored p. A demoted shard acknowledges the retry of a
-// stored batch, whose publisher would otherwise repeat it in the other cluster.
-func rejectsPublish(st *stream.Stream, p *Publish) bool {
-	return st.Standby && (!st.Demoted || !p.HasProducer)
+// rejectsPublish reports whether st is a standby that cannot have stored p in the given shard or a later one. A demoted
+// shard acknowledges the retry of a stored batch, whose publisher would otherwise repeat it in the other cluster.
+func rejectsPublish(st *stream.Stream, p *Publish, shard uint32) bool {
+	return st.Standby && (shard >= st.DemotedShards || !p.HasProducer)
 }
 
 // needsWritable reports whether the call can append records or create a group. Shards reject the other changes.

@@ -64,14 +64,17 @@ func (s *Stream) setHandles(handles []stream.Place) {
 		tombstones = s.Entry.Spec.Compaction.TombstoneLifetime
 	}
 	role := s.Entry.Mirror
-	demoted := s.Entry.DemotedShards == s.Entry.Spec.Shards && s.Entry.Spec.HasLog()
-	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.Demoted != demoted ||
+	var demoted uint32
+	if s.Entry.Spec.HasLog() {
+		demoted = s.Entry.DemotedShards
+	}
+	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.DemotedShards != demoted ||
 		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
 		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
-		s.serving.TombstoneLifetime, s.serving.Standby, s.serving.Demoted = tombstones, role.Standby, demoted
+		s.serving.TombstoneLifetime, s.serving.Standby, s.serving.DemotedShards = tombstones, role.Standby, demoted
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
