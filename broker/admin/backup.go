@@ -298,12 +298,8 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 			return err
 		}
 	}
-	// Very high offsets need cluster permission, because a deleted stream's offsets eventually raise the first offset
-	// of every tenant's new streams.
-	if req.HighestOffset >= 1<<52 {
-		if err := requireClusterChange(r.Context(), p, "restoring offsets of 2^52 or more"); err != nil {
-			return err
-		}
+	if err := requireOffsets(r.Context(), p, "restoring", req.HighestOffset); err != nil {
+		return err
 	}
 	req.Privileged = mayExceedShares(r.Context(), p)
 	st, err := s.cfg.Backups.BeginRestore(r.Context(), req)

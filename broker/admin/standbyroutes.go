@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
 )
 
 func (s *Server) standbyRoutes(mux router) {
@@ -25,7 +26,7 @@ type roleRequest interface {
 func (DemoteRequest) authorize(context.Context, Principal, Name) error { return nil }
 
 func (req PromoteRequest) authorize(ctx context.Context, p Principal, _ Name) error {
-	return requireOffsets(ctx, p, req.HighestOffset)
+	return requireOffsets(ctx, p, "mirroring", req.HighestOffset)
 }
 
 func (req StandbyUpdate) authorize(ctx context.Context, p Principal, name Name) error {
@@ -35,16 +36,15 @@ func (req StandbyUpdate) authorize(ctx context.Context, p Principal, name Name) 
 	if err := requireStorage(ctx, p, name); err != nil {
 		return err
 	}
-	return requireOffsets(ctx, p, req.FirstOffsets...)
+	return requireOffsets(ctx, p, "mirroring", req.FirstOffsets...)
 }
 
-// requireOffsets requires cluster permission for very high offsets, because a deleted stream's offsets eventually raise
-// the first offset of every tenant's new streams.
-func requireOffsets(ctx context.Context, p Principal, offsets ...uint64) error {
-	if len(offsets) == 0 || slices.Max(offsets) < 1<<52 {
+// requireOffsets requires cluster permission for offsets from catalog.PrivilegedOffset on.
+func requireOffsets(ctx context.Context, p Principal, operation string, offsets ...uint64) error {
+	if len(offsets) == 0 || slices.Max(offsets) < catalog.PrivilegedOffset {
 		return nil
 	}
-	return requireClusterChange(ctx, p, "mirroring offsets of 2^52 or more")
+	return requireClusterChange(ctx, p, operation+" offsets of 2^52 or more")
 }
 
 func (s *Server) standbys() (Standbys, error) {

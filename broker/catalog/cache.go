@@ -96,7 +96,7 @@ func (s *StreamSpec) validateCache() (errs []error) {
 		add(s.Cache != CacheLimits{}, "cache limits cannot be set on a stream")
 		return errs
 	}
-	add(s.Durability != Durable && s.Durability != Quorum, "durability %q: a cache must be %s or %s", s.Durability, Durable, Quorum)
+	add(!s.HasLog(), "durability %q: a cache must be %s or %s", s.Durability, Durable, Quorum)
 	add(*s != StreamSpec{Name: s.Name, Shards: s.Shards, Durability: s.Durability, Cache: s.Cache},
 		"routing, retention, queue, tail size, fsync and compression cannot be set on a cache")
 	share := s.Cache.MaxBytes / int64(s.Shards)

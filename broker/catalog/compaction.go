@@ -41,7 +41,7 @@ func (s StreamSpec) validateStorage() (errs []error) {
 		}
 	}
 	c, codec := s.Compaction, s.StorageCompression
-	unsupported := s.Durability != Durable && s.Durability != Quorum || s.Name.IsCache()
+	unsupported := !s.HasLog() || s.Name.IsCache()
 	add(codec != CompressionNone && codec != CompressionZstd, "storage compression %q: must be none or %s", codec, CompressionZstd)
 	add(codec != CompressionNone && unsupported, "storage compression requires a %s or %s stream", Durable, Quorum)
 	add(c != Compaction{} && unsupported, "compaction requires a %s or %s stream", Durable, Quorum)

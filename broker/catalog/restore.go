@@ -94,3 +94,7 @@ func usesRestore(cmd Command) bool {
 	}
 	return false
 }
+
+// PrivilegedOffset is the first offset that a restore or a mirror may use only with the permission to change the cluster,
+// because a deleted stream's offsets eventually raise the first offset of every tenant's new streams.
+const PrivilegedOffset = 1 << 52

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 
 	"felix.dev/felix/broker/internal/base/producermem"
 )
@@ -21,8 +20,8 @@ func (s *Shard) ExportProducers() ([]byte, error) {
 	return shrinkProducers(ps.snapshot(), maxProducerExport)
 }
 
-// shrinkProducers fits a snapshot into limit bytes. It removes the windows first, because sequence numbers still prevent
-// duplicates, and then the oldest tombstones and record sequences.
+// shrinkProducers fits a snapshot into limit bytes. It removes only the windows, because sequence numbers still prevent
+// duplicates.
 func shrinkProducers(snapshot []byte, limit int) ([]byte, error) {
 	if len(snapshot) <= limit {
 		return snapshot, nil
@@ -31,20 +30,11 @@ func shrinkProducers(snapshot []byte, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for c := (producerCutoff{Windows: ^uint64(0)}); ; {
-		t.cut(c)
-		if snapshot = t.encode(); len(snapshot) <= limit || t.guardBytes() == 0 {
-			return snapshot, nil
-		}
-		c.Tombstones = t.firstTombstone + uint64(len(t.tombstones)/8) + 1
-		offsets := make([]uint64, 0, len(t.records))
-		for _, p := range t.records {
-			offsets = append(offsets, p.latest[0].offset)
-		}
-		if slices.Sort(offsets); len(offsets) > 0 {
-			c.Records = offsets[len(offsets)/8] + 1
-		}
+	t.cut(producerCutoff{Windows: ^uint64(0)})
+	if snapshot = t.encode(); len(snapshot) > limit {
+		return nil, fmt.Errorf("the idempotent producers need %d bytes, but only %d can be copied; retry when idle producers have expired", len(snapshot), limit)
 	}
+	return snapshot, nil
 }
 
 // CheckProducers returns an error unless in.Producers is a valid table for a log that ends at in.ProducersAt.

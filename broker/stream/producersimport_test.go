@@ -1,9 +1,6 @@
 package stream
 
-import (
-	"slices"
-	"testing"
-)
+import "testing"
 
 // exportedTable returns the producers of a log that ends at offset 300.
 func exportedTable() []byte {
@@ -17,16 +14,17 @@ func exportedTable() []byte {
 	return ps.snapshot()
 }
 
-func TestLargeProducerExportRetainsTheNewest(t *testing.T) {
-	for _, limit := range []int{len(exportedTable()) - 1, 500} {
-		b, err := shrinkProducers(exportedTable(), limit)
-		if invalid := (Import{Producers: b, ProducersAt: 300}).CheckProducers(); err != nil || invalid != nil || len(b) > limit {
-			t.Fatalf("shrink: got %d bytes, %v and %v, want at most %d valid bytes", len(b), err, invalid, limit)
-		}
-		got, _ := parseProducerTable(b)
-		if got.byID[1].next != 150 || got.records[149].n == 0 || !slices.Contains(got.tombstones, 1149) || limit > 500 && len(got.records) != 150 {
-			t.Errorf("shrink to %d bytes: got %+v, want the newest entries", limit, got)
-		}
+func TestLargeProducerExportForgetsNoProducer(t *testing.T) {
+	limit := len(exportedTable()) - 1
+	b, err := shrinkProducers(exportedTable(), limit)
+	if invalid := (Import{Producers: b, ProducersAt: 300}).CheckProducers(); err != nil || invalid != nil || len(b) > limit {
+		t.Fatalf("shrink: got %d bytes, %v and %v, want at most %d valid bytes", len(b), err, invalid, limit)
+	}
+	if got, _ := parseProducerTable(b); got.byID[1].next != 150 || len(got.records) != 150 || len(got.tombstones) != 150 {
+		t.Errorf("shrink to %d bytes: got %+v, want every producer and tombstone", limit, got)
+	}
+	if got, err := shrinkProducers(exportedTable(), len(b)-1); err == nil {
+		t.Errorf("shrink below %d bytes: got %d bytes, want an error", len(b), len(got))
 	}
 }
 

@@ -133,8 +133,7 @@ func (a Streams) newestEntry(ctx context.Context, name catalog.Name) (e *catalog
 
 // mayHaveCommits reports whether e is a stream that can gain shards and store commit state.
 func (a Streams) mayHaveCommits(e *catalog.Entry) bool {
-	return e != nil && !e.Deleting && !e.Restore.Pending && !e.Spec.Name.IsCache() &&
-		(e.Spec.Durability == catalog.Durable || e.Spec.Durability == catalog.Quorum) &&
+	return e != nil && !e.Deleting && !e.Restore.Pending && !e.Spec.Name.IsCache() && e.Spec.HasLog() &&
 		(a.Peers == nil || a.Peers.Cluster.Serves(capability.ShardState))
 }
 

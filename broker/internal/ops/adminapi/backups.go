@@ -163,7 +163,7 @@ func (a Backups) newLogRequest(ctx context.Context, shard admin.ShardRef, op log
 	if err != nil {
 		return logRequest{}, err
 	}
-	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || spec.Durability != catalog.Durable && spec.Durability != catalog.Quorum {
+	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || !spec.HasLog() {
 		return logRequest{}, fatalError(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
 	}
 	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard, Epoch: shard.Epoch}, nil

@@ -37,7 +37,7 @@ func guardCompaction(e *catalog.Entry, change catalog.Change) (catalog.Change, e
 	const remedy = "send the current compaction settings as if.compaction to confirm the change"
 	switch {
 	case !after.Enabled:
-		after.OptOut = e.Spec.Durability == catalog.Durable || e.Spec.Durability == catalog.Quorum // others cannot store it
+		after.OptOut = e.Spec.HasLog() // others cannot store it
 		change.Compaction = &after
 	case !before.Enabled && (before.OptOut || e.EverCompacted()):
 		return change, fatalError(admin.CodeConflict, "compaction of stream %s was switched off; %s", e.Spec.Name, remedy)

@@ -103,7 +103,7 @@ func (s *Peers) registerLogs(streams *registry.Registry) {
 	})
 }
 
-// dispatch runs a request locally or on the broker that serves the shard.
+// dispatch runs a request, unless its records need a format version that is not finalized.
 func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
@@ -121,18 +121,31 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 	if err := a.Capabilities.Require(capability.WideHeaders); err != nil && hasWideHeaders(req.Records) {
 		return resp, adminError(err)
 	}
-	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
-		resp = req.run(ctx, a.Registry)
-	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
-		if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
-			return resp, unavailableError("broker %s is starting or runs a release without backups", st.Route.Node)
-		}
-		return resp, unavailableError("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
-	}
-	if resp.Error != nil {
+	if resp = a.runOnShard(ctx, methodLog, &req); resp.Error != nil {
 		return resp, resp.Error
 	}
 	return resp, nil
+}
+
+// shardOperation is a logRequest or a roleRequest.
+type shardOperation interface {
+	findShard(*registry.Registry) (*catalog.Entry, backend.Status)
+	run(context.Context, *registry.Registry) logResponse
+}
+
+// runOnShard runs a request locally or on the broker that serves the shard.
+func (a Streams) runOnShard(ctx context.Context, method string, req shardOperation) (resp logResponse) {
+	_, st := req.findShard(a.Registry)
+	if a.Peers == nil || st.Route.Node == "" {
+		return req.run(ctx, a.Registry)
+	}
+	err := a.Peers.Transport.Call(ctx, st.Route.Node, method, req, &resp)
+	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
+		resp.Error = unavailableError("broker %s is starting or runs a release without backups", st.Route.Node)
+	} else if err != nil {
+		resp.Error = unavailableError("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
+	}
+	return resp
 }
 
 func hasMetadata(page []byte) bool {

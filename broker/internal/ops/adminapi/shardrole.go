@@ -24,9 +24,9 @@ type roleStep string
 
 const (
 	roleAdopt       roleStep = "adopt"        // apply the catalog's role, as every step does
-	roleCheck       roleStep = "check"        // fail if the shard is lost
-	roleCheckCopied roleStep = "check_copied" // also fail if it lacks state of its source
-	roleFence       roleStep = "fence"        // also fail unless the shard is then a standby in Epoch
+	roleCheck       roleStep = "check"        // fail if the shard is lost, or its producers cannot be copied
+	roleCheckCopied roleStep = "check_copied" // fail if it is lost or lacks state of its source
+	roleFence       roleStep = "fence"        // fail unless the shard is then a standby in Epoch
 	roleOpen        roleStep = "open"         // skip to Offset, and become writable in the epoch after Epoch
 )
 
@@ -48,7 +48,7 @@ func (a Streams) stepShards(ctx context.Context, e *catalog.Entry, step roleStep
 		req := roleRequest{logRequest{Name: admin.Name(e.Spec.Name), Incarnation: e.Incarnation, Shard: i, Epoch: e.Mirror.Epoch, Offset: offset}, step}
 		g.Go(func() error {
 			for a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, i) {
-				resp := a.stepShard(ctx, &req)
+				resp := a.runOnShard(ctx, methodRole, &req)
 				if ends[i] = resp.Next; resp.Error == nil {
 					return nil
 				}
@@ -64,17 +64,6 @@ func (a Streams) stepShards(ctx context.Context, e *catalog.Entry, step roleStep
 		})
 	}
 	return ends, g.Wait()
-}
-
-func (a Streams) stepShard(ctx context.Context, req *roleRequest) (resp logResponse) {
-	_, st := req.findShard(a.Registry)
-	if a.Peers == nil || st.Route.Node == "" {
-		return req.run(ctx, a.Registry)
-	}
-	if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodRole, req, &resp); err != nil {
-		return logResponse{Error: unavailableError("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)}
-	}
-	return resp
 }
 
 func (s *Peers) registerRoles(streams *registry.Registry) {
@@ -110,7 +99,12 @@ func (req *roleRequest) apply(ctx context.Context, e *catalog.Entry, s *backend.
 		return 0, err
 	}
 	switch req.Step {
-	case roleAdopt, roleCheck:
+	case roleCheck:
+		if _, err := s.ExportProducers(); err != nil {
+			return 0, fatalError(admin.CodeRefused, "%v", err)
+		}
+		fallthrough
+	case roleAdopt:
 		err = s.ConfirmMark(ctx)
 	case roleCheckCopied:
 		err = req.checkState(ctx, s)

@@ -17,11 +17,9 @@ import (
 
 var _ admin.StandbyLogs = Backups{}
 
-// privilegedOffset is the first offset whose import needs the permission to change the cluster, as in a restore.
-const privilegedOffset = 1 << 52
-
-// enterStandby checks that a shard accepts copies in the given epoch, and returns the context for its commands.
-func enterStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard, epoch uint64) (context.Context, error) {
+// enterStandby checks that a shard accepts copies in the request's epoch, and returns the context for its commands.
+func (req *logRequest) enterStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard) (context.Context, error) {
+	epoch := req.Epoch
 	switch m := e.Mirror; {
 	case m.Epoch < epoch:
 		return ctx, unavailableError("stream %s has not reached mirror epoch %d on this broker", e.Spec.Name, epoch)
@@ -30,20 +28,15 @@ func enterStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard, epoch
 	case m.Stopped != "":
 		return ctx, fatalError(admin.CodeConflict, "the mirror of stream %s has stopped: %s", e.Spec.Name, m.Stopped)
 	}
-	if s.Role().Epoch < epoch {
-		if _, err := s.SetRole(ctx, stream.Role{Standby: true, Epoch: epoch}); err != nil {
-			return ctx, err
-		}
+	if err := adoptRole(ctx, e, s.Shard, req.Shard); err != nil { // subscribers must learn of a seal before the records that follow it
+		return ctx, err
 	}
 	return stream.OnStandby(ctx, epoch), s.Role().CheckStandby(epoch)
 }
 
 // runOnStandby runs opImport or opFollow, and returns the standby's end.
 func (req *logRequest) runOnStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard) (uint64, error) {
-	ctx, err := enterStandby(ctx, e, s, req.Epoch)
-	if err == nil { // subscribers must learn of a seal before the records that follow it
-		err = adoptRole(ctx, e, s.Shard, req.Shard)
-	}
+	ctx, err := req.enterStandby(ctx, e, s)
 	switch {
 	case err != nil:
 	case req.Op == opFollow:
@@ -65,7 +58,7 @@ func (req *logRequest) importPage(ctx context.Context, s *backend.Shard) error {
 		return fatalError(admin.CodeInvalidRequest, "%v", err)
 	}
 	last := records[len(records)-1]
-	if last.Next() > math.MaxInt64 || last.Next() >= privilegedOffset && !req.Privileged {
+	if last.Next() > math.MaxInt64 || last.Next() >= catalog.PrivilegedOffset && !req.Privileged {
 		return fatalError(admin.CodeInvalidRequest, "importing offset %d: offsets must be below 2^52, or 2^63 with the permission to change the cluster", last.Next())
 	}
 	if err := checkGaps(records, s.GapCount(), s.Mark()); err != nil {

@@ -3,12 +3,12 @@ package adminapi
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/codec"
 )
 
 // producersTag is the first byte of a producersCursor. The cursors of other scopes begin with 1.
@@ -16,11 +16,7 @@ const producersTag = 2
 
 // producersCursor identifies the final producer table of a demoted shard. A page is the cursor followed by the table.
 func producersCursor(source string, shard uint32, turn, end uint64) []byte {
-	b := []byte{producersTag}
-	for _, v := range []uint64{uint64(shard), turn, end, uint64(len(source))} {
-		b = binary.AppendUvarint(b, v)
-	}
-	return append(b, source...)
+	return codec.AppendField(codec.AppendUvarints([]byte{producersTag}, uint64(shard), turn, end), []byte(source))
 }
 
 // readProducers returns the page for the cursor in req.Records, or nil if the shard has no producers.
@@ -45,7 +41,7 @@ func (req *logRequest) readProducers(ctx context.Context, e *catalog.Entry, s *b
 
 // importProducers stores the page in req.Records. Without a page, it returns the cursor.
 func (req *logRequest) importProducers(ctx context.Context, e *catalog.Entry, s *backend.Shard) ([]byte, error) {
-	ctx, err := enterStandby(ctx, e, s, req.Epoch)
+	ctx, err := req.enterStandby(ctx, e, s)
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 	case req.Op == opReadStandbyState:
 		resp.Records, err = statecopy.Read(ctx, s.Shard, source, m.Standby, req.Records)
 	default:
-		if ctx, err = enterStandby(ctx, e, s, req.Epoch); err != nil {
+		if ctx, err = req.enterStandby(ctx, e, s); err != nil {
 			return resp, err
 		}
 		source.Incarnation = m.Peer

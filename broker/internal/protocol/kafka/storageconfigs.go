@@ -84,7 +84,7 @@ func (c *conn) configured(before *catalog.StreamSpec, settings map[string]*strin
 	if spec.Retention, err = applyConfigs(before, settings); err != nil {
 		return spec, err
 	}
-	supported := c.svc.Capabilities.Enabled(capability.Compaction) && (spec.Durability == catalog.Durable || spec.Durability == catalog.Quorum)
+	supported := c.svc.Capabilities.Enabled(capability.Compaction) && spec.HasLog()
 	if supported { // otherwise these settings are accepted and ignored, as in earlier releases
 		if err := cmp.Or(applyCompression(&spec, settings), applyLags(&spec.Compaction, settings)); err != nil {
 			return spec, err
