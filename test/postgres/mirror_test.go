@@ -39,6 +39,7 @@ func TestStandbyStreamSharesItsSourcesDatabase(t *testing.T) {
 
 	sub := west.subscribe(client.At(2))
 	testkit.Must(t, east.api.DeleteStream(ctx, nameOf(orders)))
+	east.stop() // waits for the deletion
 	if got, err := west.client.State(ctx, ordersStream, []byte("e"), "k"); err != nil || string(got.Value) != "v" {
 		t.Errorf("read a commit value after the standby's deletion: got %+v and %v, want v", got, err)
 	}
