@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -125,15 +126,12 @@ source, it is the age of the standby's newest record.`,
 
 func (a *app) printMirrorStatus(report mirrorstatus.Report, compared bool) error {
 	if !compared {
-		a.notice("missing records and unprotected data are unknown without the source: %s", usertext.Escape(cmp.Or(report.SourceError, "pass --source")))
+		a.notice("missing records and unprotected data are unknown without the source: %s", oneLine(errors.New(cmp.Or(report.SourceError, "pass --source"))))
 	}
 	t := term.NewTable("STREAM", "STATE", ">MISSING RECORDS", ">LAG", "REASON")
 	for _, s := range report.Streams {
-		missing := "-"
-		if compared {
-			missing = fmt.Sprint(s.LagRecords)
-		}
-		t.Row(s.Name, string(s.State), missing, time.Duration(s.LagSeconds*float64(time.Second)).Round(100*time.Millisecond).String(), s.Reason)
+		missing, lag := formatMirrorLag(s, compared)
+		t.Row(s.Name, string(s.State), missing, lag, s.Reason)
 	}
 	if err := t.Write(a.env.Stdout); err != nil || len(report.Unprotected) == 0 {
 		return err
@@ -144,4 +142,19 @@ func (a *app) printMirrorStatus(report mirrorstatus.Report, compared bool) error
 		t.Row(item.Name, item.Reason)
 	}
 	return t.Write(a.env.Stdout)
+}
+
+// formatMirrorLag marks the values that are unknown or only an upper limit.
+func formatMirrorLag(s mirrorstatus.Stream, compared bool) (missing, lag string) {
+	missing, lag = fmt.Sprint(s.LagRecords), time.Duration(s.LagSeconds*float64(time.Second)).Round(100*time.Millisecond).String()
+	if compared && s.State != mirrorstatus.Stopped {
+		return missing, lag
+	}
+	if s.LagRecords == 0 {
+		missing = "-"
+	}
+	if s.LagSeconds == 0 {
+		return missing, "-"
+	}
+	return missing, "at most " + lag
 }

@@ -64,6 +64,9 @@ Otherwise repeat the command when it returns.`,
 			}
 			if len(m.Streams) == 0 {
 				a.notice("the target has no standby streams; nothing was changed")
+				if force && !keepSource {
+					return m.CheckSingleWriter(ctx)
+				}
 			}
 		}
 		if force {
@@ -73,18 +76,8 @@ Otherwise repeat the command when it returns.`,
 		if err := a.promotePlanned(ctx, m, yes); err != nil || !all {
 			return err
 		}
-		return m.checkNothingRemains(ctx)
+		return m.CheckSwitched(ctx)
 	})
-}
-
-func (m *mirrorSession) checkNothingRemains(ctx context.Context) error {
-	switch absent, err := m.Absent(ctx); {
-	case err != nil:
-		return fmt.Errorf("check for streams without a standby: %w", err)
-	case len(absent) > 0:
-		return fmt.Errorf("all standbys were promoted, but the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
-	}
-	return nil
 }
 
 // promotePlanned checks all streams before it switches any. It stops at the first failure, so that at most one stream

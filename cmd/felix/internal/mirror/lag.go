@@ -21,11 +21,16 @@ func shardOf(st *admin.Stream, i int) (_ admin.Shard, known bool) {
 	return s, s.Error == "" && s.Reason == ""
 }
 
+// hasSeparateLogs reports whether the target's stream is not the source's standby, so that offsets cannot be compared.
+func (p pair) hasSeparateLogs() bool {
+	return p.dst != nil && (!p.dst.Mirror.Standby || p.src != nil && p.dst.Mirror.Peer != p.src.Incarnation)
+}
+
 // shardLag returns the number of offsets that a standby's shard lacks, without those that the source skipped.
 func (p pair) shardLag(i int) (offsets uint64, known bool) {
 	src, srcKnown := shardOf(p.src, i)
 	dst, dstKnown := shardOf(p.dst, i)
-	if i >= logShards(p.dst) || !p.dst.Mirror.Standby || p.src != nil && p.dst.Mirror.Peer != p.src.Incarnation {
+	if i >= logShards(p.dst) || p.hasSeparateLogs() {
 		dst, dstKnown = admin.Shard{NextOffset: src.OldestOffset}, true
 	}
 	if !dstKnown && dst.NextOffset == 0 {
@@ -84,7 +89,7 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 		v = decideAlone(p.dst)
 	}
 	s := mirrorstatus.Stream{Name: name.String(), State: v.state, Reason: v.reason}
-	if v.state != mirrorstatus.Writable && c.target.streams != nil {
+	if !p.hasSeparateLogs() && c.target.streams != nil {
 		s.LagRecords = p.lagRecords()
 	}
 	switch problem := p.unavailableShard(); {

@@ -3,6 +3,8 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -112,11 +114,41 @@ func (m *Mirror) Standbys(ctx context.Context) ([]admin.Name, error) {
 	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.target.streams[n].Mirror.Standby }), c.target.err
 }
 
-// Absent returns the names of the source's writable streams of which the target has no copy.
-func (m *Mirror) Absent(ctx context.Context) ([]admin.Name, error) {
+// CheckSwitched returns an error if a stream still accepts writes in the source after all standbys were promoted.
+func (m *Mirror) CheckSwitched(ctx context.Context) error {
 	c, err := m.list(ctx, catalogs{})
-	return slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
+	if err := cmp.Or(err, wrap("source", c.source.err), wrap("target", c.target.err)); err != nil {
+		return fmt.Errorf("check for streams without a standby: %w", err)
+	}
+	absent := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
 		p := c.pair(n)
 		return p.src == nil || p.src.Mirror.Standby || p.dst != nil && p.isRelated()
-	}), cmp.Or(err, wrap("source", c.source.err), wrap("target", c.target.err))
+	})
+	if len(absent) > 0 {
+		err = fmt.Errorf("all standbys were promoted, but the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
+	}
+	return errors.Join(c.checkSingleWriter(), err)
+}
+
+// CheckSingleWriter returns an error if a stream is known to accept writes in both clusters. The source may be lost.
+func (m *Mirror) CheckSingleWriter(ctx context.Context) error {
+	return catalogs{m.listLostSource(ctx), listing{}.refresh(ctx, m.Target)}.checkSingleWriter()
+}
+
+func (c catalogs) checkSingleWriter() error {
+	names := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.pair(n).hasTwoWriters() })
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the streams %v accept writes in both clusters after a forced promotion; run 'felix mirror resync' in the cluster whose records you can discard", names)
+}
+
+// hasTwoWriters reports whether two copies of a stream accept writes. After a planned promotion, a writable source in an
+// earlier turn is only a stale listing.
+func (p pair) hasTwoWriters() bool {
+	if p.src == nil || p.dst == nil || p.isSame() || !p.isRelated() {
+		return false
+	}
+	src, dst := p.src.Mirror, p.dst.Mirror
+	return !src.Standby && !dst.Standby && (dst.Forced || src.Turn >= dst.Turn)
 }
