@@ -35,7 +35,7 @@ const maxKeepAlive = 10 * time.Second
 // Values of gap.Reason.
 const (
 	reasonRecreated = "recreated" // From is an offset of an earlier stream with the same name
-	reasonRestored  = "restored"  // a restore skipped offsets between From and To, so their distance is no record count
+	reasonRestored  = "restored"  // a restore or a forced promotion skipped offsets, so To minus From is no record count
 	reasonTruncated = "truncated" // the log has lost its end, so To is below From
 )
 

@@ -120,11 +120,14 @@ func (f *follower) reportGap(i int, from wire.Start, start uint64) {
 	f.out.sendNotice(i, wire.StartAt(start), "gap", g)
 }
 
-// crossesRestore reports whether a restore skipped offsets of shard i in a range. The size of the range is not enough,
-// because retention can remove as many records later. The position must also be older than the restore.
+// crossesRestore reports whether a restore or a forced promotion skipped offsets of shard i in a range. The size of the
+// range is not enough, because retention can remove as many records later. The position must also be older than the
+// restore. A promotion preserves the stream's identity, so its range must end at a round offset, as a gap record does.
 func (f *follower) crossesRestore(i int, from wire.Start, to uint64) bool {
 	fromEarlierStream := f.id.outdated(stream.Identity{Incarnation: f.identity}) && i < len(f.id.cursor) && f.id.cursor[i] == from
-	return f.restored && seglog.MayHaveGap(from.Offset, to) && (from.Offset < seglog.MinGapEnd || fromEarlierStream)
+	beforeRestore := f.restored && (from.Offset < seglog.MinGapEnd || fromEarlierStream)
+	skip := seglog.GapRecord(from.Offset, to, 0)
+	return seglog.MayHaveGap(from.Offset, to) && (beforeRestore || skip.Next() == to)
 }
 
 // firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.

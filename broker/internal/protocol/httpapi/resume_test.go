@@ -1,0 +1,27 @@
+package httpapi
+
+import (
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+)
+
+func TestGapOfAForcedPromotionHasAReason(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	first, second := seglog.ResumeOffset(now, 0), seglog.ResumeOffset(now.Add(time.Hour), 0)
+	for name, c := range map[string]struct {
+		from, to uint64
+		want     bool
+	}{
+		"first promotion":             {1576, first, true},
+		"second promotion":            {first + 7, second, true},
+		"retention":                   {7, 2 * seglog.MinGap, false},
+		"retention after a promotion": {first + 7, first + 2*seglog.MinGap + 9, false},
+	} {
+		if got := new(follower).crossesRestore(0, wire.StartAt(c.from), c.to); got != c.want {
+			t.Errorf("%s: crossesRestore(%d, %d): got %t, want %t", name, c.from, c.to, got, c.want)
+		}
+	}
+}
