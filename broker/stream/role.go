@@ -18,7 +18,7 @@ const ReasonStandby = "standby"
 func StandbyError() *Error {
 	return &Error{
 		Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Reason: ReasonStandby, Err: ErrStandby,
-		Message: "the stream is a read-only standby; write to its source, or promote it",
+		Message: "the stream is a read-only standby; connect publishers and consumer groups to the cluster that accepts writes, or promote the stream",
 	}
 }
 

@@ -34,15 +34,19 @@ the permission tenant.manage:cluster, also for a standalone broker. The token of
 				v, err = q.FormatVersions(ctx)
 				return err
 			})
-			for _, change := range v.Changes {
-				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
-			}
+			changes := v.Changes
 			// A token that may not read the versions gets the error that names the permission to finalize.
 			if !*dryRun && (err == nil || errors.Is(err, &admin.Error{Code: admin.CodeForbidden})) {
 				err = a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
 					v, err = q.Finalize(ctx, id)
 					return err
 				})
+			}
+			if isFinalizeBlocked(err) {
+				return err
+			}
+			for _, change := range changes {
+				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
 			}
 			switch {
 			case errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
@@ -57,6 +61,12 @@ the permission tenant.manage:cluster, also for a standalone broker. The token of
 		})
 	}
 	return cmd
+}
+
+// isFinalizeBlocked reports whether outdated or unreachable brokers prevented finalizing.
+func isFinalizeBlocked(err error) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && strings.Contains(e.Message, "upgrade, start or remove these brokers first")
 }
 
 func describeFormat(v admin.FormatVersions) string {

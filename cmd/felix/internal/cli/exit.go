@@ -187,6 +187,13 @@ type shardPositionsError struct {
 	flags []string // for each shard, the flags that continue at its position
 }
 
+// singleOffsetAdvice matches the client's advice, which applies only to the shard that failed.
+var singleOffsetAdvice = regexp.MustCompile(`; subscribe again at offset \d+`)
+
+func (e shardPositionsError) Error() string {
+	return singleOffsetAdvice.ReplaceAllString(e.error.Error(), "")
+}
+
 func (e shardPositionsError) Unwrap() error { return e.error }
 
 // continueAdvice returns how to continue the subscription that err ended at the given offset.
@@ -226,6 +233,8 @@ func remedy(err error) string {
 		return ""
 	case errors.As(err, new(stoppedWaitingError)):
 		return "follow it with 'felix cluster status'"
+	case isFinalizeBlocked(err): // the message has the remedy
+		return ""
 	case isPending(err):
 		return "follow it with 'felix stream describe'"
 	case errors.As(err, &certificate), errors.As(err, &hostname):

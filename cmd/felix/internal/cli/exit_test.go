@@ -67,6 +67,11 @@ func TestReport(t *testing.T) {
 			want: "felix: " + oneLine(&client.LaggedError{ResumeFrom: 7}) + "; use --from 7\n",
 		},
 		{
+			name: "one of several shards lost", status: 1,
+			err:  withShardPositions(&client.LostError{Position: 7, Resumable: true, Err: errors.New("down")}, []uint64{3, 7}, nil),
+			want: "felix: subscription lost: down; run one command for each shard, with --shard 0 --from 3, --shard 1 --from 7\n",
+		},
+		{
 			name: "too old", err: &client.CursorError{Reason: "too_old", Requested: 1, Available: 9}, status: 1,
 			want: "felix: " + oneLine(&client.CursorError{Reason: "too_old", Requested: 1, Available: 9}) + "; use --from 9\n",
 		},

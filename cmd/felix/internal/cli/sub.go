@@ -51,8 +51,8 @@ matching records.
 ` + keyOrderHelp + `
 
 After a lost connection or a slow-subscriber disconnect, the subscription resumes automatically at the next unread
-offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device it never
-gives up.
+offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device only a
+permanent error ends it.
 
 Output formats:
 
