@@ -1,10 +1,10 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"strconv"
 	"time"
@@ -261,8 +261,9 @@ func importPage[R any](w http.ResponseWriter, r *http.Request, shard ShardRef, s
 	}
 	// Allow more time for the large body. If setting the deadline fails, the server's shorter readTimeout applies.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
-	records, err := io.ReadAll(r.Body)
-	if err != nil {
+	var records bytes.Buffer
+	records.Grow(int(min(r.ContentLength, maxLogBody)) + bytes.MinRead)
+	if _, err := records.ReadFrom(r.Body); err != nil {
 		e := invalidRequest("body: %v", err)
 		if _, large := errors.AsType[*http.MaxBytesError](err); large {
 			e.Status = http.StatusRequestEntityTooLarge
@@ -271,7 +272,7 @@ func importPage[R any](w http.ResponseWriter, r *http.Request, shard ShardRef, s
 		}
 		return e
 	}
-	result, err := store(r.Context(), shard, records)
+	result, err := store(r.Context(), shard, records.Bytes())
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -26,12 +25,12 @@ func (t *Transport) CallAddr(ctx context.Context, addr, method string, req, resp
 }
 
 func (t *Transport) call(ctx context.Context, dest, method string, req, resp any, dial func(context.Context) (*Conn, error)) error {
-	body, err := json.Marshal(req)
+	body, attachment, err := marshalBody(req)
 	if err != nil {
 		return fmt.Errorf("peer: call %s: request: %w", method, err)
 	}
-	if len(body) > t.cfg.MaxCallBytes || len(method) > maxMethodBytes {
-		return fmt.Errorf("peer: call %s: %w: %d bytes", method, ErrTooLarge, len(body))
+	if size := len(body) + len(attachment); size > t.cfg.MaxCallBytes || len(method) > maxMethodBytes {
+		return fmt.Errorf("peer: call %s: %w: %d bytes", method, ErrTooLarge, size)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -44,7 +43,7 @@ func (t *Transport) call(ctx context.Context, dest, method string, req, resp any
 		return fmt.Errorf("peer: call %s to %s: %w", method, dest, err)
 	}
 	defer t.calls.release(pool)
-	reply, err := t.roundTrip(ctx, pool, method, body, dial)
+	reply, err := t.roundTrip(ctx, pool, method, body, attachment, dial)
 	if err != nil {
 		return fmt.Errorf("peer: call %s to %s: %w", method, dest, err)
 	}
@@ -53,7 +52,7 @@ func (t *Transport) call(ctx context.Context, dest, method string, req, resp any
 
 // roundTrip sends the call on an idle or new connection. It retries only if an idle connection fails before sending.
 func (t *Transport) roundTrip(
-	ctx context.Context, pool *callPool, method string, body []byte, dial func(context.Context) (*Conn, error),
+	ctx context.Context, pool *callPool, method string, body, attachment []byte, dial func(context.Context) (*Conn, error),
 ) (*response, error) {
 	deadline, _ := ctx.Deadline()
 	for {
@@ -68,7 +67,7 @@ func (t *Transport) roundTrip(
 				return nil, errors.Join(ErrClosed, conn.Close())
 			}
 		}
-		r := request{timeout: time.Until(deadline), method: method, body: body}
+		r := request{timeout: time.Until(deadline), method: method, body: body, attachment: attachment}
 		reply, sent, err := c.roundTrip(ctx, &r)
 		switch {
 		case err == nil:

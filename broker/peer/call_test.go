@@ -139,7 +139,7 @@ func TestHandlerDeadlineExceeded(t *testing.T) {
 	})
 	r := request{timeout: time.Millisecond, method: "slow", body: []byte("null")}
 	want := string(encodeError(&Error{Code: CodeTimeout, Message: "waiting: context deadline exceeded"}))
-	if got := string(a.dispatch(t.Context(), "b", &r)); got != want {
+	if got, _ := a.dispatch(t.Context(), "b", &r); string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

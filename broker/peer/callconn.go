@@ -62,7 +62,7 @@ func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, 
 			_ = c.Close() // report the call's error instead of a close error
 		}
 	}()
-	if _, err := c.Write(r.encode()); err != nil {
+	if err := writeFrame(c, r.encode(), r.attachment); err != nil {
 		return nil, false, causeOr(ctx, err)
 	}
 	select {

@@ -96,13 +96,13 @@ func (s *callServer) awaitRequest(ctx context.Context) error {
 // serve responds to calls until the reader stops. It returns nil unless a write failed or a request was invalid.
 func (s *callServer) serve(ctx context.Context) error {
 	for r := range s.calls {
-		b := s.t.dispatch(ctx, s.c.Node, &r)
+		b, attachment := s.t.dispatch(ctx, s.c.Node, &r)
 		s.t.largeCallBudget.Release(r.reserved)
 		s.busy.Store(false)
 		if ctx.Err() != nil {
 			continue // skip the response, because the caller has disconnected
 		}
-		if err := s.write(b); err != nil {
+		if err := s.write(b, attachment); err != nil {
 			return fmt.Errorf("response to %s: %w", r.method, err)
 		}
 	}
@@ -115,18 +115,17 @@ func (s *callServer) serve(ctx context.Context) error {
 	default:
 		return nil
 	}
-	if s.write(encodeError(e)) == nil {
+	if s.write(encodeError(e), nil) == nil {
 		s.c.socket.shutdown(s.c.tlsConn)
 	}
 	return s.readErr
 }
 
-func (s *callServer) write(b []byte) error {
+func (s *callServer) write(b, attachment []byte) error {
 	if err := s.c.SetWriteDeadline(time.Now().Add(s.t.cfg.CallTimeout)); err != nil {
 		return err
 	}
-	_, err := s.c.Write(b)
-	return err
+	return writeFrame(s.c, b, attachment)
 }
 
 // reserve waits for n bytes of the large-call budget and returns the amount reserved, which is 0 for a small request.
@@ -141,7 +140,7 @@ func (s *callServer) reserve(ctx context.Context, n int) (reserved int64, err er
 }
 
 // dispatch runs the method's handler and returns the encoded response.
-func (t *Transport) dispatch(ctx context.Context, from string, r *request) []byte {
+func (t *Transport) dispatch(ctx context.Context, from string, r *request) (frame, attachment []byte) {
 	timeout := r.timeout
 	if timeout <= 0 {
 		timeout = t.cfg.CallTimeout
@@ -150,23 +149,27 @@ func (t *Transport) dispatch(ctx context.Context, from string, r *request) []byt
 	defer cancel()
 	h := t.method(r.method)
 	if h == nil {
-		return encodeError(&Error{Code: CodeUnknownMethod, Message: fmt.Sprintf("node %s has no method %q", t.cfg.NodeID, r.method), Retry: true})
+		return encodeError(&Error{Code: CodeUnknownMethod, Message: fmt.Sprintf("node %s has no method %q", t.cfg.NodeID, r.method), Retry: true}), nil
 	}
-	if !json.Valid(r.body) {
-		return encodeError(&Error{Code: CodeBadRequest, Message: "the body is not JSON"})
+	text, data := splitBody(r.body)
+	if !json.Valid(text) {
+		return encodeError(&Error{Code: CodeBadRequest, Message: "the body is not JSON"}), nil
 	}
-	resp, err := h(ctx, from, r.body)
+	if len(data) > 0 {
+		ctx = context.WithValue(ctx, attachmentKey{}, data)
+	}
+	resp, err := h(ctx, from, text)
 	if err != nil {
-		return encodeError(asError(ctx, err))
+		return encodeError(asError(ctx, err)), nil
 	}
-	body, err := json.Marshal(resp)
+	body, attachment, err := marshalBody(resp)
 	if err != nil {
-		return encodeError(&Error{Code: CodeInternal, Message: "response: " + err.Error()})
+		return encodeError(&Error{Code: CodeInternal, Message: "response: " + err.Error()}), nil
 	}
-	if len(body) > t.cfg.MaxCallBytes {
-		return encodeError(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("response of %d bytes is too large", len(body))})
+	if size := len(body) + len(attachment); size > t.cfg.MaxCallBytes {
+		return encodeError(&Error{Code: CodeTooLarge, Message: fmt.Sprintf("response of %d bytes is too large", size)}), nil
 	}
-	return encodeResponse(statusOK, body)
+	return encodeResponse(statusOK, body), attachment
 }
 
 // asError converts a handler's error to the *Error that the caller receives.

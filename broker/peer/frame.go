@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -26,6 +25,8 @@ type request struct {
 	method   string
 	body     []byte
 	reserved int64 // bytes acquired from Transport.largeCallBudget
+
+	attachment []byte // follows body in an outgoing request
 }
 
 func (r *request) encode() []byte {
@@ -92,13 +93,18 @@ func (r *response) decode(resp any) error {
 	if resp == nil {
 		return nil
 	}
-	if err := json.Unmarshal(r.body, resp); err != nil {
+	text := r.body
+	if a, ok := resp.(*Attached); ok {
+		resp = a.Value
+		text, a.Data = splitBody(text)
+	}
+	if err := json.Unmarshal(text, resp); err != nil {
 		return fmt.Errorf("%w: decode response: %w", ErrUnanswered, err)
 	}
 	return nil
 }
 
-// readFrame reads a length-prefixed frame. It allocates memory as data arrives instead of trusting the length.
+// readFrame reads a length-prefixed frame. It trusts the length only after smallCallBytes have arrived.
 func readFrame(r io.Reader, limit int, admit func(n int) error) ([]byte, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
@@ -113,12 +119,17 @@ func readFrame(r io.Reader, limit int, admit func(n int) error) ([]byte, error) 
 			return nil, err
 		}
 	}
-	var b bytes.Buffer
-	switch _, err := io.CopyN(&b, r, int64(n)); {
+	frame := make([]byte, min(n, smallCallBytes))
+	_, err := io.ReadFull(r, frame)
+	if head := frame; err == nil && n > smallCallBytes {
+		frame = make([]byte, n)
+		_, err = io.ReadFull(r, frame[copy(frame, head):])
+	}
+	switch {
 	case errors.Is(err, io.EOF):
 		return nil, io.ErrUnexpectedEOF
 	case err != nil:
 		return nil, err
 	}
-	return b.Bytes(), nil
+	return frame, nil
 }

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,7 +22,6 @@ import (
 )
 
 const (
-	methodLog  = "shard.log.v1"
 	logTimeout = 20 * time.Second
 	// maxGaps limits a shard's offset gaps; an import that exceeds it is rejected. Each earlier restore or recovery
 	// left one gap. The time to append and reopen grows quadratically with the gaps, and blocks the Raft group.
@@ -62,6 +60,9 @@ type logRequest struct {
 	// HoldTombstones is admin.ShardRef.HoldTombstones. Earlier releases ignore it.
 	HoldTombstones bool `json:"hold_tombstones,omitempty"`
 
+	// Attached means that the Records of the request and its response are peer attachments. It requires format version 8.
+	Attached bool `json:"attached,omitempty"`
+
 	// These fields serve mirrors. See admin.ShardRef.
 	MaxBytes int             `json:"max_bytes,omitempty"`
 	WaitMS   int64           `json:"wait_ms,omitempty"`
@@ -91,16 +92,6 @@ type logCompaction struct {
 	Cleaned  uint64 `json:"cleaned"`
 	Purged   uint64 `json:"purged"`
 	LogBytes int64  `json:"bytes"`
-}
-
-func (s *Peers) registerLogs(streams *registry.Registry) {
-	s.Transport.HandleCall(methodLog, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
-		var req logRequest
-		if err := json.Unmarshal(body, &req); err != nil {
-			return nil, fmt.Errorf("broker: decode shard log request: %w", err)
-		}
-		return req.run(ctx, streams), nil
-	})
 }
 
 // dispatch runs a request, unless its records need a format version that is not finalized.
@@ -134,12 +125,12 @@ type shardOperation interface {
 }
 
 // runOnShard runs a request locally or on the broker that serves the shard.
-func (a Streams) runOnShard(ctx context.Context, method string, req shardOperation) (resp logResponse) {
+func (a Streams) runOnShard(ctx context.Context, method string, req shardOperation) logResponse {
 	_, st := req.findShard(a.Registry)
 	if a.Peers == nil || st.Route.Node == "" {
 		return req.run(ctx, a.Registry)
 	}
-	err := a.Peers.Transport.Call(ctx, st.Route.Node, method, req, &resp)
+	resp, err := a.forward(ctx, st.Route.Node, method, req)
 	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
 		resp.Error = unavailableError("broker %s is starting or runs a release without backups", st.Route.Node)
 	} else if err != nil {
