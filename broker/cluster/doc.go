@@ -17,7 +17,7 @@
 //     catching up.
 //   - A group's leader changes membership one server at a time. Each change is recorded in the catalog before
 //     the next begins.
-//   - Each group is bootstrapped once, by the broker that bootstrapped the cluster.
+//   - Each group is bootstrapped once: by the bootstrap broker or, if it was added later, on its seeds.
 //   - A replica is removed only after it is closed and the latest catalog confirms that it is not assigned to
 //     this broker.
 //   - A removed or replaced broker is notified and stops (Done). It cannot depose a leader in the meantime.

@@ -10,7 +10,7 @@
 //     deduplicates it, stages it in the ring and appends it to the log, if there is one. The commit then exposes the
 //     staged bytes, advances the committed mark, wakes the watchers and calls Publish.Done, in that order.
 //   - A replica ([OpenReplica]) passes publishes to a [Proposer] and receives committed entries through [Shard.Apply].
-//     It fills the ring and accepts subscriptions only while it is the leader.
+//     A follower fills the ring only while it has subscriptions.
 //   - A mirror ([OpenMirror]) receives records that are stored in a database or on another broker through [Shard.Feed].
 //
 // # Invariants

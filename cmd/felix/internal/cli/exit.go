@@ -267,7 +267,7 @@ func remedy(err error) string {
 	case errors.As(err, &refused) && refused.Reason == client.ReasonStreamFull:
 		return "raise the limit with 'felix stream update --retain-bytes'"
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return "the records may have been stored, so publishing them again may create duplicates"
+		return "the request may have taken effect, and repeating a publish may create duplicates"
 	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
 		return ""
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):

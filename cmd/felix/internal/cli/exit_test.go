@@ -60,7 +60,7 @@ func TestReport(t *testing.T) {
 		},
 		{
 			name: "not known", err: &client.Error{Retry: wire.RetryOutcomeUnknown, Message: "connection lost"}, status: 1,
-			want: "felix: connection lost (outcome_unknown); the records may have been stored, so publishing them again may create duplicates\n",
+			want: "felix: connection lost (outcome_unknown); the request may have taken effect, and repeating a publish may create duplicates\n",
 		},
 		{
 			name: "lagged", err: &client.LaggedError{ResumeFrom: 7}, status: 1,
