@@ -113,6 +113,9 @@ func (s *shard) applyImport(index uint64, in stream.Import) (stream.Result, erro
 	}
 	before, state := s.Mark(), s.Tables()
 	result, err := s.ApplyImport(in)
+	if log, ok := s.log.log().(interface{ WriteBehind() }); ok && in.Epoch != 0 {
+		log.WriteBehind() // keeps a snapshot's sync from adding to a standby's lag; it would cost publishers throughput
+	}
 	if s.Mark() > before || s.Tables() != state || len(in.Producers) > 0 && result.Err == nil {
 		s.applied.Store(index)
 	}

@@ -112,7 +112,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 	l.meanAppendBytes = (7*cmp.Or(l.meanAppendBytes, size) + size) / 8
 	l.wantsPrefill.Store(l.meanAppendBytes < bulkAppendBytes && l.policy.Load().mode == FsyncAlways)
 	storeMax(&l.syncTarget, next)
-	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil || l.appendedBytes.Load()%writeBehindBytes < size {
+	if l.cfg.Fsync != FsyncManual || l.cfg.Committed != nil {
 		l.flusher.wake()
 	}
 	if l.cfg.Prefill && l.wantsPrefill.Load() && w.needsPrefill(&l.cfg, l.segmentBytes.Load()) {

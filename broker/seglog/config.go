@@ -19,9 +19,9 @@ const (
 	// FsyncInterval commits an append after the write and syncs within FsyncEvery. A power loss loses the
 	// records written since the last sync. A process crash loses nothing.
 	FsyncInterval
-	// FsyncManual commits an append after the write. The log syncs in Sync, Checkpoint and Close, when a segment
-	// rolls, and in the background after every 8 MiB. It removes records only in TrimTo and Reset. This mode is for
-	// owners that can restore unsynced records from their own log.
+	// FsyncManual commits an append after the write. The log syncs only in Sync, Checkpoint, Close and when a
+	// segment rolls, and removes records only in TrimTo and Reset. This mode is for owners that can restore
+	// unsynced records from their own log.
 	FsyncManual
 )
 

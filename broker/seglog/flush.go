@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// writeBehindBytes is the amount of appended data at which FsyncInterval and FsyncManual sync early. A roll blocks
-// appends until the old segment is synced, and a large sync delays the commits of every log on the disk.
+// writeBehindBytes is the amount of appended data at which FsyncInterval syncs early. A roll blocks appends until the
+// old segment is synced, so it should find little left to write.
 const writeBehindBytes = 8 << 20
 
 // waitSync requests a sync of all written data and the file size, and waits for it. It returns ErrPoisoned if the log
@@ -96,8 +96,8 @@ func (l *Log) flush(st *flushState, due bool) {
 			st.timer.Reset(policy.every)
 			st.armedInterval = policy.every
 		}
-	case FsyncManual: // only an append that passes a multiple of writeBehindBytes wakes the flusher
-		due = l.appendedBytes.Load()/writeBehindBytes > st.bytesAtSync/writeBehindBytes
+	case FsyncManual:
+		due = false
 	}
 	if !due && !requested {
 		return

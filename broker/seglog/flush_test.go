@@ -156,13 +156,14 @@ func TestIntervalSyncsEarlyAfterLargeAppends(t *testing.T) {
 	})
 }
 
-func TestManualSyncsEarlyAfterLargeAppends(t *testing.T) {
+func TestWriteBehindSyncsAfterLargeAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := newDisk(t).config()
 		cfg.Fsync, cfg.SegmentBytes, cfg.Committed = FsyncManual, 4*writeBehindBytes, nil
 		l, _ := mustOpen(t, cfg)
 		for i, want := range []uint64{0, 2, 2, 4} {
 			mustAppend(t, l, batch(l.Next(), 1, writeBehindBytes/2))
+			l.WriteBehind()
 			if synctest.Wait(); l.Durable() != want {
 				t.Errorf("durable records after append %d: got %d, want %d", i, l.Durable(), want)
 			}

@@ -133,6 +133,7 @@ type Log struct {
 	syncs           atomic.Uint64
 	syncNanos       atomic.Int64
 	appendedBytes   atomic.Int64
+	writtenBehind   int64 // appendedBytes when WriteBehind last started a sync; guarded by appendMu
 	appends         atomic.Uint64
 	trimmedSegments atomic.Uint64
 	corruptReads    atomic.Uint64 // number of reads that ended in a CorruptionError

@@ -54,6 +54,24 @@ func (l *Log) Checkpoint() error {
 	return nil
 }
 
+// WriteBehind starts a sync without waiting for it, if 8 MiB were appended since it last did. That shortens the next
+// Sync, which delays the commits of every log on the disk.
+func (l *Log) WriteBehind() {
+	l.appendMu.Lock() // no sync may begin during a Reset
+	defer l.appendMu.Unlock()
+	appended := l.appendedBytes.Load()
+	if appended-l.writtenBehind < writeBehindBytes || l.Err() != nil || l.active.Load() == nil {
+		return
+	}
+	l.writtenBehind = appended
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.closed {
+		l.requestedSync++
+		l.flusher.wake()
+	}
+}
+
 // TrimTo discards the records below offset from a log in FsyncManual mode. It advances Oldest immediately and removes
 // the synced segments below offset, except those needed to rebuild the owner's state. It first rolls the active segment
 // under the conditions of RollTrimmed. Open resets Oldest to the first stored record, so the owner must repeat the call

@@ -32,6 +32,7 @@ func (req *logRequest) readForMirror(ctx context.Context, streams *registry.Regi
 			err = s.Segments.Sync()
 		}
 		resp.Records = logpage.Append(nil, records...)
+		s.Segments.WriteBehind() // a Raft snapshot's large sync would add to the lag
 	}
 	resp.Compaction, resp.SealedEpoch = describeCompaction(s, marks), s.SealedEpoch()
 	if e := streams.Stored(req.Name.CatalogName()); e != nil {

@@ -128,6 +128,8 @@ type replicaLog struct {
 
 func (l replicaLog) SetRetention(r seglog.Retention) { l.segments.SetRetention(r) }
 
+func (l replicaLog) WriteBehind() { l.segments.WriteBehind() }
+
 func (l replicaLog) Sync() error { return l.segments.Sync() }
 
 func (l replicaLog) TrimTo(offset uint64) (removed int, err error) { return l.segments.TrimTo(offset) }
