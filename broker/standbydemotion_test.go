@@ -133,3 +133,27 @@ func TestEventIDOfALostShardSkipsNothingAfterAFailback(t *testing.T) {
 		}
 	})
 }
+
+func TestForcedDemotionFencesAnUnavailableShardOnItsReturn(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t)
+		addMember(c, "a").Start()
+		owner, z := addMember(c, "b").Start(), addMember(c, "z", withHTTP).Start()
+		c.AwaitInSync()
+		s := &httpSite{t, c, z, z}
+		s.create("Durable", 1)
+		testkit.Must(t, z.Admin().PinShard(t.Context(), named("s"), 0, admin.PinRequest{To: owner.Name}))
+		served := func() bool { k := s.streamInfo().Shards[0]; return k.Owner == owner.Name && k.Error == "" }
+		testkit.Eventually(t, "the shard has moved", served)
+		req := admin.DemoteRequest{Incarnation: s.streamInfo().Incarnation, Successor: strings.Repeat("a", 32), Force: true}
+		owner.Stop()
+		if got, err := z.Admin().DemoteStream(t.Context(), named("s"), req); err != nil || !got.Stream.Mirror.Standby {
+			t.Fatalf("demote without the shard's owner: got %+v, %v; want a standby", got.Stream.Mirror, err)
+		}
+		owner.Start()
+		c.AwaitInSync()
+		testkit.Eventually(t, "the shard has returned", served)
+		s.wantReadOnly()
+	})
+}

@@ -105,6 +105,8 @@ type DemoteRequest struct {
 	Epoch uint64 `json:"epoch"`
 	// Incarnation of the only standby that may be promoted in its place.
 	Successor string `json:"successor"`
+	// Whether to proceed although a shard is unavailable. It is fenced when it returns. The response has no offsets.
+	Force bool `json:"force,omitempty"`
 }
 
 // Demoted is a stream whose shards all reject writes.

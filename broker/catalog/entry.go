@@ -37,7 +37,7 @@ type Entry struct {
 	Mirror       Mirror
 	// Version rises with each update since format version 8 was finalized. A standby has the version of its source.
 	Version uint64
-	// DemotedShards is the shard count that a standby had at its demotion, or 0 if it was never writable.
+	// DemotedShards is the shard count that a standby had at its planned demotion, or 0 if it had none.
 	DemotedShards uint32
 
 	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)

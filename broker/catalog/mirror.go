@@ -64,7 +64,7 @@ const (
 	FollowSource MirrorAction = "follow"
 	// StopStandby stores the step's Reason, unless the standby has stopped already.
 	StopStandby MirrorAction = "stop"
-	// Demote makes a writable stream the standby of the step's Successor.
+	// Demote makes a writable stream the standby of the step's Successor. With Force, it acknowledges no retry.
 	Demote MirrorAction = "demote"
 	// BeginPromotion ends imports. It stores the step's Force.
 	BeginPromotion MirrorAction = "begin_promotion"
@@ -212,7 +212,9 @@ func (s *MirrorStep) demote(e *Entry) error {
 		return fmt.Errorf("%w: shards are being added", ErrStale)
 	}
 	e.Mirror = Mirror{Standby: true, Demoted: true, Epoch: m.Epoch + 1, Origin: m.Origin, Peer: s.Successor, Turn: m.Turn + 1}
-	e.DemotedShards = e.Spec.Shards
+	if !s.Force { // otherwise the successor may lack a stored batch, so its retry must fail
+		e.DemotedShards = e.Spec.Shards
+	}
 	return nil
 }
 

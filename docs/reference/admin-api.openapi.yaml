@@ -1964,6 +1964,9 @@ components:
         successor:
           description: Incarnation of the only standby that may be promoted in its place.
           type: string
+        force:
+          description: Whether to proceed although a shard is unavailable. It is fenced when it returns. The response has no offsets.
+          type: boolean
     Demoted:
       description: A stream whose shards all reject writes.
       type: object

@@ -103,18 +103,21 @@ func (a Backups) DemoteStream(ctx context.Context, name admin.Name, req admin.De
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	e, err := a.roleEntry(ctx, name, req.Incarnation)
+	if err == nil && !req.Force { // an unavailable shard must not leave the others read-only
+		_, err = a.stepShards(ctx, e, roleCheck, 0)
+	}
 	if err != nil {
 		return admin.Demoted{}, err
 	}
-	if _, err := a.stepShards(ctx, e, roleCheck, 0); err != nil { // an unavailable shard must not leave the others read-only
-		return admin.Demoted{}, err
-	}
-	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.Demote, Epoch: req.Epoch, Successor: req.Successor})
+	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.Demote, Epoch: req.Epoch, Successor: req.Successor, Force: req.Force})
 	if err != nil {
 		return admin.Demoted{}, err
 	}
 	if m := s.Entry.Mirror; !m.Standby || m.Promoting || m.Peer != req.Successor || m.Epoch-req.Epoch > 1 {
 		return admin.Demoted{}, roleChangingError(e)
+	}
+	if req.Force {
+		return admin.Demoted{Stream: a.standbyView(ctx, s), NextOffsets: []uint64{}}, nil
 	}
 	ends, err := a.stepShards(ctx, s.Entry, roleFence, 0)
 	if err != nil {

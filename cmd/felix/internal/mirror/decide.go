@@ -181,5 +181,8 @@ func checkResync(p pair) error {
 	if p.dst != nil && !p.dst.Mirror.Standby && !p.isRelated() {
 		return errors.New(decideWritable(p).reason)
 	}
+	if p.dst != nil && p.dst.Spec.Durability == string(catalog.Postgres) {
+		return errors.New("a Postgres stream cannot be recreated at its first offset; after a forced promotion, repeat 'felix mirror promote --force', and the former source becomes a standby")
+	}
 	return nil
 }

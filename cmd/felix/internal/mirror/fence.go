@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"slices"
 
 	"felix.dev/felix/broker/admin"
@@ -32,7 +31,16 @@ func (p pair) needsFence() bool {
 	return dst.Standby && src.Turn <= dst.Turn || !dst.Standby && dst.Forced && src.Turn < dst.Turn
 }
 
-// Unfenced returns the names of the streams that were promoted by force and whose source is known to accept writes.
+// fenceRequest returns the demotion of the source. Without a log that could have diverged, the source follows the target.
+func (p pair) fenceRequest() admin.DemoteRequest {
+	req := admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: fenceID(p.dst), Force: true}
+	if logShards(p.dst) == 0 {
+		req.Successor = p.dst.Incarnation
+	}
+	return req
+}
+
+// Unfenced returns the names of the streams that were promoted by force and whose source may accept writes.
 func (m *Mirror) Unfenced(ctx context.Context) []admin.Name {
 	c := catalogs{target: listing{}.refresh(ctx, m.Target)}
 	names := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
@@ -42,7 +50,7 @@ func (m *Mirror) Unfenced(ctx context.Context) []admin.Name {
 	if len(names) > 0 {
 		c.source = m.listLostSource(ctx)
 	}
-	return slices.DeleteFunc(names, func(n admin.Name) bool { return !c.pair(n).needsFence() })
+	return slices.DeleteFunc(names, func(n admin.Name) bool { return c.source.streams != nil && !c.pair(n).needsFence() })
 }
 
 // Fence makes the source of a stream that was promoted by force read-only, and discards nothing. Run never calls it,
@@ -60,10 +68,7 @@ func (m *Mirror) Fence(ctx context.Context, name admin.Name) error {
 		case p.dst.Mirror.Standby, !p.src.Mirror.Standby && !p.needsFence():
 			return conflict("no forced promotion of the target supersedes the source")
 		}
-		if problem := unavailableShard(p.src, "source"); problem != "" {
-			return errors.New(problem)
-		}
-		_, err = m.Source.DemoteStream(ctx, name, admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: fenceID(p.dst)})
+		_, err = m.Source.DemoteStream(ctx, name, p.fenceRequest())
 		return err
 	})
 }
