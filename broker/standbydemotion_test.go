@@ -49,12 +49,7 @@ func TestRecoveryOfADemotionWithoutItsFinalization(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
 				n := addMember(newCluster(t), "a")
-				member := n.Config.Cluster
-				n.Config.Cluster = nil
-				markBaseline(t, n)
-				createStream(t, n.Start(), admin.StreamSpec{Name: named("old")})
-				n.Stop()
-				n.Config.Cluster = member
+				createBaselineStream(t, n, "old")
 				s := &httpSite{t: t, core: n.Start()}
 				s.create(durability, 2)
 				testkit.Must(t, s.sendBatch(0, 0))

@@ -256,12 +256,7 @@ func TestSteeringWaitsForFinalization(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx := newCluster(t), t.Context()
 		a := addMember(c, "a")
-		member := a.Config.Cluster
-		a.Config.Cluster = nil
-		markBaseline(t, a)
-		createStream(t, a.Start(), admin.StreamSpec{Name: named("s")})
-		a.Stop()
-		a.Config.Cluster = member
+		createBaselineStream(t, a, "s")
 		a.Start()
 		addMember(c, "b").Start()
 		c.AwaitInSync()

@@ -255,3 +255,14 @@ func TestRetentionDuringARollbackIsNotReportedAsLoss(t *testing.T) {
 		})
 	}
 }
+
+// createBaselineStream gives a stopped member the data of a standalone broker in the baseline format, with one stream.
+func createBaselineStream(t *testing.T, n *simcluster.Node, name string) {
+	t.Helper()
+	member := n.Config.Cluster
+	n.Config.Cluster = nil
+	markBaseline(t, n)
+	createStream(t, n.Start(), admin.StreamSpec{Name: named(name)})
+	n.Stop()
+	n.Config.Cluster = member
+}
