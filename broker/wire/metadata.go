@@ -203,26 +203,6 @@ func (c *runCursor) more() bool { return len(c.b) > 0 && c.invalidField == "" }
 
 // readRun decodes one run into a, which must contain the attributes of the previous run.
 func (c *runCursor) readRun(a *Attributes) (count uint32, fields byte) {
-	// A keyed Kafka batch has a run for each record, and is decoded several times. The usual run has its fields, a count
-	// of 1, a key's length, the key and a time delta, with each number in one byte.
-	const usual, keyAt, maxOneByte = runKey | runProducerTime, 3, 0x7f
-	b := c.b
-	if len(b) <= keyAt || b[0] != usual || b[1] != 1 || b[2] > maxOneByte || !c.base.set || c.invalidField != "" {
-		return c.readAnyRun(a)
-	}
-	end := keyAt + int(b[2])
-	if end >= len(b) || b[end] == 0 || b[end] > maxOneByte {
-		return c.readAnyRun(a)
-	}
-	c.base.add(uint64(b[end]))
-	c.b = b[end+1:]
-	a.Keyed, a.Key, a.Headers, a.Private, a.ID = true, b[keyAt:end:end], nil, nil, nil
-	a.Null, a.HasProducerTime, a.ProducerTime, a.NullHeaders = false, true, c.base.millis, 0
-	return 1, usual
-}
-
-// readAnyRun is readRun without the fast path.
-func (c *runCursor) readAnyRun(a *Attributes) (count uint32, fields byte) {
 	fields = c.u8("fields")
 	count = c.uvarint("count")
 	a.Keyed, a.Key, a.Headers, a.Private, a.ID = fields&runKey != 0, nil, nil, nil, nil

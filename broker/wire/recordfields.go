@@ -78,9 +78,6 @@ type timeBase struct {
 	set    bool
 }
 
-// add applies an encoded delta, which is above 0.
-func (t *timeBase) add(delta uint64) { t.millis += int64((delta-1)>>1) ^ -int64((delta-1)&1) }
-
 // appendFields appends the part of a run that a.fieldBits announces.
 func (m Metadata) appendFields(fields byte, a *Attributes, base *timeBase) Metadata {
 	if fields&runProducerTime != 0 {
@@ -114,7 +111,7 @@ func (c *runCursor) readFields(count uint32, fields byte, a *Attributes) {
 		case v == 0:
 			c.base = timeBase{int64(c.u64("producer time")), true}
 		default:
-			c.base.add(v)
+			c.base.millis += int64((v-1)>>1) ^ -int64((v-1)&1)
 		}
 		a.HasProducerTime, a.ProducerTime = true, c.base.millis
 	}
