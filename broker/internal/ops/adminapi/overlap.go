@@ -83,10 +83,14 @@ func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, erro
 		return false, err
 	case a.Kind == seglog.KindGap || b.Kind == seglog.KindGap:
 		return a.Kind == b.Kind && a.Base == b.Base && a.Count == b.Count, nil
-	case a.Kind == seglog.KindCompacted:
-		return false, checkRemoved(&a, &b, offset)
-	case b.Kind == seglog.KindCompacted:
-		return false, checkRemoved(&b, &a, offset)
+	case a.Kind == seglog.KindCompacted || b.Kind == seglog.KindCompacted:
+		if a.Kind != seglog.KindCompacted {
+			a, b = b, a
+		}
+		if removed, err := mayHaveRemoved(&a, &b, offset); !removed {
+			return false, err
+		}
+		return false, errCompacted
 	case a.Kind != b.Kind || a.TimeMicros != b.TimeMicros:
 		return false, nil
 	case a.Kind != seglog.KindEvents:
@@ -97,31 +101,29 @@ func logAgrees(log backend.Archive, r *seglog.Record, offset uint64) (bool, erro
 	return bytes.Equal(keyA, keyB) && bytes.Equal(payloadA, payloadB), errors.Join(errA, errB)
 }
 
-// checkRemoved returns errCompacted if a run of removed offsets can stand for r at an offset, and nil if it cannot. A run
-// has the append time of its last offset, append times never fall, and compaction removes only events with keys.
-func checkRemoved(run, r *seglog.Record, offset uint64) error {
+// mayHaveRemoved reports whether a run of removed offsets can stand for r at an offset. A run has the append time of its
+// last offset, append times never fall, and compaction removes only events with keys.
+func mayHaveRemoved(run, r *seglog.Record, offset uint64) (bool, error) {
 	isLater := func(a, b *seglog.Record) bool {
 		return a.TimeMicros > b.TimeMicros && (a.Kind != seglog.KindCompacted || a.Next() <= b.Next())
 	}
 	switch {
 	case run.TimeMicros == 0 || r.TimeMicros == 0: // the placeholder of followBounds
-		return errCompacted
+		return true, nil
 	case isLater(run, r) || isLater(r, run):
-		return nil
+		return false, nil
 	case r.Kind == seglog.KindCompacted:
-		return errCompacted
+		return true, nil
 	case r.Kind != seglog.KindEvents:
-		return nil
+		return false, nil
 	}
 	events, err := logpage.Events(r)
 	if err != nil {
-		return err
+		return false, err
 	}
 	event := events.Slice(uint32(offset-r.Base), uint32(offset-r.Base)+1)
-	if attributes := event.Meta.Reader(0); attributes.Next().Keyed {
-		return errCompacted
-	}
-	return nil
+	attributes := event.Meta.Reader(0)
+	return attributes.Next().Keyed, nil
 }
 
 // eventAt returns the parts of an event whose encoding is the same after compression, compaction and slicing.

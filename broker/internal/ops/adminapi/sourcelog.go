@@ -44,7 +44,7 @@ func (req *logRequest) readForMirror(ctx context.Context, streams *registry.Regi
 // readPage returns up to maxBytes of the records in [from, end). The first record may only overlap the standby, so the
 // second can exceed maxBytes too, provided that the page can be imported.
 func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []seglog.Record, marks seglog.CompactionMarks, _ error) {
-	for count, size, expanded := 0, 0, 0; from < end && (count < 2 || size < maxBytes); {
+	for size, expanded := 0, 0; from < end && (len(page) < 2 || size < maxBytes); {
 		records, read, err := log.StoredRecords(from, max(1, min(maxBytes-size, logpage.TargetBytes)))
 		if err == nil {
 			records, err = seglog.RecordsFrom(records, from)
@@ -53,21 +53,21 @@ func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []seglo
 			err = fmt.Errorf("the local log lacks committed offset %d", from)
 		}
 		switch {
-		case count > 1 && (err != nil || read != marks): // combined marks could make the copy rule reject the page
+		case len(page) > 1 && (err != nil || read != marks): // combined marks could make the copy rule reject the page
 			return page, marks, nil //nolint:nilerr // the next read reports the error
 		case err != nil:
 			return nil, marks, err
-		case count == 0:
+		case len(page) == 0:
 			marks = read
 		}
 		marks = marks.Through(read)
 		for _, r := range records {
 			size += recordOverhead + len(r.Frame)
 			expanded += recordOverhead + max(len(r.Frame), r.ExpandedSize())
-			if r.Base >= end || count > 0 && expanded > logpage.MaxBytes || count > 1 && size > maxBytes {
+			if r.Base >= end || len(page) > 0 && expanded > logpage.MaxBytes || len(page) > 1 && size > maxBytes {
 				return page, marks, nil
 			}
-			page, from, count = append(page, r), r.Next(), count+1
+			page, from = append(page, r), r.Next()
 		}
 	}
 	return page, marks, nil
