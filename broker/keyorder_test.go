@@ -111,6 +111,7 @@ func TestKeyHistoryStaysInOrderWhenTheProducerChoosesTheShard(t *testing.T) {
 		if got, _ := s.follow("key_prefix=k&from", "earliest", len(want)); got != strings.Join(want, "") {
 			t.Errorf("over HTTP, the history is %q", got)
 		}
+		s.wantReplay(want)
 	})
 }
 

@@ -72,7 +72,7 @@ type StreamSubscription struct {
 	described   Description       // the last description, which can be of another incarnation
 	readers     []*shardReader    // by shard; nil if the shard is not open
 	limits      map[uint32]uint64 // caches plan.Limit
-	merge       *storedMerge      // nil unless a filter's stored records are being delivered
+	merge       *storedMerge      // nil unless stored records are being merged
 	turn        int               // the shard that is checked first for a due event
 	lent        *shardReader      // the reader whose buffer the last NextBatch returned, or nil
 	fixed       bool              // whether the plan covers every record to deliver, so that seals do not matter

@@ -125,7 +125,7 @@ func (a *StreamSubscription) adopt(d Description) {
 		return
 	}
 	if a.orphaned = false; a.merge != nil {
-		a.merge = newStoredMerge(a.plan)
+		a.merge = a.newStoredMerge()
 	}
 	a.reconcile()
 }

@@ -66,7 +66,7 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 		request.Start = Earliest().wire()
 	}
 	a.plan = shardplan.NewReader(a.described.readerLayout(), request)
-	if a.cfg.Start != Latest() || a.cfg.startsAtTime() || len(a.cfg.Positions) > 0 {
+	if a.cfg.readsStored() {
 		a.plan.Confirm(func() bool { return a.client.ConfirmRouted(ctx, a.stream, nil) })
 	}
 	if a.cfg.startsAtTime() && len(a.plan.Rounds()) > 1 {
@@ -76,6 +76,10 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 }
 
 func (cfg *StreamConfig) startsAtTime() bool { return !cfg.Since.IsZero() && len(cfg.Positions) == 0 }
+
+func (cfg *StreamConfig) readsStored() bool {
+	return cfg.Start != Latest() || cfg.startsAtTime() || len(cfg.Positions) > 0
+}
 
 // probeConfig returns the configuration of a subscription whose events the application does not receive.
 func (a *StreamSubscription) probeConfig(shard uint32, start Start) SubscribeConfig {
@@ -165,9 +169,7 @@ func (a *StreamSubscription) start() {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.cfg.Keys.IsZero() && len(a.readers) > 1 {
-		a.merge = newStoredMerge(a.plan)
-	}
+	a.merge = a.newStoredMerge()
 	if a.fixed = a.cfg.ToEnd && !a.plan.Outdated(); !a.fixed {
 		a.tasks.Go(a.follow)
 	}

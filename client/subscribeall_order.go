@@ -92,7 +92,7 @@ func (a *StreamSubscription) settle(r *shardReader) {
 		clear(a.limits)
 	}
 	a.plan.Advance(r.shard, r.position)
-	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && len(a.due(r, 1)) == 0
+	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil || len(a.due(r, 1)) == 0)
 	if a.plan.Done(r.shard) {
 		a.plan.Closed(r.shard)
 		a.readers[r.shard] = nil
@@ -137,16 +137,27 @@ func (a *StreamSubscription) endIfFinished() {
 	a.end(cause)
 }
 
-// storedMerge orders a filter's stored records within each epoch: by rank if publishers can have chosen their own
+// storedMerge orders stored records within each epoch: by rank if publishers can have chosen their own
 // shards, and otherwise by shard.
 type storedMerge struct {
 	layout shardplan.Layout
+	replay bool // whether the subscription has no filter
 	rounds [][]uint64
 	order  *wire.Merge // of rounds[0]; nil until that round begins
 }
 
-func newStoredMerge(plan *shardplan.Reader) *storedMerge {
-	m := &storedMerge{layout: plan.Layout(), rounds: plan.Rounds()}
+// ranksStored reports whether the subscription needs ranks to order a key's stored records.
+func (a *StreamSubscription) ranksStored() bool {
+	l := a.plan.Layout()
+	return len(l.History) > 0 && !l.Routed && a.cfg.readsStored()
+}
+
+// newStoredMerge returns nil if the plan's limits suffice.
+func (a *StreamSubscription) newStoredMerge() *storedMerge {
+	m := &storedMerge{layout: a.plan.Layout(), replay: a.cfg.Keys.IsZero(), rounds: a.plan.Rounds()}
+	if a.plan.Shards() < 2 || m.replay && !a.ranksStored() {
+		return nil
+	}
 	if m.layout.Routed {
 		m.layout.History = nil
 	}
@@ -156,7 +167,9 @@ func newStoredMerge(plan *shardplan.Reader) *storedMerge {
 // next returns the shard to read and the end of its round, or false after the last round.
 func (m *storedMerge) next() (shard uint32, end uint64, ok bool) {
 	for ; len(m.rounds) > 0; m.rounds, m.order = m.rounds[1:], nil {
-		if m.order == nil {
+		if m.order == nil && m.replay {
+			m.order = wire.NewReplayMerge(m.layout.History, m.layout.Routing)
+		} else if m.order == nil {
 			m.order = wire.NewMerge(m.layout.History, m.layout.Routing, m.layout.Shards)
 		}
 		if shard, ok := m.order.Next(); ok {

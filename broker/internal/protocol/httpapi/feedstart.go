@@ -62,7 +62,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 			outdated = errOutdatedLayout
 		case sub != nil:
 			f.from[o.Shard] = f.expectedStart(o, sub.StartOffset())
-		case partial && unavailable(errs[i]) && !mayHaveOlderRecords(history, int(o.Shard)):
+		case partial && unavailable(errs[i]) && !mayHaveOlderRecords(history, int(o.Shard)) && !f.replayNeeds(o):
 			f.postponed = append(f.postponed, o)
 		case err == nil:
 			err = errs[i]
@@ -78,6 +78,8 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	}
 	if filtered {
 		f.orderHistory(st, history, subs)
+	} else if f.plan != nil {
+		f.orderReplay(st, subs)
 	}
 	return subs, nil
 }
@@ -226,4 +228,31 @@ func (f *follower) orderHistory(st *stream.Stream, history wire.ShardHistory, su
 		f.merge = wire.NewMerge(history, st.Routing, uint32(len(subs)))
 	}
 	f.turns = make([]*historyTurn, len(subs))
+}
+
+// replayNeeds reports whether a shard starts before a sealed addition whose late publishers only a merge can order.
+func (f *follower) replayNeeds(o shardplan.Opening) bool {
+	if f.plan == nil || o.Start != earliest && o.Start.Kind != wire.StartOffset {
+		return false
+	}
+	l := f.plan.reader.Layout()
+	return !l.Routed && o.Start.Offset < l.LastTail(o.Shard)
+}
+
+// orderReplay selects a merge for an unfiltered response whose publishers can have adopted a shard count late. The plan's
+// limits replace a merge that would miss older records on a lagging copy, or release a Block subscriber's Memory records.
+func (f *follower) orderReplay(st *stream.Stream, subs []*subscription) {
+	l := f.plan.reader.Layout()
+	if l.Routed || len(l.History) == 0 {
+		return
+	}
+	older, inMemory := subs[:l.History[len(l.History)-1].From], st.Durability == stream.Memory && f.svc.RelayID == ""
+	for i, sub := range older {
+		if sub != nil && (sub.LiveOffset() < l.LastTail(uint32(i)) || inMemory && sub.Info().OnFull == stream.Block) {
+			return
+		}
+	}
+	if slices.ContainsFunc(older, (*subscription).hasBacklog) {
+		f.merge = wire.NewReplayMerge(l.History, l.Routing)
+	}
 }

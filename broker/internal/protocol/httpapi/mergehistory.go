@@ -96,14 +96,14 @@ type rankedEvent struct {
 	size int
 }
 
-// startMerge sends the stored records of a filtered response in the order of f.merge, and then follows the shards. It
+// startMerge sends the stored records of a response in the order of f.merge, and then follows the shards. It
 // reads pages, because a feeder cannot pause between two records.
 func (f *follower) startMerge(subs []*subscription) {
 	backlogs, blocks := make([]backlog, len(subs)), make([]bool, len(subs))
 	for i, sub := range subs {
 		if sub != nil {
 			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
-			blocks[i] = sub.Info().OnFull == stream.Block
+			blocks[i] = sub.Info().OnFull == stream.Block && !f.request.keys.IsZero() // a replay continues in the log
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
 			f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
@@ -150,7 +150,7 @@ func (f *follower) sendMerged(backlogs []backlog) (err error) {
 	defer buffer.Close()
 	defer func() {
 		for i := range backlogs {
-			backlogs[i].discard(f.svc.Memory)
+			backlogs[i].rewind(f.svc.Memory)
 		}
 	}()
 	for i, ok := f.merge.Next(); ok && err == nil; i, ok = f.merge.Next() {

@@ -1,0 +1,82 @@
+package broker_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// wantReplay reads the stream s without a filter, in Go and over HTTP. It resumes each replay after every possible record.
+func (s *httpSite) wantReplay(want []string) {
+	s.t.Helper()
+	for n := 1; n <= len(want); n++ {
+		cfg := client.StreamConfig{SubscribeConfig: client.SubscribeConfig{Start: client.Earliest()}}
+		for _, part := range [][]string{want[:n], want[n:]} {
+			sub := subscribeAll(s.t, s.at.Client(), cfg)
+			wantPayloads(s.t, sub, part...)
+			cfg.Positions = sub.Positions()
+			testkit.Must(s.t, sub.Close())
+		}
+		head, id := s.follow("from", "earliest", n)
+		if rest, _ := s.follow("from", id, len(want)-n); head+rest != strings.Join(want, "") {
+			s.t.Errorf("replay over HTTP at %s: got %q and %q, want %q", s.at.Name, head, rest, want)
+		}
+	}
+}
+
+// produceInTurn stores the numbers from first on with one key, in the given shards.
+func (s *httpSite) produceInTurn(first int, shards ...uint32) {
+	for i, shard := range shards {
+		fieldtest.Produce(s.t, s.core.Client(), streamOf("s"), shard, "k", fmt.Sprint(first+i))
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// Shard 2 has only a generation-start record, which must not stop the merge.
+func TestReplayOrdersALateProducerAtEveryBroker(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, withHTTP)
+		s := &httpSite{t: t, c: c, core: c.Members()[0]}
+		s.create("Quorum", 3)
+		s.produceInTurn(0, 1)
+		s.growTo(4)
+		s.produceInTurn(1, 1, 0, 1, 0, 3)
+		time.Sleep(time.Second)
+		for _, s.at = range append(c.Members(), c.AddRelay("relay", c.Members(), withHTTP).Start()) {
+			s.wantReplay(strings.Split("012345", ""))
+		}
+	})
+}
+
+func TestReplayContinuesAfterTheAdoptionWindow(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 2)
+		s.produceInTurn(0, 1)
+		s.growTo(3)
+		s.produceInTurn(1, 1, 1, 0)
+		time.Sleep(wire.AdoptionWindow)
+		s.produceInTurn(4, 0, 0)
+		s.wantReplay(strings.Split("012345", ""))
+	})
+}
+
+func TestReplayWaitsForAnUnavailableEarlierShard(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, first, _ := movedKeySite(t)
+		s.at = s.core
+		first.Kill()
+		s.wantUnavailable("from=earliest", "shard 0: ")
+		if got, _ := s.follow("from", "2,0,0,0", 2); got != "34" {
+			t.Errorf("resume after the unavailable shard's tail: got %q, want 34", got)
+		}
+	})
+}
