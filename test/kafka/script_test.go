@@ -108,9 +108,12 @@ func (c connection) topicScript() {
 	for endpoints := range int8(3) {
 		c.do(fmt.Sprint("endpoint type ", endpoints), &kmsg.DescribeClusterRequest{EndpointType: endpoints})
 	}
-	c.do("named partitions", &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{
+	logDirs := &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{
 		{Topic: "automatic", Partitions: []int32{0, 7}}, {Topic: "missing", Partitions: []int32{0}},
-	}})
+	}}
+	// A follower can open its log after the leader has begun to serve.
+	until(c, logDirs, func(r *kmsg.DescribeLogDirsResponse) bool { return len(r.Dirs) > 0 && len(r.Dirs[0].Topics) > 0 })
+	c.do("named partitions", logDirs)
 
 	grow := func(step, topic string, count int32, validateOnly bool) {
 		c.do(step, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count}}, TimeoutMillis: 60_000, ValidateOnly: validateOnly})
