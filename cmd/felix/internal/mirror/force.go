@@ -128,7 +128,7 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 		add("the number of records that were not copied is unknown")
 	}
 	if !newest.IsZero() {
-		add("its newest record is from %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
+		add("its copy of the log ends at %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
 	}
 	if lacksKeys {
 		add("its copy of the compacted log is incomplete, so keys can be missing entirely")
