@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -39,14 +40,22 @@ func (s *httpSite) produceInTurn(first int, shards ...uint32) {
 	}
 }
 
-// Shard 2 has only a generation-start record, which must not stop the merge.
+func (s *httpSite) lastOffset(shard int) uint64 {
+	st, err := s.core.Admin().Stream(s.t.Context(), named("s"))
+	testkit.Must(s.t, err)
+	return st.Shards[shard].NextOffset - 1
+}
+
+// Shard 2 ends with a control record, which must not stop the merge.
 func TestReplayOrdersALateProducerAtEveryBroker(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, withHTTP)
 		s := &httpSite{t: t, c: c, core: c.Members()[0]}
 		s.create("Quorum", 3)
-		s.produceInTurn(0, 1)
+		s.produceInTurn(-1, 2, 2)
+		_, err := s.core.Client().Trim(t.Context(), streamOf("s"), client.Trim{Shard: 2, Before: s.lastOffset(2)})
+		testkit.Must(t, err)
 		s.growTo(4)
 		s.produceInTurn(1, 1, 0, 1, 0, 3)
 		time.Sleep(time.Second)
@@ -77,6 +86,36 @@ func TestReplayWaitsForAnUnavailableEarlierShard(t *testing.T) {
 		s.wantUnavailable("from=earliest", "shard 0: ")
 		if got, _ := s.follow("from", "2,0,0,0", 2); got != "34" {
 			t.Errorf("resume after the unavailable shard's tail: got %q, want 34", got)
+		}
+	})
+}
+
+func TestReplayContinuesIfAShardLosesItsRemainingRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: newCluster(t)}
+		s.core = s.c.AddStandalone("core").Start()
+		s.create("Durable", 1)
+		s.growTo(2)
+		for range 20 {
+			fieldtest.Produce(t, s.core.Client(), streamOf("s"), 0, "k", strings.Repeat(" ", 500<<10))
+		}
+		s.produceInTurn(7, 1)
+		var gapEnd uint64
+		cfg := client.SubscribeConfig{Start: client.Earliest(), SkipLost: true, OnGap: func(_, to uint64) { gapEnd = to }}
+		sub, err := s.core.Client().SubscribeAll(t.Context(), streamOf("s"), client.StreamConfig{SubscribeConfig: cfg, ToEnd: true})
+		testkit.Must(t, err)
+		defer func() { _ = sub.Close() }()
+		time.Sleep(time.Minute) // the broker ends the stalled subscription
+		_, err = s.core.Client().Trim(t.Context(), streamOf("s"), client.Trim{Before: 20})
+		testkit.Must(t, err)
+		var last, e client.ShardEvent
+		for err == nil {
+			last = e
+			e, err = sub.Next(bounded(t))
+		}
+		if !errors.Is(err, client.ErrEndReached) || last.Shard != 1 || gapEnd != 20 {
+			t.Errorf("replay: got %v after shard %d and a gap to %d, want the end after shard 1 and a gap to 20", err, last.Shard, gapEnd)
 		}
 	})
 }

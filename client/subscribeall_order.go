@@ -92,7 +92,7 @@ func (a *StreamSubscription) settle(r *shardReader) {
 		clear(a.limits)
 	}
 	a.plan.Advance(r.shard, r.position)
-	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil || len(a.due(r, 1)) == 0)
+	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil && a.merge.replay || len(a.due(r, 1)) == 0)
 	if a.plan.Done(r.shard) {
 		a.plan.Closed(r.shard)
 		a.readers[r.shard] = nil

@@ -111,9 +111,18 @@ func (a *StreamSubscription) opened(r *shardReader) {
 
 func (r *shardReader) resumed() {
 	r.all.replan(r, r.sub.Incarnation(), r.rebased)
+	// Without a filter, only an event moves the position past removed records, and none may follow.
+	at, from := r.sub.current, r.sub.Position()
+	emptied := r.all.cfg.Keys.IsZero() && at.startOffset > from && at.startOffset >= at.liveOffset
+	if onGap := r.sub.cfg.OnGap; emptied && r.all.cfg.ToEnd && onGap != nil {
+		onGap(from, at.startOffset)
+	}
 	r.update(func() {
 		if r.rebased || recreated(r.incarnation, r.sub.Incarnation()) {
-			r.storedEnd = min(r.storedEnd, r.sub.current.liveOffset)
+			r.storedEnd = min(r.storedEnd, at.liveOffset)
+		}
+		if emptied {
+			r.storedEnd = min(r.storedEnd, from)
 		}
 		r.observe()
 	})
@@ -158,7 +167,11 @@ func (r *shardReader) read() error {
 			}
 			continue
 		}
-		r.update(func() { r.pending = events })
+		r.update(func() {
+			if r.pending = events; r.all.merge == nil && !r.all.cfg.Metadata {
+				r.sub.dec.includeMetadata = false
+			}
+		})
 		select {
 		case <-r.drained:
 		case <-r.lifetime.Done():

@@ -60,8 +60,12 @@ func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
 	return m, m != s.sentSeal
 }
 
-// LagsBehind reports whether the subscription began on a mirror that may have lacked records below a sealed tail.
+// LagsBehind reports whether the subscription began on a mirror or follower that may have lacked records below a sealed tail.
+// Call it before Next.
 func (s *Subscription) LagsBehind(tail uint64) bool {
+	if s.opts.Following != nil {
+		return s.idleMark < tail
+	}
 	f := s.shard.fedSeal.Load()
 	return s.shard.store.isRemote() && s.liveOffset < tail && (f == nil || f.tail < tail || s.liveOffset < f.end)
 }

@@ -236,7 +236,9 @@ func (f *follower) replayNeeds(o shardplan.Opening) bool {
 		return false
 	}
 	l := f.plan.reader.Layout()
-	return !l.Routed && o.Start.Offset < l.LastTail(o.Shard)
+	return !l.Routed && slices.ContainsFunc(l.History, func(a wire.ShardAddition) bool {
+		return a.Sealed && o.Shard < a.From && (o.Start == earliest || o.Start.Offset < a.Tail(o.Shard))
+	})
 }
 
 // orderReplay selects a merge for an unfiltered response whose publishers can have adopted a shard count late. The plan's
@@ -248,7 +250,7 @@ func (f *follower) orderReplay(st *stream.Stream, subs []*subscription) {
 	}
 	older, inMemory := subs[:l.History[len(l.History)-1].From], st.Durability == stream.Memory && f.svc.RelayID == ""
 	for i, sub := range older {
-		if sub != nil && (sub.LiveOffset() < l.LastTail(uint32(i)) || inMemory && sub.Info().OnFull == stream.Block) {
+		if sub != nil && (sub.LagsBehind(l.LastTail(uint32(i))) || inMemory && sub.Info().OnFull == stream.Block) {
 			return
 		}
 	}

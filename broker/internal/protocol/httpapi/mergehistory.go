@@ -103,7 +103,11 @@ func (f *follower) startMerge(subs []*subscription) {
 	for i, sub := range subs {
 		if sub != nil {
 			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
-			blocks[i] = sub.Info().OnFull == stream.Block && !f.request.keys.IsZero() // a replay continues in the log
+			if f.request.keys.IsZero() {
+				backlogs[i].limit = 1 // the first record usually shows that the shard is past the addition
+			} else {
+				blocks[i] = sub.Info().OnFull == stream.Block
+			}
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
 			f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
