@@ -63,7 +63,7 @@ type Config struct {
 	// A device therefore takes up to 45s to notice that an idle connection has failed.
 	Device bool
 	// Zone is the client's availability zone. Subscriptions to Quorum streams then prefer a replica in that zone, with the
-	// same guarantees. If it is empty, leaders serve all subscriptions.
+	// same guarantees. If it is empty, a busy leader can select any replica.
 	Zone string
 	// NoDirectPublish makes publishers send all records through the broker that the client is connected to. By default,
 	// a publisher with acknowledgements connects to each shard's leader if that leader is reachable.
