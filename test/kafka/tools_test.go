@@ -37,7 +37,9 @@ func TestToolsListUnderReplicatedPartitions(t *testing.T) {
 			awaitBroker(t, addr)
 			until(conn.connectTo(addr), metadata(false, "orders"), func(r *kmsg.MetadataResponse) bool {
 				return len(r.Brokers) == brokers && r.Topics[0].ErrorCode == 0 &&
-					!slices.ContainsFunc(r.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) != inSync })
+					!slices.ContainsFunc(r.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+						return len(p.ISR) != inSync || inSync == 0 && p.Leader >= 0 // the leader disappears after a grace period
+					})
 			})
 		}
 	}
