@@ -40,7 +40,7 @@ for name; do
 	ageing) step ageing 45 env OMIT= make test-ageing ;;
 	dist) step dist 45 make dist ;;
 	controllers) step controllers 75 make test-controllers test-chart ;;
-	e2e) step e2e 120 make e2e ;;
+	e2e) step e2e 120 env E2E_TIMEOUT=110m make e2e ;;
 	esac
 done
 echo "FELIX_SEED=$FELIX_SEED"
