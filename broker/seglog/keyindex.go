@@ -118,7 +118,7 @@ func (l *Log) updateKeyIndex() error {
 		}
 	}
 	l.pruneKeyIndex()
-	if time.Now().Before(l.keys.retryAt) || !l.keyIndexIsBehind() {
+	if time.Now().Before(l.keys.retryAt) || !l.keyIndexIsBehind() && !l.firstKeyRunIsMostlyTrimmed() {
 		return nil
 	}
 	defer keyIndexers.Add(-1)
@@ -131,6 +131,9 @@ func (l *Log) updateKeyIndex() error {
 			return nil
 		}
 		defer release()
+	}
+	if err := l.shortenFirstKeyRun(); err != nil {
+		return err
 	}
 	entries := make([]uint64, 0, newKeyRunEntries+newKeyRunEntries/8)
 	// Stop at the current end, so that the indexer of a busy log gives way to other logs.
@@ -206,6 +209,26 @@ func (l *Log) pruneKeyIndex() {
 		runs = runs[1:]
 	}
 	l.setKeyRuns(runs)
+}
+
+func (l *Log) firstKeyRunIsMostlyTrimmed() bool {
+	runs := l.keys.list()
+	return len(runs) > 0 && runs[0].entries > keyPageEntries && l.firstStored() > runs[0].from+(runs[0].to-runs[0].from)/2
+}
+
+// shortenFirstKeyRun rewrites a mostly trimmed run. After a burst or a stricter limit, it could be many times the log's size.
+func (l *Log) shortenFirstKeyRun() error {
+	if !l.firstKeyRunIsMostlyTrimmed() {
+		return nil
+	}
+	runs := l.keys.list()
+	old := runs[0]
+	rest := &keyRun{from: min(l.firstStored(), old.to-1), to: old.to, last: old.last}
+	err := l.writeKeyRun(rest, func(w *keyRunWriter) error { return l.mergeKeyEntries(w, old, &keyRun{from: old.to}) })
+	if err == nil {
+		l.setKeyRuns(append([]*keyRun{rest}, runs[1:]...))
+	}
+	return err
 }
 
 // setKeyRuns publishes a copy of runs, and deletes the files of the runs that it replaces.
@@ -321,6 +344,9 @@ func (l *Log) mergeKeyRuns() error {
 func (l *Log) mergeKeyEntries(w *keyRunWriter, a, b *keyRun) error {
 	var in [2]keyRunReader
 	for i, run := range []*keyRun{a, b} {
+		if run.entries == 0 {
+			continue
+		}
 		f, err := l.fs.OpenFile(l.keyRunPath(run), os.O_RDONLY, 0)
 		if err != nil {
 			l.keys.suspect.Store(run)

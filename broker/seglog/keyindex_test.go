@@ -85,6 +85,34 @@ func TestKeyIndexIsBuiltOnDemandAndFollowsTheLog(t *testing.T) {
 	})
 }
 
+func TestKeyIndexShrinksAfterATrim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := Config{FS: newDisk(t).fs, Dir: diskDir, SegmentBytes: 4 << 10, IndexEvery: 64, Fsync: FsyncManual}
+		l, _ := mustOpen(t, cfg)
+		defer func() { mustClose(t, l) }()
+		for i := range uint64(1000) {
+			mustAppend(t, l, keyedRecord(i, fmt.Sprint(i%50)))
+		}
+		q := &KeyQuery{Keys: [][]byte{[]byte("7")}}
+		l.FindKeys(q, 0, l.Next(), false)
+		synctest.Wait()
+		before := l.keys.bytes()
+		if err := l.Sync(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := l.TrimTo(900); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if got := l.keys.bytes(); got > before/3 {
+			t.Errorf("index after trimming 90%% of the log: got %d bytes, want at most %d", got, before/3)
+		}
+		if got, want := l.FindKeys(q, 900, l.Next(), false), []uint64{907, 957}; !slices.Equal(got.Candidates, want) {
+			t.Errorf("FindKeys after the trim: got %+v, want %v", got, want)
+		}
+	})
+}
+
 func FuzzKeyRun(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "run")
 	file, err := vfs.OS.OpenFile(path, os.O_RDWR|os.O_CREATE, filePerm)

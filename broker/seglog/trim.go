@@ -36,6 +36,9 @@ func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 		s := (*l.segs.Load())
 		if len(s) < 2 || s[1].base > min(offset, l.synced.Load(), l.stateFrom.Load()) {
 			err := l.punchOldest()
+			if l.firstKeyRunIsMostlyTrimmed() {
+				l.wakeKeyIndexer()
+			}
 			if err := l.storeRemovedTime(); err != nil {
 				l.log.Debug("failed to store the newest time; retrying at the next trim", "dir", l.cfg.Dir, "err", err)
 			}
