@@ -251,6 +251,16 @@ func TestDescribePermissions(t *testing.T) {
 	}
 }
 
+func TestCancelledTokenCheckIsNotCounted(t *testing.T) {
+	h := start(t, func(c *Config) { c.Auth = brokenAuth{context.Canceled} })
+	k := h.dial().open()
+	k.send(&wire.Auth{TenantID: testTenant, Token: "x", ClientFlags: new(allFlags), ClientFeatures: allFeatures})
+	k.want(&wire.ErrorMsg{Message: "the token could not be checked", Code: "internal", Retry: wire.RetryNow.String()})
+	if got := testutil.ToFloat64(h.server.cfg.Metrics.Sessions.Auth.With(metrics.AuthUndecided)); got != 0 {
+		t.Errorf("undecided token checks: got %v, want 0", got)
+	}
+}
+
 // A token that could not be checked is rejected with a retryable error.
 func TestUndecidedToken(t *testing.T) {
 	h := start(t, func(c *Config) {

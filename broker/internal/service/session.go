@@ -104,8 +104,10 @@ func (s *Session) tokenError(err error) *stream.Error {
 	results, log := s.svc.Metrics.Sessions.Auth, s.svc.Log
 	rejected, ok := errors.AsType[*auth.Error](err)
 	if !ok { // the token may be valid, so the client can retry
-		results.With(metrics.AuthUndecided).Inc()
-		log.Warn("token could not be checked", slog.String("remote", s.conn.Remote), slog.Any("error", err))
+		if !errors.Is(err, context.Canceled) { // a client that has left is no failure of the issuer
+			results.With(metrics.AuthUndecided).Inc()
+			log.Warn("token could not be checked", slog.String("remote", s.conn.Remote), slog.Any("error", err))
+		}
 		e := &stream.Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "the token could not be checked", Err: err}
 		if u := auth.AsUndecided(err); u != nil {
 			e.Retry, e.RetryAfter = wire.RetryAfter, u.RetryAfter
