@@ -283,3 +283,21 @@ func TestKeyFeedResumesFromEveryID(t *testing.T) {
 		}
 	})
 }
+
+// The feed needs the tail of the other shard, in which no matching record wakes it.
+func TestFeedOfAKeyAtAFollowerDoesNotPauseWhenShardsAreAdded(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := laggingSite(t)
+		s.produceInTurn(0, 0)
+		feed := s.openFeed("key=k")
+		time.Sleep(100 * time.Millisecond)
+		fieldtest.Produce(t, s.core.Client(), streamOf("s"), 1, "other", "x")
+		s.growTo(3)
+		s.produceInTurn(1, 0)
+		began := time.Now()
+		if feed.expect(t, 1, 2); time.Since(began) > 500*time.Millisecond {
+			t.Errorf("delay of the first record after the addition: got %v, want at most 500ms", time.Since(began))
+		}
+	})
+}

@@ -30,6 +30,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	cutoffs := r.admitBatches(g, term, at, batches, results)
 	if g.stateBatch != nil {
 		defer g.stateBatch.Release()
+		defer s.announceSealAfter(s.SealedEpoch())
 	}
 	if len(g.publishes) == 0 {
 		r.producers.applyCutoffs(cutoffs...)

@@ -38,6 +38,13 @@ func (s *Shard) announceSeal() {
 	s.watchers.wake()
 }
 
+// announceSealAfter announces a seal that is newer than the given one. A follower learns of a seal only by applying it.
+func (s *Shard) announceSealAfter(epoch uint32) {
+	if s.SealedEpoch() > epoch {
+		s.announceSeal()
+	}
+}
+
 // SealNotice returns the state of the shard's seals, and whether the subscriber has yet to receive it. The feeder calls it
 // after Next, and sends the notice before the piece.
 func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
