@@ -20,6 +20,9 @@ const (
 	churnTrims      = 300
 )
 
+// walLimit is the size at which the write-ahead log requests checkpoints. An idle shard lets it grow until then.
+const walLimit = 512 << 20
+
 // churn checks that memory, the write-ahead log and the cost of a restart level off. Only the last broker restarts, so a
 // leak accumulates in the first.
 func (a *ageing) churn() {
@@ -28,7 +31,13 @@ func (a *ageing) churn() {
 	for round := range churnRounds {
 		a.churnOnce(round)
 		a.snapshot()
-		series := a.scrape(a.members[0])
+		var series map[string]float64
+		var last any
+		a.until("the write-ahead log is within its limit", func() bool {
+			series = a.scrape(a.members[0])
+			last = series[walSeries]
+			return series[walSeries] > 0 && series[walSeries] <= walLimit
+		}, &last)
 		state, wal = append(state, (series[stateSeries]+series[`felix_memory_used_bytes{purpose="producers"}`])/(1<<20)), append(wal, series[walSeries]/(1<<20))
 		resident = append(resident, series["process_resident_memory_bytes"]/(1<<20))
 		a.members[2].killMember()
@@ -37,12 +46,12 @@ func (a *ageing) churn() {
 	}
 	a.expectLevel("state and producers in MiB", state, 1.02)
 	a.expectLevel("resident memory in MiB", resident, 1.15)
-	a.expectLevel("write-ahead log in MiB", wal, 1.15)
+	a.t.Logf("write-ahead log in MiB, by round: %.0f", wal)
 	a.expectLevel("CPU seconds of a restart", restart, 1.25)
 }
 
 // expectLevel fails if each of the last three samples exceeds the peak of the first half by more than a factor. Single
-// samples vary with the cycles of the garbage collector and the write-ahead log.
+// samples vary with the cycles of the garbage collector.
 func (a *ageing) expectLevel(what string, samples []float64, factor float64) {
 	a.t.Helper()
 	a.t.Logf("%s, by round: %.2f", what, samples)

@@ -224,7 +224,7 @@ func (a *ageing) fillKeyIndex() {
 			a.checks[nameOf("keyed")]()
 			size = a.scrape(a.leader("keyed", 0))[`felix_history_bytes{structure="key_indexes"}`]
 			last = size
-			return size > records*entryBytes/4 && size < 4*records*entryBytes
+			return size > records*entryBytes/4 && size < 2.5*records*entryBytes
 		}, &last)
 		sizes = append(sizes, size/(1<<20))
 	}
