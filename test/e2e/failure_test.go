@@ -126,7 +126,11 @@ func TestMajorityLost(t *testing.T) {
 	}
 	stays := b.pods(t)[b.name+"-0"].Spec.NodeName
 	delete(nodes, stays)
-	l := b.startLoad(t, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{corev1.LabelHostname: stays} })
+	l := b.startLoad(t, func(p *corev1.Pod) {
+		p.Spec.NodeSelector = map[string]string{corev1.LabelHostname: stays}
+		// The outage lasts about two minutes if the operator loses its node too.
+		p.Spec.Containers[0].Args = append(p.Spec.Containers[0].Args, "--patience", "8m")
+	})
 	l.awaitAcks(t, 1000, time.Minute)
 	for node := range nodes {
 		power(t, "off", node)

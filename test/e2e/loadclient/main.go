@@ -164,6 +164,6 @@ func (s settings) config(log *slog.Logger) client.Config {
 			token, err := os.ReadFile(s.tokenFile)
 			return strings.TrimSpace(string(token)), err
 		},
-		PublishTimeout: 2 * time.Minute,
+		PublishTimeout: max(s.timeout, 2*time.Minute),
 	}
 }
