@@ -135,6 +135,18 @@ func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
 	return t.g.history().Append(codec.AppendField(nil, request)), nil
 }
 
+// adoptTerm advances to the higher term of a follower's response, without blocking. raft steps down but learns the term
+// only from votes, so a learner with a higher term would depose every leader.
+func (g *Group) adoptTerm(term uint64) {
+	g.spawn(func() {
+		ctx, cancel := context.WithTimeout(g.n.ctx, g.n.cfg.Timings.Election)
+		defer cancel()
+		if term > g.raft.CurrentTerm() {
+			_ = g.AdvanceTerm(ctx, term) // after a failure, the next leader receives the term again
+		}
+	})
+}
+
 // AdvanceTerm makes this server a follower in the given term, unless its own term is higher. It lets a group that was
 // rolled back catch up with a higher term that is recorded elsewhere, such as in the catalog.
 func (g *Group) AdvanceTerm(ctx context.Context, term uint64) error {

@@ -195,6 +195,9 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 		} else {
 			t.progress.resetSentCommit(id, term)
 		}
+		if err == nil && response.Term > term {
+			t.g.adoptTerm(response.Term)
+		}
 		result <- appendResult{resp: response, err: err}
 	}}, parts...)
 	return pendingAppend{result: result, cancel: cancel, sender: &l.senders[connData]}, err

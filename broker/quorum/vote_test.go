@@ -313,3 +313,37 @@ func TestCandidateForgetsLeaderBeforeVoting(t *testing.T) {
 		}
 	})
 }
+
+// A learner whose partial log makes it the only voter raises its term for as long as the leader is down.
+func TestLeaderAdoptsTheTermOfALearner(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		old := c.put("before")
+		var first raft.Log
+		testkit.Must(t, old.group.log.GetLog(1, &first))
+		added := c.add()
+		added.start()
+		added.join(nil)
+		c.change("add a learner", func(g *Group) error { return g.AddLearner(t.Context(), added.self()) })
+		c.change("promote it", func(g *Group) error { return g.Promote(t.Context(), added.self()) })
+		c.change("remove the first voter", func(g *Group) error { return g.Remove(t.Context(), old.self()) })
+		c.put("moved", added)
+		old.recreate()
+		failLogWrites(old)
+		c.change("add it again", func(g *Group) error { return g.AddLearner(t.Context(), old.self()) }, added)
+		testkit.Eventually(t, "the floor is stored", func() bool { return old.group.floor.Load() != nil })
+		added.stop()
+		old.disk.Heal()
+		old.stop()
+		old.restart()
+		testkit.Must(t, old.group.log.StoreLog(&first))
+		old.stop()
+		old.restart()
+		testkit.Eventually(t, "the learner raises its term", func() bool { return old.group.State().Term > 50 })
+		added.restart()
+		awaitApplied(old, "moved")
+		c.put("after", added)
+		c.settled()
+	})
+}
