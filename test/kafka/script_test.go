@@ -467,6 +467,8 @@ func (c connection) groupScript() {
 
 	a := memberID(c.t, c.do("without an ID", join(g, "", nil)))
 	c.do("first member", join(g, a, nil))
+	// Apache Kafka describes a group only after it has replicated the group's first record.
+	until(c, &kmsg.DescribeGroupsRequest{Groups: []string{g}}, func(r *kmsg.DescribeGroupsResponse) bool { return r.Groups[0].ErrorCode == 0 })
 	c.describe("before the assignment", g)
 	c.do("before the assignment", heartbeat(g, a, 1))
 	c.do("before the assignment", commit(g, a, 1, "admin", 0, nil))
