@@ -122,3 +122,13 @@ func (s *Subscription) reportRemovedRecords(from uint64) {
 		s.reportGap(from, s.startOffset)
 	}
 }
+
+// skipRemovedBacklog reports a gap immediately if a resumed subscription has no stored record left. Without a filter,
+// only an event would move the position, and none may follow.
+func (s *Subscription) skipRemovedBacklog() {
+	if from, to := s.Position(), s.current.startOffset; s.target.keys.IsZero() && from < to && to >= s.current.liveOffset {
+		s.dec.initialGap, s.dec.expected = s.dec.initialGap+to-from, to
+		s.position.Store(to)
+		s.reportGap(from, to)
+	}
+}

@@ -111,18 +111,12 @@ func (a *StreamSubscription) opened(r *shardReader) {
 
 func (r *shardReader) resumed() {
 	r.all.replan(r, r.sub.Incarnation(), r.rebased)
-	// Without a filter, only an event moves the position past removed records, and none may follow.
-	at, from := r.sub.current, r.sub.Position()
-	emptied := r.all.cfg.Keys.IsZero() && at.startOffset > from && at.startOffset >= at.liveOffset
-	if onGap := r.sub.cfg.OnGap; emptied && r.all.cfg.ToEnd && onGap != nil {
-		onGap(from, at.startOffset)
+	if r.sub.Position() < r.storedEnd { // only this goroutine changes storedEnd
+		r.sub.skipRemovedBacklog()
 	}
 	r.update(func() {
 		if r.rebased || recreated(r.incarnation, r.sub.Incarnation()) {
-			r.storedEnd = min(r.storedEnd, at.liveOffset)
-		}
-		if emptied {
-			r.storedEnd = min(r.storedEnd, from)
+			r.storedEnd = min(r.storedEnd, r.sub.current.liveOffset)
 		}
 		r.observe()
 	})

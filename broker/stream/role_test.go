@@ -168,3 +168,18 @@ func TestPurgesOfTheSourceConcernOnlySubscribersWithOtherValues(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyLagsBehindATailThatItHasNotCopied(t *testing.T) {
+	s := openStateful(t, Config{})
+	mustPublish(t, s, "x")
+	_, err := s.SetRole(t.Context(), Role{Standby: true, Epoch: 1})
+	testkit.Must(t, err)
+	sub, err := s.Subscribe(SubscribeOptions{Start: at(0), Offsets: true})
+	testkit.Must(t, err)
+	defer sub.Close()
+	for tail, want := range map[uint64]bool{1: false, 2: true} {
+		if got := sub.LagsBehind(tail); got != want {
+			t.Errorf("LagsBehind(%d) with one record: got %t, want %t", tail, got, want)
+		}
+	}
+}

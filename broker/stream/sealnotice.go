@@ -67,10 +67,10 @@ func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
 	return m, m != s.sentSeal
 }
 
-// LagsBehind reports whether the subscription began on a mirror or follower that may have lacked records below a sealed tail.
-// Call it before Next.
+// LagsBehind reports whether the subscription began on a mirror, follower or standby that may have lacked records below
+// a sealed tail. Call it before Next.
 func (s *Subscription) LagsBehind(tail uint64) bool {
-	if s.opts.Following != nil {
+	if s.opts.Following != nil || !s.shard.store.isRemote() && s.shard.Role().Standby {
 		return s.idleMark < tail
 	}
 	f := s.shard.fedSeal.Load()
