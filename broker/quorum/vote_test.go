@@ -322,12 +322,7 @@ func TestLeaderAdoptsTheTermOfALearner(t *testing.T) {
 		old := c.put("before")
 		var first raft.Log
 		testkit.Must(t, old.group.log.GetLog(1, &first))
-		added := c.add()
-		added.start()
-		added.join(nil)
-		c.change("add a learner", func(g *Group) error { return g.AddLearner(t.Context(), added.self()) })
-		c.change("promote it", func(g *Group) error { return g.Promote(t.Context(), added.self()) })
-		c.change("remove the first voter", func(g *Group) error { return g.Remove(t.Context(), old.self()) })
+		added := c.replace(old, old)
 		c.put("moved", added)
 		old.recreate()
 		failLogWrites(old)
