@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -118,4 +119,49 @@ func TestReplayContinuesIfAShardLosesItsRemainingRecords(t *testing.T) {
 			t.Errorf("replay: got %v after shard %d and a gap to %d, want the end after shard 1 and a gap to 20", err, last.Shard, gapEnd)
 		}
 	})
+}
+
+func TestReplayOnAStandbyReportsRecordsThatWereRemovedBelowATail(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string]int{"emptied": 0, "with later records": 1} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				s, ctx := &httpSite{t: t, c: newCluster(t)}, t.Context()
+				s.core = s.c.AddStandalone("core").Start()
+				source, moved := s.addSource("Durable"), keyVisiting(map[uint32]uint32{2: 1})
+				s.createStandbyOf(source, "Durable")
+				source.postNumbers(moved, 0, 1, 1)
+				s.copyFrom(source, 0)
+				source.postNumbers(moved, 1, 3, 1)
+				source.growTo(2)
+				source.postNumbers(moved, 3, 4, 1)
+				source.postNumbers(keyVisiting(map[uint32]uint32{2: 0}), 0, later, 500<<10)
+				s.copyFrom(source, 1)
+
+				gaps := make(chan [2]uint64, 2)
+				cfg := client.SubscribeConfig{Start: client.Earliest(), SkipLost: true, OnGap: func(from, to uint64) { gaps <- [2]uint64{from, to} }}
+				sub, err := s.core.Client().SubscribeAll(ctx, streamOf("s"), client.StreamConfig{SubscribeConfig: cfg, ToEnd: true})
+				testkit.Must(t, err)
+				defer func() { _ = sub.Close() }()
+				_, err = sub.NextBatch(bounded(t)) // the shard does not resume while this batch is in use
+				testkit.Must(t, err)
+				s.core.Stop()
+				s.core.Start()
+				s.copyFrom(source, 0)
+				source.trimFirstShard(3)
+				bounds, err := source.core.Admin().ReadBounds(ctx, admin.ShardRef{Name: named("s"), Incarnation: source.streamInfo().Incarnation})
+				testkit.Must(t, err)
+				st := s.streamInfo()
+				testkit.Must(t, s.core.Admin().FollowLog(ctx, admin.ShardRef{Name: named("s"), Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch}, bounds))
+
+				wantPayloads(t, sub, "3")
+				if _, err := sub.Next(bounded(t)); !errors.Is(err, client.ErrEndReached) || len(gaps) != 1 {
+					t.Fatalf("replay: got %v after %d gaps, want the end after one", err, len(gaps))
+				}
+				if got, want := <-gaps, [2]uint64{1, 3}; got != want {
+					t.Errorf("replay: got the gap %v, want %v", got, want)
+				}
+			})
+		})
+	}
 }

@@ -123,11 +123,11 @@ func (s *Subscription) reportRemovedRecords(from uint64) {
 	}
 }
 
-// skipRemovedBacklog reports a gap immediately if a resumed subscription has no stored record left. Without a filter,
-// only an event would move the position, and none may follow.
+// skipRemovedBacklog reports the gap before the start of a resumed subscription. Without a filter, only an event would
+// move the position, and none may follow.
 func (s *Subscription) skipRemovedBacklog() {
-	if from, to := s.Position(), s.current.startOffset; s.target.keys.IsZero() && from < to && to >= s.current.liveOffset {
-		s.dec.initialGap, s.dec.expected = s.dec.initialGap+to-from, to
+	if from, to := s.Position(), s.current.startOffset; s.target.keys.IsZero() && from < to {
+		s.dec.initialGap, s.dec.expected, s.dec.purgedBefore = s.dec.initialGap+to-from, to, 0
 		s.position.Store(to)
 		s.reportGap(from, to)
 	}

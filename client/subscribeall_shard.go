@@ -57,7 +57,7 @@ func (r *shardReader) config() SubscribeConfig {
 	cfg := r.all.shardConfig(r.shard)
 	cfg.Metadata = cfg.Metadata || r.ranked
 	cfg.OnPosition = inOrder(func(position uint64) { r.update(func() { r.position = position }) }, cfg.OnPosition)
-	cfg.OnSealed = inOrder(func(wire.ShardSealed) { r.update(r.observe) }, cfg.OnSealed)
+	cfg.OnSealed = inOrder(r.sealed, cfg.OnSealed)
 	cfg.onAttached = r.resumed
 	cfg.onRebased = func(uint64) { r.rebased = true }
 	cfg.onRemoved = func() {
@@ -111,7 +111,7 @@ func (a *StreamSubscription) opened(r *shardReader) {
 
 func (r *shardReader) resumed() {
 	r.all.replan(r, r.sub.Incarnation(), r.rebased)
-	if r.sub.Position() < r.storedEnd { // only this goroutine changes storedEnd
+	if at := r.sub.current; at.startOffset >= at.liveOffset && r.sub.Position() < r.storedEnd { // only this goroutine changes storedEnd
 		r.sub.skipRemovedBacklog()
 	}
 	r.update(func() {
@@ -121,6 +121,14 @@ func (r *shardReader) resumed() {
 		r.observe()
 	})
 	r.rebased = false
+}
+
+// sealed reports removed records first, because the seal releases their keys' later records and can end a replay.
+func (r *shardReader) sealed(m wire.ShardSealed) {
+	if r.sub.Position() < m.Tail {
+		r.sub.skipRemovedBacklog()
+	}
+	r.update(r.observe)
 }
 
 func (r *shardReader) announce() {

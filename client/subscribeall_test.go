@@ -46,3 +46,12 @@ func TestFailedShardWatchEndsSubscribeAllUnlessItIsHandled(t *testing.T) {
 		}
 	}
 }
+
+func TestHorizonAdvancesAfterARemovedBacklogThatMissedTombstones(t *testing.T) {
+	s := &Subscription{current: &attachment{startOffset: 100, liveOffset: 100}, dec: decoder{expected: 50, purgedBefore: 80}}
+	s.position.Store(50)
+	s.skipRemovedBacklog()
+	if s.adoptHorizon(&attachment{horizon: 101}, false); s.Position() != 100 || s.Horizon() != 101 {
+		t.Errorf("resume after the gap: got position %d and horizon %d, want 100 and 101", s.Position(), s.Horizon())
+	}
+}
