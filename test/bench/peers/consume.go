@@ -38,6 +38,8 @@ var _ = register("consume", func(f *flag.FlagSet) scenario {
 
 // createConsumer creates a consumer with Felix's limit on unacknowledged records, and connects to its leader.
 func (d *deployment) createConsumer(ctx context.Context) (jetstream.Consumer, error) {
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
 	js, err := d.connectJetStream()
 	if err != nil {
 		return nil, err

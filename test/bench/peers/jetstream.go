@@ -13,6 +13,9 @@ import (
 const (
 	subject    = "bench"
 	streamName = "BENCH"
+
+	// setupTimeout limits unmeasured requests. The run's deadline disables the NATS client's own timeout.
+	setupTimeout = 30 * time.Second
 )
 
 // startJetStream starts o.replicas servers with file storage, and waits until they can place that many replicas.
@@ -44,10 +47,15 @@ func (d *deployment) awaitPlacement(ctx context.Context) error {
 		_, err = js.CreateStream(attempt, probe)
 		cancel()
 		if err == nil {
-			return js.DeleteStream(ctx, probe.Name)
+			break
 		}
 	}
-	return fmt.Errorf("wait for JetStream: %w", err)
+	if err != nil {
+		return fmt.Errorf("wait for JetStream: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+	return js.DeleteStream(ctx, probe.Name)
 }
 
 func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
@@ -61,6 +69,8 @@ func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
 // createStream creates the benchmark stream, replicated on all servers. The returned connection and all later
 // connections use the stream's leader, as Felix's clients do.
 func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jetstream.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
 	first, err := d.connectJetStream()
 	if err != nil {
 		return nil, nil, err

@@ -56,6 +56,8 @@ func kvScenario(history uint8, run func(context.Context, *bucket) (metrics, erro
 }
 
 func (b *bucket) create(ctx context.Context, history uint8) error {
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
 	js, err := b.d.connectJetStream()
 	if err != nil {
 		return err
