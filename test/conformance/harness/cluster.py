@@ -14,6 +14,7 @@ BROKERS = 3
 # No broker of a shared cluster is killed, and a brief stall on a busy host must not cause an election, which would lose
 # unacked records and skip offsets. The first elections take four times this timeout.
 PATIENCE = "5s"
+UNPINNED_ATTEMPTS = 30
 
 
 class Cluster(Broker):
@@ -32,6 +33,7 @@ class Cluster(Broker):
         self.context_file = os.path.join(self.dir, "context.yaml")
         self.signing_key = os.path.join(self.dir, "key.pem")
         self.members = []
+        self.pinned: set[int] = set()
 
     def start(self):
         if not self.members:
@@ -95,7 +97,7 @@ class Cluster(Broker):
 
         def spread():
             groups = self._status().get("groups") or []
-            astray = [g for g in groups if g["group"] != 0 and g.get("leader") != (to or g["target"][0])]
+            astray = [g for g in groups if g["group"] not in {0, *self.pinned} and g.get("leader") != (to or g["target"][0])]
             for group in astray:
                 try:
                     self.admin("POST", f"/v1/cluster/groups/{group['group']}/transfer", {"to": to or group["target"][0]})
@@ -104,6 +106,11 @@ class Cluster(Broker):
             return groups and not astray
 
         wait_until(spread, lambda: f"every group is led by the broker that should: {refusals[-1:]} {self._status()}", timeout=60, every=0.1)
+
+    def _pin_away(self, group: int) -> None:
+        """Cases avoid the groups of `entry`, so placement by load can prefer those groups indefinitely."""
+        self.admin("POST", f"/v1/cluster/groups/{group}/pin", {"to": self.members[-1].name})
+        self.pinned.add(group)
 
     def gather_leaders(self) -> None:
         self._spread(self.members[-1].name)
@@ -145,14 +152,16 @@ class Cluster(Broker):
 
     def place(self, namespace, stream, **settings):
         """Creates a stream and returns its name, chosen so that a Quorum stream of one shard is not led by `entry`."""
-        for i in range(30):
+        for i in range(2 * UNPINNED_ATTEMPTS):
             name = f"{stream}-{i}"
             self.create(namespace, name, **settings)
             anywhere = settings.get("durability", self.durability) != "Quorum" or settings.get("shards", 1) > 1
             if anywhere or self.leader(namespace, name) is not self.entry:
                 return name
             # The stream is not deleted, because the next one would go to the same least loaded group.
-            if i % 5 == 4:  # elections may have made one broker lead every group
+            if i >= UNPINNED_ATTEMPTS:
+                self._pin_away(self._describe(self.entry, namespace, name)["shards"][0]["group"])
+            elif i % 5 == 4:  # elections may have made one broker lead every group
                 self._spread()
         raise BrokerError(f"broker {self.entry.name} leads every group")
 
