@@ -33,7 +33,6 @@ class Cluster(Broker):
         self.context_file = os.path.join(self.dir, "context.yaml")
         self.signing_key = os.path.join(self.dir, "key.pem")
         self.members = []
-        self.pinned: set[int] = set()
 
     def start(self):
         if not self.members:
@@ -97,7 +96,7 @@ class Cluster(Broker):
 
         def spread():
             groups = self._status().get("groups") or []
-            astray = [g for g in groups if g["group"] not in {0, *self.pinned} and g.get("leader") != (to or g["target"][0])]
+            astray = [g for g in groups if g["group"] != 0 and not g.get("pin") and g.get("leader") != (to or g["target"][0])]
             for group in astray:
                 try:
                     self.admin("POST", f"/v1/cluster/groups/{group['group']}/transfer", {"to": to or group["target"][0]})
@@ -110,7 +109,6 @@ class Cluster(Broker):
     def _pin_away(self, group: int) -> None:
         """Cases avoid the groups of `entry`, so placement by load can prefer those groups indefinitely."""
         self.admin("POST", f"/v1/cluster/groups/{group}/pin", {"to": self.members[-1].name})
-        self.pinned.add(group)
 
     def gather_leaders(self) -> None:
         self._spread(self.members[-1].name)
