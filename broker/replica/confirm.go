@@ -2,20 +2,39 @@ package replica
 
 import (
 	"context"
+	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/sleep"
 )
 
 var _ stream.LeaderConfirmer = (*shard)(nil)
 
-// ConfirmLeader implements stream.LeaderConfirmer. It need not wait for a read index: a serving leader has applied all
-// entries of earlier terms, and applies each of its own entries before acknowledging that entry.
+// ConfirmLeader implements stream.LeaderConfirmer. It waits for the read index, because a follower or the previous leader
+// can deliver a committed record before this leader has applied it.
 func (s *shard) ConfirmLeader(ctx context.Context) error {
-	if !s.g.Serving() {
-		return notLeaderError(nil)
+	index, err := s.g.ReadIndex(ctx)
+	if err == nil {
+		err = s.g.awaitApplied(ctx, index)
 	}
-	if err := s.g.confirmLeader(ctx, s.g.servingTerm.Load()); err != nil {
+	if err != nil {
 		return notLeaderError(err)
+	}
+	return nil
+}
+
+// awaitApplied waits until the leader has applied an entry. A stuck leader stops serving, which ends the wait.
+func (g *Group) awaitApplied(ctx context.Context, index uint64) error {
+	if g.appliedIndex.Load() >= index {
+		return nil
+	}
+	for delays := sleep.Doubling(50*time.Microsecond, 20*time.Millisecond); g.appliedUpTo() < index; {
+		if !g.Serving() {
+			return stream.ErrNotLeader
+		}
+		if err := sleep.For(ctx, delays.NextBackOff()); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -43,6 +43,11 @@ var errAlreadyTrimmed = errors.New("stream: the records are already removed")
 func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 	expected := &t.Expected
 	if t.Unconditional {
+		if t.Before > s.Mark() { // another replica may have delivered the records
+			if err := s.ConfirmMark(ctx); err != nil {
+				return Trimmed{}, err
+			}
+		}
 		expected, t.Expected = nil, s.Mark()
 	}
 	switch {

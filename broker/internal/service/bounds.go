@@ -89,15 +89,9 @@ func (s *Session) NewLeaderProbe(name stream.Name, shard uint32, forPublisher bo
 	return c
 }
 
-// LeaderBounds returns a shard's bounds according to its leader, which may be another broker or a relay's upstream. Call
-// it on the session's goroutine. The error is a *stream.Error.
-func (s *Session) LeaderBounds(ctx context.Context, name stream.Name, shard uint32) (stream.Bounds, error) {
-	b, _, err := s.CheckLeaderOffset(ctx, name, shard, 0)
-	return b, err
-}
-
-// CheckLeaderOffset is like LeaderBounds, and also reports whether a read can start at an offset. If such an offset is
-// below Oldest, the read starts at Oldest and misses no event.
+// CheckLeaderOffset returns a shard's bounds according to its leader, which may be another broker or a relay's upstream.
+// It also reports whether a read can start at an offset. If such an offset is below Oldest, the read starts at Oldest and
+// misses no event. Call it on the session's goroutine. The error is a *stream.Error.
 func (s *Session) CheckLeaderOffset(ctx context.Context, name stream.Name, shard uint32, offset uint64) (_ stream.Bounds, readable bool, _ error) {
 	m := &wire.ShardBounds{StreamRef: name.Ref(), Shard: shard, Offset: offset}
 	response, err := s.Request(ctx, m)

@@ -147,7 +147,7 @@ func (c *conn) trim(ctx context.Context, topic string, partition int32, before i
 	}
 	name := st.Name
 	if before == -1 {
-		b, err := c.session.LeaderBounds(ctx, name, uint32(partition))
+		b, _, err := c.session.CheckLeaderOffset(ctx, name, uint32(partition), math.MaxUint64) // makes the leader confirm its mark
 		if err != nil {
 			return -1, err
 		}

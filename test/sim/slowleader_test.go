@@ -1,0 +1,104 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// deliverAheadOfLeader returns the offset of a record that a follower has delivered and the leader applies only later.
+func (z *zoned) deliverAheadOfLeader(write func(payload []byte) error) uint64 {
+	z.publish(1, 0)
+	sub, err := z.clientNear(z.follower).Subscribe(z.t.Context(), clientName("s"), client.SubscribeConfig{})
+	testkit.Must(z.t, err)
+	z.awaitServed(z.follower, 1)
+
+	_, release := z.leader.Disk().Hold(faultfs.OpWrite, inShard)
+	hold := time.AfterFunc(300*time.Millisecond, release)
+	// The second entry tells the follower that the first is committed. A smaller one would wait for the first.
+	for _, size := range []int{1, 256 << 10} {
+		z.load.readers.Go(func() {
+			if err := write(make([]byte, size)); err != nil && z.t.Context().Err() == nil {
+				z.t.Errorf("write %d bytes: got %v, want no error", size, err)
+			}
+		})
+		time.Sleep(20 * time.Millisecond)
+	}
+	e, err := sub.Next(z.t.Context())
+	if testkit.Must(z.t, err); !hold.Reset(100 * time.Millisecond) {
+		z.t.Fatal("delivery by the follower: got it after the leader's write, want it before")
+	}
+	return e.Offset
+}
+
+func (z *zoned) publishPayload(payload []byte) error {
+	_, err := z.load.client.Publish(z.t.Context(), clientName("s"), client.Message{Payload: payload})
+	return err
+}
+
+func TestSlowLeaderAcceptsADeliveredOffset(t *testing.T) {
+	for name, use := range map[string]func(*zoned, uint64) error{
+		"subscribe": func(z *zoned, offset uint64) error {
+			_, err := z.clientNear(z.leader).Subscribe(z.t.Context(), clientName("s"), client.SubscribeConfig{Start: client.At(offset)})
+			return err
+		},
+		"read": func(z *zoned, offset uint64) error {
+			_, _, err := z.leader.Client().Read(z.t.Context(), clientName("s"), client.ReadConfig{From: offset})
+			return err
+		},
+		"trim": func(z *zoned, offset uint64) error {
+			_, err := z.leader.Client().Trim(z.t.Context(), clientName("s"), client.Trim{Before: offset})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateZones(t, func(z *zoned) {
+				next := z.deliverAheadOfLeader(z.publishPayload) + 1
+				if err := use(z, next); err != nil {
+					z.t.Errorf("%s at offset %d: got %v, want no error", name, next, err)
+				}
+			})
+		})
+	}
+}
+
+func TestSlowLeaderReturnsTheStateOfADeliveredCommit(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		ctx, entity := z.t.Context(), []byte("entity")
+		delivered := z.deliverAheadOfLeader(func(event []byte) error {
+			_, err := z.load.client.Commit(ctx, clientName("s"), client.Commit{EntityKey: entity, Event: event, Changes: []client.StateChange{{Key: "k", Value: []byte("v")}}})
+			return err
+		})
+		if got, err := z.leader.Client().State(ctx, clientName("s"), entity, "k"); err != nil || got.Version < delivered {
+			z.t.Errorf("read the state: got version %d and error %v, want at least version %d", got.Version, err, delivered)
+		}
+	})
+}
+
+func TestSlowLeaderDeletesAllDeliveredRecords(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		c, err := kgo.NewClient(
+			kgo.SeedBrokers(z.leader.Config.Kafka.Listen), kgo.Dialer(z.c.Net.Host("admin").DialContext),
+			kgo.SASL(plain.Auth{User: simcluster.Tenant, Pass: z.c.Token}.AsMechanism()),
+		)
+		testkit.Must(z.t, err)
+		defer c.Close()
+		delivered := z.deliverAheadOfLeader(z.publishPayload)
+		req := kmsg.NewPtrDeleteRecordsRequest()
+		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "s", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}}}
+		resp, err := req.RequestWith(z.t.Context(), c)
+		testkit.Must(z.t, err)
+		if got := resp.Topics[0].Partitions[0]; got.LowWatermark <= int64(delivered) {
+			z.t.Errorf("delete all records: got %+v, want a low watermark above %d", got, delivered)
+		}
+	}, simcluster.WithKafka, func(c *broker.Config) { c.Kafka.Advertise = c.Kafka.Listen })
+}
