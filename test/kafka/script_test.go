@@ -71,6 +71,12 @@ func (c connection) awaitPartitions(topic string, count int32) {
 	for p := range count {
 		until(c, listOffsets(topic, p, -1), func(r *kmsg.ListOffsetsResponse) bool { return r.Topics[0].Partitions[0].ErrorCode == 0 })
 	}
+	// A new leader serves before the brokers learn that its followers are in sync.
+	until(c, metadata(false, topic), func(r *kmsg.MetadataResponse) bool {
+		return !slices.ContainsFunc(r.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return len(p.ISR) < len(p.Replicas)-len(p.OfflineReplicas)
+		})
+	})
 }
 
 func metadata(create bool, topics ...string) *kmsg.MetadataRequest {
