@@ -24,7 +24,7 @@ func (c *Cluster) registerHandlers() {
 	} {
 		c.cfg.Peer.HandleCall(method, func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			if err := c.Err(); err != nil {
-				return nil, toPeerError(retryableError(CodeClosed, "broker %s is no longer a cluster member: %v", c.cfg.Self.Node, err))
+				return nil, toPeerError(retryableError(CodeClosed, "broker %s has stopped: %v", c.cfg.Self.Node, err))
 			}
 			resp, err := h(ctx, from, body)
 			if err != nil {

@@ -115,8 +115,8 @@ func TestRaftLog(t *testing.T) {
 	l.Info("not said")
 	l.Debug("nor this")
 	l.With("peer", "n2").Warn("said", "entries", hclog.Fmt("%d of %d", 1, 2))
-	l.Error("loud")
-	want := "level=INFO msg=\"raft: said\" peer=n2 entries=\"1 of 2\"\nlevel=WARN msg=\"raft: loud\"\n"
+	l.Error("loud", "time", "1s")
+	want := "level=INFO msg=\"raft: said\" peer=n2 entries=\"1 of 2\"\nlevel=WARN msg=\"raft: loud\" elapsed=1s\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("logged (-want +got):\n%s", diff)
 	}

@@ -42,6 +42,9 @@ func (l *raftLog) Log(level hclog.Level, msg string, args ...any) {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
+		if i%2 == 0 && a == slog.TimeKey { // a JSON parser would take raft's duration for the line's timestamp
+			args[i] = "elapsed"
+		}
 	}
 	l.log.Log(context.Background(), to, "raft: "+msg, args...)
 }
