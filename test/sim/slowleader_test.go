@@ -84,7 +84,7 @@ func TestSlowLeaderReturnsTheStateOfADeliveredCommit(t *testing.T) {
 	})
 }
 
-func TestSlowLeaderDeletesAllDeliveredRecords(t *testing.T) {
+func simulateKafkaZones(t *testing.T, test func(*zoned, *kgo.Client)) {
 	simulateZones(t, func(z *zoned) {
 		c, err := kgo.NewClient(
 			kgo.SeedBrokers(z.leader.Config.Kafka.Listen), kgo.Dialer(z.c.Net.Host("admin").DialContext),
@@ -92,6 +92,75 @@ func TestSlowLeaderDeletesAllDeliveredRecords(t *testing.T) {
 		)
 		testkit.Must(z.t, err)
 		defer c.Close()
+		test(z, c)
+	}, simcluster.WithKafka, func(c *broker.Config) { c.Kafka.Advertise = c.Kafka.Listen })
+}
+
+// latestOffsets sends one request for the first partitions of a topic.
+func (z *zoned) latestOffsets(c *kgo.Client, topic string, partitions int32) []kmsg.ListOffsetsResponseTopicPartition {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
+	for i := range partitions {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: i, Timestamp: -1})
+	}
+	resp, err := req.RequestWith(z.t.Context(), c.SeedBrokers()[0])
+	testkit.Must(z.t, err)
+	return resp.Topics[0].Partitions
+}
+
+func TestSlowLeaderListsAnEndAfterDeliveredRecords(t *testing.T) {
+	simulateKafkaZones(t, func(z *zoned, c *kgo.Client) {
+		delivered := z.deliverAheadOfLeader(z.publishPayload)
+		if got := z.latestOffsets(c, "s", 1)[0]; got.Offset <= int64(delivered) {
+			z.t.Errorf("list the latest offset: got %+v, want an offset above %d", got, delivered)
+		}
+	})
+}
+
+func TestListOffsetsWaitsOnceForASlowLeader(t *testing.T) {
+	simulateKafkaZones(t, func(z *zoned, c *kgo.Client) {
+		z.publish(1, 0)
+		_, release := z.leader.Disk().Hold(faultfs.OpWrite, inShard)
+		time.AfterFunc(3*time.Second, release)
+		z.load.readers.Go(func() { _ = z.publishPayload([]byte("x")) }) // only its delay matters
+		time.Sleep(20 * time.Millisecond)
+		for i := range 3 {
+			if got := z.latestOffsets(c, "s", 1)[0]; got.ErrorCode == 0 {
+				z.t.Errorf("list the latest offset, request %d: got %+v, want an error before the disk recovers", i, got)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if got := z.latestOffsets(c, "s", 1)[0]; got.ErrorCode != 0 {
+			z.t.Errorf("list the latest offset after the disk recovered: got %+v, want no error", got)
+		}
+	})
+}
+
+func TestDistantLeaderListsManyLatestOffsets(t *testing.T) {
+	simulateKafkaZones(t, func(z *zoned, c *kgo.Client) {
+		const partitions = 200
+		create := kmsg.NewPtrCreateTopicsRequest()
+		create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "wide", NumPartitions: partitions, ReplicationFactor: 3}}
+		_, err := create.RequestWith(z.t.Context(), c)
+		testkit.Must(z.t, err)
+		z.settle()
+		for _, n := range []*simcluster.Node{z.follower, z.other} {
+			z.c.Net.Delay(z.leader.Name, n.Name, 60*time.Millisecond, 0)
+		}
+		began := time.Now()
+		for _, got := range z.latestOffsets(c, "wide", partitions) {
+			if got.ErrorCode != 0 || got.Offset < 0 {
+				z.t.Fatalf("list the latest offsets: got %+v, want an offset", got)
+			}
+		}
+		if took := time.Since(began); took > time.Second {
+			z.t.Errorf("list the latest offsets: took %v of simulated time, want shared confirmations within 1s", took)
+		}
+	})
+}
+
+func TestSlowLeaderDeletesAllDeliveredRecords(t *testing.T) {
+	simulateKafkaZones(t, func(z *zoned, c *kgo.Client) {
 		delivered := z.deliverAheadOfLeader(z.publishPayload)
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "s", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}}}
@@ -100,5 +169,5 @@ func TestSlowLeaderDeletesAllDeliveredRecords(t *testing.T) {
 		if got := resp.Topics[0].Partitions[0]; got.LowWatermark <= int64(delivered) {
 			z.t.Errorf("delete all records: got %+v, want a low watermark above %d", got, delivered)
 		}
-	}, simcluster.WithKafka, func(c *broker.Config) { c.Kafka.Advertise = c.Kafka.Listen })
+	})
 }

@@ -63,6 +63,8 @@ type conn struct {
 	acks     acknowledger
 	readers  partitionReaders
 	outages  outages
+	// unconfirmed has the partitions whose leaders did not confirm their marks in time. They may still serve fetches.
+	unconfirmed outages
 
 	memberStreams memberStreams
 	deleted       deletedTopics
@@ -119,6 +121,7 @@ func (c *conn) serve() {
 	c.session.ProtocolNamesMemberStreams = true
 	defer c.session.Close()
 	defer c.outages.probes.Wait()
+	defer c.unconfirmed.probes.Wait()
 	defer c.cancel() // ends the probes
 	defer c.readers.closeAll()
 	defer func() { c.longPoll.close() }()

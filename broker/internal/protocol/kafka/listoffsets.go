@@ -34,10 +34,8 @@ var (
 )
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
-	defer cancel()
 	resp := kmsg.NewPtrListOffsetsResponse()
-	var searches []timeSearch
+	lookups := offsetLookups{c: c, slots: make(chan struct{}, maxOffsetCalls)}
 	for _, topic := range req.Topics {
 		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic, Partitions: make([]kmsg.ListOffsetsResponseTopicPartition, len(topic.Partitions))}
 		for i, wanted := range topic.Partitions {
@@ -45,13 +43,13 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 			p.Partition, p.Timestamp, p.Offset, p.LeaderEpoch = wanted.Partition, -1, -1, -1
 			if since, ok := timestampVersions[wanted.Timestamp]; wanted.Timestamp < 0 && (!ok || req.Version < since) {
 				p.ErrorCode = c.readErrorCode(topic.Topic, errorf(kerr.UnsupportedVersion, "version %d does not support timestamp %d", req.Version, wanted.Timestamp))
-			} else if err := c.findOffset(ctx, topic.Topic, wanted.Timestamp, p, &searches); err != nil {
+			} else if err := lookups.start(topic.Topic, wanted.Timestamp, p); err != nil {
 				p.ErrorCode = c.readErrorCode(topic.Topic, err)
 			}
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	c.runSearches(searches)
+	c.runSearches(lookups.wait())
 	return resp
 }
 
@@ -62,49 +60,6 @@ func (c *conn) findPartition(topic string, partition int32) (*stream.Stream, err
 		return nil, err
 	}
 	return st, c.checkPartition(st, partition)
-}
-
-// findOffset sets the offset of p, or adds p to searches. The offsets of tiered storage stay -1.
-func (c *conn) findOffset(ctx context.Context, topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition, searches *[]timeSearch) error {
-	st, err := c.findPartition(topic, p.Partition)
-	if err != nil {
-		return err
-	}
-	isSearch := millis >= 0 || millis == highestTimestamp
-	// A search can take many turns. The leader is confirmed once, within locateTimeout, and each turn must reach its mark.
-	b, err := c.leaderBounds(ctx, st.Name, p.Partition, isSearch)
-	switch {
-	case err != nil:
-		return err
-	case isSearch && b.Mark > 0:
-		*searches = append(*searches, timeSearch{topic: topic, name: st.Name, millis: millis, mark: b.Mark, result: p})
-	case millis == latestTimestamp:
-		p.Offset = int64(b.End)
-	case millis == earliestTimestamp, millis == earliestLocalTimestamp:
-		p.Offset = int64(b.Oldest)
-	}
-	return nil
-}
-
-// leaderBounds returns a partition's bounds. It waits only briefly for a leader. With confirm, it fails if that leader has
-// been replaced.
-func (c *conn) leaderBounds(ctx context.Context, name stream.Name, partition int32, confirm bool) (stream.Bounds, error) {
-	key := topicPartition{name.Stream, partition}
-	c.outages.suspect(key)
-	if err := c.checkOutage(name, partition); err != nil {
-		return stream.Bounds{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
-	defer cancel()
-	var offset uint64
-	if confirm {
-		offset = math.MaxInt64 // a leader confirms its term before it reports that an offset is beyond its committed mark
-	}
-	b, _, err := c.session.CheckLeaderOffset(ctx, name, uint32(partition), offset)
-	if isOutage(err) {
-		c.outages.add(key)
-	}
-	return b, err
 }
 
 // callLeader authorizes a shard request and serves it on the shard's leader.

@@ -111,16 +111,19 @@ func (o *outages) suspect(key topicPartition) {
 
 // checkOutage returns an error if the partition is in c.outages and no probe has reached its leader since.
 func (c *conn) checkOutage(name stream.Name, partition int32) error {
-	return c.probeOutage(name, partition, false)
+	return c.probeOutage(&c.outages, topicPartition{name.Stream, partition}, func() *service.Call {
+		return c.session.NewLeaderProbe(name, uint32(partition), false)
+	})
 }
 
 // checkProduceOutage is like checkOutage for a client that may publish, but possibly not read.
 func (c *conn) checkProduceOutage(name stream.Name, partition int32) error {
-	return c.probeOutage(name, partition, true)
+	return c.probeOutage(&c.outages, topicPartition{name.Stream, partition}, func() *service.Call {
+		return c.session.NewLeaderProbe(name, uint32(partition), true)
+	})
 }
 
-func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool) error {
-	o, key := &c.outages, topicPartition{name.Stream, partition}
+func (c *conn) probeOutage(o *outages, key topicPartition, newProbe func() *service.Call) error {
 	p := o.use(key)
 	if p == nil {
 		return nil
@@ -129,7 +132,7 @@ func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool)
 		return errOutage
 	}
 	if p.probe == nil || isOutage(<-p.probe) {
-		if p.probe = c.probe(name, partition, forPublisher); time.Now().Before(o.pauseUntil) {
+		if p.probe = c.probe(o, newProbe()); time.Now().Before(o.pauseUntil) {
 			return errOutage
 		}
 		select {
@@ -146,14 +149,13 @@ func (c *conn) probeOutage(name stream.Name, partition int32, forPublisher bool)
 	return nil
 }
 
-func (c *conn) probe(name stream.Name, partition int32, forPublisher bool) chan error {
+func (c *conn) probe(o *outages, call *service.Call) chan error {
 	result := make(chan error, 1)
-	call, err := c.admit(c.session.NewLeaderProbe(name, uint32(partition), forPublisher))
-	if err != nil {
+	if _, err := c.admit(call); err != nil {
 		result <- err
 		return result
 	}
-	c.outages.probes.Go(func() {
+	o.probes.Go(func() {
 		_, err := runCall[*wire.ShardBoundsView](c.ctx, call)
 		result <- err
 	})
