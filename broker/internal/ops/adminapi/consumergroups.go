@@ -67,7 +67,7 @@ func reportShard(ctx context.Context, shard *stream.Shard, row admin.ConsumerGro
 		return nil
 	}
 	row.Committed, row.Tail = shard.Oldest(), shard.Mark()
-	row.Lag = shard.Between(row.Committed, row.Tail)
+	row.Lag = groups.CountRecords(shard, row.Committed, row.Tail)
 	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row, Kafka: reportKafkaGroups(shard, row)}
 	for name, i := range infos {
 		row.Committed, row.Tail, row.Lag, row.InFlight, row.DeadLetters = *i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters
