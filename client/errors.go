@@ -165,6 +165,9 @@ func (e *LostError) Error() string {
 	if codeOf(e.Err) == wire.CodeNotFound {
 		return fmt.Sprintf("felix: subscription lost, because the stream no longer exists: %v", e.Err)
 	}
+	if e.cache {
+		return fmt.Sprintf("felix: watch lost: %v", e.Err)
+	}
 	return fmt.Sprintf("felix: subscription lost; subscribe again at offset %d: %v", e.Position, e.Err)
 }
 

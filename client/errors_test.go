@@ -34,6 +34,7 @@ func TestErrorTexts(t *testing.T) {
 		{&CursorError{Reason: "too_old", Requested: 3, Available: 7}, "felix: offset 3 is no longer retained (too_old); subscribe at offset 7 or later"},
 		{&CursorError{Reason: "in_future", Requested: 9, Available: 7}, "felix: offset 9 is past the end of the stream; subscribe at offset 7 or earlier"},
 		{&LaggedError{ResumeFrom: 5}, "felix: the broker disconnected the subscriber because it was too slow; subscribe again at offset 5"},
+		{&LostError{Position: 5, Resumable: true, Err: cause, cache: true}, "felix: watch lost: idle timeout"},
 		{&LostError{Position: 5, Resumable: true, Err: cause}, "felix: subscription lost; subscribe again at offset 5: idle timeout"},
 		{&LostError{Err: cause}, "felix: subscription lost, and the stream has no offsets to resume from: idle timeout"},
 		{&RefusedError{Reason: "sequence_gap", Expected: 4, Message: "m"}, "felix: idempotent batch rejected: sequence_gap (expected 4): m"},

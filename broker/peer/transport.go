@@ -155,7 +155,7 @@ func (t *Transport) register(c *Conn) (Reason, error) {
 	}
 	if c.incoming {
 		if t.handlers[c.Kind] == nil {
-			return refuse(RefusedKind, fmt.Errorf("%v", c.Kind))
+			return refuse(RefusedKind, errors.New("the broker is still starting, or lacks this feature"))
 		}
 		if n := t.incomingCount; n >= t.cfg.MaxConns {
 			return refuse(RefusedBusy, fmt.Errorf("%d incoming connections are open", n))

@@ -68,7 +68,7 @@ func TestReport(t *testing.T) {
 		},
 		{
 			name: "one of several shards lost", status: 1,
-			err:  withShardPositions(&client.LostError{Position: 7, Resumable: true, Err: errors.New("down")}, []uint64{3, 7}, nil),
+			err:  new(subRun).withShardPositions(&client.LostError{Position: 7, Resumable: true, Err: errors.New("down")}, []uint64{3, 7}),
 			want: "felix: subscription lost: down; run one command for each shard, with --shard 0 --from 3, --shard 1 --from 7\n",
 		},
 		{

@@ -84,12 +84,26 @@ func TestLostPositionAdviceCoversTheShardsThatWereRead(t *testing.T) {
 	}{
 		{-1, "too_old", []uint64{3, 1}, "pass --skip-lost to continue after such a loss, or run one command for each shard, with --shard 0 --from 3, --shard 1 --from 9"},
 		{-1, "in_future", []uint64{3, 12}, "run one command for each shard, with --shard 0 --from 3, --shard 1 --from 9"},
+		{-1, "in_future", []uint64{0, 12, 0}, "run one command for each shard, with --shard 0 --from 0, --shard 1 --from 9, --shard 2 --from earliest"},
 		{1, "too_old", nil, "use --from 9 --shard 1, or pass --skip-lost to continue after such a loss"},
 	} {
-		r := &subRun{opts: &subOptions{shard: tc.shard}}
-		err := withShardPositions(r.explainReadError(&client.CursorError{Reason: tc.reason, Available: 9}, 1), tc.positions, nil)
+		r := &subRun{opts: &subOptions{shard: tc.shard}, live: map[uint32]uint64{0: 0, 1: 0}}
+		err := r.withShardPositions(r.explainReadError(&client.CursorError{Reason: tc.reason, Available: 9}, 1), tc.positions)
 		if got := remedy(err); got != tc.want {
 			t.Errorf("advice for %s with --shard %d: got %q, want %q", tc.reason, tc.shard, got, tc.want)
 		}
+	}
+}
+
+func TestGroupListCountsNoTrimAsLagOnAnAddedShard(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.exec(t, 0, "stream", "create", "orders")
+	h.exec(t, 0, "group", "create", "orders", "g")
+	h.exec(t, 0, "stream", "update", "orders", "--shards", "2")
+	h.exec(t, 0, "pub", "orders", "--key", "k3", "a", "b", "c")
+	h.exec(t, 0, "stream", "trim", "orders", "--shard", "1", "--before", "1")
+	got := strings.Join(strings.Fields(h.exec(t, 0, "group", "list", "orders", "-o", "json")), "")
+	if want := `"lag":2`; !strings.Contains(got, want) {
+		t.Errorf("group list: got %s, want %s", got, want)
 	}
 }

@@ -111,7 +111,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error
 	for shard, h := range all.Horizons() {
 		r.horizons[uint32(shard)] = h
 	}
-	return withShardPositions(err, positions, r.horizons)
+	return r.withShardPositions(err, positions)
 }
 
 func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) error {
@@ -128,17 +128,23 @@ func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) e
 }
 
 // withShardPositions adds each shard's position to err if there are several, because --from then needs --shard.
-func withShardPositions(err error, positions []uint64, horizons map[uint32]client.Horizon) error {
+func (r *subRun) withShardPositions(err error, positions []uint64) error {
 	if err == nil || len(positions) < 2 {
-		return withHorizon(err, horizons[0])
+		return withHorizon(err, r.horizons[0])
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	e := shardPositionsError{error: err}
 	lost, isLost := errors.AsType[resumeCursorError](err)
 	for shard, position := range positions {
 		if isLost && shard == int(lost.shard) {
 			position = lost.cursor.Available
 		}
-		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %s", shard, formatPosition(position, horizons[uint32(shard)])))
+		from := formatPosition(position, r.horizons[uint32(shard)])
+		if _, opened := r.live[uint32(shard)]; !opened && position == 0 { // the shard may no longer have offset 0
+			from = "earliest"
+		}
+		e.flags = append(e.flags, fmt.Sprintf("--shard %d --from %s", shard, from))
 	}
 	return e
 }
