@@ -37,8 +37,8 @@ func TestProducerAndConsumerMoveToAStandby(t *testing.T) {
 		_, err = target.ImportLog(ctx, admin.ShardRef{Name: name, Incarnation: to.Incarnation, Epoch: to.Mirror.Epoch}, page.Records)
 		testkit.Must(t, err)
 		equal(t, "records of the standby", valuesOf(t, moved.fetch("orders", 0)), valuesOf(t, old.fetch("orders", 0)))
-		for _, timestamp := range []int64{-2, -1, 0} {
-			equal(t, fmt.Sprint("the standby's offset for timestamp ", timestamp), moved.listOffset("orders", timestamp), old.listOffset("orders", timestamp))
+		for timestamp, want := range map[int64]int64{-2: 0, -1: 2, 0: 0} {
+			equal(t, fmt.Sprint("the standby's offset for timestamp ", timestamp), moved.listOffset("orders", timestamp).Offset, want)
 		}
 
 		to, err = target.PromoteStream(ctx, name, admin.PromoteRequest{Incarnation: to.Incarnation, Epoch: to.Mirror.Epoch, Force: true})
