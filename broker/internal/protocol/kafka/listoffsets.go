@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,7 +36,7 @@ var (
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	lookups := offsetLookups{c: c, slots: make(chan struct{}, maxOffsetCalls)}
+	lookups := offsetLookups{c: c, began: time.Now(), slots: make(chan struct{}, maxOffsetCalls)}
 	for _, topic := range req.Topics {
 		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic, Partitions: make([]kmsg.ListOffsetsResponseTopicPartition, len(topic.Partitions))}
 		for i, wanted := range topic.Partitions {

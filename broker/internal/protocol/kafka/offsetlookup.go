@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +16,7 @@ import (
 // share its leader's confirmations.
 type offsetLookups struct {
 	c       *conn
+	began   time.Time
 	slots   chan struct{}
 	running sync.WaitGroup
 	started []*offsetLookup
@@ -23,7 +25,8 @@ type offsetLookups struct {
 type offsetLookup struct {
 	timeSearch
 
-	err error
+	timeout time.Duration
+	err     error
 }
 
 func (l *offsetLookup) isSearch() bool { return l.millis >= 0 || l.millis == highestTimestamp }
@@ -41,7 +44,10 @@ func (o *offsetLookups) start(topic string, millis int64, p *kmsg.ListOffsetsRes
 	if err != nil {
 		return err
 	}
-	l := &offsetLookup{timeSearch: timeSearch{topic: topic, name: st.Name, millis: millis, result: p}}
+	if time.Since(o.began) >= service.RequestTimeout { // the client's retry does not wait for the outages found so far
+		return errOutage
+	}
+	l := &offsetLookup{timeSearch: timeSearch{topic: topic, name: st.Name, millis: millis, result: p}, timeout: locateTimeout}
 	o.slots <- struct{}{} // comes first, because the lookup that frees the slot may have found an outage
 	call, err := c.admitLookup(l)
 	if err != nil {
@@ -71,6 +77,9 @@ func (c *conn) admitLookup(l *offsetLookup) (*service.Call, error) {
 	newCall := func() *service.Call { return c.newCall(new(m)) }
 	if l.confirms() {
 		m.Offset = math.MaxUint64 // any offset beyond the mark causes a confirmation, but a standby accepts only this one
+		if c.unconfirmed.use(l.key()) != nil {
+			l.timeout = service.RequestTimeout // as long as the probe, or a steadily slow leader would fail every lookup
+		}
 		if err := c.probeOutage(&c.unconfirmed, l.key(), newCall); err != nil {
 			return nil, err
 		}
@@ -80,7 +89,7 @@ func (c *conn) admitLookup(l *offsetLookup) (*service.Call, error) {
 
 // run sets the result's offset, or the mark that a search must reach. The offsets of tiered storage stay -1.
 func (l *offsetLookup) run(ctx context.Context, call *service.Call) error {
-	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	b, err := runCall[*wire.ShardBoundsView](ctx, call)
 	switch {
