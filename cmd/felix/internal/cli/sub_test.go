@@ -103,3 +103,11 @@ func TestSubPrintsTheHistoryOfAKeyThatMovedToALowerShardInOrder(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSubSummaryNamesTheFirstOfSeveralShards(t *testing.T) {
+	h := newTestBroker(t, nil)
+	h.run(t, 0, "", "stream", "create", "orders")
+	h.run(t, 0, "", "pub", "orders", "a")
+	h.run(t, 0, "", "stream", "update", "orders", "--shards", "2")
+	h.run(t, 0, "", "sub", "orders", "--from", "earliest", "-n", "1").wantStderr(t, "next offset 1 of shard 0")
+}

@@ -407,8 +407,8 @@ func (r *subRun) finish() {
 	}
 }
 
-func formatNextOffset(shard uint32, next string) string {
-	if shard > 0 {
+func (r *subRun) formatNextOffset(shard uint32, next string) string {
+	if shard > 0 || r.sharded.Load() {
 		return fmt.Sprintf(", next offset %s of shard %d", next, shard)
 	}
 	return ", next offset " + next
@@ -421,7 +421,7 @@ func (r *subRun) summary() string {
 		formatStream(r.stream.Namespace, r.stream.Name), term.Duration(took))
 	if len(r.next) == 1 {
 		for shard, next := range r.next {
-			b.WriteString(formatNextOffset(shard, formatPosition(next, r.horizons[shard])))
+			b.WriteString(r.formatNextOffset(shard, formatPosition(next, r.horizons[shard])))
 		}
 	}
 	if gaps := r.gaps.Load(); gaps > 0 {
