@@ -141,9 +141,26 @@ func (m *mirrored) continueIn(winner *site) {
 	}
 	m.writeUnobserved()
 	if writable {
-		testkit.Must(m.t, old.checkWhole(m.readSite(source)))
+		m.checkFormerSource(source, old, reads)
 	}
 	m.resync()
+}
+
+// checkFormerSource requires a source to have the old history. If the demotion of an abandoned promotion has arrived
+// late, a shard that was copied completely may follow the promoted stream instead.
+func (m *mirrored) checkFormerSource(source *site, old *mirrorHistory, copied []replay) {
+	reads, role := m.readSite(source), source.awaitStream().Mirror
+	demoted := role.Standby && role.Peer == source.other.awaitStream().Incarnation
+	for i, r := range reads {
+		h := &old.shards[i]
+		end := logEnd(h.log)
+		if demoted && r.end > end && i < len(copied) && max(copied[i].from, copied[i].end) >= end {
+			h = &m.history.shards[i]
+		} else {
+			r.end, r.atOnce = max(r.end, end), true
+		}
+		testkit.Must(m.t, h.checkStored(r))
+	}
 }
 
 func (m *mirrored) branch(reads []replay, reusesOffsets bool) {

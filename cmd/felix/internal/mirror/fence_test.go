@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -39,6 +40,42 @@ func TestFencedSourceWithoutALogFailsBackWithoutResync(t *testing.T) {
 			t.Errorf("fail back: got source %+v and %+v, want a writable source that is copied", p.src.Mirror, v)
 		}
 	})
+}
+
+// demoteAfterForcedPromotion delivers the demotion of an abandoned planned promotion late.
+func demoteAfterForcedPromotion(t *testing.T, east, west *region) {
+	t.Helper()
+	m := west.mirrorOf(east)
+	p, err := m.describePair(t.Context(), ordersName)
+	testkit.Must(t, err)
+	testkit.Must(t, m.ForcePromote(t.Context(), ordersName))
+	west.publish("new")
+	_, err = east.api.DemoteStream(t.Context(), ordersName, admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: p.dst.Incarnation})
+	testkit.Must(t, err)
+}
+
+func TestLateDemotionLetsACompletelyCopiedSourceFollow(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		demoteAfterForcedPromotion(t, east, west)
+		east.copyOnce(west)
+	})
+}
+
+func TestLateDemotionRetainsRecordsThatWereNotCopied(t *testing.T) {
+	for _, missing := range []int{1, 2, 50} {
+		withRegions(t, func(t *testing.T, east, west *region) {
+			west.copyOnce(east)
+			east.publish(slices.Repeat([]string{"not copied"}, missing)...)
+			want, err := east.records(t.Context())
+			testkit.Must(t, err)
+			demoteAfterForcedPromotion(t, east, west)
+			east.follow(west).await(mirrorstatus.Stopped, "diverged")
+			if got, err := east.records(t.Context()); !slices.Equal(got, want) {
+				t.Errorf("records of the source: got %v, %v, want %v", got, err, want)
+			}
+		})
+	}
 }
 
 func TestResyncRefusesToDeleteAPostgresStream(t *testing.T) {
