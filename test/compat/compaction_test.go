@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit/keytable"
 )
 
@@ -19,12 +18,12 @@ func TestCompactionAfterAnUpgrade(t *testing.T) {
 	// Earlier releases have no compact streams or tombstones.
 	d := newCluster(t, releases[2], 1)
 	d.startAll(t, d.released)
-	api, c := &admin.Client{BaseURL: "http://" + d.brokers[0].admin, Token: d.token}, d.dial(t)
+	api, c := d.admin(), d.dial(t)
 	var optedIn, kept []*keytable.Table
 	for _, durability := range []string{"Durable", "Quorum"} {
 		create := func(name string) *keytable.Table {
 			d.felix(t, d.released, "stream", "create", name, "--durability", durability, "--compact")
-			table := keytable.New(t, admin.Name{Tenant: d.client.Tenant, Namespace: "default", Stream: name})
+			table := keytable.New(t, d.name(name))
 			table.Write(c, valueBytes, "old", "replaced", "deleted", "old", "-deleted", "deleted later", "old")
 			return table
 		}

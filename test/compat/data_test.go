@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -169,21 +170,17 @@ func awaitFormats(t *testing.T, b *broker, released *build) {
 	if released.format >= 7 {
 		want = append(want, "key index")
 	}
+	if released.format >= 8 {
+		want = append(want, "segment version 4", "compaction.mark", "producer state version 3", "catalog version 9")
+	}
 	testkit.Retry(t, "the release stores every format", pollInterval, func(context.Context) error {
 		found := map[string]bool{}
 		err := filepath.WalkDir(b.data, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil {
 				return err
 			}
-			found[entry.Name()] = true
-			found["key index"] = found["key index"] || strings.HasSuffix(path, ".keys.tmp")
-			if filepath.Ext(path) != ".log" {
-				return nil
-			}
-			segment, err := os.ReadFile(path)
-			if len(segment) >= 10 {
-				found[fmt.Sprint("segment version ", binary.BigEndian.Uint16(segment[8:]))] = true
-			}
+			format, err := formatOf(path)
+			found[entry.Name()], found[format] = true, true
 			return err
 		})
 		if missing := slices.DeleteFunc(slices.Clone(want), func(name string) bool { return found[name] }); len(missing) > 0 {
@@ -191,6 +188,31 @@ func awaitFormats(t *testing.T, b *broker, released *build) {
 		}
 		return nil
 	})
+}
+
+// formatOf names the format of a file in a data directory, or returns "" if awaitFormats does not need it.
+func formatOf(path string) (format string, err error) {
+	const segmentVersionAt, producerVersionAt = 8, 40
+	var data []byte
+	switch {
+	case strings.HasSuffix(path, ".keys.tmp"):
+		format = "key index"
+	case filepath.Ext(path) == ".log":
+		if data, err = os.ReadFile(path); len(data) >= segmentVersionAt+2 {
+			format = fmt.Sprint("segment version ", binary.BigEndian.Uint16(data[segmentVersionAt:]))
+		}
+	case filepath.Ext(path) == ".state":
+		if data, err = os.ReadFile(path); len(data) > producerVersionAt && bytes.HasPrefix(data, []byte("FELIXSTA")) {
+			format = fmt.Sprint("producer state version ", data[producerVersionAt])
+		}
+	case filepath.Base(path) == "catalog.json":
+		if data, err = os.ReadFile(path); err == nil {
+			var file struct{ Version int }
+			err = json.NewDecoder(bytes.NewReader(data)).Decode(&file)
+			format = fmt.Sprint("catalog version ", file.Version)
+		}
+	}
+	return format, err
 }
 
 // checkReopens fills streams, given as name and creation flags, with the released build and restarts every broker with
@@ -235,7 +257,7 @@ func checkReopens(t *testing.T, d *deployment, signal syscall.Signal, streams ma
 	}
 	state.verify(t, d, current)
 	state.write(t, d, released)
-	if released.format >= 7 { // finalizing converts the state of producers
+	if released.format == 7 { // finalizing converts the state of producers
 		d.felix(t, current, "cluster", "finalize")
 		state.write(t, d, released)
 		stop(t, signal, d.brokers...)

@@ -29,14 +29,15 @@ const pollInterval = 50 * time.Millisecond
 // deployment is a standalone broker or a cluster. A released binary generates its configuration, keys,
 // certificates and token; each broker can then run any build.
 type deployment struct {
-	released  *build
-	cli       proc.Runner
-	client    client.Config
-	token     string
-	dsnFile   string // set if the deployment has a PostgreSQL server
-	clustered bool
-	restored  bool // the streams come from a backup of another deployment
-	brokers   []*broker
+	released    *build
+	cli         proc.Runner
+	client      client.Config
+	contextFile string
+	token       string
+	dsnFile     string // set if the deployment has a PostgreSQL server
+	clustered   bool
+	restored    bool // the streams come from a backup of another deployment
+	brokers     []*broker
 	// omitPublishers leaves record_publishers unset, which would finalize an upgrade from bd82a1b.
 	omitPublishers bool
 }
@@ -58,7 +59,7 @@ func newDeployment(t *testing.T, released *build, brokers int, clustered bool) *
 	t.Helper()
 	dir := t.TempDir()
 	contextFile := filepath.Join(dir, "context.yaml")
-	d := &deployment{released: released, cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
+	d := &deployment{released: released, contextFile: contextFile, cli: proc.Runner{Dir: dir, Env: []string{"FELIX_CONTEXT=" + contextFile}}, clustered: clustered}
 	d.felix(t, released, "dev-cluster", "--prepare", "--free-ports", "--data", dir, "--brokers", strconv.Itoa(brokers))
 	testkit.ReserveClusterPorts(t, dir)
 	settings := readYAML(t, contextFile)
@@ -103,6 +104,15 @@ func (b *broker) writeConfig(t *testing.T, config object) {
 func (d *deployment) felix(t *testing.T, with *build, args ...string) string {
 	t.Helper()
 	return output(t, d.cli.Start(t, with.felix, args...))
+}
+
+// admin returns a client of the first broker's admin API.
+func (d *deployment) admin() *admin.Client {
+	return &admin.Client{BaseURL: "http://" + d.brokers[0].admin, Token: d.token}
+}
+
+func (d *deployment) name(stream string) admin.Name {
+	return admin.Name{Tenant: d.client.Tenant, Namespace: "default", Stream: stream}
 }
 
 // output waits for a process to succeed and returns its standard output.

@@ -144,7 +144,7 @@ func TestRollbackBeforeFinalizing(t *testing.T) {
 			d.wantFinalized(t, released.format)
 			finalize := d.cli.Start(t, current.felix, "cluster", "finalize")
 			output(t, finalize)
-			if got := finalize.Stderr(); !strings.Contains(got, "producers expire") || strings.Contains(got, "group_policy") != (released.format < 7) {
+			if got := finalize.Stderr(); strings.Contains(got, "producers expire") != (released.format < 8) || strings.Contains(got, "group_policy") != (released.format < 7) {
 				t.Errorf("finalize: got %q, want the changes since format version %d", got, released.format)
 			}
 			d.felix(t, current, "stream", "create", testStream)

@@ -31,7 +31,7 @@ func TestPublishedClientsDuringAnUpgrade(t *testing.T) {
 
 func upgradeWithClients(t *testing.T, programs map[string][]string, alwaysProxy bool) {
 	const subscribers = 100
-	d := newCluster(t, releases[len(releases)-1], 3)
+	d := newCluster(t, releases[2], 3) // the last release without follower reads
 	for _, b := range d.brokers {
 		config := readYAML(t, b.config)
 		cluster := as[object](config["cluster"])

@@ -45,9 +45,15 @@ var releases = []*build{
 	{commit: "bd82a1befeeb3ebe48a82e3b60664651ccfe1c48", recordsOnly: true, format: 4},
 	{commit: "eedd08985e80e7a1a9fd1a513da65ca7a9c5312a", format: 6},
 	{commit: "6f55db56ebf412ab69c57103dbdf20f9cee6d347", format: 7},
+	{commit: "02bde36111d84659bd7fa4fd132f2e3dd3238f34", format: 8},
 }
 
 var current = &build{}
+
+// releasesFrom returns the releases that support a format version.
+func releasesFrom(format int) []*build {
+	return slices.DeleteFunc(slices.Clone(releases), func(b *build) bool { return b.format < format })
+}
 
 // forEachRelease runs test as a parallel subtest for every release.
 func forEachRelease(t *testing.T, test func(t *testing.T, released *build)) {

@@ -21,7 +21,8 @@ import (
 func TestOnlyCurrentClientsAreSpread(t *testing.T) {
 	t.Parallel()
 	const subscribers = 100
-	released, stream := releases[len(releases)-1], client.Stream{Namespace: "default", Name: "s"}
+	earlier := releases[:3] // the releases without follower reads
+	released, stream := earlier[len(earlier)-1], client.Stream{Namespace: "default", Name: "s"}
 	d := newCluster(t, released, 3)
 	for i, with := range []*build{released, current, current} {
 		d.start(t, d.brokers[i], with)
@@ -30,7 +31,7 @@ func TestOnlyCurrentClientsAreSpread(t *testing.T) {
 	d.felix(t, current, "stream", "create", stream.Name, "--durability", "Quorum")
 	readWithReleases := func() {
 		d.awaitPreferredLeaders(t)
-		for _, with := range releases {
+		for _, with := range earlier {
 			d.felix(t, with, "bench", "latency", "--addr", strings.Join(d.client.Addrs, ","), "--stream", stream.Name,
 				"--fanout", strconv.Itoa(subscribers), "--conns=4", "--rate=0", "--warmup=0s", "--duration=100ms")
 		}

@@ -94,6 +94,13 @@ func createFixtures(t *testing.T, d *deployment, with *build, durabilities ...st
 				&messageIDFixture{stream: create("stream", "ids")},
 				&keyIndexFixture{stream: create("stream", "keys")})
 		}
+		if with.format >= 8 && durability != "Postgres" {
+			compacted := create("stream", "compacted", "--compaction", "--compaction-max-lag", "1ms", "--storage-compression", "zstd")
+			all = append(all,
+				&compactedFixture{stream: compacted, want: map[string]string{}},
+				&sealFixture{stream: create("stream", "sealed")},
+				&producersFixture{stream: create("stream", "producers")})
+		}
 		if durability == "Durable" {
 			all = append(all, &retentionFixture{stream: create("stream", "limited")})
 		}

@@ -60,15 +60,16 @@ func TestReleasesReadWideHeaders(t *testing.T) {
 	d.felix(t, current, "cluster", "finalize")
 	d.felix(t, current, "backup", "restore", target)
 
-	var relayAddr string
 	for _, with := range releases {
 		want, readers := []string{`"payload":"wide"`, `"payload":"next"`}, [][]string{{"--from=earliest"}}
 		if !with.recordsOnly {
-			var relay *broker
-			relay, relayAddr = d.newRelay(t, d.client.Addrs[0], nil)
+			relay, relayAddr := d.newRelay(t, d.client.Addrs[0], nil)
 			d.startRelay(t, relay, with)
 			want = append(want, `"key":"k"`, `"last":"header"`)
 			readers = append(readers, []string{"--from=earliest", "--addr", relayAddr}, []string{"--group", with.commit})
+			if with.format >= 7 {
+				wantFetchedHeaders(t, d.kafkaThroughRelay(t, relayAddr), orders, headers)
+			}
 		}
 		for _, flags := range readers {
 			printed := d.felix(t, with, append([]string{"sub", "orders", "--count", "2", "--json"}, flags...)...)
@@ -79,10 +80,13 @@ func TestReleasesReadWideHeaders(t *testing.T) {
 			}
 		}
 	}
-	fetcher := d.kafkaThroughRelay(t, relayAddr)
+}
+
+func wantFetchedHeaders(t *testing.T, fetcher *kafkatest.Client, partition kafkatest.Partition, headers []kmsg.Header) {
+	t.Helper()
 	var fetched kmsg.RecordBatch
-	testkit.Retry(t, "fetch behind the newest released relay", pollInterval, func(ctx context.Context) error {
-		p, err := fetcher.FetchRaw(ctx, orders, 0, time.Second)
+	testkit.Retry(t, "fetch behind a released relay", pollInterval, func(ctx context.Context) error {
+		p, err := fetcher.FetchRaw(ctx, partition, 0, time.Second)
 		if err != nil {
 			return err
 		}
