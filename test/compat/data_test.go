@@ -145,7 +145,7 @@ func (d *deployment) takeSnapshot(t *testing.T) {
 	d.felix(t, d.released, "stream", "create", "filler", "--durability", "Quorum")
 	cli := d.cli
 	cli.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("x", 512<<10)+"\n", 66))
-	output(t, cli.Start(t, d.released.felix, "pub", "filler", "--idempotent", "--quiet"))
+	run(t, cli, d.released, "pub", "filler", "--idempotent", "--quiet")
 	d.awaitCounter(t, d.brokers[0], "felix_quorum_snapshots_total")
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -103,7 +104,19 @@ func (b *broker) writeConfig(t *testing.T, config object) {
 // felix runs the command line of a build against the deployment.
 func (d *deployment) felix(t *testing.T, with *build, args ...string) string {
 	t.Helper()
-	return output(t, d.cli.Start(t, with.felix, args...))
+	return run(t, d.cli, with, args...)
+}
+
+// commandSlots limits the commands that run at once. Each test starts one for every fixture, so without a limit, tests
+// could not overlap their waits without starving the brokers of CPU time.
+var commandSlots = make(chan struct{}, 4*runtime.GOMAXPROCS(0))
+
+// run runs a command that ends without the help of another one, and returns its standard output.
+func run(t *testing.T, cli proc.Runner, with *build, args ...string) string {
+	t.Helper()
+	commandSlots <- struct{}{}
+	defer func() { <-commandSlots }()
+	return output(t, cli.Start(t, with.felix, args...))
 }
 
 // admin returns a client of the first broker's admin API.

@@ -3,8 +3,11 @@
 package compat
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"go/token"
 	"go/types"
 	"maps"
 	"os"
@@ -16,6 +19,7 @@ import (
 	"testing"
 
 	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/gcexportdata"
 	"golang.org/x/tools/go/packages"
 
 	"felix.dev/felix/internal/testkit"
@@ -24,21 +28,64 @@ import (
 // packageSet maps a directory of the module to its package.
 type packageSet map[string]*types.Package
 
-func loadPackages(b *build) (packageSet, error) {
-	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
+func (b *build) packagePatterns() []string {
 	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/...", "./" + settingsPackage}
 	if _, err := os.Stat(filepath.Join(b.dir, "felixtest")); err == nil { // not every release has it
 		patterns = append(patterns, "./felixtest")
 	}
-	loaded, err := packages.Load(cfg, patterns...)
-	set := packageSet{}
+	return patterns
+}
+
+func (b *build) compileTypes(files *token.FileSet) (all []*types.Package, _ error) {
+	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Fset: files, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
+	loaded, err := packages.Load(cfg, b.packagePatterns()...)
 	for _, p := range loaded {
 		for _, e := range p.Errors {
 			err = errors.Join(err, fmt.Errorf("load %s: %w", b.dir, e))
 		}
-		set[strings.TrimPrefix(p.PkgPath, module+"/")] = p.Types
+		all = append(all, p.Types)
 	}
-	return set, err
+	return all, err
+}
+
+// cachedTypes is like compileTypes, but compiles a release only once.
+func (b *build) cachedTypes(files *token.FileSet) ([]*types.Package, error) {
+	name := fmt.Sprintf("api-%s-%.8x", toolchain, sha256.Sum256(fmt.Append(nil, b.packagePatterns())))
+	file, err := b.cached(name, func(file string) error {
+		all, err := b.compileTypes(files)
+		if err != nil {
+			return err
+		}
+		var bundle bytes.Buffer
+		if err := gcexportdata.WriteBundle(&bundle, files, all); err != nil {
+			return err
+		}
+		return os.WriteFile(file, bundle.Bytes(), 0o644)
+	})
+	if err != nil {
+		return nil, err
+	}
+	bundle, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	return gcexportdata.ReadBundle(bytes.NewReader(bundle), files, map[string]*types.Package{})
+}
+
+func loadPackages(b *build) (packageSet, error) {
+	load := b.cachedTypes
+	if b == current {
+		load = b.compileTypes
+	}
+	all, err := load(token.NewFileSet())
+	if err != nil {
+		return nil, err
+	}
+	set := packageSet{}
+	for _, p := range all {
+		set[strings.TrimPrefix(p.Path(), module+"/")] = p
+	}
+	return set, nil
 }
 
 // packageSet returns the type information of the build's public packages. It loads them on first use.

@@ -43,7 +43,7 @@ func (d *deployment) publish(t *testing.T, with *build, stream string, first, en
 	}
 	cli := d.cli
 	cli.Stdin = strings.NewReader(input.String())
-	output(t, cli.Start(t, with.felix, pubArgs(stream)...))
+	run(t, cli, with, pubArgs(stream)...)
 }
 
 // read reads a whole stream and checks it with checkRecords.

@@ -25,6 +25,9 @@ const (
 // buildEnv matches the Makefile, so that all builds share the build cache.
 var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=-buildvcs=false -trimpath " + os.Getenv("GOFLAGS"), "GOWORK=off"}
 
+// toolchain is part of the name of each compiled file in the cache.
+var toolchain = runtime.Version() + "-" + runtime.GOOS + "-" + runtime.GOARCH
+
 // build is a source tree and the felix binary built from it.
 type build struct {
 	commit string // empty for the working tree
@@ -108,7 +111,7 @@ func (b *build) prepare(ctx context.Context) (err error) {
 	if b.dir, err = b.cached("src", func(path string) error { return b.extract(ctx, path) }); err != nil {
 		return err
 	}
-	b.felix, err = b.cached("felix-"+runtime.GOOS+"-"+runtime.GOARCH, func(path string) error {
+	b.felix, err = b.cached("felix-"+toolchain, func(path string) error {
 		_, err := proc.Runner{Dir: b.dir, Env: buildEnv}.Try(ctx,
 			"go", "build", "-ldflags", "-s -w -X main.version="+releaseVersion, "-o", path, "./cmd/felix")
 		return err
