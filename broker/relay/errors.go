@@ -25,6 +25,12 @@ func isUnsupported(err error) bool {
 	return ok
 }
 
+// isConnectionLost reports whether a request failed without a response from the broker that it was sent to.
+func isConnectionLost(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == 0 && e.Retry == wire.RetryNow
+}
+
 // role returns what messages call the process that runs r.
 func (r *Relay) role() string {
 	if r.cfg.Proxy {

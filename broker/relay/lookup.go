@@ -113,7 +113,11 @@ func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 	defer cancel()
 	c, err := r.client(ctx, name.Tenant)
 	if err == nil {
-		l.description, err = c.Describe(ctx, upstreamName(name), append(slices.Clone(via), r.cfg.Self))
+		via = append(slices.Clone(via), r.cfg.Self)
+		l.description, err = c.Describe(ctx, upstreamName(name), via)
+		if ctx.Err() == nil && isConnectionLost(err) { // the client now connects to another broker
+			l.description, err = c.Describe(ctx, upstreamName(name), via)
+		}
 		r.logDenial(name.Tenant, err)
 	}
 	if err != nil {
