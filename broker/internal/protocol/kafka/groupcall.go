@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +17,6 @@ import (
 const (
 	// maxGrantRounds limits how often a request is repeated because the group's streams have changed.
 	maxGrantRounds = 8
-	// maxOffsetCalls limits the shard requests that one Kafka request has in flight.
-	maxOffsetCalls = 64
 )
 
 // groupRequest returns a request to the coordinator for a group of the connection's namespace.
@@ -140,14 +137,11 @@ func (c *conn) groupErrorCode(group string, err error, retry *kerr.Error) int16 
 	return coded.code.Code
 }
 
-// offsetCalls runs the shard requests of one Kafka request concurrently, with one deadline for all of them.
+// offsetCalls runs the shard requests for the offsets of a group.
 type offsetCalls struct {
-	c       *conn
-	ctx     context.Context
-	cancel  context.CancelFunc
+	*shardCalls
+
 	group   string
-	slots   chan struct{}
-	running sync.WaitGroup
 	started []*offsetCall
 }
 
@@ -158,8 +152,7 @@ type offsetCall struct {
 }
 
 func (c *conn) newOffsetCalls(group string) *offsetCalls {
-	ctx, cancel := context.WithTimeout(c.ctx, service.RequestTimeout)
-	return &offsetCalls{c: c, ctx: ctx, cancel: cancel, group: group, slots: make(chan struct{}, maxOffsetCalls)}
+	return &offsetCalls{shardCalls: c.newShardCalls(), group: group}
 }
 
 // start sends the request that build returns for a partition. The done callback receives the group's offset, if the
@@ -178,7 +171,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 		fail(errOutage)
 		return
 	}
-	if err := c.checkOutage(name, partition); err != nil {
+	if err := c.checkOutage(name, partition, asReader); err != nil {
 		fail(err)
 		return
 	}
@@ -189,9 +182,7 @@ func (o *offsetCalls) start(topic string, partition int32, build func(wire.Group
 	}
 	result := &offsetCall{topicPartition: topicPartition{topic, partition}}
 	o.started = append(o.started, result)
-	o.slots <- struct{}{}
-	o.running.Go(func() {
-		defer func() { <-o.slots }()
+	o.spawn(func() {
 		if r, err := runCall[*wire.KafkaOffsets](o.ctx, call); err != nil {
 			result.err = err
 			fail(err)
@@ -216,8 +207,7 @@ func (o *offsetCalls) errorCode(topic string, request wire.ShardRequest, err err
 
 // wait returns when every done callback has returned.
 func (o *offsetCalls) wait() {
-	o.running.Wait()
-	o.cancel()
+	o.finish()
 	for _, call := range o.started {
 		if isOutage(call.err) {
 			o.c.outages.add(call.topicPartition)

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"math"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,7 +35,7 @@ var (
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	lookups := offsetLookups{c: c, began: time.Now(), slots: make(chan struct{}, maxOffsetCalls)}
+	lookups := offsetLookups{shardCalls: c.newShardCalls()}
 	for _, topic := range req.Topics {
 		t := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic, Partitions: make([]kmsg.ListOffsetsResponseTopicPartition, len(topic.Partitions))}
 		for i, wanted := range topic.Partitions {

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,10 +14,8 @@ import (
 // offsetLookups runs the shard requests of one ListOffsets request concurrently, so that the partitions of a Raft group
 // share its leader's confirmations.
 type offsetLookups struct {
-	c       *conn
-	began   time.Time
-	slots   chan struct{}
-	running sync.WaitGroup
+	*shardCalls
+
 	started []*offsetLookup
 }
 
@@ -39,25 +36,23 @@ func (l *offsetLookup) key() topicPartition { return topicPartition{l.name.Strea
 
 // start requests a partition's bounds from its leader in the background.
 func (o *offsetLookups) start(topic string, millis int64, p *kmsg.ListOffsetsResponseTopicPartition) error {
+	o.awaitSlot() // comes first, because the lookup that frees the slot may have found an outage
+	if o.ctx.Err() != nil {
+		return errOutage // the client's retry does not wait for the outages found so far
+	}
 	c := o.c
 	st, err := c.findPartition(topic, p.Partition)
 	if err != nil {
 		return err
 	}
-	if time.Since(o.began) >= service.RequestTimeout { // the client's retry does not wait for the outages found so far
-		return errOutage
-	}
 	l := &offsetLookup{timeSearch: timeSearch{topic: topic, name: st.Name, millis: millis, result: p}, timeout: locateTimeout}
-	o.slots <- struct{}{} // comes first, because the lookup that frees the slot may have found an outage
 	call, err := c.admitLookup(l)
 	if err != nil {
-		<-o.slots
 		return err
 	}
 	o.started = append(o.started, l)
-	o.running.Go(func() {
-		defer func() { <-o.slots }()
-		if l.err = l.run(c.ctx, call); !isOutage(l.err) {
+	o.spawn(func() {
+		if l.err = l.run(o.ctx, call); !isOutage(l.err) {
 			return
 		}
 		if c.outages.add(l.key()); l.confirms() {
@@ -70,7 +65,7 @@ func (o *offsetLookups) start(topic string, millis int64, p *kmsg.ListOffsetsRes
 // admitLookup returns a lookup's call, unless the connection has already waited for the partition in vain.
 func (c *conn) admitLookup(l *offsetLookup) (*service.Call, error) {
 	c.outages.suspect(l.key())
-	if err := c.checkOutage(l.name, l.result.Partition); err != nil {
+	if err := c.checkOutage(l.name, l.result.Partition, asReader); err != nil {
 		return nil, err
 	}
 	m := wire.ShardBounds{StreamRef: l.name.Ref(), Shard: uint32(l.result.Partition)}
@@ -106,7 +101,7 @@ func (l *offsetLookup) run(ctx context.Context, call *service.Call) error {
 
 // wait completes the lookups, and returns those that continue with a search.
 func (o *offsetLookups) wait() (searches []timeSearch) {
-	o.running.Wait()
+	o.finish()
 	for _, l := range o.started {
 		if l.err != nil {
 			l.result.ErrorCode = o.c.readErrorCode(l.topic, l.err)

@@ -8,6 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const maxListOffsetsTime = 8500 * time.Millisecond
+
+// listLatest requests the latest offsets of the partitions from first up to end.
+func (c *rawConn) listLatest(name string, first, end int32) []kmsg.ListOffsetsResponseTopicPartition {
+	topic := kmsg.ListOffsetsRequestTopic{Topic: name}
+	for p := first; p < end; p++ {
+		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, Timestamp: -1})
+	}
+	return call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{topic}}).Topics[0].Partitions
+}
+
 // loginBehindSlowLink connects to a relay whose upstream responds only after the first wait of a lookup has ended.
 func (f *fixture) loginBehindSlowLink(topic string) *rawConn {
 	f.AddRelay("relay", f.Nodes(), withKafka).Start()
@@ -21,16 +32,13 @@ func TestListOffsetsOfManySlowPartitionsHasADeadline(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		const partitions = 256
 		f.createStream("orders", partitions)
-		c, topic := f.loginBehindSlowLink("orders"), kmsg.ListOffsetsRequestTopic{Topic: "orders"}
-		for p := range int32(partitions) {
-			topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, Timestamp: -1})
-		}
+		c := f.loginBehindSlowLink("orders")
 		began := time.Now()
-		got := call[*kmsg.ListOffsetsResponse](c, &kmsg.ListOffsetsRequest{Version: 6, Topics: []kmsg.ListOffsetsRequestTopic{topic}})
-		if took := time.Since(began); took > 12*time.Second {
-			t.Errorf("list offsets: took %v of simulated time, want at most 12s", took)
+		got := c.listLatest("orders", 0, partitions)
+		if took := time.Since(began); took > maxListOffsetsTime {
+			t.Errorf("list offsets: took %v of simulated time, want at most %v", took, maxListOffsetsTime)
 		}
-		wantCode(t, got.Topics[0].Partitions[partitions-1].ErrorCode, kerr.NotLeaderForPartition)
+		wantCode(t, got[partitions-1].ErrorCode, kerr.NotLeaderForPartition)
 	})
 }
 
@@ -45,5 +53,26 @@ func TestRetryListsTheLatestOffsetOfASteadilySlowLeader(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		equal(t, "latest offset", got.Offset, 1)
+	})
+}
+
+func TestRetriedLookupsShareTheDeadlineOfListOffsets(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		const concurrent, partitions = 64, 3*64 + 1 // the last lookup starts after 6.6 s
+		f.createStream("orders", partitions)
+		c := f.loginBehindSlowLink("orders")
+		for first := int32(0); first < partitions; first += concurrent {
+			for range 3 { // the lookup fails, a probe reaches the leader, and another confirms its mark
+				wantCode(t, c.listLatest("orders", first, min(first+concurrent, partitions))[0].ErrorCode, kerr.NotLeaderForPartition)
+				time.Sleep(3 * time.Second)
+			}
+		}
+		began := time.Now()
+		got := c.listLatest("orders", 0, partitions)
+		if took := time.Since(began); took > maxListOffsetsTime {
+			t.Errorf("list offsets: took %v of simulated time, want at most %v", took, maxListOffsetsTime)
+		}
+		wantCode(t, got[0].ErrorCode, nil)
+		wantCode(t, got[partitions-1].ErrorCode, kerr.NotLeaderForPartition)
 	})
 }

@@ -109,17 +109,18 @@ func (o *outages) suspect(key topicPartition) {
 	}
 }
 
-// checkOutage returns an error if the partition is in c.outages and no probe has reached its leader since.
-func (c *conn) checkOutage(name stream.Name, partition int32) error {
-	return c.probeOutage(&c.outages, topicPartition{name.Stream, partition}, func() *service.Call {
-		return c.session.NewLeaderProbe(name, uint32(partition), false)
-	})
-}
+// probeRole selects the permission that a probe needs, because a publisher may lack the permission to read.
+type probeRole int
 
-// checkProduceOutage is like checkOutage for a client that may publish, but possibly not read.
-func (c *conn) checkProduceOutage(name stream.Name, partition int32) error {
+const (
+	asReader probeRole = iota
+	asPublisher
+)
+
+// checkOutage returns an error if the partition is in c.outages and no probe has reached its leader since.
+func (c *conn) checkOutage(name stream.Name, partition int32, role probeRole) error {
 	return c.probeOutage(&c.outages, topicPartition{name.Stream, partition}, func() *service.Call {
-		return c.session.NewLeaderProbe(name, uint32(partition), true)
+		return c.session.NewLeaderProbe(name, uint32(partition), role == asPublisher)
 	})
 }
 

@@ -249,7 +249,7 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 		return err
 	}
 	if b.acks != 0 { // with acks=0, no response is delayed, and an error would close the connection
-		if err := c.checkProduceOutage(name, b.partition); err != nil {
+		if err := c.checkOutage(name, b.partition, asPublisher); err != nil {
 			return err
 		}
 	}

@@ -156,7 +156,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkOutage(name, partition); err != nil {
+	if err := c.checkOutage(name, partition, asReader); err != nil {
 		return nil, err
 	}
 	if err := c.checkDetour(r, topic, partition); err != nil {
