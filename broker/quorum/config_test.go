@@ -116,7 +116,10 @@ func TestRaftLog(t *testing.T) {
 	l.Debug("nor this")
 	l.With("peer", "n2").Warn("said", "entries", hclog.Fmt("%d of %d", 1, 2))
 	l.Error("loud", "time", "1s")
-	want := "level=INFO msg=\"raft: said\" peer=n2 entries=\"1 of 2\"\nlevel=WARN msg=\"raft: loud\" elapsed=1s\n"
+	l.Error("failed to persist vote", "error", ErrClosed)
+	l.Error("failed to persist vote", "error", errors.New("EIO"))
+	want := "level=INFO msg=\"raft: said\" peer=n2 entries=\"1 of 2\"\nlevel=WARN msg=\"raft: loud\" elapsed=1s\n" +
+		"level=WARN msg=\"raft: failed to persist vote\" error=EIO\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("logged (-want +got):\n%s", diff)
 	}

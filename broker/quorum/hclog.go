@@ -2,10 +2,12 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log" //nolint:depguard // hclog.Logger names it; nothing is logged through it
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -32,9 +34,17 @@ func levelOf(l hclog.Level) slog.Level {
 	}
 }
 
+func isClosedError(arg any) bool {
+	err, ok := arg.(error)
+	return ok && errors.Is(err, ErrClosed)
+}
+
 // Log implements hclog.Logger, as do all the methods below.
 func (l *raftLog) Log(level hclog.Level, msg string, args ...any) {
 	to := levelOf(level)
+	if slices.ContainsFunc(args, isClosedError) { // a closing group rejects writes, which raft reports like a disk fault
+		to = min(to, slog.LevelDebug)
+	}
 	if !l.log.Enabled(context.Background(), to) {
 		return
 	}
