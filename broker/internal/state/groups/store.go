@@ -15,20 +15,27 @@ import (
 
 // newShardView returns the part of a shardView that listing groups needs.
 func newShardView(shard *stream.Shard, view shardstate.View, now time.Time) shardView {
-	trim, _ := view.Get(shardstate.TableShard, shardstate.KeyControlRun)
-	run := span{view.RewindControl(trim.Version), trim.Version}
+	run := newestControlRun(view)
 	return shardView{
 		controlRun: run, generationStarts: shard.GenerationStarts(),
 		now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, shared: sharedStore(shard) != nil,
-		between: func(from, to uint64) uint64 {
-			// Exclude the control records that end with the newest trim. The state does not list earlier ones.
-			if from < run.to && from < to {
-				first := max(from, min(run.from, to))
-				return shard.Between(from, first) + shard.Between(min(run.to, to), to)
-			}
-			return shard.Between(from, to)
-		},
+		between: func(from, to uint64) uint64 { return countOutside(shard, run, from, to) },
 	}
+}
+
+// newestControlRun returns the control records that end with the newest trim. The state does not list earlier ones.
+func newestControlRun(view shardstate.View) span {
+	trim, _ := view.Get(shardstate.TableShard, shardstate.KeyControlRun)
+	return span{view.RewindControl(trim.Version), trim.Version}
+}
+
+// countOutside is like shard.Between, but excludes a run of control records.
+func countOutside(shard *stream.Shard, run span, from, to uint64) uint64 {
+	if from < run.to && from < to {
+		first := max(from, min(run.from, to))
+		return shard.Between(from, first) + shard.Between(min(run.to, to), to)
+	}
+	return shard.Between(from, to)
 }
 
 // reset empties g, and keeps only the memory of its pages.
