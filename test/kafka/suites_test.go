@@ -122,55 +122,18 @@ func (s suite) results(t *testing.T, broker string) map[string]string {
 	return results
 }
 
-// kafkaOnly maps the suite's listed tests to the headings of their sections.
-func (s suite) kafkaOnly(t *testing.T) map[string]string {
-	t.Helper()
-	listed, heading := make(map[string]string), ""
-	for line := range strings.Lines(string(testkit.ReadFile(t, "testdata/kafka-only.txt"))) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
-			heading = line
-		} else if name, ok := strings.CutPrefix(line, s.name+" "); ok {
-			listed[name] = heading
-		}
-	}
-	return listed
-}
-
-// compare counts a test that has subtests only through them, unless it failed by itself.
 func (s suite) compare(t *testing.T) {
-	ours, theirs, listed := s.results(t, "felix"), s.results(t, "apache"), s.kafkaOnly(t)
-	all := maps.Clone(ours)
-	maps.Copy(all, theirs)
-	names, counts := slices.Sorted(maps.Keys(all)), make(map[string]int)
-	for _, name := range names {
-		if slices.ContainsFunc(names, func(sub string) bool {
-			return strings.HasPrefix(sub, name+"/") && (ours[name] != "FAIL" || ours[sub] == "FAIL" || ours[sub] == "")
-		}) {
-			continue
-		}
-		switch felix, apache := ours[name] == "PASS", theirs[name] == "PASS"; {
-		case felix && apache:
-			counts["both"]++
-		case felix:
-			counts["only Felix"]++
-		case listed[name] == "" && (apache || ours[name] != "SKIP"):
-			t.Errorf("%s: got %q on Felix and %q on Apache Kafka, want PASS; see %s", name, ours[name], theirs[name], suiteLogs)
-		case !apache:
-			counts["neither"]++
-			t.Logf("%s: %q on Felix, %q on Apache Kafka", name, ours[name], theirs[name])
-		default:
-			counts["only Apache Kafka "+listed[name]]++
-		}
+	listed, err := parseKafkaOnly(string(testkit.ReadFile(t, "testdata/kafka-only.txt")), s.name)
+	testkit.Must(t, err)
+	results := suiteResults{felix: s.results(t, "felix"), apache: s.results(t, "apache")}
+	outcomes, problems := results.judge(listed, maxExempt[s.name])
+	for _, problem := range problems {
+		t.Errorf("%s; see %s", problem, suiteLogs)
 	}
-	for name := range listed {
-		if ours[name] == "PASS" || all[name] == "" {
-			t.Errorf("%s is listed, but passes on Felix or does not exist", name)
-		}
+	for _, name := range outcomes["neither"] {
+		t.Logf("%s: %q on Felix, %q on Apache Kafka", name, results.felix[name], results.apache[name])
 	}
-	if n := counts["only Felix"] + counts["neither"]; n*10 >= counts["both"] {
-		t.Errorf("%d tests do not pass on Apache Kafka, want less than a tenth of the %d that pass on both", n, counts["both"])
-	}
-	for _, outcome := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%4d pass on %s", counts[outcome], outcome)
+	for _, outcome := range slices.Sorted(maps.Keys(outcomes)) {
+		t.Logf("%4d pass on %s", len(outcomes[outcome]), outcome)
 	}
 }
