@@ -53,6 +53,9 @@ func TestQuietConnectionFreesTLSBuffersAndResumes(t *testing.T) {
 	if err := closeReason(server); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("an expired deadline ended the quiet connection with %v", err)
 	}
+	if !privateTLSAccess { // an untested Go release keeps its buffers, and may name them differently
+		return
+	}
 	conn := reflect.ValueOf(server.secure).Elem()
 	for _, name := range []string{"rawInput", "hand"} {
 		if size := conn.FieldByName(name).FieldByName("buf").Cap(); size > 2*bytes.MinRead {

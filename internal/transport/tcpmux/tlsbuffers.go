@@ -15,7 +15,9 @@ import (
 var privateTLSAccess = isTestedGo(runtime.Version())
 
 // isTestedGo reports whether releaseReadBuffers has been checked against a Go version's crypto/tls.
-func isTestedGo(version string) bool { return strings.HasPrefix(version, "go1.26.") }
+func isTestedGo(version string) bool {
+	return strings.HasPrefix(version, "go1.26.") || strings.HasPrefix(version, "go1.27.")
+}
 
 // readBufferOffsets locates the private buffers into which a tls.Conn reads records and handshake messages. They keep
 // their largest size for the life of the connection, which is 3.5 KiB after a handshake and over 16 KiB after a full

@@ -13,7 +13,7 @@ func TestPrivateTLSAccessRequiresATestedGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := "go" + string(regexp.MustCompile(`(?m)^go (\S+)`).FindSubmatch(mod)[1])
-	for version, want := range map[string]bool{own: true, "go1.27.0": false, "go1.260.1": false, "go1.26rc1": false, "go1.27-devel_abc": false} {
+	for version, want := range map[string]bool{own: true, "go1.27.3": true, "go1.28.0": false, "go1.260.1": false, "go1.26rc1": false, "go1.27-devel_abc": false} {
 		if got := isTestedGo(version); got != want {
 			t.Errorf("isTestedGo(%q): got %v, want %v", version, got, want)
 		}
