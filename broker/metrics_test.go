@@ -78,9 +78,9 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 	constant := map[string]func(n *node, v float64) bool{
 		"felix_build_info":                      func(_ *node, v float64) bool { return v == 1 },
 		"felix_memory_budget_bytes":             func(_ *node, v float64) bool { return v > 0 },
-		"felix_udp_receive_buffer_bytes":        func(_ *node, v float64) bool { return v > 0 },
+		"felix_udp_receive_buffer_bytes":        func(_ *node, v float64) bool { return (v > 0) == knowsBufferSizes },
 		"felix_udp_receive_buffer_wanted_bytes": func(_ *node, v float64) bool { return v == udp.DefaultBuffer },
-		"felix_udp_send_buffer_bytes":           func(_ *node, v float64) bool { return v > 0 },
+		"felix_udp_send_buffer_bytes":           func(_ *node, v float64) bool { return (v > 0) == knowsBufferSizes },
 		"felix_udp_send_buffer_wanted_bytes":    func(_ *node, v float64) bool { return v == udp.DefaultBuffer },
 		"felix_udp_gso_enabled":                 func(n *node, v float64) bool { return (v == 1) == n.broker.Network().GSO },
 		"felix_udp_gro_enabled":                 func(n *node, v float64) bool { return (v == 1) == n.broker.Network().GRO },

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -129,12 +130,15 @@ func TestShardsHaveReplicas(t *testing.T) {
 	})
 }
 
+// knowsBufferSizes is set if a broker can read the effective sizes of its UDP buffers. Otherwise it reports 0.
+const knowsBufferSizes = runtime.GOOS == "linux"
+
 func TestNodeInfoReportsKernelBuffers(t *testing.T) {
 	t.Parallel()
 	info := run(t, t.TempDir()).broker.NodeInfo()
 	info.Sample()
-	if buffers := info.Report().UDP; buffers.Wanted == 0 || buffers.Receive == 0 || buffers.Send == 0 {
-		t.Errorf("UDP buffers: %+v", buffers)
+	if buffers := info.Report().UDP; buffers.Wanted == 0 || (buffers.Receive > 0) != knowsBufferSizes || (buffers.Send > 0) != knowsBufferSizes {
+		t.Errorf("UDP buffers: got %+v, want a requested size, and effective sizes only on Linux", buffers)
 	}
 }
 

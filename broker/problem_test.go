@@ -105,7 +105,7 @@ func TestShardProblemsIncludeRemedy(t *testing.T) {
 					t.Errorf("after recovery, readiness reports %q and the stream reports %q", ready, shard)
 				}
 			}
-			if l := n.log.with("WARN"); len(l) > 3 {
+			if l := n.log.with("WARN"); len(l)-len(n.log.with("WARN UDP socket buffers")) > 3 { // only root can exceed the buffer limit
 				t.Errorf("the log says more than once what happened 50 times: %q", l)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestCluster(t *testing.T) {
 	}
 	synced := 0
 	for _, m := range c.Brokers {
-		if m.CPU <= 0 || m.RSS <= 0 {
+		if m.CPU <= 0 || runtime.GOOS == "linux" && m.RSS <= 0 { // the RSS comes from /proc
 			t.Errorf("broker %+v", m)
 		}
 		if m.Syncs > 0 {

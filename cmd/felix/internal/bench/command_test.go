@@ -38,6 +38,7 @@ func TestCommandRejectsInvalidArguments(t *testing.T) {
 		t.Setenv(v, "")
 	}
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir()) // macOS ignores XDG_CONFIG_HOME
 	for name, c := range map[string]struct {
 		args []string
 		want string
