@@ -1,15 +1,17 @@
 package catalog
 
+import "encoding/binary"
+
 // fifo is an immutable queue whose items can also be found and removed by key. If a key is
 // pushed twice, both items are queued and the key refers to the newer one.
 type fifo[V any] struct {
-	byAge   tree[uint64, *fifoItem[V]]
-	byKey   tree[string, *fifoItem[V]]
+	byAge   tree[*fifoItem[V]]
+	byKey   tree[*fifoItem[V]]
 	nextSeq uint64
 }
 
 type fifoItem[V any] struct {
-	seq   uint64
+	seq   string // big-endian, so that it sorts by age
 	key   string
 	value V
 }
@@ -25,11 +27,11 @@ func (q fifo[V]) oldest() *fifoItem[V] {
 	for n.left != nil {
 		n = n.left
 	}
-	return n.value
+	return valueOrZero[*fifoItem[V]](n.value)
 }
 
 func (q fifo[V]) push(key string, value V) fifo[V] {
-	item := &fifoItem[V]{q.nextSeq, key, value}
+	item := &fifoItem[V]{string(binary.BigEndian.AppendUint64(nil, q.nextSeq)), key, value}
 	return fifo[V]{q.byAge.with(item.seq, item), q.byKey.with(key, item), q.nextSeq + 1}
 }
 

@@ -38,8 +38,8 @@ func (g *KafkaGroup) Size() int {
 
 // kafkaGroupIndex is an immutable set of Kafka groups.
 type kafkaGroupIndex struct {
-	byID        tree[string, *KafkaGroup]
-	tenantBytes tree[string, int]
+	byID        tree[*KafkaGroup]
+	tenantBytes tree[int]
 	bytes       int
 }
 

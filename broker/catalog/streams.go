@@ -9,10 +9,10 @@ import (
 
 // streamIndex stores the streams, with secondary indexes that avoid full scans.
 type streamIndex struct {
-	byName        tree[string, *Entry] // all streams, by Name.key
-	byIncarnation tree[string, *Entry]
-	unsettled     tree[string, *Entry] // streams that are being deleted or moved, by Name.key
-	ownedCounts   tree[string, int]    // number of unreplicated shards, by the owner's node id
+	byName        tree[*Entry] // all streams, by Name.key
+	byIncarnation tree[*Entry]
+	unsettled     tree[*Entry] // streams that are being deleted or moved, by Name.key
+	ownedCounts   tree[int]    // number of unreplicated shards, by the owner's node id
 }
 
 // set stores e under name n, or removes that name's stream if e is nil.

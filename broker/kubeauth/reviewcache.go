@@ -58,7 +58,7 @@ type reviewCache[K comparable, V any] struct {
 	limit int          // on allowed entries
 
 	mu                sync.Mutex // guards the fields below and the entries
-	allowed, denied   *simplelru.LRU[K, *cacheEntry[V]]
+	allowed, denied   simplelru.LRUCache[K, *cacheEntry[V]]
 	flights           map[K]chan *reviewResult[V] // the result channel of each pending review
 	accounts          map[string]*list.List       // the keys of each account's allowed entries, least recently used first
 	unresponsiveUntil time.Time
@@ -135,7 +135,7 @@ func (c *reviewCache[K, V]) retains(e *cacheEntry[V], now time.Time) bool {
 
 // use returns the retained entry for key, or nil if there is none, and records the use. The caller holds mu.
 func (c *reviewCache[K, V]) use(key K, now time.Time) *cacheEntry[V] {
-	for _, entries := range [...]*simplelru.LRU[K, *cacheEntry[V]]{c.allowed, c.denied} {
+	for _, entries := range [...]simplelru.LRUCache[K, *cacheEntry[V]]{c.allowed, c.denied} {
 		if e, ok := entries.Get(key); ok && c.retains(e, now) {
 			if e.used = now; e.allowed {
 				c.accounts[e.account].MoveToBack(e.link)

@@ -149,13 +149,13 @@ func (b *Batch) set(id Table, key string, e *hashedEntry) (old *hashedEntry) {
 	if t.tree == nil {
 		t.tree = btree.NewMap[string, *hashedEntry](treeDegree)
 	} else if !b.copied[id] {
-		t.tree = t.tree.Copy()
+		t.tree = treeOf(*t).Copy()
 	}
 	b.copied[id] = true
 	if e == nil {
-		old, _ = t.tree.Delete(key)
+		old, _ = treeOf(*t).Delete(key)
 	} else {
-		old, _ = t.tree.Set(key, e)
+		old, _ = treeOf(*t).Set(key, e)
 		t.bytes += int64(len(key) + len(e.Value) + EntryOverhead)
 		b.state.sum += e.hash
 		added := EntryMemory(len(key), len(e.Value))

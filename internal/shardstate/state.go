@@ -101,9 +101,16 @@ type hashedEntry struct {
 }
 
 type table struct {
-	tree   *btree.Map[string, *hashedEntry] // the table's entries; nil until the first write
+	tree   any // see treeOf
 	bytes  int64
 	memory int64 // see State.TableMemory
+}
+
+// treeOf returns a table's entries, or nil before the first write. The field does not name the tree's type, because Go
+// compiles a generic type again in every package that can reach it (golang/go#56718).
+func treeOf(t table) *btree.Map[string, *hashedEntry] {
+	tree, _ := t.tree.(*btree.Map[string, *hashedEntry]) //nolint:errcheck // nil has no type
+	return tree
 }
 
 // State is an immutable set of tables that is safe for concurrent use. Nil is the empty state.
@@ -124,7 +131,7 @@ func (s *State) table(t Table) table {
 
 // Get returns the entry of a key, and reports whether the key exists.
 func (s *State) Get(t Table, key string) (Entry, bool) {
-	if tree := s.table(t).tree; tree != nil {
+	if tree := treeOf(s.table(t)); tree != nil {
 		if e, ok := tree.Get(key); ok {
 			return e.Entry, true
 		}
@@ -142,7 +149,7 @@ func (s *State) Trimmed() uint64 {
 // From yields a table's entries in byte order of their keys, starting at the given key or the next one that exists.
 func (s *State) From(t Table, first string) iter.Seq2[string, Entry] {
 	return func(yield func(string, Entry) bool) {
-		if tree := s.table(t).tree; tree != nil {
+		if tree := treeOf(s.table(t)); tree != nil {
 			tree.Ascend(first, func(key string, e *hashedEntry) bool { return yield(key, e.Entry) })
 		}
 	}
@@ -161,7 +168,7 @@ func (s *State) Prefix(t Table, prefix string) iter.Seq2[string, Entry] {
 
 // Len returns the number of keys in a table.
 func (s *State) Len(t Table) int {
-	if tree := s.table(t).tree; tree != nil {
+	if tree := treeOf(s.table(t)); tree != nil {
 		return tree.Len()
 	}
 	return 0

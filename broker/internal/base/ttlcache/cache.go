@@ -8,7 +8,7 @@ import (
 
 // Cache stores the most recently used values until they expire.
 type Cache[K comparable, V any] struct {
-	lru      *simplelru.LRU[K, entry[V]]
+	lru      simplelru.LRUCache[K, entry[V]] // an interface, so that importers do not compile the LRU again
 	disabled bool
 }
 
