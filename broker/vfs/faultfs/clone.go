@@ -1,9 +1,6 @@
 package faultfs
 
-import (
-	"maps"
-	"slices"
-)
+import "maps"
 
 // Clone returns a copy without faults or open files, as the next process would find it after a kill. Unlike CrashImage
 // with Keep, the copy still loses its unsynced changes in a later power loss.
@@ -22,7 +19,7 @@ func (c cloner) cloneNode(n *node) *node {
 	if out, ok := c[n]; ok || n == nil {
 		return out
 	}
-	out := &node{isDir: n.isDir, data: slices.Clone(n.data), disk: slices.Clone(n.disk), dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes)}
+	out := &node{isDir: n.isDir, data: n.data.clone(), disk: n.disk.clone(), dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes)}
 	c[n] = out
 	out.names, out.durable = c.cloneEntries(n.names), c.cloneEntries(n.durable)
 	for _, s := range n.pending {

@@ -6,21 +6,6 @@ import (
 	"slices"
 )
 
-func resize(b []byte, n int) []byte {
-	if n <= len(b) {
-		return b[:n]
-	}
-	if n <= cap(b) {
-		oldLen := len(b)
-		b = b[:n]
-		clear(b[oldLen:])
-		return b
-	}
-	grown := make([]byte, n, max(n, 2*cap(b)))
-	copy(grown, b)
-	return grown
-}
-
 func (n *node) markDirty(from, to int64) {
 	for s := from / sectorLen; s*sectorLen < to; s++ {
 		n.dirty[s] = struct{}{}
@@ -29,27 +14,23 @@ func (n *node) markDirty(from, to int64) {
 }
 
 func (n *node) write(b []byte, off int64) {
-	end := off + int64(len(b))
-	if end > int64(len(n.data)) {
-		n.data = resize(n.data, int(end))
-	}
-	copy(n.data[off:], b)
-	n.markDirty(off, end)
+	n.data.writeAt(b, off)
+	n.markDirty(off, off+int64(len(b)))
 }
 
 func (n *node) truncate(size int64) {
-	oldLen := int64(len(n.data))
-	n.data = resize(n.data, int(size))
+	oldLen := n.data.size
+	n.data.resize(size)
 	// Mark the resized range dirty. A power loss can then restore the range's old contents, until the next sync
 	// overwrites them. That holds even if the file grows again in between.
 	n.markDirty(min(size, oldLen), max(size, oldLen))
 }
 
 func (n *node) punch(from, to int64) {
-	if to = min(to, int64(len(n.data))); from >= to {
+	if to = min(to, n.data.size); from >= to {
 		return
 	}
-	clear(n.data[from:to])
+	n.data.zero(from, to)
 	n.markDirty(from, to)
 	if n.holes == nil {
 		n.holes = map[int64]struct{}{}
@@ -62,13 +43,13 @@ func (n *node) punch(from, to int64) {
 // persistSector copies sector s to the durable contents. It does not change the durable file size.
 func (n *node) persistSector(s int64) {
 	from := s * sectorLen
-	if to := min(from+sectorLen, int64(len(n.data)), int64(len(n.disk))); from < to {
-		copy(n.disk[from:to], n.data[from:to])
+	if to := min(from+sectorLen, n.data.size, n.disk.size); from < to {
+		copy(n.disk.edit(from, to), n.data.view(from, to))
 	}
 }
 
 func (n *node) sync() {
-	n.disk = resize(n.disk, len(n.data))
+	n.disk.resize(n.data.size)
 	for s := range n.dirty {
 		n.persistSector(s)
 	}
@@ -83,8 +64,8 @@ func (n *node) writeBack(rng *rand.Rand) {
 	dirty := n.dirtySectors()
 	from := rng.IntN(len(dirty))
 	run := dirty[from : from+1+rng.IntN(len(dirty)-from)]
-	if end := min((run[len(run)-1]+1)*sectorLen, int64(len(n.data))); end > int64(len(n.disk)) {
-		n.disk = resize(n.disk, int(end))
+	if end := min((run[len(run)-1]+1)*sectorLen, n.data.size); end > n.disk.size {
+		n.disk.resize(end)
 	}
 	for _, s := range run {
 		n.persistSector(s)
@@ -138,7 +119,7 @@ func (c *crashImager) image(n *node) *node {
 	}
 	out.dirty = map[int64]struct{}{}
 	out.data = c.survivingContent(n)
-	out.disk = slices.Clone(out.data)
+	out.disk = out.data.clone()
 	return out
 }
 
@@ -166,20 +147,21 @@ func (c *crashImager) survivingEntries(n *node) map[string]*node {
 	}
 }
 
-func (c *crashImager) survivingContent(n *node) []byte {
+func (c *crashImager) survivingContent(n *node) contents {
 	switch c.policy {
 	case Keep:
-		return slices.Clone(n.data)
+		return n.data.clone()
 	case Random:
-		size := len(n.disk)
+		size := n.disk.size
 		if !c.survives() {
-			size = len(n.data)
-			if grown := (size - len(n.disk)) / sectorLen; grown > 0 && c.survives() {
-				size = len(n.disk)/sectorLen*sectorLen + c.rng.IntN(grown+1)*sectorLen
-				size = max(size, len(n.disk))
+			size = n.data.size
+			if grown := (size - n.disk.size) / sectorLen; grown > 0 && c.survives() {
+				size = n.disk.size/sectorLen*sectorLen + c.rng.Int64N(grown+1)*sectorLen
+				size = max(size, n.disk.size)
 			}
 		}
-		surviving := node{data: n.data, disk: resize(slices.Clone(n.disk), size)}
+		surviving := node{data: n.data, disk: n.disk.clone()}
+		surviving.disk.resize(size)
 		for _, s := range n.dirtySectors() {
 			if c.survives() {
 				surviving.persistSector(s)
@@ -187,6 +169,6 @@ func (c *crashImager) survivingContent(n *node) []byte {
 		}
 		return surviving.disk
 	default:
-		return slices.Clone(n.disk)
+		return n.disk.clone()
 	}
 }

@@ -38,10 +38,10 @@ func (f *file) ReadAt(b []byte, off int64) (int, error) {
 	if fault != nil {
 		return 0, pathErr(OpRead, f.name, fault.Err)
 	}
-	if off >= int64(len(f.node.data)) {
+	if off >= f.node.data.size {
 		return 0, io.EOF
 	}
-	n := copy(b, f.node.data[off:])
+	n := f.node.data.readAt(b, off)
 	if n < len(b) {
 		return n, io.EOF
 	}
@@ -62,7 +62,7 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 	case f.fs.readOnly:
 		b, err = nil, syscall.EROFS
 	case f.fs.spaceLimit >= 0:
-		if grow := off + int64(len(b)) - int64(len(f.node.data)); grow > 0 {
+		if grow := off + int64(len(b)) - f.node.data.size; grow > 0 {
 			if over := grow - (f.fs.spaceLimit - f.fs.usedBytes()); over > 0 {
 				b, err = b[:max(int64(len(b))-over, 0)], syscall.ENOSPC
 			}
@@ -112,7 +112,7 @@ func (f *file) Datasync() error {
 	if err != nil {
 		return err
 	}
-	if fault == nil && f.fs.readOnly && (len(f.node.dirty) > 0 || len(f.node.data) != len(f.node.disk)) {
+	if fault == nil && f.fs.readOnly && (len(f.node.dirty) > 0 || f.node.data.size != f.node.disk.size) {
 		fault = &Fault{Err: syscall.EROFS}
 	}
 	if fault != nil {
@@ -135,7 +135,7 @@ func (f *file) Size() (int64, error) {
 	if f.closed {
 		return 0, pathErr(OpStat, f.name, fs.ErrClosed)
 	}
-	return int64(len(f.node.data)), nil
+	return f.node.data.size, nil
 }
 
 func (f *file) Close() error {

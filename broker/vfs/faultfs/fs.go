@@ -299,7 +299,7 @@ func (f *FS) usedBytes() int64 {
 			return 0
 		}
 		seen[n] = true
-		total := int64(len(n.data) - len(n.holes)*sectorLen)
+		total := n.data.size - int64(len(n.holes))*sectorLen
 		for _, child := range n.names {
 			total += walk(child)
 		}

@@ -10,8 +10,8 @@ type node struct {
 	isDir bool
 
 	// Fields of a file.
-	data  []byte             // visible contents
-	disk  []byte             // durable contents
+	data  contents           // visible contents
+	disk  contents           // durable contents
 	dirty map[int64]struct{} // sectors that the next sync copies from data to disk
 
 	holes map[int64]struct{} // sectors of data that were punched and do not count against SetSpace
@@ -52,7 +52,7 @@ func infoOf(name string, n *node) fileInfo {
 	if n.isDir {
 		return fileInfo{name: name, mode: fs.ModeDir | 0o755}
 	}
-	return fileInfo{name: name, size: int64(len(n.data)), mode: 0o644}
+	return fileInfo{name: name, size: n.data.size, mode: 0o644}
 }
 
 func (i fileInfo) Name() string { return i.name }
