@@ -3,86 +3,90 @@ package main
 // bug replaces the only occurrence of correct in a file with faulty. In faulty, ${0} stands for the correct text, and
 // BUG for a condition that is true while the bug is selected. Evaluate BUG last, because seeds that never reach it are
 // not run with the bug.
-type bug struct{ name, file, correct, faulty string }
+type bug struct {
+	name                  string
+	foundBy               finder
+	file, correct, faulty string
+}
 
 var bugs = []bug{
 	// Elections and replication.
 	{
-		"vote-not-stored", "broker/quorum/stable.go",
+		"vote-not-stored", explorer("TestExplore"), "broker/quorum/stable.go",
 		"stop := s.g.watchdog.begin(componentState)",
 		"if (key == keyVoteTerm || key == keyVotedFor) && BUG { s.cached[key] = value; return nil }; ${0}",
 	},
 	{
-		"vote-floor-disabled", "broker/quorum/floor.go",
+		"vote-floor-disabled", explorer("TestExplore"), "broker/quorum/floor.go",
 		"mayElect(g.floor.Load(), g.log.position(), candidate)",
 		"${0} || BUG",
 	},
 	{
-		"new-volume-keeps-identity", "broker/member.go",
+		"new-volume-keeps-identity", explorer("TestExplore"), "broker/member.go",
 		"m.self = quorum.Server{",
 		`if BUG { instance = "0123456789abcdef" }; ${0}`,
 	},
 	{
-		"failed-append-acknowledged", "broker/quorum/logstore.go",
+		"failed-append-acknowledged", explorer("TestExplore"), "broker/quorum/logstore.go",
 		"s.store.Append(batch); err != nil",
 		"${0} && !BUG",
 	},
 
 	// Storage and snapshots.
 	{
-		"wal-not-synced", "broker/wal/commit.go",
+		"wal-not-synced", explorer("TestExplore"), "broker/wal/commit.go",
 		"func (l *Log) sync(f *file) error {",
 		"${0} if BUG { return nil }",
 	},
 	{
-		"wal-file-name-not-synced", "broker/wal/roll.go",
+		"wal-file-name-not-synced", explorer("TestExplore"), "broker/wal/roll.go",
 		"l.fs.SyncDir(l.cfg.Dir)",
 		"func() error { if BUG { return nil }; return ${0} }()",
 	},
 	{
-		"snapshot-name-not-synced", "broker/quorum/snapstore.go",
+		"snapshot-name-not-synced", explorer("TestExplore"), "broker/quorum/snapstore.go",
 		"if err := vfs.WriteFileAtomic(",
 		"write := vfs.WriteFileAtomic; if BUG { write = vfs.WriteFileSynced }; if err := write(",
 	},
 	{
-		"snapshot-omits-producers", "broker/stream/replica.go",
+		"snapshot-omits-producers", explorer("TestExplore"), "broker/stream/replica.go",
 		"return r.producers.snapshot()",
 		"if BUG { return nil }; ${0}",
 	},
 	{
-		"copy-misses-tombstone", "broker/seglog/compactmarks.go",
+		"copy-misses-tombstone", explorer("TestExploreStorage"), "broker/seglog/compactmarks.go",
 		"source.Purged > max(end, m.Cleaned)",
 		"${0} && !BUG",
 	},
 
 	// Clients' guarantees.
 	{
-		"retried-batch-stored-again", "broker/stream/producerwindow.go",
+		"retried-batch-stored-again", explorer("TestExplore"), "broker/stream/producerwindow.go",
 		"case publish.Sequence == p.next:",
 		"case publish.Sequence == p.next, publish.Sequence+1 == p.next && BUG:",
 	},
 	{
-		"kafka-retry-stored-again", "broker/stream/recordsequence.go",
+		"kafka-retry-stored-again", explorer("TestExplore"), "broker/stream/recordsequence.go",
 		"if b.first == first && b.count == count {",
 		"${0} if BUG { return nil, nil }",
 	},
 	{
-		"message-ids-forgotten-early", "broker/stream/messageids.go",
+		"message-ids-forgotten-early", explorer("TestExplore"), "broker/stream/messageids.go",
 		"result := idsResult{offset: tx.Next()}",
 		"if BUG { maxIDs = 2 }; ${0}",
 	},
 	{
-		"failed-record-overtaken", "broker/internal/state/groups/ordered.go",
+		"failed-record-overtaken", explorer("TestExplore"), "broker/internal/state/groups/ordered.go",
 		"if e.key != 0 && e.status != waiting",
 		"${0} && !((e.failures > 0 || e.expiries > 0) && BUG)",
 	},
 	{
-		"cache-accepts-old-version", "broker/internal/state/cache/machine.go",
+		"cache-accepts-old-version", explorer("TestExplore"), "broker/internal/state/cache/machine.go",
 		"versioned && old.Offset != c.operand",
 		"${0} && !(old.Offset > c.operand && BUG)",
 	},
 	{
-		"prefix-misses-equal-key", "broker/stream/keymatch.go",
+		"prefix-misses-equal-key", explorer("TestExplore"), "broker/stream/keymatch.go",
 		"if p.length > len(run.Key)",
 		"${0} || p.length == len(run.Key) && BUG",
 	},

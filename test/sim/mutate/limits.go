@@ -6,6 +6,9 @@ type limit struct {
 	value          int
 }
 
+// limitExplorers must pass with the lower values.
+var limitExplorers = []finder{explorer("TestExplore"), explorer("TestExploreStorage")}
+
 var limits = []limit{
 	{"broker/catalog/catalog.go", "defaultMaxTombstones", 1},
 	{"broker/catalog/state.go", "maxDeletedIncarnations", 2},

@@ -31,8 +31,8 @@ func run(s *search, args []string) (err error) {
 	case slices.Equal(args, []string{"limits"}):
 		check, err = s.passAll, changed.lower(limits)
 	case len(args) > 0 && args[0] == "bugs":
-		names, unknown := selectBugs(args[1:])
-		check, err = func() error { return s.findAll(names) }, errors.Join(unknown, changed.plant(bugs))
+		selected, unknown := selectBugs(args[1:])
+		check, err = func() error { return s.findAll(selected) }, errors.Join(unknown, changed.plant(bugs))
 	default:
 		err = errors.New("usage: mutate [-seed N] [-seeds N] bugs [NAME...] | limits")
 	}
@@ -44,28 +44,29 @@ func run(s *search, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	binary, err := changed.build(ctx, dir)
+	index, err := changed.write(dir)
 	if err != nil {
 		return err
 	}
 	s.out = os.Stdout
-	s.explore = func(bug string, seed uint64) (result, error) { return explore(ctx, binary, bug, seed) }
+	tests := runner{dir: dir, overlay: index, binaries: map[string]string{}}
+	s.run = func(f finder, bug string, seed uint64) (result, error) { return tests.run(ctx, f, bug, seed) }
 	return check()
 }
 
-// selectBugs validates the names of bugs. Without names, it returns all of them.
-func selectBugs(names []string) ([]string, error) {
+// selectBugs returns the named bugs. Without names, it returns all of them.
+func selectBugs(names []string) ([]bug, error) {
 	var all []string
 	for _, b := range bugs {
 		all = append(all, b.name)
 	}
 	if len(names) == 0 {
-		return all, nil
+		return bugs, nil
 	}
 	for _, name := range names {
 		if !slices.Contains(all, name) {
 			return nil, fmt.Errorf("unknown bug %q; the bugs are %v", name, all)
 		}
 	}
-	return names, nil
+	return slices.DeleteFunc(slices.Clone(bugs), func(b bug) bool { return !slices.Contains(names, b.name) }), nil
 }

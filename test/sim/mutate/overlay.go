@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"go/parser"
 	"go/token"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -45,7 +43,7 @@ type overlay struct {
 func (o *overlay) plant(bugs []bug) (err error) {
 	for _, b := range bugs {
 		faulty := strings.ReplaceAll(b.faulty, "BUG", fmt.Sprintf("planted(%q)", b.name))
-		if failed := o.replace(b.file, regexp.QuoteMeta(b.correct), faulty); failed != nil {
+		if failed := errors.Join(o.replace(b.file, regexp.QuoteMeta(b.correct), faulty), b.foundBy.validate(o.root)); failed != nil {
 			err = errors.Join(err, fmt.Errorf("plant %s: %w", b.name, failed))
 		}
 		dir := path.Dir(b.file)
@@ -82,8 +80,8 @@ func (o *overlay) replace(file, pattern, template string) error {
 	return err
 }
 
-// build compiles the explorer with the overlay's files into dir, and returns the binary's path.
-func (o *overlay) build(ctx context.Context, dir string) (string, error) {
+// write stores the files in dir, and returns the path of the index that the go command's -overlay flag takes.
+func (o *overlay) write(dir string) (string, error) {
 	copies := map[string]string{}
 	for file, source := range o.files {
 		copies[file] = filepath.Join(dir, strings.ReplaceAll(file, "/", "-"))
@@ -91,18 +89,10 @@ func (o *overlay) build(ctx context.Context, dir string) (string, error) {
 			return "", err
 		}
 	}
-	index, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "sim.test")
+	index := filepath.Join(dir, "overlay.json")
 	b, err := json.Marshal(map[string]any{"Replace": copies})
 	if err != nil {
 		return "", err
 	}
-	if err := os.WriteFile(index, b, 0o600); err != nil {
-		return "", err
-	}
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", index, "-o", binary, "./test/sim")
-	cmd.Dir = o.root
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("compile the explorer: %w\n%s", err, output)
-	}
-	return binary, nil
+	return index, os.WriteFile(index, b, 0o600)
 }

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -15,8 +12,8 @@ import (
 type search struct {
 	first, count uint64
 	out          io.Writer
-	// explore runs a seed with a bug, or with none if the name is empty.
-	explore func(bug string, seed uint64) (result, error)
+	// run runs a seed with a bug, or with none if the name is empty.
+	run func(f finder, bug string, seed uint64) (result, error)
 }
 
 type result struct {
@@ -24,34 +21,53 @@ type result struct {
 	output string
 }
 
-// findAll requires the explorer to find each of the named bugs. It runs each seed without a bug first, and then with
-// each remaining bug whose code that run has reached.
-func (s *search) findAll(names []string) (failures error) {
+// findAll requires each bug to be found by its finder.
+func (s *search) findAll(bugs []bug) (failures error) {
+	var finders []finder
+	names := map[finder][]string{}
+	for _, b := range bugs {
+		if names[b.foundBy] == nil {
+			finders = append(finders, b.foundBy)
+		}
+		names[b.foundBy] = append(names[b.foundBy], b.name)
+	}
+	for _, f := range finders {
+		seeds := *s
+		if !f.explores {
+			seeds.first, seeds.count = 1, 1
+		}
+		failures = errors.Join(failures, seeds.find(f, names[f]))
+	}
+	return failures
+}
+
+// find runs each seed without a bug first, and then with each remaining bug whose code that run has reached.
+func (s *search) find(f finder, names []string) (failures error) {
 	for seed := s.first; seed-s.first < s.count && len(names) > 0; seed++ {
-		output, err := s.pass(seed)
+		output, err := s.pass(f, seed)
 		if errors.Is(err, errSeedFails) {
 			failures = errors.Join(failures, err)
 			continue
 		}
 		if err == nil {
-			names, err = s.tryBugs(names, seed, output)
+			names, err = s.tryBugs(f, names, seed, output)
 		}
 		if err != nil {
 			return errors.Join(failures, err)
 		}
 	}
 	if len(names) > 0 {
-		return errors.Join(failures, fmt.Errorf("%d seeds from %d did not find %v", s.count, s.first, names))
+		return errors.Join(failures, fmt.Errorf("%s: %d seeds from %d did not find %v", f.test, s.count, s.first, names))
 	}
 	return failures
 }
 
 // tryBugs returns the bugs that a seed does not find. control is the seed's output without a bug.
-func (s *search) tryBugs(names []string, seed uint64, control string) (missed []string, err error) {
+func (s *search) tryBugs(f finder, names []string, seed uint64, control string) (missed []string, err error) {
 	for _, name := range names {
 		var r result
 		if strings.Contains(control, reachedPrefix+name+"\n") {
-			if r, err = s.explore(name, seed); err != nil {
+			if r, err = s.run(f, name, seed); err != nil {
 				return nil, err
 			}
 		}
@@ -67,9 +83,11 @@ func (s *search) tryBugs(names []string, seed uint64, control string) (missed []
 // passAll requires every seed to pass without a bug.
 func (s *search) passAll() (failures error) {
 	for i := range s.count {
-		_, err := s.pass(s.first + i)
-		if failures = errors.Join(failures, err); err != nil && !errors.Is(err, errSeedFails) {
-			break
+		for _, f := range limitExplorers {
+			_, err := s.pass(f, s.first+i)
+			if failures = errors.Join(failures, err); err != nil && !errors.Is(err, errSeedFails) {
+				return failures
+			}
 		}
 	}
 	return failures
@@ -78,31 +96,20 @@ func (s *search) passAll() (failures error) {
 var errSeedFails = errors.New("fails without a planted bug")
 
 // pass runs a seed without a bug, and returns its output.
-func (s *search) pass(seed uint64) (string, error) {
-	r, err := s.explore("", seed)
+func (s *search) pass(f finder, seed uint64) (string, error) {
+	r, err := s.run(f, "", seed)
 	if err != nil {
 		return "", err
 	}
 	if r.failed {
-		fmt.Fprintf(s.out, "seed %d fails: %s\n%s", seed, cause(r.output), r.output)
-		return "", fmt.Errorf("seed %d %w", seed, errSeedFails)
+		fmt.Fprintf(s.out, "%s: seed %d fails: %s\n%s", f.test, seed, cause(r.output), r.output)
+		return "", fmt.Errorf("%s: seed %d %w", f.test, seed, errSeedFails)
 	}
-	fmt.Fprintf(s.out, "seed %d passes\n", seed)
+	if !strings.Contains(r.output, "--- PASS: "+f.test+" (") {
+		return "", fmt.Errorf("%s is skipped or matches no test in %s:\n%s", f.test, f.dir, r.output)
+	}
+	fmt.Fprintf(s.out, "%s: seed %d passes\n", f.test, seed)
 	return r.output, nil
-}
-
-// explore runs a seed in a process of its own, because a bug may cause a panic.
-func explore(ctx context.Context, binary, bug string, seed uint64) (result, error) {
-	cmd := exec.CommandContext(ctx, binary, "-test.run=^TestExplore(Storage)?$", "-test.timeout=10m")
-	cmd.Env = append(cmd.Environ(), bugVariable+"="+bug, fmt.Sprint("FELIX_SEED=", seed), "SIM_SEEDS=1", "TMPDIR="+filepath.Dir(binary))
-	output, err := cmd.CombinedOutput()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
-		return result{failed: true, output: string(output)}, nil
-	}
-	if err != nil {
-		return result{}, fmt.Errorf("run seed %d: %w", seed, err)
-	}
-	return result{output: string(output)}, nil
 }
 
 // failureMessage matches a panic, or a message of the test other than a step of the schedule, a group's status or FELIX_SEED.
