@@ -36,7 +36,7 @@ type backups struct {
 // startBackups does nothing in two thirds of the runs. It changes no other draw.
 func startBackups(r *run, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 40))
-	if rng.IntN(3) > 0 || slices.Contains(failedSeeds, seed) || r.memoryLimit > 0 {
+	if rng.IntN(3) > 0 || r.memoryLimit > 0 {
 		return
 	}
 	r.drawFrom(rng, func() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -32,7 +31,7 @@ type clocks struct {
 // startClocks returns nil for half of the seeds.
 func startClocks(r *run, seed uint64) *clocks {
 	k := &clocks{r: r, rand: rand.New(rand.NewPCG(seed, 1))}
-	if k.rand.IntN(2) == 0 || slices.Contains(seedsWithoutWrongClocks, seed) {
+	if k.rand.IntN(2) == 0 {
 		return nil
 	}
 	w, name := r.load, adminName("expiring").CacheName()

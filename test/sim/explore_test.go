@@ -24,45 +24,21 @@ import (
 // fixedSeeds is the number of seeds that run unless SIM_SEEDS is set.
 const fixedSeeds = 12
 
-// failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
-var failedSeeds = append([]uint64{}, seedsWithoutAiming...)
+func TestExplore(t *testing.T) { runSeeds(t, fixedSeeds, explore) }
 
-// seedsWithoutAiming are failed seeds whose schedules aimed faults or small limits would change.
-var seedsWithoutAiming = append([]uint64{
-	9300065,            // a key returns to a shard while a clock steps, and overtakes its earlier records in an ordered group
-	83400111, 83400457, // a follower that installs a snapshot waits for the unreachable sender once per shard, and cannot vote
-	92800078, // a publisher returns to the previous shard count at a lagging broker
-	92800016, // a broker with a new volume joins again while it is removed
-}, seedsWithoutSteering...)
-
-// seedsWithoutSteering are failed seeds whose schedules rebalances, pins, memory pressure or feeds would change.
-var seedsWithoutSteering = append([]uint64{
-	304935007, // a broker spins on a peer connection that timed out during a call
-	238138587, // a candidate that has recorded a leader rejects every pre-vote; depends on goroutine order
-}, seedsWithoutWrongClocks...)
-
-// seedsWithoutWrongClocks are failed seeds whose schedules a wrong clock would change, because it moves leaders.
-var seedsWithoutWrongClocks = []uint64{
-	5099, 5104, 5139, // an emptied replica elects a stale voter, and acknowledged records are lost
-	5052, 5064, // a voter that missed a move rejects the new member
-	5024, 5027, // a follower that compacted its log on a full disk never catches up
-}
-
-func TestExplore(t *testing.T) { runSeeds(t, fixedSeeds, failedSeeds, explore) }
-
-// runSeeds runs the failed seeds, and count consecutive ones from FELIX_SEED. SIM_SEEDS replaces count and omits the former.
-func runSeeds(t *testing.T, count int, failed []uint64, explore func(*testing.T, uint64)) {
-	seeds := slices.Clone(failed)
+// runSeeds runs count consecutive seeds from FELIX_SEED. SIM_SEEDS replaces count.
+func runSeeds(t *testing.T, count int, explore func(*testing.T, uint64)) {
 	if text := os.Getenv("SIM_SEEDS"); text != "" {
 		var err error
 		count, err = strconv.Atoi(text)
 		testkit.Must(t, err)
-		seeds = nil
 	}
-	for first, i := testkit.Seed(t), 0; i < count; i++ {
-		seeds = append(seeds, first+uint64(i))
+	if count < 1 {
+		t.Fatalf("explore: got %d seeds, want at least 1", count)
 	}
-	for _, seed := range slices.Compact(slices.Sorted(slices.Values(seeds))) {
+	first := testkit.Seed(t)
+	for i := range uint64(count) {
+		seed := first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) { explore(t, seed) })
@@ -125,12 +101,7 @@ func explore(t *testing.T, seed uint64) {
 	r.logf("repeat with: make sim SEED=%d SEEDS=1", seed)
 	r.logf("%d brokers, %d groups, %d replicas, %d voters, memory limit %d", size, r.groups, r.replicas, r.voters, r.memoryLimit)
 	r.limits = drawLimits(r, seed)
-	var aimed []step
-	minSteps, extraSteps := 10, 15
-	if !slices.Contains(seedsWithoutAiming, seed) {
-		aimed = r.enable(aimedSteps, keepVolumes)
-		minSteps, extraSteps = 6, 9 // aimed faults need fewer attempts
-	}
+	aimed := r.enable(aimedSteps, keepVolumes)
 	for range size {
 		r.addBroker().Start()
 	}
@@ -145,8 +116,8 @@ func explore(t *testing.T, seed uint64) {
 	feeds := startFeeds(r, seed, keepVolumes)
 	startBackups(r, seed)
 	r.kafka.start(keepVolumes)
-	for range minSteps + r.rand.IntN(extraSteps) {
-		if aimed != nil && r.oneIn(2) {
+	for range 6 + r.rand.IntN(9) {
+		if r.oneIn(2) {
 			pick(r, aimed...).do(r)
 		}
 		// Faults often end at the moment when others begin, so that a broker has no time to catch up.

@@ -54,7 +54,7 @@ func parseFeedRecord(payload []byte) (f feedRecord, err error) {
 // startFeeds returns nil in half of the runs. It changes no other draw.
 func startFeeds(r *run, seed uint64, durable bool) *feeds {
 	f := &feeds{r: r, rand: rand.New(rand.NewPCG(seed, 6)), shards: 1, acked: map[string]int{}}
-	if f.rand.IntN(2) == 0 || slices.Contains(seedsWithoutSteering, seed) {
+	if f.rand.IntN(2) == 0 {
 		return nil
 	}
 	r.drawFrom(f.rand, func() {

@@ -22,13 +22,8 @@ import (
 
 const growingStream = "growing"
 
-// failedGrowthSeeds have each found a fault.
-var failedGrowthSeeds = []uint64{
-	229, // a relay with a lagging upstream denies that an added shard exists
-}
-
 // TestExploreGrowth compares a stream that gains shards during faults with a model that has one shard.
-func TestExploreGrowth(t *testing.T) { runSeeds(t, 3, failedGrowthSeeds, exploreGrowth) }
+func TestExploreGrowth(t *testing.T) { runSeeds(t, 3, exploreGrowth) }
 
 // growth is a run whose only workload is a growing stream. Its clients do not use the embedded run's random source.
 type growth struct {

@@ -34,8 +34,6 @@ const (
 type kafkaClients struct {
 	r    *run
 	rand *rand.Rand
-	// losesResponses makes the producers ignore some acknowledgements, and so repeat batches that are stored.
-	losesResponses bool
 
 	mu         sync.Mutex
 	addrs      []string // of the relay and the brokers that have not been removed
@@ -49,8 +47,8 @@ type kafkaClients struct {
 
 // drawKafka returns nil in two thirds of the runs. It changes no other draw.
 func drawKafka(r *run, seed uint64) *kafkaClients {
-	k := &kafkaClients{r: r, rand: rand.New(rand.NewPCG(seed, 7)), crashes: true, losesResponses: !slices.Contains(seedsWithoutAiming, seed)}
-	if k.rand.IntN(3) != 0 || slices.Contains(seedsWithoutSteering, seed) {
+	k := &kafkaClients{r: r, rand: rand.New(rand.NewPCG(seed, 7)), crashes: true}
+	if k.rand.IntN(3) != 0 {
 		return nil
 	}
 	return k
@@ -155,7 +153,7 @@ func (k *kafkaClients) startProducer(p kafkatest.Partition) {
 			pending = append(pending, b)
 		}
 		offsets, err := c.Produce(ctx, p, pending...)
-		if k.losesResponses && rng.IntN(8) == 0 {
+		if rng.IntN(8) == 0 { // ignore some acknowledgements, and so repeat batches that are stored
 			offsets = offsets[:len(offsets)/2]
 		}
 		k.mu.Lock()

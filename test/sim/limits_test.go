@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math/rand/v2"
-	"slices"
 
 	"felix.dev/felix/broker"
 )
@@ -25,7 +24,7 @@ var smallLimits = []func(*broker.Config){
 // drawLimits returns half of smallLimits for a third of the seeds. It changes no other draw.
 func drawLimits(r *run, seed uint64) (limits []func(*broker.Config)) {
 	rng := rand.New(rand.NewPCG(seed, 20))
-	if rng.IntN(3) > 0 || slices.Contains(seedsWithoutAiming, seed) {
+	if rng.IntN(3) > 0 {
 		return nil
 	}
 	chosen := rng.Perm(len(smallLimits))[:len(smallLimits)/2]

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -21,7 +20,7 @@ const bulkyCache = "bulky"
 
 // drawMemoryLimit returns the brokers' memory limit, or 0 for the default. It changes no other draw.
 func drawMemoryLimit(seed uint64) int64 {
-	if rand.New(rand.NewPCG(seed, 4)).IntN(4) > 0 || slices.Contains(seedsWithoutSteering, seed) {
+	if rand.New(rand.NewPCG(seed, 4)).IntN(4) > 0 {
 		return 0
 	}
 	return smallMemory

@@ -19,10 +19,10 @@ type steering struct {
 	steps []func(*steering, *admin.ClusterStatus)
 }
 
-// newSteering returns nil for a quarter of the seeds, and for the failed seeds that predate it.
+// newSteering returns nil for a quarter of the seeds.
 func newSteering(r *run, seed uint64) *steering {
 	k := &steering{r: r, rand: rand.New(rand.NewPCG(seed, 3))}
-	if k.rand.IntN(4) == 0 || slices.Contains(seedsWithoutSteering, seed) {
+	if k.rand.IntN(4) == 0 {
 		return nil
 	}
 	for len(k.steps) == 0 {

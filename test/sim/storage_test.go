@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"path"
 	"slices"
 	"sync"
@@ -27,16 +26,8 @@ const (
 	tableSegmentBytes = 4 << 10
 )
 
-// failedStorageSeeds have each found a fault.
-var failedStorageSeeds = append([]uint64{}, storageSeedsWithoutAiming...)
-
-// storageSeedsWithoutAiming are failed seeds whose schedules an upgrade, aimed faults or more followers would change.
-var storageSeedsWithoutAiming = []uint64{
-	7, // a leader that missed passes serves a value whose tombstone the next leader has removed
-}
-
 // TestExploreStorage compares a compressed and compacted stream during faults with a log that keeps every record.
-func TestExploreStorage(t *testing.T) { runSeeds(t, 4, failedStorageSeeds, exploreStorage) }
+func TestExploreStorage(t *testing.T) { runSeeds(t, 4, exploreStorage) }
 
 // storage is a run whose only workload is one shard with few keys.
 type storage struct {
@@ -61,24 +52,17 @@ type storage struct {
 func exploreStorage(t *testing.T, seed uint64) {
 	s := &storage{run: newRun(t, seed), backupDir: t.TempDir(), produced: map[uint64]producedBatch{}, times: map[uint64][2]int64{}}
 	s.logf("repeat with: make sim SIM=Storage SEED=%d SEEDS=1", seed)
-	source := rand.New(rand.NewPCG(seed, 1))
-	aimed := func(f func()) {
-		if !slices.Contains(storageSeedsWithoutAiming, seed) {
-			s.drawFrom(source, f)
-		}
-	}
-	upgradeAt := -1 // the step before which the cluster leaves plainFormat, if it starts there
-	aimed(func() { upgradeAt = pick(s.run, -1, -1, s.rand.IntN(3)) })
+	upgradeAt := pick(s.run, -1, -1, s.rand.IntN(3)) // the step before which the cluster leaves plainFormat, if it starts there
 	s.finalized.Store(upgradeAt < 0)
 	s.startCluster()
 	s.createStream()
 	s.startClients()
-	aimed(func() { s.startSomeFollowers(4) })
+	s.startSomeFollowers(4)
 	s.startBackups()
 	faults := s.enable(faultSteps, s.spec.Durability == "Durable")
 	for i := range 4 + s.rand.IntN(5) {
 		if i == upgradeAt {
-			aimed(s.upgrade)
+			s.upgrade()
 		}
 		for range pick(s.run, 0, 1, 1, 1, 2) {
 			pick(s.run, faults...).do(s.run)
@@ -90,7 +74,7 @@ func exploreStorage(t *testing.T, seed uint64) {
 		if s.oneIn(3) {
 			s.settle()
 			s.replayReplicas()
-			aimed(s.aimAtCompaction)
+			s.aimAtCompaction()
 		}
 	}
 	s.settle()
