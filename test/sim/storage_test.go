@@ -60,7 +60,7 @@ func exploreStorage(t *testing.T, seed uint64) {
 	s.startSomeFollowers(4)
 	s.startBackups()
 	faults := s.enable(faultSteps, s.spec.Durability == "Durable")
-	for i := range 4 + s.rand.IntN(5) {
+	for i := range 4 + s.rand.IntN(4) {
 		if i == upgradeAt {
 			s.upgrade()
 		}
@@ -74,11 +74,12 @@ func exploreStorage(t *testing.T, seed uint64) {
 		if s.oneIn(3) {
 			s.settle()
 			s.replayReplicas()
-			s.aimAtCompaction()
+			s.aimAtCompaction(pick(s.run, s.strikeReplacement, s.strikeReplacement, s.outlastTombstones))
 		}
 	}
 	s.settle()
 	s.clocks.correct()
+	s.aimAtCompaction(s.inspectReplacement)
 	s.stopWriters()
 	s.replayReplicas()
 	s.awaitFollowers()

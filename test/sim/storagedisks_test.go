@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	brokerstream "felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -19,11 +20,13 @@ type storedLog struct {
 	files              []string
 }
 
-// scan reads a broker's log from its disk, and keeps the records for checkReplays. Unlike a client, it reaches replicas
+func currentImage(n *simcluster.Node) *faultfs.FS { return n.Disk().Clone(0) }
+
+// scan reads a broker's log from a disk image, and keeps the records for checkReplays. Unlike a client, it reaches replicas
 // that cannot become the leader, and knows the compaction point of what it reads.
-func (s *storage) scan(n *simcluster.Node) (log storedLog, err error) {
+func (s *storage) scan(n *simcluster.Node, image func(*simcluster.Node) *faultfs.FS) (log storedLog, err error) {
 	acknowledged := s.acknowledgedEnd() // a Durable shard can lose later records
-	disk := n.Disk().Clone(0)
+	disk := image(n)
 	var updates []update
 	log.Report, err = seglog.ScanStored(disk, s.shardDir, nil, func(stored seglog.Record) error {
 		if stored.Kind != seglog.KindEvents {
@@ -70,7 +73,7 @@ func (s *storage) scanReplicas() (logs []storedLog) {
 		shard, err := s.shard(ctx)
 		logs = make([]storedLog, len(shard.Replicas))
 		for i := 0; err == nil && i < len(logs); i++ {
-			logs[i], err = s.scan(s.c.Node(shard.Replicas[i]))
+			logs[i], err = s.scan(s.c.Node(shard.Replicas[i]), currentImage)
 		}
 		return err
 	})

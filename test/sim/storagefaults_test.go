@@ -30,7 +30,7 @@ var replacementSteps = []struct {
 }
 
 // aimAtCompaction applies a fault that a random schedule would rarely produce. The brokers must be in sync.
-func (s *storage) aimAtCompaction() {
+func (s *storage) aimAtCompaction(fault func(*simcluster.Node)) {
 	if !s.model.compacts || !s.finalized.Load() {
 		return
 	}
@@ -40,36 +40,63 @@ func (s *storage) aimAtCompaction() {
 		replicas = shard.Replicas
 		return err
 	})
-	pick(s.run, s.strikeReplacement, s.strikeReplacement, s.outlastTombstones)(s.c.Node(pick(s.run, replicas...)))
+	fault(s.c.Node(pick(s.run, replicas...)))
 }
 
-// strikeReplacement cuts a replica's power immediately before one of the replacement steps.
-func (s *storage) strikeReplacement(n *simcluster.Node) {
-	last, restart := s.rand.IntN(len(replacementSteps)), s.oneIn(2)
-	var reached <-chan string
+// stepReplacement holds a replica before each of the steps in turn and calls visit, until that returns false.
+func (s *storage) stepReplacement(n *simcluster.Node, visit func(step int) bool) {
+	reached, release := make([]<-chan string, len(replacementSteps)), make([]func(), len(replacementSteps))
 	next := 0 // guarded by the disk's mutex
-	for i, step := range replacementSteps[:last+1] {
-		entered, release := n.Disk().Hold(step.op, func(path string) bool {
+	for i, step := range replacementSteps {
+		reached[i], release[i] = n.Disk().Hold(step.op, func(path string) bool {
 			if i != next || !strings.HasPrefix(path, s.shardDir) || !strings.HasSuffix(path, step.suffix) {
 				return false
 			}
 			next++
-			return i == last
+			return true
 		})
-		defer release()
-		reached = entered
+		defer release[i]()
 	}
-	select {
-	case <-reached:
-	case <-time.After(2 * aimLimit):
-		return
+	timeout := time.After(2 * aimLimit)
+	for i := range replacementSteps {
+		select {
+		case <-reached[i]:
+		case <-timeout:
+			return
+		}
+		if !visit(i) {
+			return
+		}
+		release[i]()
 	}
-	s.logf("strike before %s can %s", n.Name, replacementSteps[last].what)
-	s.applyFault("power off", n, powerOff)
-	_, err := s.scan(n) // the next pass could hide a revived value
-	if testkit.Must(s.t, err); restart {
-		s.heal(0)
+}
+
+// checkCrashImage checks what a power loss would leave now. After a real one, a repair or the next pass could hide the damage.
+func (s *storage) checkCrashImage(n *simcluster.Node, step int) {
+	log, err := s.scan(n, (*simcluster.Node).SnapshotVolume)
+	if testkit.Must(s.t, err); log.Problem != nil && log.Problem.Offset < log.Compaction.Point {
+		s.t.Fatalf("power loss before %s can %s: got %+v, want an intact log below offset %d", n.Name, replacementSteps[step].what, log.Problem, log.Compaction.Point)
 	}
+}
+
+// inspectReplacement checks the crash image before every replacement step.
+func (s *storage) inspectReplacement(n *simcluster.Node) {
+	s.stepReplacement(n, func(step int) bool {
+		s.checkCrashImage(n, step)
+		return true
+	})
+}
+
+// strikeReplacement is like inspectReplacement, but cuts the replica's power before one of the steps.
+func (s *storage) strikeReplacement(n *simcluster.Node) {
+	last, restart := s.rand.IntN(len(replacementSteps)), s.oneIn(2)
+	s.stepReplacement(n, func(step int) bool {
+		if s.checkCrashImage(n, step); step == last {
+			s.logf("strike before %s can %s", n.Name, replacementSteps[step].what)
+			s.hit(n, "power off", restart)
+		}
+		return step < last
+	})
 }
 
 // outlastTombstones keeps a replica away until the others have removed tombstones that it never received.
