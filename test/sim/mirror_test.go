@@ -60,14 +60,24 @@ func exploreMirror(t *testing.T, seed uint64) {
 	m.startClients(m.sites...)
 	m.pause(2 * time.Second)
 	m.startProcesses()
-	for round := range 2 {
-		m.disturb()
-		if m.oneIn(2 + round) {
+	// A run has time for one of these, so consecutive seeds take turns.
+	disasters := []func(){
+		m.changeHistory, m.forcePromotion, m.rollBackSource,
+		m.changeHistory, m.forceInterruptedPromotion, m.rollBackSource,
+		m.changeHistory, m.forcePromotion, m.recoverStandby,
+	}
+	for _, round := range m.rand.Perm(2) {
+		if round == 0 {
+			m.disturb()
 			m.finishClients()
-			pick(m.run, m.forcePromotion, m.forcePromotion, m.forceInterruptedPromotion, m.recoverStandby,
-				m.changeHistory, m.changeHistory, m.changeHistory, m.changeHistory)()
+			disasters[seed%uint64(len(disasters))]()
 			m.startClients(m.sites...)
 			continue
+		}
+		if m.oneIn(3) {
+			m.disturb()
+		} else {
+			m.buildBacklog()
 		}
 		for range pick(m.run, 1, 1, 2) {
 			m.switchSites()

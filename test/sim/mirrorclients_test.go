@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,6 +26,8 @@ type mirrorClients struct {
 	tasks   *tasks
 	targets []*site // of writers and groups
 	native  map[*site]*client.Client
+
+	repeating atomic.Bool // whether the Kafka producers ignore all acknowledgements
 
 	// These fields are guarded by mu.
 	follows   [][]*replay      // by shard
@@ -168,6 +171,9 @@ func (c *mirrorClients) startProducer(shard uint32) {
 		if err != nil {
 			clients[s].Close()
 			return 0, err
+		}
+		if c.repeating.Load() {
+			return 0, errors.New("the acknowledgement was ignored")
 		}
 		return uint64(offsets[0]), nil
 	})

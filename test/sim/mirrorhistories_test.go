@@ -23,12 +23,15 @@ type historyChange struct {
 	reusesOffsets  bool
 }
 
-// changeHistory requires the mirror to stop with its records intact, unless the standby is also a prefix of the new history.
+// rollBackSource is the only change that the standby must detect by comparing records.
+func (m *mirrored) rollBackSource() {
+	m.applyChange(historyChange{what: "roll back all volumes", prepare: m.prepareRollback, reusesOffsets: true})
+}
+
 func (m *mirrored) changeHistory() {
 	changes := []historyChange{
 		{what: "recreate the stream", prepare: m.prepareRecreation, newIncarnation: true},
 		{what: "restore the stream", prepare: m.prepareRestore, newIncarnation: true},
-		{what: "roll back all volumes", prepare: m.prepareRollback, reusesOffsets: true},
 		{what: "trim all records", prepare: func() func() { return m.trimAll }},
 	}
 	if m.spec.Durability == "Quorum" && len(m.primary.brokers) == m.replicas {
@@ -37,12 +40,16 @@ func (m *mirrored) changeHistory() {
 	if m.spec.Compaction.Enabled {
 		changes = append(changes, historyChange{what: "remove the tombstones", prepare: func() func() { return m.removeTombstones }})
 	}
-	change, standby := pick(m.run, changes...), m.primary.other
-	apply := change.prepare()
+	m.applyChange(pick(m.run, changes...))
+}
+
+// applyChange requires the mirror to stop with its records intact, unless the standby is also a prefix of the new history.
+func (m *mirrored) applyChange(change historyChange) {
+	standby, apply := m.primary.other, change.prepare()
 	m.keyless = change.reusesOffsets // only a record that both sites retain can reveal a rollback
 	m.startClients(m.primary)
-	m.pause(pick(m.run, time.Millisecond, 3*time.Second, 3*time.Second))
-	m.setLink(pick(m.run, linkUp, linkDown, linkDown))
+	m.pause(pick(m.run, time.Millisecond, 2*time.Second, 2*time.Second, 3*time.Second))
+	m.setLink(pick(m.run, linkUp, linkDown, linkDown, linkDown))
 	m.pause(2 * time.Second)
 	m.clients.stop()
 	old, before := m.history, m.readSite(standby)
@@ -51,6 +58,9 @@ func (m *mirrored) changeHistory() {
 	apply()
 	m.branch(m.readSite(m.primary), change.reusesOffsets)
 	m.writeUnobserved()
+	if change.reusesOffsets && m.link.is(linkDown) && logEnd(m.history.shards[0].log) <= before[0].end {
+		m.writeUnobserved() // a shorter log would reveal the rollback without a comparison
+	}
 	m.keyless = false
 	m.setLink(linkUp)
 	var status mirrorstatus.Stream

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ const (
 	linkUp    linkState = "up"
 	linkLossy linkState = "lossy"
 	linkDown  linkState = "down"
+	// linkCongested holds back the imports of records, so that groups and settings overtake them.
+	linkCongested linkState = "congested"
 )
 
 // fate is what the link does to a request.
@@ -67,10 +70,10 @@ func (m *mirrored) setLink(state linkState) {
 	m.link.state = state
 }
 
-func (l *mirrorLink) isDown() bool {
+func (l *mirrorLink) is(state linkState) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state == linkDown
+	return l.state == state
 }
 
 func (l *mirrorLink) draw(to *site, interrupted bool) (_ fate, addr string, lateness time.Duration) {
@@ -105,6 +108,11 @@ func (e linkEnd) RoundTrip(req *http.Request) (*http.Response, error) {
 		body, _ = io.ReadAll(req.Body) // it is in memory
 		req.Body.Close()
 	}
+	for len(body) > 0 && strings.HasSuffix(req.URL.Path, "/log") && e.is(linkCongested) {
+		if err := sleep.For(req.Context(), retryPause); err != nil {
+			return nil, errors.Join(err, errLink)
+		}
+	}
 	interrupted := e.crash != nil && req.Method != http.MethodGet && e.crash.remaining.Add(-1) == 0
 	if interrupted {
 		defer e.crash.cancel()
@@ -127,7 +135,7 @@ func (e linkEnd) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, errors.Join(err, errLink)
 	}
 	response, err := e.transports[e.to].RoundTrip(out)
-	if err == nil && (interrupted || f == responseLost || e.isDown() || f == responseLate && sleep.For(ctx, lateness) != nil) {
+	if err == nil && (interrupted || f == responseLost || e.is(linkDown) || f == responseLate && sleep.For(ctx, lateness) != nil) {
 		response.Body.Close()
 		return nil, errLink
 	}

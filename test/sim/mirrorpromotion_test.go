@@ -69,6 +69,18 @@ func (m *mirrored) setRoles(primary *site, switching bool) {
 	m.roles = roles{primary: primary, turn: m.turn + 1, switching: switching}
 }
 
+// buildBacklog lets groups and compaction overtake the standby's log. Each Kafka producer then repeats one batch until
+// after the next promotion, although the standby can receive that batch without its sequence.
+func (m *mirrored) buildBacklog() {
+	m.pause(time.Second)
+	m.setLink(linkCongested)
+	m.pause(2 * time.Second)
+	m.clients.repeating.Store(m.spec.Compaction.Enabled)
+	m.pause(4 * time.Second)
+	m.injectFault()
+	m.changeEitherSite()
+}
+
 // switchSites is a planned promotion, during which the clients continue.
 func (m *mirrored) switchSites() {
 	if m.setLink(pick(m.run, linkUp, linkUp, linkLossy)); m.oneIn(2) {
@@ -77,6 +89,7 @@ func (m *mirrored) switchSites() {
 	m.setRoles(m.primary, true)
 	m.complete(promoteCommand, m.primary.other, m.changeEitherSite)
 	m.setRoles(m.primary.other, false)
+	m.clients.repeating.Store(false)
 	m.pause(pick(m.run, time.Millisecond, 2*time.Second))
 }
 
