@@ -25,13 +25,25 @@
 // groups and message IDs must behave as on a stream with one shard. See package keymodel.
 //
 // TestExploreStorage compares every kind of reader, each replica's disk and a restore with a log that keeps every record.
-// It cuts the power between the steps of a segment's replacement, and keeps replicas away beyond the tombstone lifetime.
+// It checks what a power loss would leave before each step of a segment's replacement, and cuts the power before some.
+// It also keeps replicas away beyond the tombstone lifetime.
 // A third of its runs start at format version 7 and finalize during a fault. See tableModel.
 //
 // TestExploreMirror runs two clusters, with mirror processes in both directions on a link that loses and delays requests.
 // Clients write to both. Each copy must be a prefix of one history, with no group beyond its end, and at most one may
 // accept writes. Promotions and resyncs are interrupted at successive requests. Sources are also recreated, restored,
-// rolled back, recovered, and trimmed or compacted beyond the standby. See mirrorHistory.
+// rolled back, recovered, and trimmed or compacted beyond the standby. Before many promotions, groups and compaction
+// overtake the standby's log. See mirrorHistory.
+//
+// TestExploreReads keeps one broker behind, as a slow or isolated follower or as a leader that does not notice its
+// replacement. After each acknowledged write, it sends every kind of read in createRegisters to every broker. A read
+// must reflect the write or fail, and must not deny that the offset, key or shard exists. Subscribers must leave an
+// isolated follower. A replaced leader may still serve older records, and start a subscription at its own latest offset.
+//
+// TestExploreZones runs TestExplore, TestExploreReads, TestExploreGrowth and TestExploreStorage in turn, with followers
+// that serve subscribers.
+//
+// `make sim-bugs` plants bugs that each explorer must find. See the command in directory mutate.
 //
 // # Failure limits
 //

@@ -90,4 +90,89 @@ var bugs = []bug{
 		"if p.length > len(run.Key)",
 		"${0} || p.length == len(run.Key) && BUG",
 	},
+
+	// Fresh reads.
+	{
+		"leader-not-confirmed", explorer("TestExploreReads"), "broker/quorum/confirm.go",
+		"func (g *Group) ConfirmLeader(ctx context.Context, term uint64) error {",
+		"${0} if BUG { return nil }",
+	},
+	{
+		"catalog-not-confirmed", explorer("TestExploreReads"), "broker/cluster/admit.go",
+		"err := c.meta.Load().ConfirmLeader(ctx, term);",
+		"BUG { return nil } else if ${0}",
+	},
+	{
+		"time-search-not-confirmed", explorer("TestExploreReads"), "broker/internal/service/read.go",
+		"if err == nil && !found",
+		"${0} && !BUG",
+	},
+
+	// Follower reads.
+	{
+		"follower-admits-early", explorer("TestExploreZones"), "broker/internal/lifecycle/followers/service.go",
+		"g.State().Applied < index",
+		"${0} && !BUG",
+	},
+	{
+		"isolated-follower-serves", explorer("TestExploreZones"), "broker/internal/lifecycle/followers/monitor.go",
+		"return matched > voters/2",
+		"${0} || matched == voters/2 && BUG",
+	},
+	{
+		"follower-keeps-old-ring", explorer("TestExploreZones"), "broker/stream/following.go",
+		"if !fills && r.follower.ringInUse",
+		"${0} && !BUG",
+	},
+
+	// Added shards.
+	{
+		"sealed-shard-accepts-write", explorer("TestExploreGrowth"), "broker/stream/epoch.go",
+		"if epoch != 0 && epoch <= sealed",
+		"${0} && !(epoch == sealed && BUG)",
+	},
+	{
+		"moved-message-id-forgotten", explorer("TestExploreGrowth"), "broker/stream/earlierids.go",
+		"ok && len(oldest.key) == 8",
+		"${0} && !BUG",
+	},
+	{
+		"moved-key-released-early", explorer("TestExploreGrowth"), "broker/internal/state/groups/movedkeys.go",
+		"c.others.Heads[a.key].Shards() >= a.shards",
+		"(${0} || BUG)",
+	},
+
+	// Compaction.
+	{
+		"replacement-not-synced", explorer("TestExploreStorage"), "broker/seglog/compactreplace.go",
+		"errors.Join(err, w.file.Datasync(),",
+		"errors.Join(err, func() error { if BUG { return nil }; return w.file.Datasync() }(),",
+	},
+	{
+		"merged-segment-returns", explorer("TestExploreStorage"), "broker/seglog/compactreplace.go",
+		"if base < h.covers",
+		"${0} && !BUG",
+	},
+	{
+		"slow-reader-misses-deletion", explorer("TestExploreStorage"), "broker/stream/horizon.go",
+		"h.Misses(position, s.Purged())",
+		"${0} && !BUG",
+	},
+
+	// Mirrors.
+	{
+		"promotion-omits-producers", explorer("TestExploreMirror"), "cmd/felix/internal/mirror/state.go",
+		"for page := []byte(nil); ; {",
+		"if scope == admin.ScopeProducers && BUG { return nil }; ${0}",
+	},
+	{
+		"standby-position-beyond-end", explorer("TestExploreMirror"), "broker/internal/lifecycle/statecopy/standby.go",
+		"p.clamp(view.Next)",
+		"if p.all || !BUG { ${0} }",
+	},
+	{
+		"standby-ignores-divergence", explorer("TestExploreMirror"), "broker/internal/ops/adminapi/overlap.go",
+		"if !same ||",
+		"if !same && !BUG ||",
+	},
 }

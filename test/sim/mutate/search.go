@@ -113,7 +113,8 @@ func (s *search) pass(f finder, seed uint64) (string, error) {
 }
 
 // failureMessage matches a panic, or a message of the test other than a step of the schedule, a group's status or FELIX_SEED.
-var failureMessage = regexp.MustCompile(`(?m)^(panic: .*| +\w+\.go:\d+: [^\d{F](.*:\n)?.*)`)
+// An error that begins with a time, as steps do, is recognized by its "want".
+var failureMessage = regexp.MustCompile(`(?m)^(panic: .*| +\w+\.go:\d+: (.*\bwant |[^\d{F](.*:\n)?).*)`)
 
 // cause returns the first error in a failed seed's output.
 func cause(failure string) string {
