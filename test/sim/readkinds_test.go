@@ -30,7 +30,7 @@ type readKind func(ctx context.Context, c *contact, written uint64) (uint64, err
 var readPartition = kafkatest.Partition{Topic: "s"}
 
 func (f *freshness) createRegisters() {
-	f.registers = []*register{f.logEnd(), f.trimLimit(), f.commitVersion(), f.shardCount(), f.kafkaPosition(), f.groupPolicy()}
+	f.registers = []*register{f.logEnd(), f.trimLimit(), f.commitVersion(), f.shardCount(), f.kafkaPosition()}
 	f.registers = append(f.registers, f.cacheRegisters()...)
 }
 
@@ -98,6 +98,10 @@ func (f *freshness) logEnd() *register {
 			"search by time": func(ctx context.Context, c *contact, _ uint64) (uint64, error) {
 				offset, found, err := c.OffsetForTime(ctx, s, 0, f.began)
 				return unlessDenied(offset+1, err, err == nil && !found)
+			},
+			"group's description": func(ctx context.Context, c *contact, _ uint64) (uint64, error) {
+				info, err := c.Group(s, "workers").Describe(ctx, 0)
+				return info.Tail, err
 			},
 			"mirror's read": func(ctx context.Context, c *contact, end uint64) (uint64, error) {
 				page, err := c.node.Admin().ReadLog(ctx, forMirror, end)
@@ -173,21 +177,6 @@ func (f *freshness) kafkaPosition() *register {
 		reads: map[string]readKind{"OffsetFetch": f.overKafka(func(ctx context.Context, m *kafkatest.Member, _ int64) (int64, error) {
 			return m.Committed(ctx, readPartition)
 		})},
-	}
-}
-
-func (f *freshness) groupPolicy() *register {
-	const attempts = 1000
-	return &register{
-		name: "a group's attempt limit",
-		write: func(ctx context.Context, c *contact) (uint64, error) {
-			_, err := c.Group(clientName("s"), c.key).Configure(ctx, client.GroupConfig{Policy: client.GroupPolicy{MaxAttempts: attempts}})
-			return attempts, err
-		},
-		reads: map[string]readKind{"description": func(ctx context.Context, c *contact, _ uint64) (uint64, error) {
-			info, err := c.Group(clientName("s"), c.key).Describe(ctx, 0)
-			return uint64(info.Settings.Policy.MaxAttempts), err
-		}},
 	}
 }
 
