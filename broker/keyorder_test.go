@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -243,37 +244,45 @@ func TestMergedHistoryReportsEveryEvictedRecord(t *testing.T) {
 	}
 }
 
+// From format version 8, a sealed shard also rejects the previous count. Before that, only the client keeps the order.
 func TestPublisherKeepsItsShardCountAtALaggingBroker(t *testing.T) {
 	t.Parallel()
-	testkit.Simulate(t, func(t *testing.T) {
-		c, ctx := simcluster.Start(t, 3), t.Context()
-		a, b, lagging := c.Members()[0], c.Members()[1], c.Members()[2]
-		createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Routing: "modulo"})
-		c.Net.Partition([]string{a.Name, b.Name}, []string{lagging.Name})
-		testkit.Retry(t, "a shard is added", time.Second, func(ctx context.Context) error {
-			_, err := a.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
-			return err
+	for name, format := range map[string]int{"unsealed": 7, "sealed": 0} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) { publishAtALaggingBroker(t, format) })
 		})
-		c.Net.Cut("client", lagging.Name)
-		cl := c.Dial(c.Members())
-		publish := func(ctx context.Context) error {
-			_, err := cl.Publish(ctx, streamOf("s"), client.Message{Key: []byte("b/10")}) // shard 1 of 2
-			return err
-		}
-		testkit.Retry(t, "the first publish", time.Second, publish)
-		c.Net.Heal("client", lagging.Name)
-		c.Net.Cut("client", a.Name)
-		c.Net.Cut("client", b.Name)
-		heal := time.AfterFunc(25*time.Second, c.Net.HealAll)
-		defer heal.Stop()
-		for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-			_ = publish(ctx) // fails until the partition ends
-		}
-		testkit.Must(t, publish(ctx))
-		if old, _, err := cl.Read(ctx, streamOf("s"), client.ReadConfig{}); err != nil || len(old) > 0 {
-			t.Errorf("the key's previous shard has %d records; error %v", len(old), err)
-		}
+	}
+}
+
+func publishAtALaggingBroker(t *testing.T, format int) {
+	c, ctx := simcluster.Start(t, 3, func(cfg *broker.Config) { cfg.Tuning.FormatVersion = format }), t.Context()
+	a, b, lagging := c.Members()[0], c.Members()[1], c.Members()[2]
+	createStream(t, a, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Routing: "modulo"})
+	c.Net.Partition([]string{a.Name, b.Name}, []string{lagging.Name})
+	testkit.Retry(t, "a shard is added", time.Second, func(ctx context.Context) error {
+		_, err := a.Admin().UpdateStream(ctx, named("s"), admin.StreamChange{Shards: new(uint32(2))})
+		return err
 	})
+	c.Net.Cut("client", lagging.Name)
+	cl := c.Dial(c.Members())
+	publish := func(ctx context.Context) error {
+		_, err := cl.Publish(ctx, streamOf("s"), client.Message{Key: []byte("b/10")}) // shard 1 of 2
+		return err
+	}
+	testkit.Retry(t, "the first publish", time.Second, publish)
+	c.Net.Heal("client", lagging.Name)
+	c.Net.Cut("client", a.Name)
+	c.Net.Cut("client", b.Name)
+	heal := time.AfterFunc(25*time.Second, c.Net.HealAll)
+	defer heal.Stop()
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		_ = publish(ctx) // fails until the partition ends
+	}
+	testkit.Must(t, publish(ctx))
+	if old, _, err := cl.Read(ctx, streamOf("s"), client.ReadConfig{}); err != nil || len(old) > 0 {
+		t.Errorf("read the key's previous shard: got %d records and error %v, want neither", len(old), err)
+	}
 }
 
 // movedKeySite returns a cluster and a relay with the Durable stream s, which has grown from one shard to four. The key

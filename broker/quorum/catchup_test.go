@@ -28,7 +28,7 @@ func awaitApplied(h *host, text string) {
 	testkit.Eventually(h.c.t, fmt.Sprintf("%s to apply %q", h.name, text), func() bool { return h.machine.texts()[text] > 0 })
 }
 
-// Each failed write moves the leader's next request back by one entry, here to entries that the follower has compacted.
+// The leader repeats a request that the follower could not store. raft alone would move back to compacted entries.
 func TestCompactedFollowerCatchesUpAfterFullDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
