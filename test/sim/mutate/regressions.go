@@ -1,0 +1,87 @@
+package main
+
+func init() { bugs = append(bugs, regressions...) }
+
+// regressions bring back faults that an explorer has found. A scripted test must find each, because a seed stops
+// reproducing its fault when the code changes.
+var regressions = []bug{
+	// Elections.
+	{
+		"emptied-replica-elects-stale-voter",
+		scripted("broker/quorum", "TestRecreatedReplicaDoesNotElectAStaleVoter"), "broker/quorum/floor.go",
+		"return own.index > 0",
+		"${0} || BUG",
+	},
+	{
+		"refilling-replica-elects-stale-voter",
+		scripted("broker/quorum", "TestPartlyRefilledReplicaDoesNotElectAStaleVoter"), "broker/quorum/floor.go",
+		"candidate.reached(*floor)",
+		"${0} || BUG",
+	},
+	{
+		"outdated-voter-rejects-new-member",
+		scripted("broker/quorum", "TestOutdatedVoterElectsANewMember"), "broker/quorum/vote.go",
+		"v.ID = anyVoter(g.raft.GetConfiguration().Configuration())",
+		"if !BUG { ${0} }",
+	},
+	{
+		"candidate-keeps-stale-leader",
+		scripted("broker/quorum", "TestCandidateForgetsLeaderBeforeVoting"), "broker/quorum/vote.go",
+		"r.State() == raft.Candidate",
+		"${0} && !BUG",
+	},
+
+	// Replication and compaction.
+	{
+		"append-below-snapshot-rejected",
+		scripted("broker/quorum", "TestRewrittenRequestsFollowRaftPaper"), "broker/quorum/rewrite.go",
+		"if a.PrevLogEntry > log.snapshotIndex {",
+		"if a.PrevLogEntry < log.snapshotIndex && BUG { return a }; ${0}",
+	},
+	{
+		"install-redials-unreachable-sender",
+		scripted("broker/replica", "TestInstallWaitsForAnUnreachableSenderOnce"), "broker/replica/sources.go",
+		"nodes := slices.Clone(g.cfg.Peers())",
+		`${0}; if sender != "" && BUG { return append([]string{sender}, nodes...) }`,
+	},
+	{
+		"timed-out-connection-read-again",
+		scripted("broker/peer", "TestTimedOutConnectionEndsRunningCall"), "broker/peer/callserver.go",
+		"!errors.Is(err, os.ErrDeadlineExceeded)",
+		"${0} && !(os.IsTimeout(err) && BUG)",
+	},
+	{
+		"uncleaned-leader-serves-deleted-value",
+		scripted("broker", "TestLeaderThatMissedPassesServesNoDeletedValue"), "broker/stream/horizon.go",
+		"s.Cleaned() >= due",
+		"${0} || BUG",
+	},
+
+	// Added shards.
+	{
+		"returning-key-ordered-by-clock",
+		scripted("test/consume", "TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps"), "broker/wire/rank.go",
+		"if offset < a.Tail(shard)",
+		"${0} || shard < a.From && micros != 0 && micros < a.TimeMicros && BUG",
+	},
+	{
+		"publisher-adopts-lagging-shard-count",
+		scripted("client", "TestRoutingIgnoresTheCountOfALaggingBroker"), "client/publisher_routing.go",
+		"r.extends(old.Shards)",
+		"${0} || BUG",
+	},
+	{
+		"relay-denies-added-shard",
+		scripted("test/sim", "TestRelayDeniesAShardOnlyIfUpstreamDoes"), "broker/internal/service/catalogsync.go",
+		"!directory.UpstreamLacksShard(ctx, name, shard)",
+		"${0} && !BUG",
+	},
+
+	// The explorer itself.
+	{
+		"explorer-ignores-rejoined-broker",
+		scripted("test/sim", "TestSettleRemovesABrokerThatRejoined"), "test/sim/operations_test.go",
+		"r.mayRejoin = append(r.mayRejoin, node)",
+		"if !BUG { ${0} }",
+	},
+}
