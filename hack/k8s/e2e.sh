@@ -3,7 +3,7 @@
 # binary:
 #
 #   hack/k8s/e2e.sh                              all tests
-#   E2E_SHORT=1 hack/k8s/e2e.sh                  only the short tests
+#   E2E_SHORT=1 hack/k8s/e2e.sh                  only the tests that CI runs
 #   hack/k8s/e2e.sh -test.run TestLeaderPodDeleted
 #   E2E_KEEP=1 hack/k8s/e2e.sh ...               keep the cluster for inspection or another run
 #
@@ -32,19 +32,17 @@ make build
 image=felix.local/felix:$(cat bin/felix bin/felix-operator | sha256sum | cut -c 1-12)
 hack/k8s/image.sh "$image" "$work/felix.tar"
 hack/k8s/image.sh "$image-next" "$work/felix-next.tar" next
-if [ -z "${E2E_SHORT:-}" ]; then
-	# The upgrade test goes from the last release to a test build of the working tree.
-	released=6f55db56ebf412ab69c57103dbdf20f9cee6d347
-	mkdir "$work/released" "$work/test-build"
-	git archive "$released" | tar -x -C "$work/released"
-	go build -C "$work/released" -buildvcs=false -ldflags '-s -w -X main.version=released' -o bin/ ./cmd/felix ./cmd/felix-operator
-	go build -buildvcs=false -ldflags '-s -w -X main.version=next+test-capability' -o "$work/test-build/" ./cmd/felix
-	cp bin/felix-operator "$work/test-build/"
-	export E2E_CHART_RELEASED=$work/released/charts/felix E2E_IMAGE_RELEASED=felix.local/felix:released-${released:0:12} E2E_IMAGE_TEST_BUILD=$image-test-build
-	BIN=$work/released/bin hack/k8s/image.sh "$E2E_IMAGE_RELEASED" "$work/felix-released.tar"
-	BIN=$work/test-build hack/k8s/image.sh "$E2E_IMAGE_TEST_BUILD" "$work/felix-test-build.tar"
-fi
-go test -c -vet=off -tags e2e -o "$work/e2e.test" ./test/e2e
+# The upgrade test goes from the last release to a test build of the working tree.
+released=02bde36111d84659bd7fa4fd132f2e3dd3238f34
+mkdir "$work/released" "$work/test-build"
+git archive "$released" | tar -x -C "$work/released"
+go build -C "$work/released" -buildvcs=false -ldflags '-s -w -X main.version=released' -o bin/ ./cmd/felix ./cmd/felix-operator
+go build -buildvcs=false -ldflags '-s -w -X main.version=next+test-capability' -o "$work/test-build/" ./cmd/felix
+cp bin/felix-operator "$work/test-build/"
+export E2E_CHART_RELEASED=$work/released/charts/felix E2E_IMAGE_RELEASED=felix.local/felix:released-${released:0:12} E2E_IMAGE_TEST_BUILD=$image-test-build
+BIN=$work/released/bin hack/k8s/image.sh "$E2E_IMAGE_RELEASED" "$work/felix-released.tar"
+BIN=$work/test-build hack/k8s/image.sh "$E2E_IMAGE_TEST_BUILD" "$work/felix-test-build.tar"
+go test -c -vet=off -ldflags '-s -w' -tags e2e -o "$work/e2e.test" ./test/e2e
 
 # Remove the cluster of an earlier run that was killed before it could clean up.
 [ -n "${E2E_KEEP:-}" ] || "$cluster" down
@@ -60,6 +58,6 @@ E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the
 if seaweedfs=$(hack/prebuilt.sh seaweedfs); then export E2E_SEAWEEDFS=$seaweedfs/weed; fi
 export E2E_POSTGRES E2E_HELM E2E_PLUGIN=$PWD/bin/kubectl-felix E2E_POWER=$cluster E2E_ARTIFACTS=${E2E_ARTIFACTS:-$PWD/dist/e2e}
 cd test/e2e
-"$cluster" run "$work/e2e.test" -test.v -test.timeout "${E2E_TIMEOUT:-60m}" "$@" &
+"$cluster" run "$work/e2e.test" -test.v -test.parallel 2 -test.timeout "${E2E_TIMEOUT:-60m}" "$@" &
 tests=$!
 wait "$tests"

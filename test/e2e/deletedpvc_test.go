@@ -28,7 +28,7 @@ import (
 // commands to save the volumes.
 func TestDeletedPVCsAreSaved(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
-	long(t)
+	t.Parallel()
 	const brokers, durable = 4, "images" // the fourth broker makes a scale-down possible
 	b := fresh(t, "felix-e2e-deleted-pvcs")
 	b.patch(t, `{"spec":{"replicas":4}}`)

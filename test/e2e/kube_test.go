@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,6 +37,13 @@ type kubeCluster struct {
 	kube kubernetes.Interface
 	// namespaces lists those that the tests created, for cleanup.
 	namespaces []string
+	mu         sync.Mutex // guards namespaces while tests run in parallel
+}
+
+func (w *kubeCluster) deleteAtEnd(namespace string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.namespaces = append(w.namespaces, namespace)
 }
 
 // owner is the tests' field manager.
@@ -110,7 +118,7 @@ func (w *kubeCluster) createNamespace(ctx context.Context, name string) error {
 		// Every pod must satisfy the strictest Pod Security level.
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}},
 	}
-	w.namespaces = append(w.namespaces, name)
+	w.deleteAtEnd(name)
 	return w.apply(ctx, ns)
 }
 

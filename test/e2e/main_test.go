@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -71,13 +72,18 @@ func run(m *testing.M) int {
 	return code
 }
 
-var measurements []string
+var (
+	measurements   []string
+	measurementsMu sync.Mutex
+)
 
 // measured records a figure for the summary at the end of the run.
 func measured(what string, value any) {
 	if d, ok := value.(time.Duration); ok {
 		value = d.Round(100 * time.Millisecond)
 	}
+	measurementsMu.Lock()
+	defer measurementsMu.Unlock()
 	measurements = append(measurements, fmt.Sprintf("%s: %v", what, value))
 }
 

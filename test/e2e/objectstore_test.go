@@ -27,7 +27,7 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 	mustHave(t, weed, "E2E_SEAWEEDFS")
 	const namespace = "felix-e2e-s3"
 	testkit.Must(t, kube.clearNamespace(suiteCtx, namespace))
-	kube.namespaces = append(kube.namespaces, namespace)
+	kube.deleteAtEnd(namespace)
 	object := metav1.ObjectMeta{Namespace: namespace, Name: "s3", Labels: map[string]string{"app": "s3"}}
 	pod := &corev1.Pod{ObjectMeta: object, Spec: corev1.PodSpec{
 		AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false), TerminationGracePeriodSeconds: new(int64(1)),

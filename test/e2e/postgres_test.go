@@ -48,7 +48,7 @@ func startDatabase(t *testing.T, programs string) *database {
 		t.Fatal(err)
 	}
 	// This namespace is not restricted, because the pod needs hostPath volumes.
-	kube.namespaces = append(kube.namespaces, d.namespace)
+	kube.deleteAtEnd(d.namespace)
 	object := metav1.ObjectMeta{Namespace: d.namespace, Name: "postgres", Labels: map[string]string{"app": "postgres"}}
 	pod := &corev1.Pod{ObjectMeta: object, Spec: corev1.PodSpec{
 		AutomountServiceAccountToken: new(false), TerminationGracePeriodSeconds: new(int64(1)),

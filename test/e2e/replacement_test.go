@@ -28,7 +28,6 @@ const onAddedNodes = `{"tolerations":[{"key":"felix.local/added","operator":"Exi
 // last successor reuses the name of its predecessor.
 func TestReplaceEveryNode(t *testing.T) {
 	mustHave(t, env.power, "E2E_POWER")
-	long(t)
 	b := &broker{namespace: "felix-e2e-nodes", name: "main", stream: streamName}
 	nodes := []string{"n4", "n5", "n6", "n7", "n8"}
 	t.Cleanup(func() {

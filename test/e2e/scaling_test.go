@@ -24,6 +24,7 @@ import (
 // The load grows thirtyfold and falls again. The pool scales up and down without flapping, no
 // subscriber loses a record, and each step has an event. The pool is then scaled externally.
 func TestAutoscaling(t *testing.T) {
+	t.Parallel() // the only parallel test that uses the shared brokers
 	b := shared(t)
 	few, many := 50, 1500
 	if env.short { // the short tests share their host with other suites

@@ -12,14 +12,15 @@ import (
 	"testing"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
 // The format version of the last release, and the version and stream of the test capability.
 const (
-	releasedFormat = 7
+	releasedFormat = 8
 	testFormat     = 1000
 	testStream     = "felix-test-capability"
 )
@@ -27,7 +28,6 @@ const (
 // TestUpgradeRollbackAndFinalize upgrades the chart, the operator and the brokers from the last release under load. A test
 // build stands in for a release with a new format.
 func TestUpgradeRollbackAndFinalize(t *testing.T) {
-	long(t)
 	releasedChart, released, next := os.Getenv("E2E_CHART_RELEASED"), os.Getenv("E2E_IMAGE_RELEASED"), os.Getenv("E2E_IMAGE_TEST_BUILD")
 	for _, name := range []string{"E2E_HELM", "E2E_PLUGIN", "E2E_CHART_RELEASED", "E2E_IMAGE_RELEASED", "E2E_IMAGE_TEST_BUILD"} {
 		mustHave(t, os.Getenv(name), name)
@@ -61,14 +61,7 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 		// The new operator alone restarts no pod.
 		pods := b.podIDs(t)
 		release("upgrade", released, chartFolder, "--values", upgradeValues(t, next), "--set", "brokers.main.spec.image="+released)
-		eventually(t, 2*time.Minute, "a condition that only the new operator reports", func(ctx context.Context) error {
-			fb, err := b.get(ctx)
-			if err != nil {
-				return err
-			}
-			return hasCondition(fb.Status.Conditions, fb.Generation, felixv1.ConditionReconciling, metav1.ConditionFalse)
-		})
-		b.settled(t, 3, time.Minute)
+		b.awaitReconcileBy(t, next)
 		b.requireNoRestarts(t, pods)
 
 		upgrade()
@@ -110,6 +103,25 @@ func upgradeValues(t *testing.T, image string) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// awaitReconcileBy waits until the chart's operator runs only the given image, and has reconciled the brokers since.
+func (b *broker) awaitReconcileBy(t *testing.T, image string) {
+	t.Helper()
+	eventually(t, 2*time.Minute, "the previous operator has exited", func(ctx context.Context) error {
+		var pods corev1.PodList
+		err := kube.List(ctx, &pods, client.InNamespace(b.namespace))
+		for _, p := range pods.Items {
+			if c := p.Spec.Containers[0]; c.Name == "operator" && c.Image != image {
+				return fmt.Errorf("image of %s: got %s, want %s", p.Name, c.Image, image)
+			}
+		}
+		return err
+	})
+	// These changes leave the spec as it was, with a generation that the previous operator has not seen.
+	b.patch(t, `{"spec":{"state":"Paused"}}`)
+	b.patch(t, `{"spec":{"state":"Reconcile"}}`)
+	b.settled(t, 3, 2*time.Minute)
 }
 
 func (b *broker) awaitImage(t *testing.T, image string) {
