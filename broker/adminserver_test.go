@@ -19,6 +19,7 @@ import (
 
 // The operator needs no token, and its CA can be changed while the broker serves.
 func TestOperatorByCertificate(t *testing.T) {
+	testkit.Long(t)
 	old, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	file := filepath.Join(t.TempDir(), "ca.crt")
 	testkit.WriteCAs(t, file, old)

@@ -26,6 +26,7 @@ func listCounters(t *testing.T, c *client.Cache, prefix string) map[string]int64
 }
 
 func TestCountersDoNotFillACachePermanently(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
 			t.Parallel()

@@ -13,6 +13,7 @@ import (
 
 // Exceeding the 64 MiB lag limit takes minutes under the race detector.
 func TestLaggedWatchResumesWithoutLoss(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		core := newCluster(t).AddStandalone("core").Start()

@@ -141,6 +141,8 @@ func TestCacheStandaloneAndRelayed(t *testing.T) {
 }
 
 func TestCacheInClusterBehindOneAddress(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)

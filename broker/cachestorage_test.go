@@ -11,6 +11,7 @@ import (
 )
 
 func TestCacheOverwritesAreReclaimedFromWAL(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

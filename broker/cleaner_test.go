@@ -121,6 +121,7 @@ func awaitCleaner(t testing.TB, s *backend.Shard, what string, ok func(compactio
 }
 
 func TestCleanerRetainsDeduplicationAndCommitStateAcrossPowerLoss(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {

@@ -167,6 +167,7 @@ func wantClockProblem(t *testing.T, n *simcluster.Node, want string) {
 }
 
 func TestLeaderWithWrongClockLosesNothingAndStopsLeading(t *testing.T) {
+	testkit.Long(t)
 	for name, step := range map[string]time.Duration{"fast": tenDays, "slow": -tenDays} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -217,6 +218,7 @@ func TestLeaderWithWrongClockLosesNothingAndStopsLeading(t *testing.T) {
 }
 
 func TestMemberThatStartsWithWrongClockLosesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -269,6 +271,7 @@ func TestOwnerWithWrongClockExpiresNothingUntilCorrected(t *testing.T) {
 }
 
 func TestRecordsDatedBeforeAMajorityExistedSurviveFailover(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -298,6 +301,7 @@ func TestRecordsDatedBeforeAMajorityExistedSurviveFailover(t *testing.T) {
 }
 
 func TestClusterWhoseClocksAllJumpLosesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -320,6 +324,7 @@ func TestClusterWhoseClocksAllJumpLosesNothing(t *testing.T) {
 }
 
 func TestLeadersAreBalancedAfterAllClocksJump(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -423,6 +428,7 @@ func TestStandaloneBrokerThatStartsWithFastClockWaitsForACorrection(t *testing.T
 }
 
 func TestClusterThatStartsWithFastClocksLosesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

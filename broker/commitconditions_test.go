@@ -26,6 +26,7 @@ func wantRejection(t *testing.T, what string, err error, code wire.Code) {
 }
 
 func TestCommitConditions(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
 			t.Parallel()

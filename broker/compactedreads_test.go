@@ -153,6 +153,7 @@ func (s *sparseStream) checkHTTP(n *simcluster.Node, from uint64) {
 }
 
 func TestReadersSkipCompactedOffsets(t *testing.T) {
+	testkit.Long(t)
 	simulateSparseStream(t, func(t *testing.T, s *sparseStream) {
 		var times []time.Time
 		for rng := rand.New(rand.NewPCG(testkit.Seed(t), 0)); len(times) < 150; time.Sleep(time.Millisecond) {
@@ -224,6 +225,7 @@ func TestGroupsFinishCompactedRecordsWithoutLoss(t *testing.T) {
 }
 
 func TestRelayDropsValueWhoseTombstoneItMissed(t *testing.T) {
+	testkit.Long(t)
 	simulateEitherSetting(t, func(t *testing.T, s *sparseStream, enabled bool) {
 		relay := s.AddRelay("relay", []*simcluster.Node{s.core}).Start()
 		relayed, far := relay.Client(), s.AddRelay("far", []*simcluster.Node{relay}).Start().Client()

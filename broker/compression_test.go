@@ -40,6 +40,7 @@ func checkCompression(t *testing.T, core, at *simcluster.Node, settings ...strin
 }
 
 func TestCompressionOfAQuorumStream(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)

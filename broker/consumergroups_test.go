@@ -101,6 +101,7 @@ func TestConsumerGroupSkipsExpiredRecords(t *testing.T) {
 }
 
 func TestConsumerGroupAcrossLeaderChangeAndRelay(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c := t.Context(), newCluster(t)

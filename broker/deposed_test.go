@@ -60,6 +60,7 @@ func TestDeposedLeaderRejectsNoCommittedOffset(t *testing.T) {
 }
 
 func TestDeposedLeaderHidesNoRecordFromASearchByTime(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx := startWithLongLease(t), bounded(t)

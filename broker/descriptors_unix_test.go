@@ -11,9 +11,11 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestMoreStreamsThanDescriptors(t *testing.T) {
+	testkit.Long(t)
 	const child, limit, streams = "FELIX_TEST_LOW_NOFILE", 64, 100
 	if os.Getenv(child) == "" { // the limit applies to the whole process
 		t.Parallel()

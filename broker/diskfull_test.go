@@ -43,6 +43,7 @@ func (f fullFile) WriteAt(b []byte, at int64) (int, error) {
 // A broker restarted with a full disk stays up and reports the problem while the others continue. It catches up
 // automatically once space is freed.
 func TestRestartWithAFullDisk(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

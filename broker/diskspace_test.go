@@ -136,6 +136,7 @@ func fillDisk(t *testing.T, b *simcluster.Node) {
 }
 
 func TestFullDiskOnAllBrokers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	eachRemedy(t, func(t *testing.T, free func(context.Context, *broker.Broker) error) {
 		t.Helper()
@@ -159,6 +160,7 @@ func TestFullDiskOnAllBrokers(t *testing.T) {
 
 // The majority continues, and the full replica falls behind. It must free space before it can apply the trim or drop entry.
 func TestFullDiskOnOneBroker(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	eachRemedy(t, func(t *testing.T, free func(context.Context, *broker.Broker) error) {
 		t.Helper()

@@ -73,6 +73,7 @@ func keyVisiting(shardAt map[uint32]uint32) string {
 }
 
 func TestFeedFollowsAKeyThatLeavesAShardAndReturns(t *testing.T) {
+	testkit.Long(t)
 	key := keyVisiting(map[uint32]uint32{2: 1, 3: 0, 4: 1, 5: 4})
 	for _, durability := range []string{"Memory", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
@@ -169,6 +170,7 @@ func TestFeedOfAKeyIgnoresAnUnavailableShardOutsideItsChain(t *testing.T) {
 }
 
 func TestFeedsContinueWhenABrokerLearnsOfAddedShardsLate(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := laggingSite(t)
@@ -216,6 +218,7 @@ func TestFeedSealNoticeReachesIdleAndLateSubscribers(t *testing.T) {
 }
 
 func TestLastCountsAKeyAcrossTheShardsOfAnUnroutedStream(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Memory", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
 			eachHTTPSite(t, func(t *testing.T, s *httpSite) {

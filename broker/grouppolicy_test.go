@@ -90,6 +90,7 @@ func TestGroupPolicyAndDeadLettersSurviveFailover(t *testing.T) {
 }
 
 func TestOrderedGroupKeepsKeyOrderAcrossAddedShards(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const keys = 20
@@ -136,6 +137,7 @@ func TestOrderedGroupKeepsKeyOrderAcrossAddedShards(t *testing.T) {
 }
 
 func TestRedrivenRecordAndItsMovedKeyTakeTurns(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, n := t.Context(), simcluster.Start(t, 3).Members()[0]

@@ -253,6 +253,7 @@ func TestHTTPWatchRepeatsAnInterruptedSnapshot(t *testing.T) {
 }
 
 func TestHTTPCacheInACluster(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, withHTTP)

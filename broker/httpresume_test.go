@@ -239,6 +239,7 @@ func TestHTTPHealthChecks(t *testing.T) {
 }
 
 func TestHTTPShardCountNamesTheIncarnation(t *testing.T) {
+	testkit.Long(t)
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		awaitCount := func(shards int) (incarnation string) {
 			testkit.Eventually(t, "the shard count is reported", func() bool {

@@ -73,6 +73,7 @@ func httpGet(t *testing.T, c *simcluster.Cluster, at *simcluster.Node, path stri
 }
 
 func TestKeyFiltersAcrossAddedShardsFailoverAndARelay(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Memory", "Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
 			t.Parallel()

@@ -50,6 +50,7 @@ func TestKeyHistoryStaysInOrderWhenModuloMovesItToALowerShard(t *testing.T) {
 }
 
 func TestKeyHistoryOverHTTPStaysInOrderWhenItsBrokerLosesTheShard(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const before = 200
@@ -91,6 +92,7 @@ func TestKeyHistoryOverHTTPStaysInOrderWhenItsBrokerLosesTheShard(t *testing.T) 
 }
 
 func TestKeyHistoryStaysInOrderWhenTheProducerChoosesTheShard(t *testing.T) {
+	testkit.Long(t)
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		s.create("Durable", 2)
 		var want []string
@@ -186,6 +188,7 @@ func (s *httpSite) stallMerge(onFull string, stored int) (events *ssetest.Reader
 }
 
 func TestBlockProtectsRecordsPublishedDuringAMergedHistory(t *testing.T) {
+	testkit.Long(t)
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		const stored, live = 150, 400 // the live records exceed the tail ring
 		events, produce := s.stallMerge("Block", stored)
@@ -211,6 +214,7 @@ func TestBlockProtectsRecordsPublishedDuringAMergedHistory(t *testing.T) {
 }
 
 func TestMergedHistoryReportsEveryEvictedRecord(t *testing.T) {
+	testkit.Long(t)
 	for _, onFull := range []string{"Block", "DropNew"} {
 		t.Run(onFull, func(t *testing.T) {
 			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
@@ -246,6 +250,7 @@ func TestMergedHistoryReportsEveryEvictedRecord(t *testing.T) {
 
 // From format version 8, a sealed shard also rejects the previous count. Before that, only the client keeps the order.
 func TestPublisherKeepsItsShardCountAtALaggingBroker(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, format := range map[string]int{"unsealed": 7, "sealed": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -313,6 +318,7 @@ func movedKeySite(t *testing.T) (s *httpSite, first, remaining *simcluster.Node)
 }
 
 func TestKeyHistoryWaitsForAnUnavailableEarlierShard(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, first, _ := movedKeySite(t)
@@ -337,6 +343,7 @@ func TestKeyHistoryWaitsForAnUnavailableEarlierShard(t *testing.T) {
 }
 
 func TestKeyHistorySkipsAnUnavailableShardWithoutOlderRecords(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, _, remaining := movedKeySite(t)
@@ -350,6 +357,7 @@ func TestKeyHistorySkipsAnUnavailableShardWithoutOlderRecords(t *testing.T) {
 }
 
 func TestLateResumeWaitsForTheShardOfALatePublisher(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, first, _ := movedKeySite(t)
@@ -478,6 +486,7 @@ func TestKeyHistoryAtABrokerThatHasNotSeenTheAddition(t *testing.T) {
 }
 
 func TestKeyHistoryNeedsEveryShardAtABrokerWithoutTheMetadataLeader(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := laggingSite(t)

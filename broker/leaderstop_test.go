@@ -15,6 +15,7 @@ import (
 )
 
 func TestPlainPublisherSurvivesLeaderStop(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

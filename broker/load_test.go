@@ -120,6 +120,7 @@ func TestPublishingIsTheSameLoadOnEveryProtocol(t *testing.T) {
 }
 
 func TestReadingIsTheSameLoadOnEveryProtocol(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, p := range loadReaders {
 		eachLoadSite(t, name, broker.TenantLimit{}, func(s *loadSite) {
@@ -172,6 +173,7 @@ func testForwardedRead(t *testing.T, read func(*loadSite) error, subscriptions f
 }
 
 func TestTenantSubscriptionLimitOnEveryProtocol(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, p := range loadReaders {
 		eachLoadSite(t, name, broker.TenantLimit{Subscriptions: 1}, func(s *loadSite) {
@@ -187,6 +189,7 @@ func TestTenantSubscriptionLimitOnEveryProtocol(t *testing.T) {
 }
 
 func TestTenantConnectionLimitCountsEveryProtocol(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, p := range loadReaders {
 		if p.subscriptions == 0 { // an HTTP request counts only while it is open

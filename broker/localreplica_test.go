@@ -123,6 +123,7 @@ func (c *localReaders) block() {
 }
 
 func TestLocalReplicaSubscribersContinue(t *testing.T) {
+	testkit.Long(t)
 	for name, fail := range map[string]func(*localReaders){
 		"moved and killed leader": func(c *localReaders) {
 			for _, leader := range []string{"a", "z"} {
@@ -189,6 +190,7 @@ func (c *localReaders) wantProxied(want int) {
 }
 
 func TestProxiedSubscribersReturnToTheLocalReplica(t *testing.T) {
+	testkit.Long(t)
 	for _, leader := range []string{"a", "z"} {
 		t.Run("leader "+leader, func(t *testing.T) {
 			simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
@@ -212,6 +214,7 @@ func TestProxiedSubscribersReturnToTheLocalReplica(t *testing.T) {
 }
 
 func TestRecreationEndsSubscribersAlike(t *testing.T) {
+	testkit.Long(t)
 	for name, prepare := range map[string]func(*localReaders){
 		"leader": func(c *localReaders) { c.lead(c.a) }, "follower": func(*localReaders) {}, "proxy": (*localReaders).block,
 	} {
@@ -248,6 +251,7 @@ func TestDeletionOfUnreadRecordsInterruptsALocalReplicaSubscriber(t *testing.T) 
 }
 
 func TestLocalReplicaSubscriberKeepsItsSlot(t *testing.T) {
+	testkit.Long(t)
 	simulateLocalReaders(t, admin.StreamSpec{}, func(t *testing.T, c *localReaders) {
 		through := c.client()
 		subscribe := func() (*client.Subscription, error) {
@@ -281,6 +285,7 @@ func TestLocalReplicaSubscriberKeepsItsSlot(t *testing.T) {
 }
 
 func TestLocalReplicaAppliesRetention(t *testing.T) {
+	testkit.Long(t)
 	spec := admin.StreamSpec{Retention: admin.Retention{MaxAge: admin.Duration(3 * time.Second)}}
 	simulateLocalReaders(t, spec, func(t *testing.T, c *localReaders) {
 		c.open()
@@ -305,6 +310,7 @@ func TestLocalReplicaAppliesRetention(t *testing.T) {
 }
 
 func TestLocalReplicaReportsExpiredTombstones(t *testing.T) {
+	testkit.Long(t)
 	spec := admin.StreamSpec{Compaction: eagerCompaction()}
 	spec.Compaction.TombstoneLifetime = admin.Duration(time.Second)
 	simulateLocalReaders(t, spec, func(t *testing.T, c *localReaders) {

@@ -15,6 +15,7 @@ import (
 )
 
 func TestLostDurableShardIsReportedUntilStreamIsRecreated(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

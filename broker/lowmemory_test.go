@@ -43,6 +43,7 @@ func TestGroupDeliversRecordAboveTheRequestBudget(t *testing.T) {
 }
 
 func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, a, _, z := startOneGroup(t, lowMemory)
@@ -104,6 +105,7 @@ func wantKeyHistory(t *testing.T, events *ssetest.Reader, n int) {
 
 // The last responses wait for longer than the slow consumer timeout. A small history does not wait for them.
 func TestMergedHistoriesTakeTurnsOnASlowConnection(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := largeKeyHistory(t, 4, 40, 16<<10)
@@ -125,6 +127,7 @@ func TestMergedHistoriesTakeTurnsOnASlowConnection(t *testing.T) {
 }
 
 func TestStalledMergedHistoriesGiveUpTheirTurn(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := largeKeyHistory(t, 4, 20, 16<<10)
@@ -141,6 +144,7 @@ func TestStalledMergedHistoriesGiveUpTheirTurn(t *testing.T) {
 }
 
 func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
+	testkit.Long(t)
 	for name, tt := range map[string]struct {
 		shards                    uint32
 		perShard, size, responses int
@@ -175,6 +179,7 @@ func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
 }
 
 func TestMergedHistoryOverHTTPStaysWithinTheMemoryBudget(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const size = 512 << 10

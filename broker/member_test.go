@@ -12,6 +12,8 @@ import (
 )
 
 func TestThreeBrokersServeOneStream(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"Quorum", "Durable", "Memory"} {
 		t.Run(durability, func(t *testing.T) {

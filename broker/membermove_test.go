@@ -27,6 +27,8 @@ func holdings(t *testing.T, on *simcluster.Node, node string) string {
 // Draining moves everything off a broker: Raft replicas and leaderships, Durable shards with their records, and Memory
 // shards.
 func TestDrainMovesAllReplicasAndShards(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -136,6 +138,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 
 // A stopping broker transfers its leaderships. Its clients continue on other brokers without loss or duplicates.
 func TestClientsFailOverWhenLeaderStops(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

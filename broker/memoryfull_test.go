@@ -23,6 +23,7 @@ func exhaustStateMemory(n *simcluster.Node) (release func()) {
 }
 
 func TestRetryingPublishersReportFullMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, a, b, z := startOneGroup(t, lowMemory)

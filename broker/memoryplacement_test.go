@@ -28,6 +28,7 @@ func oneReplicaOf(groups int) func(*broker.Config) {
 
 // Small entries use several times their stored size.
 func TestGroupsDoNotMoveToBrokerWithTooLittleMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -64,6 +65,7 @@ func TestGroupsDoNotMoveToBrokerWithTooLittleMemory(t *testing.T) {
 }
 
 func TestUnloadedShardBlocksItsDrainUntilItFits(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const keys = 13 * keysPerMiB
@@ -130,6 +132,7 @@ func TestNewShardsNeedMemoryOnEveryBrokerThatOpensThem(t *testing.T) {
 }
 
 func TestRebalanceRelievesBrokerWithFullMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx := newCluster(t), t.Context()

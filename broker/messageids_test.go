@@ -91,6 +91,7 @@ func extendAcrossFailover(t *testing.T, c *hiddenCluster, delay time.Duration, e
 }
 
 func TestMessageIDsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)

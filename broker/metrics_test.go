@@ -74,6 +74,7 @@ func documented(t *testing.T) (names []string) {
 
 // Every documented metric and label value changes when its event occurs, and constant metrics have the right value.
 func TestEveryMetricTracksItsEvent(t *testing.T) {
+	testkit.Long(t)
 	w := &metricsTracker{moved: map[string]bool{}, fresh: map[string]bool{}}
 	constant := map[string]func(n *node, v float64) bool{
 		"felix_build_info":                      func(_ *node, v float64) bool { return v == 1 },

@@ -147,6 +147,7 @@ func (w *crowd) during(ctx context.Context, cl *client.Client, change func()) {
 }
 
 func TestRelayMovesSubscribersGradually(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, pooled := range []bool{true, false} {
 		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
@@ -176,6 +177,7 @@ func TestRelayMovesSubscribersGradually(t *testing.T) {
 
 // A leader gives up its leadership at once, and feeds its subscribers as a follower until it has redirected them.
 func TestFormerLeaderMovesSubscribersGradually(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, change := range []string{"stop", "drain"} {
 		t.Run(change, func(t *testing.T) {
@@ -226,6 +228,7 @@ func TestFormerLeaderMovesSubscribersGradually(t *testing.T) {
 
 // Leadership that returned to a broker with closed listeners would strand the subscribers that had already moved.
 func TestLeadershipDoesNotReturnAfterResigning(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -241,6 +244,7 @@ func TestLeadershipDoesNotReturnAfterResigning(t *testing.T) {
 }
 
 func TestResignedBrokerGivesUpALeadershipThatReturns(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

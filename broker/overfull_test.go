@@ -16,6 +16,7 @@ import (
 
 // A release without a memory budget could fill most of a broker's memory with state.
 func TestBrokerServesStateThatFillsMostOfItsMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const keys = 11 * keysPerMiB // 69% of tinyMemory
@@ -78,6 +79,7 @@ func TestEstablishedConnectionWorksWhileNewOnesAreRefused(t *testing.T) {
 }
 
 func TestForcedRecoveryFailsWhileStateDoesNotFit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {

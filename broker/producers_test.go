@@ -41,6 +41,7 @@ func churnProducers(t *testing.T, n *simcluster.Node, count uint64) {
 }
 
 func TestProducerChurnStaysWithinItsShareOnAllReplicas(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

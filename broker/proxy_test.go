@@ -113,6 +113,7 @@ func (c *hiddenCluster) subscribers(at *simcluster.Node) (clients, brokers int) 
 }
 
 func TestOneAddressAcrossLeaderChanges(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)
@@ -160,6 +161,7 @@ func TestOneAddressAcrossLeaderChanges(t *testing.T) {
 }
 
 func TestOneAddressServesAllPublishers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)

@@ -107,6 +107,7 @@ func TestReadersPassTheTailOfAShardThatLostItsSeal(t *testing.T) {
 }
 
 func TestReadersFinishAStreamThatWasRestoredToAnEarlierEpoch(t *testing.T) {
+	testkit.Long(t)
 	key := keyVisiting(map[uint32]uint32{2: 1, 3: 2, 4: 3})
 	for name, tc := range map[string]struct {
 		ends []uint64
@@ -230,6 +231,7 @@ func TestKeyReadersIgnoreRecordsThatWereRemovedWhileRouted(t *testing.T) {
 }
 
 func TestKeyReadersReportARecordThatWasRemovedBeforeTheyWidened(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, key := laggingSite(t), keyVisiting(map[uint32]uint32{2: 1})
@@ -264,6 +266,7 @@ func TestKeyReadersReportARecordThatWasRemovedBeforeTheyWidened(t *testing.T) {
 }
 
 func TestKeyReadersConfirmThatTheStreamIsRouted(t *testing.T) {
+	testkit.Long(t)
 	for _, site := range []string{"relay", "lagging broker"} {
 		t.Run(site, func(t *testing.T) {
 			t.Parallel()
@@ -285,6 +288,7 @@ func TestKeyReadersConfirmThatTheStreamIsRouted(t *testing.T) {
 }
 
 func TestKeyFeedNeedsEveryShardUnlessTheRoutingIsConfirmed(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, key := laggingSite(t), keyVisiting(map[uint32]uint32{2: 1})
@@ -295,6 +299,7 @@ func TestKeyFeedNeedsEveryShardUnlessTheRoutingIsConfirmed(t *testing.T) {
 }
 
 func TestKeyReadersIgnoreTheShardOfADeadMetadataLeader(t *testing.T) {
+	testkit.Long(t)
 	for name, read := range map[string]func(s *httpSite, key string){
 		"HTTP": func(s *httpSite, key string) { s.openFeed("last=5&key="+key).expect(s.t, 0, 1) },
 		"Go": func(s *httpSite, key string) {

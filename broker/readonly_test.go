@@ -158,6 +158,7 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 }
 
 func TestReadPermissionAllowsEveryReadAndNoGroupRequest(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	kube, key := startKubeAPI(t), oidctest.NewKey(t, "1", "ES256")
 	idp := oidctest.Start(t, key)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestRecordFieldsSurviveFailoverThroughForwardingAndARelay(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)

@@ -18,6 +18,7 @@ import (
 
 // Metadata survives forwarding, replication, a shard move and a restart while a broker is down.
 func TestRecordMetadata(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, func(cfg *broker.Config) { cfg.RecordPublishers = true })

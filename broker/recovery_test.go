@@ -20,6 +20,7 @@ import (
 )
 
 func TestForcedRecoveryFromAStaleSurvivor(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -165,6 +165,7 @@ func TestForcedRecoveryAfterAStreamInTheSnapshotWasDeleted(t *testing.T) {
 }
 
 func TestForcedRecoveryRejectsAnUnusableSurvivor(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, damage := range map[string]func(t *testing.T, m *simcluster.Node) error{
 		"corrupt Raft state": func(_ *testing.T, m *simcluster.Node) error {
@@ -215,6 +216,7 @@ func TestForcedRecoveryRejectsAnUnusableSurvivor(t *testing.T) {
 }
 
 func TestFailedRecoveryLeavesTheOtherSurvivorUsable(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

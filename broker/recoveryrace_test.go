@@ -84,6 +84,7 @@ func TestOnlyOneOfTwoSimultaneousRecoveriesFinishes(t *testing.T) {
 }
 
 func TestOldMajorityWaitsDuringARecovery(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		id, a, b, z := stoppedCluster(t)
@@ -100,6 +101,7 @@ func TestOldMajorityWaitsDuringARecovery(t *testing.T) {
 }
 
 func TestOldMajorityStopsUnfencedWhenARecoveryResumes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		id, a, b, z := stoppedCluster(t)

@@ -100,6 +100,7 @@ func TestRelayLoopIsDetected(t *testing.T) {
 
 // Subscriptions at the latest offset do not wait for the backfill of large records.
 func TestRelayLimitsBackfillOfLargeRecords(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -141,6 +142,7 @@ func TestRelayLimitsBackfillOfLargeRecords(t *testing.T) {
 // Block applies through relays. A stalled subscriber blocks the upstream's publishers and loses nothing, and they
 // resume when it does.
 func TestBlockAppliesThroughRelays(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -207,6 +209,7 @@ func TestBlockAppliesThroughRelays(t *testing.T) {
 
 // Stalled history subscribers do not block others, and continue when they read again.
 func TestStalledSubscribersLoseRelayHistorySlots(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -249,6 +252,7 @@ func TestStalledSubscribersLoseRelayHistorySlots(t *testing.T) {
 
 // The total size of all rings is limited, and reaching the limit loses no records.
 func TestRelayBoundsItsRings(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

@@ -37,6 +37,7 @@ func publishSparseKey(t *testing.T, c *client.Client, payloads ...string) {
 func withShortBackfill(cfg *broker.Config) { cfg.Relay.Backfill = 8 }
 
 func TestKeyHistoryThroughRelaysTransfersOnlyMatches(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Memory", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
 			t.Parallel()
@@ -81,6 +82,7 @@ func TestKeyHistoryThroughRelaysTransfersOnlyMatches(t *testing.T) {
 }
 
 func TestKeyHistoryThroughARelayWithManyAndLargeMatches(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -114,6 +116,7 @@ func TestKeyHistoryThroughARelayWithManyAndLargeMatches(t *testing.T) {
 }
 
 func TestKeyHistoryOverHTTPAtAFollowerTransfersOnlyMatches(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, withHTTP)
@@ -173,6 +176,7 @@ func TestRelayFindsRecentMatchesWithoutUpstream(t *testing.T) {
 }
 
 func TestSlowSearchThroughAMirrorIsNotRetryable(t *testing.T) {
+	testkit.Long(t)
 	smallRing := func(cfg *broker.Config) { cfg.Streams.TailBytes = 1 << 20 }
 	for name, start := range map[string]func(*testing.T) (*httpSite, *client.Client){
 		"relays": func(t *testing.T) (*httpSite, *client.Client) {

@@ -68,6 +68,7 @@ func (w *relaySubscribers) least() int64 {
 // Subscribers of three relays receive every record once and in order while the upstream leader and a relay fail. The
 // upstream sends the stream once to each relay.
 func TestRelaysSurviveLeaderAndRelayFailure(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -165,6 +165,7 @@ func TestRelayReadsEndWhileItsOldestOffsetIsOutdated(t *testing.T) {
 }
 
 func TestRelayPassesControlRecordsRemovedDuringItsBackfill(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

@@ -49,6 +49,7 @@ func (s *httpSite) lastOffset(shard int) uint64 {
 
 // Shard 2 ends with a control record, which must not stop the merge.
 func TestReplayOrdersALateProducerAtEveryBroker(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, withHTTP)
@@ -67,6 +68,7 @@ func TestReplayOrdersALateProducerAtEveryBroker(t *testing.T) {
 }
 
 func TestReplayContinuesAfterTheAdoptionWindow(t *testing.T) {
+	testkit.Long(t)
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		s.create("Durable", 2)
 		s.produceInTurn(0, 1)
@@ -79,6 +81,7 @@ func TestReplayContinuesAfterTheAdoptionWindow(t *testing.T) {
 }
 
 func TestReplayWaitsForAnUnavailableEarlierShard(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s, first, _ := movedKeySite(t)
@@ -92,6 +95,7 @@ func TestReplayWaitsForAnUnavailableEarlierShard(t *testing.T) {
 }
 
 func TestReplayContinuesIfAShardLosesItsRemainingRecords(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := &httpSite{t: t, c: newCluster(t)}

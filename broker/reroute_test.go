@@ -45,6 +45,7 @@ func loseAcknowledgements(c *simcluster.Cluster, victim *simcluster.Node) {
 }
 
 func TestPublisherKeepsKeyOrderAcrossSealedEpochs(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	idempotent := client.PublisherConfig{Idempotent: true}
 	for name, test := range map[string]rerouteCase{

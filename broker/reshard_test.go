@@ -113,6 +113,7 @@ func shardOfKey(key string, shards uint32) uint32 {
 }
 
 func TestPublishWhileShardsAreAdded(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		shards uint32
@@ -180,6 +181,7 @@ func publishAcrossGrowth(t *testing.T, s *growingStream, cfg client.PublisherCon
 
 // A publisher that lost an acknowledgement resends the batch on a new QUIC stream, after the key has moved.
 func TestRetryAfterShardsAreAddedIsDeduplicated(t *testing.T) {
+	testkit.Long(t)
 	eachPublishPath(t, func(t *testing.T, core, entry *simcluster.Node) {
 		s := newGrowingStream(t, core, entry, "s", 2)
 		key := "k"

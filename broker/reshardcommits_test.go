@@ -57,6 +57,7 @@ func TestShardsAreNotAddedOverCommitState(t *testing.T) {
 }
 
 func TestFirstCommitRacesWithAddedShards(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -95,6 +96,7 @@ func TestFirstCommitRacesWithAddedShards(t *testing.T) {
 }
 
 func TestShardsAreNotAddedWhileCommitStateIsUnknown(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

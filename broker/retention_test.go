@@ -42,6 +42,7 @@ func TestRetentionHidesExpiredRecordsAtStart(t *testing.T) {
 }
 
 func TestRetentionChangeAppliesInPlace(t *testing.T) {
+	testkit.Long(t)
 	r := run(t, t.TempDir())
 	c := r.client()
 	// A segment of 256 KiB fits 7 records, so segments begin at 0, 7, 14 and 21.
@@ -75,6 +76,7 @@ func TestRetentionChangeAppliesInPlace(t *testing.T) {
 }
 
 func TestRetentionByAgeAppliesToMemoryStreamAndRelay(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

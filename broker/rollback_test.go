@@ -20,6 +20,8 @@ import (
 
 // The newer broker has Raft snapshots beyond the end of the restored majority's logs.
 func TestBrokerRebuildsAfterMajorityRollback(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx := newCluster(t), t.Context()
@@ -125,6 +127,7 @@ func TestBrokerRebuildsAfterMajorityRollback(t *testing.T) {
 
 // The records that a replica received after the snapshot exist nowhere else once the other volumes are rolled back.
 func TestUnassignedReplicaIsDeletedOnlyIfItsGroupHasItsRecords(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, event := range []string{"rollback", "rollback and corruption", "move"} {
 		rollBack := event != "move"

@@ -58,6 +58,7 @@ func TestCachedShardCountCannotReorderAKey(t *testing.T) {
 }
 
 func TestLaggingBrokerHoldsAPublishUntilItKnowsTheAddition(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := laggingSite(t)
@@ -120,6 +121,7 @@ func TestInterruptedAdditionNeedsNoCommand(t *testing.T) {
 }
 
 func TestAdditionWaitsForAShardWithoutBlockingTheOthers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, withHTTP)
@@ -142,6 +144,7 @@ func TestAdditionWaitsForAShardWithoutBlockingTheOthers(t *testing.T) {
 }
 
 func TestUpdateDuringAnAdditionIsPendingOnlyIfItIsStored(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)
@@ -170,6 +173,7 @@ func TestUpdateDuringAnAdditionIsPendingOnlyIfItIsStored(t *testing.T) {
 }
 
 func TestMessageIDOfAMovedKeyIsRefusedWhileItsEarlierShardIsDown(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, withHTTP)

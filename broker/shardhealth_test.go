@@ -120,6 +120,7 @@ func TestTrimmedCorruptionIsNoLongerReported(t *testing.T) {
 }
 
 func TestClusterStatusReportsWhyReplicaCannotSync(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

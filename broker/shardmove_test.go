@@ -305,6 +305,7 @@ func simulateMove(t *testing.T, retention admin.Retention, test func(*testing.T,
 
 // A fault in any phase of a move loses and duplicates nothing, and leaves no copy behind.
 func TestShardMoveSurvivesFaultsInEveryPhase(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, fault := range map[string]func(*moveFixture, testMove){
 		"owner":       func(_ *moveFixture, m testMove) { restart(m.from) },
@@ -341,6 +342,7 @@ func TestShardMoveSurvivesFaultsInEveryPhase(t *testing.T) {
 // The copy of existing data is throttled and reports its progress. It ends although the publishers are faster than the
 // throttle, and they wait only for the handover.
 func TestShardMoveIsThrottledAndStaysWritable(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		const size = 4 * moveRate
 		f.fill(size)
@@ -372,6 +374,7 @@ func TestShardMoveIsThrottledAndStaysWritable(t *testing.T) {
 
 // The handover copies only the keys that have changed, and the new owner does not read the state or old records again.
 func TestShardHandoverDoesNotReadTheWholeShard(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		const size = 1 << 20
 		for i := range 16 {
@@ -402,6 +405,7 @@ func TestShardHandoverDoesNotReadTheWholeShard(t *testing.T) {
 
 // Acknowledgements of a consumer group and writes to a cache are kept in every phase of a move.
 func TestGroupsAndCachesMoveWithTheirShard(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		ctx := bounded(t)
 		moveDuring := func(write func()) {
@@ -469,6 +473,7 @@ func TestGroupsAndCachesMoveWithTheirShard(t *testing.T) {
 
 // A move follows trims and retention, and keeps the idempotent producers whose records have been removed.
 func TestShardMoveFollowsRemovedRecords(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{MaxBytes: 512 << 10}, func(t *testing.T, f *moveFixture) {
 		idle := f.publisher()
 		testkit.Must(t, f.publish(idle, 1))
@@ -499,6 +504,7 @@ func TestShardMoveFollowsRemovedRecords(t *testing.T) {
 
 // A destination stops a copy before its disk is full, and deletes it. The move continues once there is space.
 func TestShardMoveNeedsDiskSpace(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		const size, headroom = 1 << 20, simdisk.Capacity / 20
 		f.fill(size)
@@ -532,6 +538,7 @@ func TestShardMoveNeedsDiskSpace(t *testing.T) {
 
 // The owner serves a fenced shard again if the destination fails, which deletes its copy when it returns.
 func TestOwnerCancelsStalledHandover(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(64 << 10)
 		m := f.begin()
@@ -586,6 +593,7 @@ func failCalls(n *simcluster.Node, methods ...string) {
 // A former owner keeps its log until the new owner confirms its own copy. The log is deleted after a restart, unless
 // the shard has moved back or is lost.
 func TestOldCopyIsKeptWhileItIsNeeded(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(64 << 10)
 		moveAndKeep := func() testMove {
@@ -623,6 +631,7 @@ func TestOldCopyIsKeptWhileItIsNeeded(t *testing.T) {
 
 // An owner of an earlier release reports neither the shard's size nor the changes of its state.
 func TestShardMovesFromEarlierRelease(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(256 << 10)
 		failCalls(f.owner(), "shard.status", "shard.changes")

@@ -35,6 +35,7 @@ func (f *moveFixture) purge(table *keytable.Table, key string) {
 }
 
 func TestResumedMoveRevivesNoKey(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		table := f.fillCompacted()
 		failCalls(f.owner(), "shard.verify", "shard.page") // the destination retains its partial copy
@@ -57,6 +58,7 @@ func TestResumedMoveRevivesNoKey(t *testing.T) {
 }
 
 func TestOldCopyIsDeletedAfterItsLastRecordWasCompacted(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(_ *testing.T, f *moveFixture) {
 		table := f.fillCompacted()
 		m := f.moveAndStopFormerOwner(func(testMove) {})
@@ -71,6 +73,7 @@ func TestOldCopyIsDeletedAfterItsLastRecordWasCompacted(t *testing.T) {
 }
 
 func TestOldCopyIsKeptIfCompactionHidesARollback(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(_ *testing.T, f *moveFixture) {
 		table := f.fillCompacted()
 		var snapshot *faultfs.FS
@@ -90,6 +93,7 @@ func TestOldCopyIsKeptIfCompactionHidesARollback(t *testing.T) {
 }
 
 func TestMoveRetainsProducersOfCompactedBatches(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		p := fieldtest.Producer{Stream: "s"}
 		p.Extend(t, f.client)
@@ -104,6 +108,7 @@ func TestMoveRetainsProducersOfCompactedBatches(t *testing.T) {
 }
 
 func TestSourceOfACopyRetainsTombstones(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		stop := repeat(time.Second, f.shard(f.owner()).Cleaning().NoteCopy)
 		table := f.fillCompacted()
@@ -118,6 +123,7 @@ func TestSourceOfACopyRetainsTombstones(t *testing.T) {
 }
 
 func TestReplicaAbsentBeyondTheTombstoneLifetime(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, func(cfg *broker.Config) {
@@ -142,6 +148,7 @@ func TestReplicaAbsentBeyondTheTombstoneLifetime(t *testing.T) {
 }
 
 func TestCompactedShardMovesBackAfterChainedMoves(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		table := f.fillCompacted()
 		m := f.moveAndStopFormerOwner(func(testMove) {})
@@ -162,6 +169,7 @@ func TestCompactedShardMovesBackAfterChainedMoves(t *testing.T) {
 }
 
 func TestShardMovesBackIfCompactionFollowsTheMove(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		keytable.New(t, named("s")).Write(f.client, 32<<10, "0", "1", "2")
 		m := f.moveAndStopFormerOwner(func(testMove) {})

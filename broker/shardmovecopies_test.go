@@ -52,6 +52,7 @@ func (f *moveFixture) corruptSegment(n *simcluster.Node) {
 
 // Opening a log does not read its old segments, so only the verification finds this corruption.
 func TestOldCopyIsKeptIfTheOwnersLogIsCorrupt(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(256 << 10)
 		m := f.moveAndStopFormerOwner(func(testMove) {})
@@ -67,6 +68,7 @@ func TestOldCopyIsKeptIfTheOwnersLogIsCorrupt(t *testing.T) {
 
 // At this rate, the verification of the old copy takes longer than the owner keeps an idle connection open.
 func TestShardMovesBackDuringASlowVerification(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(9 << 20)
 		m := f.begin()
@@ -100,6 +102,7 @@ func TestShardMovesBackDuringASlowVerification(t *testing.T) {
 
 // The owner's volume is restored from a snapshot taken during the copy. New records then reuse the lost offsets.
 func TestOldCopyIsKeptIfTheOwnerLostRecords(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, marker := range []string{"current", "earlier release", "missing"} {
 		t.Run(marker, func(t *testing.T) {
@@ -136,6 +139,7 @@ func TestOldCopyIsKeptIfTheOwnerLostRecords(t *testing.T) {
 }
 
 func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(256 << 10)
 		m := f.moveAndRollBackOwner()
@@ -157,6 +161,7 @@ func TestMoveBackFromEarlierReleaseKeepsTheOnlyIntactCopy(t *testing.T) {
 
 // At this rate, fetching the owner's log would take more than a minute.
 func TestMoveBackFromEarlierReleaseComparesTheLastRecordFirst(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(5 << 20)
 		m := f.moveAndRollBackOwner()
@@ -199,6 +204,7 @@ func (f *moveFixture) restoreShard(n *simcluster.Node, snapshot *faultfs.FS) {
 }
 
 func TestOldCopyIsKeptWhileTheOwnerLacksMemory(t *testing.T) {
+	testkit.Long(t)
 	simulateMove(t, admin.Retention{}, func(t *testing.T, f *moveFixture) {
 		f.fill(64 << 10)
 		for _, n := range f.Members() {

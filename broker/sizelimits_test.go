@@ -60,6 +60,7 @@ func (s sizedStream) wantNothingRemoved(after string) {
 }
 
 func TestAddedShardsKeepRecordsWithinTheSizeLimit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, name := range []string{"standalone/Memory", "standalone/Durable", "cluster/Durable", "cluster/Quorum"} {
 		t.Run(name, func(t *testing.T) {
@@ -110,6 +111,7 @@ func TestAddedShardsKeepRecordsWithinTheSizeLimit(t *testing.T) {
 }
 
 func TestReadersAndFreeSpaceUseNoneOfAMemoryStreamsLimit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newSizedStream(t, startCluster(t).Nodes()[0], "Memory")

@@ -13,6 +13,7 @@ import (
 
 // A stalled subscription is identified in the list and the metrics, and in one log line when it is ended.
 func TestSlowSubscriberIsIdentified(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		queue   func(*admin.StreamSpec)

@@ -190,6 +190,7 @@ func (c *logCopy) checkLongPolls(api *admin.Client) {
 }
 
 func TestStandbyLogFollowsItsSource(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		nodes := simcluster.Start(t, 2).Nodes()

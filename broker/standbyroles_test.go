@@ -247,6 +247,7 @@ func (s *httpSite) wantNoPromotionWithout(owner *simcluster.Node) {
 }
 
 func TestStandbySurvivesAMoveAndAForcedRecovery(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
 			t.Parallel()

@@ -188,6 +188,7 @@ func TestFullBrokerRefusesOnlyNewState(t *testing.T) {
 }
 
 func TestStandaloneBrokerStartsWithMoreStateThanMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := newCluster(t).AddStandalone("core", withMemory(highMemory)).Start()
@@ -236,6 +237,7 @@ func TestStandaloneBrokerStartsWithMoreStateThanMemory(t *testing.T) {
 }
 
 func TestLeaderRefusesStateThatFollowerCannotStore(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		_, a, _, z := startOneGroup(t, lowMemory)
@@ -262,6 +264,7 @@ func TestLeaderRefusesStateThatFollowerCannotStore(t *testing.T) {
 }
 
 func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	// The state is in the Raft log or in the state files.
 	for _, snapshotAt := range []int{0, 14 * keysPerMiB} {
@@ -326,6 +329,7 @@ func TestClusterStartsWithMoreStateThanMemory(t *testing.T) {
 }
 
 func TestUnloadedFollowerAppliesDeferredEntriesOnceStateFits(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, a, b, z := startOneGroup(t, highMemory)
@@ -367,6 +371,7 @@ func TestUnloadedFollowerAppliesDeferredEntriesOnceStateFits(t *testing.T) {
 }
 
 func TestSnapshotInstallStaysWithinMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		_, a, b, z := startOneGroup(t, tinyMemory)
@@ -399,6 +404,7 @@ func TestSnapshotInstallStaysWithinMemory(t *testing.T) {
 }
 
 func TestStateMovesOnlyToBrokerWithMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

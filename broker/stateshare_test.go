@@ -25,6 +25,7 @@ func fillMessageIDs(t *testing.T, cl *client.Client, name string) error {
 }
 
 func TestMessageIDsOfOneStreamDoNotBlockOthers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"Durable", "Quorum"} {
 		t.Run(durability, func(t *testing.T) {
@@ -77,6 +78,7 @@ func TestMessageIDsOfOneStreamDoNotBlockOthers(t *testing.T) {
 }
 
 func TestBrokerThatUsesItsReserveCanBeReplaced(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, a, _, _ := startOneGroup(t, lowMemory)

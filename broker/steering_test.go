@@ -63,6 +63,7 @@ func awaitPinnedShard(t *testing.T, n *simcluster.Node, pin steering.Pin) {
 }
 
 func TestPinnedLeaderLastsUntilUnpinnedOrDrained(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -97,6 +98,7 @@ func TestPinnedLeaderLastsUntilUnpinnedOrDrained(t *testing.T) {
 }
 
 func TestMovedShardsStayPinned(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -167,6 +169,7 @@ func TestMovesThatDoNotFitAreReported(t *testing.T) {
 }
 
 func TestRequestedRebalanceSurvivesRestartsAndCanBeCancelled(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx := startCluster(t), t.Context()
@@ -200,6 +203,7 @@ func TestRequestedRebalanceSurvivesRestartsAndCanBeCancelled(t *testing.T) {
 
 // Groups are added just before a failure. Each must start exactly once, and store records.
 func TestAddedGroupsSurviveFailures(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, fail := range map[string]func(*testing.T, *simcluster.Cluster){
 		"power loss": powerCycle,

@@ -148,6 +148,7 @@ func awaitFull(t *testing.T, c *client.Client, name string) {
 
 // A full stream in a cluster rejects publishes through every broker and relay, also after a failover.
 func TestFullStreamInCluster(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

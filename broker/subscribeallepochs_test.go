@@ -36,6 +36,7 @@ func publishAcrossAdditions(t *testing.T, at *simcluster.Node, n int, counts ...
 }
 
 func TestSubscribeAllKeepsAMovedKeyInOrder(t *testing.T) {
+	testkit.Long(t)
 	for _, durability := range []string{"Memory", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
 			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
@@ -104,6 +105,7 @@ func TestSubscribeAllFollowsAKeyIntoARecreatedStream(t *testing.T) {
 }
 
 func TestSubscribeAllNeedsOnlyTheShardOfItsKey(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)
@@ -122,6 +124,7 @@ func TestSubscribeAllNeedsOnlyTheShardOfItsKey(t *testing.T) {
 }
 
 func TestSubscribeAllContinuesWhenABrokerLearnsOfShardsLate(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestTombstonesDifferFromEmptyValues(t *testing.T) {
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		withHTTP := func(cfg *broker.Config) { cfg.HTTP = &broker.HTTP{Listen: "127.0.0.1:0", Plaintext: true} }
 		c, ctx := simcluster.Start(t, 3, withHTTP), t.Context()
@@ -98,6 +99,7 @@ func publishToShard(t *testing.T, c *client.Client, shard uint32, key string, va
 }
 
 func TestTombstoneIsRejectedWhileAnotherShardHasItsKey(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3, withHTTP)

@@ -17,6 +17,7 @@ import (
 // A broker that has transferred a Durable shard rejects its publishes even after a restart, because the destination may
 // become the owner at any time and would lack them. It accepts them again if the move is canceled.
 func TestShardTransferIsPersistent(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

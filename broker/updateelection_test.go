@@ -12,6 +12,7 @@ import (
 )
 
 func TestUpdateWaitsForAMetadataElection(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, fault := range []string{"killed", "isolated"} {
 		t.Run(fault, func(t *testing.T) {

@@ -117,6 +117,7 @@ func TestStandaloneUpgradeIsReversibleUntilFinalized(t *testing.T) {
 }
 
 func TestClusterUpgradeIsReversibleUntilFinalized(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -13,11 +13,13 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // After a clean shutdown the write-ahead log has no records of Durable streams, so a data directory without one, as
 // earlier releases leave it, is equivalent.
 func TestDataWithoutWriteAheadLog(t *testing.T) {
+	testkit.Long(t)
 	dir := t.TempDir()
 	r := run(t, dir)
 	r.create(admin.StreamSpec{Name: named("a")})

@@ -87,6 +87,7 @@ func awaitUnblocked(t *testing.T, z *simcluster.Node) {
 }
 
 func TestFollowerWithBlockedLogDoesNotStopItsGroups(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, majorityLost := range map[string]bool{"majority": false, "majority lost later": true} {
 		t.Run(name, func(t *testing.T) {
@@ -112,6 +113,7 @@ func TestFollowerWithBlockedLogDoesNotStopItsGroups(t *testing.T) {
 }
 
 func TestGroupThatNeedsBlockedFollowerRejectsOnlyWrites(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b, z := startWithUnloadedFollower(t, false, map[string]int{"x": 13})
@@ -128,6 +130,7 @@ func TestGroupThatNeedsBlockedFollowerRejectsOnlyWrites(t *testing.T) {
 }
 
 func TestDeletingLoadedCacheUnblocksFollower(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		a, _, z := startWithUnloadedFollower(t, false, map[string]int{"x": 7, "y": 7})

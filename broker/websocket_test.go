@@ -63,6 +63,7 @@ func wantSocketEvent(t *testing.T, events *ssetest.Reader, kind, data string) {
 }
 
 func TestWebSocketAcrossAddedShardsAndALostLeader(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, withHTTP)

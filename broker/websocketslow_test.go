@@ -124,6 +124,7 @@ func TestWebSocketResponseHasADeadline(t *testing.T) {
 }
 
 func TestCongestedWebSocketStaysOpen(t *testing.T) {
+	testkit.Long(t)
 	for name, tt := range map[string]struct {
 		subscriptions, records int
 		renews                 bool

@@ -85,6 +85,7 @@ func TestEveryCallMatchesErrForbidden(t *testing.T) {
 
 // The test uses simulated time, because retrying publishers wait for a missing stream until PublishTimeout.
 func TestEveryCallMatchesErrNotFound(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		n := simcluster.New(t, testkit.Seed(t)).AddStandalone("n1").Start()
 		missing := client.Stream{Namespace: "default", Name: "missing"}

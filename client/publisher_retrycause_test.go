@@ -13,6 +13,7 @@ import (
 )
 
 func TestRetryCauseLastsWhileRecordsAreRetried(t *testing.T) {
+	testkit.Raced(t)
 	for _, cfg := range []client.PublisherConfig{{Idempotent: true}, {AtLeastOnce: true}} {
 		testkit.Simulate(t, func(t *testing.T) {
 			ctx, n := t.Context(), simcluster.New(t, testkit.Seed(t)).AddStandalone("a").Start()

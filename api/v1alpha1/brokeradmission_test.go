@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
@@ -17,6 +18,7 @@ spec:
 
 // TestBrokerAdmission has an accepted and a refused example of each rule.
 func TestBrokerAdmission(t *testing.T) {
+	testkit.Long(t)
 	a := crdtest.Load(t, "felixbrokers")
 	seen := checkExamples(t, a, brokerHeader, brokerExamples())
 	maps.Copy(seen, checkExamples(t, a, brokerHeader, limitsExamples()))

@@ -10,12 +10,14 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
 // Every object that the API server admits must decode in Go. A single undecodable object would prevent the operator
 // from listing that kind in any namespace.
 func TestAdmittedObjectsDecode(t *testing.T) {
+	testkit.Long(t)
 	for _, kind := range []struct {
 		name, plural, spec string
 		blank              func() any

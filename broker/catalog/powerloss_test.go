@@ -62,7 +62,11 @@ func (f *hookFile) Datasync() error {
 func TestPowerLoss(t *testing.T) { testPowerLoss(t, 0) }
 
 // The catalog gets its journal during the test.
-func TestPowerLossWithJournal(t *testing.T) { testPowerLoss(t, journalThreshold-2) }
+func TestPowerLossWithJournal(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
+	testPowerLoss(t, journalThreshold-2)
+}
 
 func testPowerLoss(t *testing.T, streams int) {
 	const seed = 7

@@ -30,6 +30,7 @@ func TestBootstrapSingleBroker(t *testing.T) {
 }
 
 func TestScaleFromOneToThreeToFive(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

@@ -20,6 +20,7 @@ func (h *testBroker) kill() {
 // A broker whose volume was wiped returns as a new server. The old server is removed from every group, and the
 // new one votes once it has caught up.
 func TestWipedVolume(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -86,6 +87,7 @@ func TestDuplicateNodeIDIsRejected(t *testing.T) {
 
 // A replacement abandons the Durable shards of the registered broker, so a short outage must not allow one.
 func TestBrieflyUnreachableBrokerIsNotReplaced(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -118,6 +120,7 @@ func TestBrieflyUnreachableBrokerIsNotReplaced(t *testing.T) {
 }
 
 func TestDrainAndRemove(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -185,6 +188,7 @@ func TestDrainAndRemove(t *testing.T) {
 
 // A broker that was removed while it was down learns of it on its return, and deposes no leader.
 func TestRemovedWhileDown(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -214,6 +218,7 @@ func TestRemovedWhileDown(t *testing.T) {
 
 // All brokers restart at once with new addresses behind their names.
 func TestAllAddressesChange(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -233,6 +238,7 @@ func TestAllAddressesChange(t *testing.T) {
 // Brokers that register numeric addresses restart on new ports. A single broker notifies the others. If all
 // move, they need a join list.
 func TestNewPorts(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

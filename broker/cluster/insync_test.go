@@ -64,6 +64,7 @@ func TestRestartedBrokerReportsOutOfSync(t *testing.T) {
 
 // After a short restart, the leaders still have a recent acknowledgement from the broker's previous process.
 func TestRestartedBrokerIsInSyncOnlyAfterReplicationResumes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		all := newTestCluster(t).bootstrap(3)

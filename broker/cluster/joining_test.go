@@ -16,6 +16,7 @@ import (
 
 // A broker with another cluster's data fails to join, and reports why.
 func TestJoinRejectsDataOfAnotherCluster(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -147,6 +148,7 @@ func TestLostMetadataPreventsRejoin(t *testing.T) {
 
 // Brokers restart one at a time, each once the others are in sync. No applied entry is lost.
 func TestRollingRestart(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -189,6 +191,7 @@ func TestRollingRestart(t *testing.T) {
 
 // A corrupt Raft file is reported and stops the broker, which can then be rebuilt from the others.
 func TestCorruptRaftFiles(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

@@ -12,6 +12,7 @@ import (
 
 // A moved replica stays at its destination, and so does a transferred leadership.
 func TestMoveAndTransfer(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

@@ -37,6 +37,7 @@ func requireFenced(t *testing.T, err error) {
 }
 
 func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

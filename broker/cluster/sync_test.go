@@ -14,6 +14,7 @@ import (
 
 // A long lease stands in for a paused process: a still acts as the leader after the others have replaced it.
 func TestDeposedMetadataLeaderDoesNotTrustItsCatalog(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/testkit"
 )
 
 var hot = Usage{Bytes: 2 * gib, In: mib, Out: mib}
@@ -68,6 +69,7 @@ func TestNewBrokersTakeIdleBytes(t *testing.T) {
 
 // Noise can push a broker over a threshold once. The margins alone, without any history, keep it from undoing the move.
 func TestNoiseDoesNotMoveAnythingTwice(t *testing.T) {
+	testkit.Long(t)
 	for seed := range uint64(12) {
 		w, _ := newBusyCluster(t, seed, int(seed))
 		w.scaleOut()
@@ -266,6 +268,7 @@ func BenchmarkPlanOfLargeCluster(b *testing.B) {
 }
 
 func TestLargeClusterConverges(t *testing.T) {
+	testkit.Long(t)
 	w := newLargeCluster(t)
 	took := w.converge()
 	checkInvariants(w.testEnv)
@@ -280,6 +283,7 @@ func TestLargeClusterConverges(t *testing.T) {
 // In any cluster, placement converges without overfilling a disk or weakening a zone spread. It then stays still, and
 // the traffic is balanced or the imbalance is explained.
 func TestLoadProperties(t *testing.T) {
+	testkit.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		zones := []string{"a", "b", "c"}[:rapid.IntRange(1, 3).Draw(t, "zones")]
 		zone := func() string { return rapid.SampledFrom(zones).Draw(t, "zone") }

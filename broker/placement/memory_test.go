@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/testkit"
 )
 
 // limitMemory makes a broker report the given memory for shard state.
@@ -258,6 +259,7 @@ func TestPlanNamesFullBrokerThatNoMoveRelieves(t *testing.T) {
 
 // The history is forgotten between the rounds, so only the thresholds keep the stages from undoing each other.
 func TestMemoryReliefConvergesWithTheOtherStages(t *testing.T) {
+	testkit.Long(t)
 	for seed := range uint64(100) {
 		w := newLoadedEnv(t, seed, catalog.Settings{}, "", "", "", "", "")
 		random := func(state int64) Usage {

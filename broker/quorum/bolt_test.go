@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func testNode() *Node {
@@ -25,6 +27,7 @@ func testGroup() *Group {
 
 // Opening a corrupt bolt file either fails or returns the stored values. It never crashes the process.
 func TestBoltCorruption(t *testing.T) {
+	testkit.Long(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "whole")
 	store, err := openBolt(path)

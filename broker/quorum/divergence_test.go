@@ -90,6 +90,7 @@ func (h *host) awaitEntry(text string) {
 }
 
 func TestRollbackLeavesOneHistory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, kind := range []struct {
 		name      string
@@ -142,6 +143,7 @@ func checkRollback(t *testing.T, c *cluster, rolledBack int, order [3]int, compa
 
 // Either history may win when all servers start together.
 func TestRollbackWithSimultaneousStart(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		v := recordVolumes(t, 2, false)

@@ -185,6 +185,7 @@ func TestInstallInterrupted(t *testing.T) {
 
 // A follower that is far behind receives its entries in several requests.
 func TestFarBehindInLargeEntries(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *NodeConfig) { cfg.TrailingBytes, cfg.SnapshotBytes = 64<<20, 64<<20 })

@@ -28,6 +28,7 @@ func (c *cluster) change(what string, change func(*Group) error, among ...*host)
 
 // A group moves to another broker without losing entries.
 func TestReplace(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -104,6 +105,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 
 // A broker whose volume was wiped is a new server, and has no vote until it has caught up.
 func TestWipedVolume(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -16,6 +16,8 @@ import (
 // Under random faults of a minority, every acknowledged entry is applied once, no rejected entry is applied,
 // and all replicas agree. FELIX_SEED repeats a run, as far as goroutine scheduling allows.
 func TestRandomFaults(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	seed := testkit.Seed(t)
 	const steps = 25

@@ -152,6 +152,7 @@ func (f followerLog) expect(a raft.AppendEntriesRequest) (accepted bool, commit 
 }
 
 func TestRewrittenRequestsFollowRaftPaper(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, f := range allFollowerLogs() {
 		for prev := range uint64(leaderLast + 1) {

@@ -261,6 +261,7 @@ func TestRecoversFromAFailedVoteWrite(t *testing.T) {
 }
 
 func TestLeaderFailsDuringARemoval(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 4, nil)

@@ -37,6 +37,7 @@ func (c countedConn) Read(b []byte) (int, error) {
 // A follower catches up in pages, resumes after a broken connection or a restart, and receives no record
 // twice.
 func TestCatchUpIsResumed(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		var read atomic.Int64
@@ -191,6 +192,7 @@ func TestLostLogsAreFetched(t *testing.T) {
 // Corruption found by a reader makes the broker transfer its leadership and fetch the shard again, without a
 // restart.
 func TestCorruptionIsRepaired(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)

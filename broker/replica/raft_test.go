@@ -18,6 +18,7 @@ import (
 // While leaders are killed one after another, idempotent publishers lose and duplicate nothing, a subscriber
 // sees every record once, and all replicas agree.
 func TestFailoversUnderLoad(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		r := newTestCluster(t, 3, "", func(n *quorum.NodeConfig, _ *Config) { n.SnapshotEntries = 200 })
@@ -69,6 +70,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 
 // A follower that is behind the leader's compacted log catches up once, from a manifest and fetched records.
 func TestFollowerFarBehind(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		var fetched, installed atomic.Int64
@@ -174,6 +176,7 @@ func TestTransferRedirectsSubscribers(t *testing.T) {
 
 // The largest publish that a client can send is one entry, and one page of a fetch.
 func TestLargestPublish(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		r := newTestCluster(t, 3, "", nil)

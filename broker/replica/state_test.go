@@ -42,6 +42,7 @@ func (k *node) corruptState(key ShardKey) {
 }
 
 func TestStateConvergesAfterCrashesInstallsAndRepairs(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)

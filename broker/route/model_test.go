@@ -173,6 +173,8 @@ func waitOf(c *call) <-chan struct{} {
 // Under any changes of leaders, tables and connections, each publish completes once with a correct result, none
 // overtakes another, and idempotent ones are stored once.
 func TestModel(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	seed := testkit.Seed(t)
 	for i := range testkit.Cases[uint64](1, 3) {
 		synctest.Test(t, func(t *testing.T) { runModel(t, seed+i) })

@@ -16,9 +16,12 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestCompactionMatchesModel(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for seed := range uint64(30) {
 		d, h := newDisk(t), newKeyedHistory(seed, 3+int(seed))
 		l, _ := mustOpen(t, d.compactConfig())
@@ -114,6 +117,7 @@ func checkRecovery(t *testing.T, op string, d *disk, h *keyedHistory, o CompactO
 }
 
 func TestCompactionSurvivesPowerLossAtEachStep(t *testing.T) {
+	testkit.Long(t)
 	for seed := range uint64(3) {
 		d, h, o := dirtyDisk(t, seed)
 		for i, image := range crashImages(t, d, func(l *Log) { mustCompact(t, l, o) }) {

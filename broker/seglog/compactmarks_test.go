@@ -38,6 +38,7 @@ func copyPage(t *testing.T, dst, src *Log) (restart bool) {
 
 // Replicas copy from each other, append uncompacted records and compact, in any order.
 func TestCopyRuleNeverRevivesKeys(t *testing.T) {
+	testkit.Long(t)
 	restarts := 0
 	for seed := range uint64(60) {
 		h := newKeyedHistory(seed, 15)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Each write in turn fails with ENOSPC after a varying number of bytes. The failed append leaves no records, reads
@@ -194,6 +195,8 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 
 // Each file operation of Open, append, roll and trim fails once with each error. No failure loses or invents records.
 func TestAnyOperationFails(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	ops := []faultfs.Op{
 		faultfs.OpOpen, faultfs.OpWrite, faultfs.OpTruncate, faultfs.OpRename,
 		faultfs.OpRemove, faultfs.OpMkdir, faultfs.OpReadDir, faultfs.OpStat, faultfs.OpSyncDir, faultfs.OpDatasync,

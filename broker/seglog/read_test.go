@@ -276,8 +276,10 @@ func TestIdleSegmentsAreClosed(t *testing.T) {
 
 // Readers that start at any offset see consecutive offsets across segments, during appends and trims.
 func TestRandomReaders(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	records, readers, rounds := uint64(1_000_000), 8, 10
-	if testing.Short() || raceEnabled {
+	if testkit.Short(t) || raceEnabled {
 		records, rounds = 60_000, 3
 	}
 	const perBatch = 20
@@ -319,6 +321,8 @@ func TestRandomReaders(t *testing.T) {
 
 // Appends, all kinds of reads, retention and statistics run concurrently.
 func TestConcurrentUse(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	c := newCommits()
 	l, _ := mustOpen(t, Config{
 		Dir: t.TempDir(), SegmentBytes: 16 << 10, IndexEvery: 1 << 10, MaxBytes: 256 << 10,

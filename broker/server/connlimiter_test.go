@@ -160,7 +160,7 @@ func TestEachConnectionLimitIsLoggedOnceAMinute(t *testing.T) {
 // goroutines nor places behind, once their timeouts have passed.
 func TestConnectionsThatVanish(t *testing.T) {
 	n := 100
-	if testing.Short() {
+	if testkit.Short(t) {
 		n = 30
 	}
 	h := start(t, func(c *Config) { c.AuthTimeout, c.IdleTimeout = 2*time.Second, 2*time.Second })

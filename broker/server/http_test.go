@@ -211,6 +211,8 @@ func TestHTTPStoresKeyOfEveryLine(t *testing.T) {
 }
 
 func TestHTTPResumesFromEveryEventID(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	eachHTTPProtocol(t, egress.Config{}, func(t *testing.T, f *httpFixture) {
 		f.memory("s", 3, nil)
 		live := f.events("", "0,0,0")
@@ -268,6 +270,8 @@ func (f *httpFixture) stall() {
 }
 
 func TestHTTPDisconnectsAStalledSubscriber(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	eachHTTPProtocol(t, egress.Config{SlowConsumerTimeout: time.Second}, func(t *testing.T, f *httpFixture) {
 		f.memory("s", 1, nil)
 		stalled := f.events("", "0")

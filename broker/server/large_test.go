@@ -31,6 +31,8 @@ func (h *harness) durable(name string, change func(*stream.Config)) *stream.Stre
 // A large record needs a private copy for each subscriber that reads it from the log, in another shape, or from the
 // middle of its batch. Thousands of stalled subscribers must not all hold one, or starve the others.
 func TestStalledReadersOfLargeRecords(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	const size, readers, bound = 2 << 20, 24, 8 << 20
 	whole, plain := allFlags, allFlags&^wire.FlagEventOffsets
 	for _, tt := range []struct {

@@ -188,9 +188,8 @@ func TestPublishErrors(t *testing.T) {
 // The largest record that fits a frame passes; one that could not be delivered
 // in every event shape is refused with its index.
 func TestLargestRecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves 32 MiB")
-	}
+	testkit.Raced(t)
+	testkit.Long(t)
 	h := start(t, nil)
 	h.memory("s", 1, nil)
 	k := h.dial().authed()

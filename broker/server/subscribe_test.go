@@ -227,7 +227,7 @@ func TestStopSendingFreesAtOnce(t *testing.T) {
 // Streams are closed on both sides, so that the limits of neither are used up.
 func TestSubscribeAndCancelManyTimes(t *testing.T) {
 	n := 2000
-	if testing.Short() {
+	if testkit.Short(t) {
 		n = 200
 	}
 	h := start(t, nil)

@@ -214,7 +214,7 @@ func (m *model) retain() {
 // subscriber receives each record once and in order, and skipped and dropped offsets are reported exactly.
 func TestShardAgainstAModel(t *testing.T) {
 	seeds := 60
-	if testing.Short() {
+	if testkit.Short(t) {
 		seeds = 20
 	}
 	first := testkit.Seed(t)

@@ -150,6 +150,8 @@ func TestOffloadOff(t *testing.T) {
 // If the kernel rejects the first or a later train, the connection survives, delivers its data and sends no more
 // trains.
 func TestFallbackAfterRejectedTrain(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	if raceDetector {
 		t.Skip("quic-go's fallback is not clean under the race detector")
 	}
@@ -200,7 +202,7 @@ func TestSmallBuffersDeliver(t *testing.T) {
 	client, _ := listen(t, o)
 	server, _ := listen(t, Options{GRO: true})
 	size := 100 << 20
-	if testing.Short() {
+	if testkit.Short(t) {
 		size = 10 << 20
 	}
 	transfer(t, server, client, size, func() {

@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // hookFS calls a hook before every mutating operation.
@@ -119,8 +120,10 @@ func formatEntries(es []Entry) (out []string) {
 // Power fails before each operation of a random history, and again before each operation of the recovery. Acknowledged
 // records survive, and none are invented.
 func TestPowerLossAtEveryOperation(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	seeds, ops := uint64(3), 80
-	if raceEnabled || testing.Short() {
+	if raceEnabled || testkit.Short(t) {
 		seeds, ops = 1, 25
 	}
 	for seed := range seeds {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 )
 
 // wave returns a load that oscillates around mean by the fraction share.
@@ -62,6 +63,7 @@ func TestStepLoad(t *testing.T) {
 
 // An hour of 30% oscillation with a one-minute period causes at most one scale-down, at any average utilization.
 func TestOscillatingLoadDoesNotFlap(t *testing.T) {
+	testkit.Long(t)
 	for _, n := range []int32{3, 5, 8, 10} {
 		for _, load := range []float64{0.6, 0.7, 0.9, 0.99, 1.01, 1.2} {
 			w := newTestEnv(n, wave(load*float64(n)*perBroker, 0.3, time.Minute))

@@ -12,6 +12,7 @@ import (
 )
 
 func TestBrokersAcceptEveryAdmittedSpec(t *testing.T) {
+	testkit.Long(t)
 	crd := crdtest.Load(t, "felixbrokers")
 	for name, spec := range map[string]string{
 		"cluster":       "storage: {size: 1Gi}, auth: {oidc: [{tenant: a, issuer: 'https://a.example', audiences: [a], permissionsClaim: p}]}",

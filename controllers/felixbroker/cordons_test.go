@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/plan"
+	"felix.dev/felix/internal/testkit"
 )
 
 // brokenReader fails the reads of nodes and PersistentVolumes for which it has an error.
@@ -53,6 +54,8 @@ func TestScaleUpFindsCordonsInTheSharedNodeList(t *testing.T) {
 }
 
 func TestSingleBrokerOnCordonedNode(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	const host = corev1.LabelHostname
 	forbidden := apierrors.NewForbidden(corev1.Resource("any"), "", errors.New("no role"))
 	unavailable := apierrors.NewServiceUnavailable("try again")

@@ -35,6 +35,8 @@ func (c countingReader) List(ctx context.Context, l client.ObjectList, opts ...c
 }
 
 func TestIdleBrokersMakeFewAPIRequests(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	const (
 		brokers = 21
 		period  = 10 * time.Minute

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/internal/testkit"
 )
 
 // relays turns a FelixBroker into a relay pool for the FelixBroker "core".
@@ -94,6 +95,8 @@ func TestRelaysScaleUpTogetherAndDownOneAtATime(t *testing.T) {
 }
 
 func TestRelaysAutoscale(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	b := newFixture(t, interceptor.Funcs{}, newBroker(relays, autoscaled(v1alpha1.AutoscalingInternal)), coreBroker())
 	b.ready()
 	b.runWithLoad(2*time.Minute, 600)

@@ -37,6 +37,8 @@ func (b *fixture) recreated(change func(*v1alpha1.FelixBroker)) *fixture {
 }
 
 func TestCompletedRestoreIsNotRepeatedOverRetainedVolumes(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	same := func(*v1alpha1.FelixBroker) {}
 	complete := func(b *fixture) { b.finishJob("fx-restore", batchv1.JobComplete) }
 	older := func(b *v1alpha1.FelixBroker) { b.Spec.Restore.Backup = "older" }

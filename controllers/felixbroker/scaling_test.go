@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/plan"
+	"felix.dev/felix/internal/testkit"
 )
 
 // autoscaled enables autoscaling with a target of 100 connections per broker and short windows.
@@ -98,6 +99,8 @@ func (b *fixture) wantReplicas(want int32) {
 }
 
 func TestBrokersAutoscale(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingInternal)))
 	b.ready()
 	b.runWithLoad(time.Minute, 240)
@@ -170,6 +173,8 @@ func TestRecommendationDoesNotScale(t *testing.T) {
 
 // Waking restores the replica count from before hibernation.
 func TestHibernationKeepsReplicaCount(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingInternal)))
 	b.ready()
 	b.runWithLoad(2*time.Minute, 600)

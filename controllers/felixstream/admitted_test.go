@@ -9,6 +9,7 @@ import (
 )
 
 func TestBrokersAcceptEveryAdmittedSpec(t *testing.T) {
+	testkit.Long(t)
 	crd := crdtest.Load(t, "felixstreams")
 	for _, spec := range []string{"durability: Memory, retention: {maxAge: 1h, maxBytes: 1Gi}", "durability: Postgres, postgres: {secretRef: {name: db}}"} {
 		start := "{apiVersion: felix.dev/v1alpha1, kind: FelixStream, metadata: {name: a, namespace: b}, spec: {brokerRef: {name: c}, " + spec + "}}"

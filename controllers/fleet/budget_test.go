@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 // manyStreams returns a list response with n streams.
@@ -63,6 +64,8 @@ func TestResponseCost(t *testing.T) {
 
 // A response is abandoned when its pages together exceed the limit, and its budget is released.
 func TestOversizedResponsesAreAbandoned(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	streams, err := json.Marshal(manyStreams(1000).Streams)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // report returns the status of a broker that has loaded the given certificates.
@@ -46,7 +47,11 @@ type fatal interface{ Fatal(args ...any) }
 // During a rotation, no broker or client sees an untrusted certificate, provided that clients reload within the grace
 // period. Brokers may reload in any order. The rotation completes even if the operator crashes between writing the CA
 // and the leaves.
-func TestRotation(t *testing.T) { rapid.Check(t, rotation) }
+func TestRotation(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
+	rapid.Check(t, rotation)
+}
 
 func rotation(t *rapid.T) {
 	in := input()

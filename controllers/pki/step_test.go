@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 var start = time.Date(2026, 11, 30, 21, 0, 0, 0, time.UTC)
@@ -170,6 +171,8 @@ func TestOtherSecretKeysArePreserved(t *testing.T) {
 
 // A leaf never outlives its CA, and the CA is rotated automatically before it expires.
 func TestCARotatesBeforeExpiry(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	in := input()
 	in.Duration, in.RenewBefore = 3*365*24*time.Hour, 365*24*time.Hour
 	out := step(t, &in)

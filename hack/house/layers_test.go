@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestLayers verifies that packages import only from lower layers.
 func TestLayers(t *testing.T) {
+	testkit.Long(t)
 	standard := map[string]bool{}
 	var packages []pkg
 	for _, p := range list(t, "-deps", "./...") {
@@ -134,6 +137,7 @@ func TestLayerViolations(t *testing.T) {
 
 // Every directory that the rules mention exists, so that a move cannot leave an ineffective rule behind.
 func TestLayerTablesAreConsistent(t *testing.T) {
+	testkit.Long(t)
 	exists := map[string]bool{}
 	for _, p := range packagePaths(t) {
 		c := componentOf(p)
@@ -154,6 +158,7 @@ func TestLayerTablesAreConsistent(t *testing.T) {
 }
 
 func TestLayersAreDocumented(t *testing.T) {
+	testkit.Long(t)
 	const page = "docs/internals/architecture.md"
 	before, rest, _ := strings.Cut(string(read(t, page)), "| Layer |")
 	_, after, _ := strings.Cut(rest, "\n\n")

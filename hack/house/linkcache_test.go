@@ -8,10 +8,13 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // A stale binary would report the results of code that no longer exists.
 func TestLinkCacheReusesOnlyUnchangedBinaries(t *testing.T) {
+	testkit.Long(t)
 	script, err := filepath.Abs("../linkcache.sh")
 	if err != nil {
 		t.Fatal(err)

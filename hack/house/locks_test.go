@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // docs/internals/locks.md lists exactly the mutexes of the product.
 func TestLocks(t *testing.T) {
+	testkit.Long(t)
 	documented := map[string]bool{}
 	for _, name := range listedLocks(read(t, "docs/internals/locks.md")) {
 		if documented[name] {

@@ -9,10 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // Every package has a doc.go with a package comment.
 func TestPackagesHaveDocComments(t *testing.T) {
+	testkit.Long(t)
 	for _, p := range list(t, "./...") {
 		if len(p.GoFiles) == 0 {
 			continue
@@ -34,6 +37,7 @@ func TestPackagesHaveDocComments(t *testing.T) {
 
 // Every product package that starts goroutines tests for leaks.
 func TestPackagesCheckGoroutineLeaks(t *testing.T) {
+	testkit.Long(t)
 	for _, p := range list(t, "./broker/...", "./client/...", "./controllers/...") {
 		if !startsGoroutines(t, p) {
 			continue

@@ -9,10 +9,13 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // A cross-compilation takes minutes, so this test only checks types. `make dist` builds the binaries.
 func TestCommandsTypeCheckOnOtherPlatforms(t *testing.T) {
+	testkit.Long(t)
 	watch(t)
 	fset, parsed := token.NewFileSet(), map[string]*ast.File{}
 	for goos, arch := range map[string]string{"windows": "amd64", "darwin": "arm64"} {

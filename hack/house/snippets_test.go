@@ -3,9 +3,12 @@ package house
 import (
 	"strings"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestGoSnippetsAreTested(t *testing.T) {
+	testkit.Long(t)
 	files := map[string][]byte{}
 	for _, name := range tracked(t) {
 		if strings.HasSuffix(name, ".md") || strings.HasSuffix(name, ".go") {

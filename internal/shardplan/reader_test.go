@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 const modelKeyCount = 6
@@ -189,6 +190,8 @@ func filterOf(t *testing.T, keys, prefixes []string) wire.KeyFilter {
 }
 
 func TestReaderMatchesAStreamWithOneShard(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	filters := []wire.KeyFilter{filterOf(t, []string{"k0"}, nil), filterOf(t, []string{"k1", "k2", "k3"}, nil), filterOf(t, nil, []string{"k"}), {}}
 	for seed := range uint64(2000) {
 		random := rand.New(rand.NewPCG(seed, 0))

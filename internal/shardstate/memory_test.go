@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func liveHeap() int64 {
@@ -30,6 +32,8 @@ func putAll(s *State, order []int, value []byte) *State {
 
 // The test is not parallel, because it measures the heap of the whole process.
 func TestMemoryMatchesHeap(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for _, c := range []struct{ keys, valueBytes int }{{20_000, 8}, {20_000, 108}, {4000, 1032}, {100, 33 << 10}, {4, 1<<20 + 8}} {
 		random := rand.New(rand.NewPCG(1, 2)).Perm(c.keys)
 		ascending, descending := make([]int, c.keys), make([]int, c.keys)

@@ -71,6 +71,7 @@ func (e *env) consumeInOrder(total int) {
 }
 
 func TestOrderedGroupKeepsKeyOrderAcrossSeveralAdditions(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, before := range map[string]*admin.GroupConfig{"existing": {Ordered: new(true)}, "updated": {}, "created": nil} {
 		t.Run(name, func(t *testing.T) {
@@ -98,6 +99,7 @@ func TestOrderedGroupKeepsKeyOrderAcrossSeveralAdditions(t *testing.T) {
 }
 
 func TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, true, 1, func(e *env) {
 		_, err := e.node.Admin().ApplyGroup(e.Context(), jobsName, "g", admin.GroupConfig{Ordered: new(true)})
 		testkit.Must(e, err)
@@ -143,6 +145,7 @@ func (e *env) restoreFirstShard() {
 }
 
 func TestRestoreRestartsTheHandover(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, true, 1, func(e *env) {
 		_, err := e.node.Admin().ApplyGroup(e.Context(), jobsName, "g", admin.GroupConfig{Ordered: new(true)})
 		testkit.Must(e, err)
@@ -153,6 +156,7 @@ func TestRestoreRestartsTheHandover(t *testing.T) {
 }
 
 func TestConcurrentAdditionsRecordTheTailsOfAllShards(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := simcluster.Start(t, 3)
@@ -177,6 +181,8 @@ func TestConcurrentAdditionsRecordTheTailsOfAllShards(t *testing.T) {
 }
 
 func TestConsumeOutlastsALaggingCatalog(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := simcluster.Start(t, 3)

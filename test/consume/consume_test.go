@@ -14,6 +14,7 @@ import (
 )
 
 func TestEachWorkerGetsOneSlowJob(t *testing.T) {
+	testkit.Long(t)
 	for _, order := range []string{"jobs first", "workers first"} {
 		t.Run(order, func(t *testing.T) {
 			withAndWithoutPolicies(t, 8, func(e *env) {
@@ -136,6 +137,7 @@ func (e *env) checkOnlyTheCrashingRecordDies(cfg client.ConsumeConfig) (crashes 
 }
 
 func TestCrashingRecordIsTheOnlyDeadLetter(t *testing.T) {
+	testkit.Long(t)
 	withAndWithoutPolicies(t, 2, func(e *env) {
 		if crashes := e.checkOnlyTheCrashingRecordDies(client.ConsumeConfig{}); crashes < 13 || crashes > 15 {
 			e.Errorf("%d crashes, want about the default of 15 attempts", crashes)
@@ -144,6 +146,7 @@ func TestCrashingRecordIsTheOnlyDeadLetter(t *testing.T) {
 }
 
 func TestOutageOnlyDelaysRecords(t *testing.T) {
+	testkit.Long(t)
 	withAndWithoutPolicies(t, 2, func(e *env) {
 		e.publish(0, 1000)
 		e.publish(1, 1000)
@@ -171,6 +174,7 @@ func TestOutageOnlyDelaysRecords(t *testing.T) {
 }
 
 func TestExplicitOptionsOverrideBackoffAndSlowdown(t *testing.T) {
+	testkit.Raced(t)
 	withAndWithoutPolicies(t, 1, func(e *env) {
 		e.publish(0, 100)
 		var calls atomic.Int64
@@ -186,6 +190,7 @@ func TestExplicitOptionsOverrideBackoffAndSlowdown(t *testing.T) {
 }
 
 func TestHandlerDecides(t *testing.T) {
+	testkit.Raced(t)
 	withAndWithoutPolicies(t, 1, func(e *env) {
 		e.publish(0, 2)
 		var calls [2][]time.Time
@@ -239,6 +244,7 @@ func TestHandlersGetAGracePeriod(t *testing.T) {
 }
 
 func TestLostClaimCancelsItsHandler(t *testing.T) {
+	testkit.Raced(t)
 	for name, lose := range map[string]func(*env){
 		"seek": func(e *env) {
 			_, err := e.group.Seek(e.Context(), 0, client.Latest())
@@ -280,6 +286,8 @@ func TestLostClaimCancelsItsHandler(t *testing.T) {
 }
 
 func TestRedriveAndDiscardAll(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	withAndWithoutPolicies(t, 1, func(e *env) {
 		const n = 520 // more than one page
 		e.publish(0, n)

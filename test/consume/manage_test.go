@@ -16,6 +16,7 @@ import (
 )
 
 func TestSeekCancelsTheHandlerBeforeReplayingItsKey(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, true, 1, func(e *env) {
 		e.configure(client.GroupConfig{Ordered: true})
 		e.publish(0, 3)
@@ -41,6 +42,8 @@ func TestSeekCancelsTheHandlerBeforeReplayingItsKey(t *testing.T) {
 }
 
 func TestShardThatMissedAnUpdateAdoptsIt(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, nodes := t.Context(), simcluster.Start(t, 3).Members()
@@ -115,6 +118,7 @@ func TestRemovedControlRecordIsNoLoss(t *testing.T) {
 }
 
 func TestLossOmitsControlRecordsBetweenLostRecords(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, true, 1, func(e *env) {
 		_, _, err := e.group.Create(e.Context(), 0, client.Earliest())
 		testkit.Must(e, err)
@@ -130,6 +134,7 @@ func TestLossOmitsControlRecordsBetweenLostRecords(t *testing.T) {
 }
 
 func TestHandlerLearnsOfItsLastAttempt(t *testing.T) {
+	testkit.Raced(t)
 	withAndWithoutPolicies(t, 1, func(e *env) {
 		e.publish(0, 2)
 		_, err := e.group.Poll(e.Context(), 0, client.PollOptions{MaxRecords: 2, Visibility: time.Second}) // a consumer that crashes

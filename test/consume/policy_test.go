@@ -56,6 +56,7 @@ func TestWorkerFollowsTheGroupsPolicy(t *testing.T) {
 }
 
 func TestUnfinalizedBrokerRefusesAnOrderedGroup(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, false, 1, func(e *env) {
 		_, _, err := e.group.CreateWith(e.Context(), client.GroupConfig{Ordered: true})
 		if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != wire.CodeFeatureNotEnabled {
@@ -124,6 +125,8 @@ func TestLagIncludesAddedShards(t *testing.T) {
 }
 
 func TestOrderedGroupKeepsEachKeysOrder(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, true, 2, func(e *env) {
 		const keys, rounds = 20, 10
 		e.configure(client.GroupConfig{Ordered: true})

@@ -12,6 +12,7 @@ import (
 
 // A release restores the attempt number, so the next consumer's claim has the same number as the released claim.
 func TestResentReleaseDoesNotEndTheNextClaimOfAKey(t *testing.T) {
+	testkit.Raced(t)
 	for name, held := range map[string]time.Duration{"at once": 0, "later": time.Second, "after an extension": 15 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, true, 1, func(e *env) {

@@ -79,6 +79,7 @@ func TestFailureInARunCostsNoOtherRecordAnAttempt(t *testing.T) {
 }
 
 func TestRunSurvivesStoppingWorkersAndABrokerRestart(t *testing.T) {
+	testkit.Raced(t)
 	withHotKey(t, 300, func(e *env) {
 		paused, resume := make(chan struct{}), make(chan struct{})
 		handle := e.inOrder(new(atomic.Uint64), func(_ context.Context, d client.Delivery) error {
@@ -106,6 +107,7 @@ func TestRunSurvivesStoppingWorkersAndABrokerRestart(t *testing.T) {
 }
 
 func TestRunContinuesThroughARelayAfterALeaderChange(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)
@@ -142,6 +144,7 @@ func TestRunContinuesThroughARelayAfterALeaderChange(t *testing.T) {
 }
 
 func TestCrashInARunMakesOnlyItsRecordADeadLetter(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, true, 1, func(e *env) {
 		e.configure(client.GroupConfig{Ordered: true, Policy: client.GroupPolicy{MaxAttempts: 3}})
 		if crashes := e.checkOnlyTheCrashingRecordDies(client.ConsumeConfig{Concurrency: 4}); crashes > 4 {
@@ -151,6 +154,8 @@ func TestCrashInARunMakesOnlyItsRecordADeadLetter(t *testing.T) {
 }
 
 func TestSlowRecordInARunDelaysNoAcknowledgementOrOtherKey(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	withHotKey(t, 300, func(e *env) {
 		hot := e.inOrder(new(atomic.Uint64), func(ctx context.Context, d client.Delivery) error {
 			if d.Offset == 100 {
@@ -175,6 +180,7 @@ func TestSlowRecordInARunDelaysNoAcknowledgementOrOtherKey(t *testing.T) {
 }
 
 func TestSeekStopsARunBeforeReplayingItsKey(t *testing.T) {
+	testkit.Raced(t)
 	withHotKey(t, 200, func(e *env) {
 		var next atomic.Uint64
 		var calls atomic.Int32
@@ -198,6 +204,7 @@ func TestSeekStopsARunBeforeReplayingItsKey(t *testing.T) {
 }
 
 func TestIsolationOfLongSuspectsEndsAndIsReported(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, true, 1, func(e *env) {
 		const long = 3
 		e.configure(client.GroupConfig{Policy: client.GroupPolicy{Visibility: 3 * time.Second}})
@@ -237,6 +244,8 @@ func TestIsolationOfLongSuspectsEndsAndIsReported(t *testing.T) {
 }
 
 func TestCrashBesideASuspectDoesNotCountAgainstIt(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for name, c := range map[string]struct {
 		suspects int
 		crashing uint64

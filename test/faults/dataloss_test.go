@@ -64,6 +64,7 @@ func expectPayloads(t *testing.T, sub *client.Subscription, want []string) {
 }
 
 func TestSubscribersDetectDataLoss(t *testing.T) {
+	testkit.Long(t)
 	for name, published := range map[string]int{"longer stream": 50, "equal stream": 20, "shorter stream": 5} {
 		t.Run(name, func(t *testing.T) {
 			atBrokerAndRelay(t, func(t *testing.T, e *deviceEnv, at *simcluster.Node) {

@@ -119,6 +119,7 @@ func outlasting(t *testing.T, outage time.Duration) context.Context {
 
 // Subscribers at a broker and at a relay, on both transports, receive every record once and in order.
 func TestDevicesOutlastOutage(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		outage  time.Duration
@@ -193,6 +194,7 @@ func TestDevicesOutlastOutage(t *testing.T) {
 }
 
 func TestDeviceWatchesGroupsAndAddedShardsOutlastOutage(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const outage = 10 * time.Minute

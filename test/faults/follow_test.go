@@ -222,6 +222,7 @@ func TestFollowShardsAfterFailover(t *testing.T) {
 
 // A broker watches at most 256 streams for a connection. The client polls the others, as it does with an older broker.
 func TestFollowShardsPollsBeyondWatchLimit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		e := newDeviceEnv(t)

@@ -66,6 +66,7 @@ func TestRecreatedStreamRejectsOldOffsets(t *testing.T) {
 // After thousands of subscribes and unsubscribes on eight connections, each live subscription receives only its own
 // stream's events. A connection allows few event streams, so abandoned ones must have been closed on both sides.
 func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const conns, streams = 8, 4
@@ -133,6 +134,7 @@ func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 
 // A connection that allows few event streams never runs out of them, and the broker retains no closed ones.
 func TestSubscriptionChurnLeaksNoStreams(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		loops := scaled(4_000, 500)
@@ -194,6 +196,7 @@ func TestPositionAheadOfARestoredLog(t *testing.T) {
 // After retention and a restart, the earliest offset is the oldest retained record, and older offsets fail with a
 // cursor error.
 func TestRetentionThenRestart(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) { c.Streams.SegmentBytes = 64 << 10 })

@@ -13,6 +13,7 @@ import (
 
 // Idle streams with interval syncs cause no syncs, however often another stream's interval elapses.
 func TestIdleLogsNeverSync(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const streams, rounds = 100, 10

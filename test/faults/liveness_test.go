@@ -130,6 +130,7 @@ func TestSubscriberRecoversFromNetworkChange(t *testing.T) {
 }
 
 func TestConnectionSurvivesShortOutage(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, brokers := range []int{1, 2} {
 		simulateEachTransport(t, fmt.Sprint(brokers, " brokers/"), func(t *testing.T, transport client.Transport) {
@@ -182,6 +183,7 @@ func TestSilentConnectionEnds(t *testing.T) {
 }
 
 func TestProbeIntervalFollowsConnectionCount(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		f := newLinkFixture(t, client.TransportQUIC, 1, 0)
@@ -223,6 +225,7 @@ func TestProbeIntervalFollowsConnectionCount(t *testing.T) {
 }
 
 func TestBrokerWithOnlyTCPClientsAnnouncesIntervals(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		f := newLinkFixture(t, client.TransportTCP, 1, 0)
@@ -275,6 +278,7 @@ func TestTCPSubscriberWithLongIntervalSendsFewHeartbeats(t *testing.T) {
 }
 
 func TestWindowGrowsOnLongLink(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
 		const rtt, windows = 100 * time.Millisecond, 20

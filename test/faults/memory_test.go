@@ -21,6 +21,7 @@ import (
 
 // Fifty slow subscribers that replay a log cost the broker one page each, not the whole log.
 func TestReplaysHoldBoundedMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const readers, size, page = 50, 16 << 10, 256 << 10
 	records := scaled(4_096, 1_536) // 64 MiB
@@ -57,6 +58,7 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 
 // When a tenth of a stream's subscribers stall, the others lose nothing and the broker's heap grows by at most 64 MiB.
 func TestStalledTenthCostsNoMemory(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	healthy := scaled(900, 90)
 	const records, size, each = 400, 1 << 10, 100 // more than a window, a queue and a write can buffer
@@ -104,6 +106,7 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 //
 // The test is not parallel, because it measures the goroutines and the heap of the whole test process.
 func TestAbandonedConnectionsLeakNothing(t *testing.T) {
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		attempts, atOnce := scaled(1_000, 150), 16
 		n := startNode(t, func(c *broker.Config) {

@@ -18,6 +18,7 @@ import (
 
 // When large datagrams are dropped, both directions continue with smaller ones, and an idle connection remains usable.
 func TestPathMTUShrinks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := newNode(t)
@@ -134,6 +135,7 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 
 // A subscription survives SIGKILL of the broker and resumes at the next offset. Every acknowledged record survives too.
 func TestKillAndRestartKeepsASubscription(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startProcess(t, nil, withFixedAddrs(t))
 	s := b.create("s")
@@ -171,6 +173,7 @@ func TestKillAndRestartKeepsASubscription(t *testing.T) {
 
 // All records are delivered with segmentation offload disabled.
 func TestWithoutOffload(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startProcess(t, []string{"QUIC_GO_DISABLE_GSO=true", "QUIC_GO_DISABLE_ECN=true"})
 	if on := sum(b.metrics(), "felix_udp_gso_enabled"); on != 0 {
@@ -188,6 +191,7 @@ func TestWithoutOffload(t *testing.T) {
 
 // A slow subscriber receives all its queued records and then the lag notice, which is never replaced by a stream reset.
 func TestLagNoticeIsAlwaysReadable(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t)
@@ -213,6 +217,7 @@ func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 // Records many times larger than the client's receive window are delivered in their own frames, as are their
 // neighbours.
 func TestRecordLargerThanTheWindow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t)
@@ -241,6 +246,7 @@ func TestRecordLargerThanTheWindow(t *testing.T) {
 // A history many times larger than the stream and connection windows reaches a client that first waits for the
 // subscribe response.
 func TestReplayLargerThanEveryWindow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) { c.Streams.TailBytes = 1 << 20 })
@@ -266,6 +272,7 @@ func TestReplayLargerThanEveryWindow(t *testing.T) {
 // While one subscription replays a large backlog, 20 live subscriptions on the same connection receive their events
 // promptly. The delay is measured in backlog records delivered meanwhile.
 func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const live, size = 20, 32 << 10
 	records := scaled(1_024, 256)

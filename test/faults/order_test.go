@@ -52,6 +52,7 @@ func raise(v *atomic.Uint64, n uint64) {
 // Subscribers that join at random offsets under four saturating publishers receive every later record once and in
 // order. Those ended for lagging are given their exact resume offset.
 func TestJoinsUnderLoad(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
@@ -135,6 +136,7 @@ func TestJoinsUnderLoad(t *testing.T) {
 // A subscriber slower than the publisher receives its whole history. Records below live_offset are never dropped,
 // regardless of the queue limit.
 func TestLongReplayIsNotCutShort(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		history := scaled(5_000, 1_500)
@@ -177,6 +179,7 @@ func TestLongReplayIsNotCutShort(t *testing.T) {
 
 // Subscriptions from random offsets of a log with many segments never skip an offset.
 func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)

@@ -76,6 +76,7 @@ func (f *linkFixture) resumeTimes(cfg client.SubscribeConfig, change func()) (to
 }
 
 func TestSubscribersSpreadTheirRedials(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, stop := range map[string]func(*simcluster.Node){
 		"restart/":     (*simcluster.Node).Stop,
@@ -97,6 +98,7 @@ func TestSubscribersSpreadTheirRedials(t *testing.T) {
 }
 
 func TestRedialSpreadYieldsToResumeTimeout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
 		f, n := newCrowdedBroker(t, transport)
@@ -112,6 +114,7 @@ func TestRedialSpreadYieldsToResumeTimeout(t *testing.T) {
 }
 
 func TestNetworkChangeIgnoresRedialSpread(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
 		f, _ := newCrowdedBroker(t, transport)
@@ -126,6 +129,7 @@ func TestNetworkChangeIgnoresRedialSpread(t *testing.T) {
 }
 
 func TestShardFollowersSpreadTheirRedials(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
 		f, n := newCrowdedBroker(t, transport)
@@ -185,6 +189,7 @@ func TestSubscribersResumeOnThePublishersConnection(t *testing.T) {
 }
 
 func TestRedialSpreadExtendsTheDefaultResumeTimeout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulateEachTransport(t, "", func(t *testing.T, transport client.Transport) {
 		f, n := newBrokerWithSpread(t, transport, time.Minute)
@@ -199,6 +204,7 @@ func TestRedialSpreadExtendsTheDefaultResumeTimeout(t *testing.T) {
 }
 
 func TestConsumersSpreadTheirRedials(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, stop := range map[string]func(*simcluster.Node){
 		"crash/":       (*simcluster.Node).Kill,

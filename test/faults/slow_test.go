@@ -32,6 +32,7 @@ func resumeAt(err error) (uint64, bool) {
 
 // While one of ten subscribers is stalled, the other nine receive every record in order and no publish is rejected.
 func TestStalledSubscriberDoesNotAffectOthers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const fast, size = 9, 1 << 10
@@ -96,6 +97,7 @@ func paced(ctx context.Context, p *client.Publisher, records, chunk uint64, size
 
 // Of three subscriptions on one connection, only the stalled one ends.
 func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const chunk, size = 100, 4 << 10
 	records := scaled(10_000, 1_500)
@@ -134,6 +136,7 @@ func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 // A slow subscription is ended and identified in the admin API and metrics, while its connection and the publisher on
 // it survive. The abandoned write is in the middle of a frame larger than the window.
 func TestSlowConsumerIsReportedAndKeepsItsConnection(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t)
@@ -196,6 +199,7 @@ func TestSlowConsumerIsReportedAndKeepsItsConnection(t *testing.T) {
 // The registry, goroutine count and gauges return to their initial values after many subscriptions have overflowed and
 // ended.
 func TestOverflowedSubscriptionsLeakNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const conns, each, records, size = 4, 125, 64, 4 << 10
 	p := startProcess(t, nil, func(c *broker.Config) { c.Egress.SlowConsumerTimeout = admin.Duration(500 * time.Millisecond) })
@@ -242,6 +246,7 @@ func TestOverflowedSubscriptionsLeakNothing(t *testing.T) {
 
 // With Block, a stalled subscriber delays publishers for no longer than the configured timeout.
 func TestBlockTimeoutEndsStalledSubscriber(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) {
@@ -291,6 +296,7 @@ func TestBlockTimeoutEndsStalledSubscriber(t *testing.T) {
 // The byte limit ends a stalled subscription that is far below its entry limit, and its queued bytes stay below the
 // limit.
 func TestQueuedBytesPerSubscriberAreLimited(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const records, size, bound = 600, 64 << 10, 1 << 20 // 37.5 MiB in all
@@ -317,6 +323,7 @@ func TestQueuedBytesPerSubscriberAreLimited(t *testing.T) {
 
 // After random subscribes, overflows and unsubscribes under load, the gauges are 0 and were never negative.
 func TestGaugesReturnToZeroAfterChurn(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const workers, loops = 10, 30

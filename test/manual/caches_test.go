@@ -14,6 +14,7 @@ import (
 )
 
 func TestPutAndWatch(t *testing.T) {
+	testkit.Raced(t)
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		c, out := node.Client(), new(strings.Builder)
 		ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -37,6 +37,7 @@ func TestCommit(t *testing.T) {
 }
 
 func TestPublishIf(t *testing.T) {
+	testkit.Raced(t)
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		c := node.Client()
 		publish := func(shard uint32, next uint64, payload []byte) error {
@@ -78,6 +79,7 @@ func withdraw(ctx context.Context, c *client.Client, account string, amount int)
 }
 
 func TestWithdrawNeverOverdraws(t *testing.T) {
+	testkit.Raced(t)
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		c := node.Client()
 		_, err := c.Commit(ctx, orders, client.Commit{Changes: []client.StateChange{{Key: "a/balance", Value: []byte("10")}}})

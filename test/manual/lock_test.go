@@ -64,6 +64,7 @@ func withLock(ctx context.Context, locks *client.Cache, name string, work func(c
 }
 
 func TestLockIsRenewedAndReleased(t *testing.T) {
+	testkit.Raced(t)
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		locks := node.Client().Cache("default", "sessions")
 		var first uint64
@@ -109,6 +110,7 @@ func TestLockHolderStopsBeforeTheLockExpires(t *testing.T) {
 }
 
 func TestLockOfAnotherOwnerIsNotReleased(t *testing.T) {
+	testkit.Raced(t)
 	withBroker(t, func(ctx context.Context, t *testing.T, node *simcluster.Node) {
 		locks := node.Client().Cache("default", "sessions")
 		err := withLock(ctx, locks, "report", func(ctx context.Context, _ uint64) error {

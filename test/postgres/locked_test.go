@@ -96,9 +96,6 @@ func TestManyStreams(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(2*time.Second))
 	n := 300 // a thousand take a minute to create and give the same result
-	if testing.Short() {
-		n = 100
-	}
 	before := runtime.NumGoroutine()
 	b.createMany(d, n)
 	b.awaitListening()

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"testing"
@@ -15,6 +16,11 @@ import (
 var shared *pgserver.Server
 
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if _, err := pgserver.Find(); testing.Short() || err != nil && os.Getenv("SUITE") != "postgres" {
+		fmt.Println("skipped: these tests are long and require PostgreSQL; run make suite NAME=postgres")
+		return
+	}
 	dir, err := os.MkdirTemp("", "felix-postgres")
 	if err == nil {
 		err = os.Chmod(dir, 0o755)

@@ -63,9 +63,6 @@ func TestIdleCostsNothing(t *testing.T) {
 	b.create(d)
 	b.awaitListening()
 	n := 1000
-	if testing.Short() {
-		n = 100
-	}
 	for range n {
 		b.subscribe(client.Latest())
 	}

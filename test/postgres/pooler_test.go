@@ -40,8 +40,10 @@ pool_mode = %s
 	}
 	program, _ := osexec.LookPath("pgbouncer")
 	cmd := osexec.Command(cmp.Or(program, "/usr/sbin/pgbouncer"), args...)
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v; run hack/need.sh pgbouncer", err)
+	if err := cmd.Start(); os.IsNotExist(err) {
+		t.Skip("requires PgBouncer, which make suite NAME=postgres installs")
+	} else if err != nil {
+		t.Fatalf("start PgBouncer: %v", err)
 	}
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	dsn.Host = listen.Host

@@ -86,9 +86,6 @@ func TestSubscribersShareOneDatabaseReader(t *testing.T) {
 	b.restart() // empties the ring
 	b.awaitListening()
 	readers := 1000
-	if testing.Short() {
-		readers = 100
-	}
 	subs := make([]*client.Subscription, readers)
 	for i := range subs {
 		subs[i] = b.subscribe(client.Earliest())

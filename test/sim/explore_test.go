@@ -40,6 +40,11 @@ func runSeeds(t *testing.T, count int, explore func(*testing.T, uint64)) {
 	for i := range uint64(count) {
 		seed := first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed == first {
+				testkit.Raced(t)
+			} else {
+				testkit.Long(t)
+			}
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) { explore(t, seed) })
 		})

@@ -129,9 +129,11 @@ func assignments(t *testing.T, via *simcluster.Node, streams ...string) (out []s
 }
 
 func TestScaleOutSpreadsTraffic(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3)
+		defaultGroups := func(cfg *broker.Config) { cfg.Cluster.Groups = 0 }
+		c := simcluster.Start(t, 3, defaultGroups)
 		first := c.Node("n1")
 		var streams []string
 		for i := range 14 {
@@ -144,8 +146,8 @@ func TestScaleOutSpreadsTraffic(t *testing.T) {
 		time.Sleep(20 * time.Second)
 
 		began := time.Now()
-		c.Add("n4").Start()
-		c.Add("n5").Start()
+		c.Add("n4", defaultGroups).Start()
+		c.Add("n5", defaultGroups).Start()
 		eventually(t, 2*time.Minute, "the rebalance ends", settled(c.Node("n5")))
 		t.Logf("settled after %v", time.Since(began))
 		balanced := assignments(t, first, streams[8:]...)
@@ -177,6 +179,7 @@ func TestScaleOutSpreadsTraffic(t *testing.T) {
 
 // The full size takes too long for every test run, so only `make sim-large` and the soak use it.
 func TestLargeClusterConverges(t *testing.T) {
+	testkit.Long(t)
 	brokers, groups := 8, 20
 	if os.Getenv("SIM_LARGE") != "" {
 		brokers, groups = 50, 256
@@ -222,6 +225,7 @@ func TestLargeClusterConverges(t *testing.T) {
 func inShard(path string) bool { return strings.Contains(path, "/streams/") }
 
 func TestDrainThatDoesNotFitCopiesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := &scenario{Cluster: simcluster.Start(t, 2, func(cfg *broker.Config) { cfg.Cluster.Groups = 1 }), t: t}

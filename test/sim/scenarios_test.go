@@ -158,6 +158,7 @@ func TestLostLeaderIsDrainedAfterAReplicaMove(t *testing.T) {
 }
 
 func TestBrokerIsReplacedWhileAnotherIsDown(t *testing.T) {
+	testkit.Long(t)
 	runScenario(t, 3, 8, func(s *scenario) {
 		s.Node("n3").Stop()
 		s.Add("n4").Start()
@@ -172,6 +173,7 @@ func TestBrokerIsReplacedWhileAnotherIsDown(t *testing.T) {
 }
 
 func TestFollowerCatchesUpAfterAFullDisk(t *testing.T) {
+	testkit.Long(t)
 	runScenario(t, 3, 2, func(s *scenario) {
 		busy := s.streams[1] // the other stream's group stays quiet
 		s.streams = s.streams[:1]

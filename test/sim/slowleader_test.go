@@ -46,6 +46,7 @@ func (z *zoned) publishPayload(payload []byte) error {
 }
 
 func TestSlowLeaderAcceptsADeliveredOffset(t *testing.T) {
+	testkit.Long(t)
 	for name, use := range map[string]func(*zoned, uint64) error{
 		"subscribe": func(z *zoned, offset uint64) error {
 			_, err := z.clientNear(z.leader).Subscribe(z.t.Context(), clientName("s"), client.SubscribeConfig{Start: client.At(offset)})
@@ -137,6 +138,7 @@ func TestListOffsetsWaitsOnceForASlowLeader(t *testing.T) {
 }
 
 func TestDistantLeaderListsManyLatestOffsets(t *testing.T) {
+	testkit.Long(t)
 	simulateKafkaZones(t, func(z *zoned, c *kgo.Client) {
 		const partitions = 200
 		create := kmsg.NewPtrCreateTopicsRequest()

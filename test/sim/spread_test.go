@@ -50,6 +50,7 @@ func (z *zoned) checkUninterrupted(readers []*zoneReader) {
 }
 
 func TestSubscribersAreSpreadOverReplicas(t *testing.T) {
+	testkit.Long(t)
 	simulateZones(t, func(z *zoned) {
 		z.usePreferredLeader()
 		readers := z.readWithoutZone(3)

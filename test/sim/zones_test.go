@@ -136,6 +136,7 @@ func (z *zoned) crossZoneBytes() (total int) {
 }
 
 func TestReadersStayInTheirZone(t *testing.T) {
+	testkit.Long(t)
 	const records, size = 30, 16 << 10
 	simulateZones(t, func(z *zoned) {
 		traffic := func(start func()) int {
@@ -187,6 +188,7 @@ func (z *zoned) metric(n *simcluster.Node, name string) string {
 }
 
 func TestZoneReaderLeavesAFailedFollowerAndReturns(t *testing.T) {
+	testkit.Long(t)
 	for name, fail := range map[string]func(*zoned) (heal func()){
 		"isolated": func(z *zoned) func() {
 			z.c.Net.Cut(z.follower.Name, z.leader.Name)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestKafkaConsumerReadsInItsZone(t *testing.T) {
+	testkit.Long(t)
 	for _, fault := range []string{"isolated", "hung reads", "killed"} {
 		t.Run(fault, func(t *testing.T) { testKafkaFollower(t, fault) })
 	}

@@ -35,6 +35,9 @@ const (
 	ClientHost = "client"
 )
 
+// defaultGroups is lower than a broker's default, because each idle Raft group costs CPU time.
+const defaultGroups = 2
+
 // Cluster is a set of nodes that share a network, a CA and a token key.
 type Cluster struct {
 	// Zones, if not 0, is the number of zones that later members and clients are assigned to in turn.
@@ -60,6 +63,7 @@ type Cluster struct {
 // New returns a cluster without nodes. It stops all nodes when the test ends.
 func New(t testing.TB, seed uint64) *Cluster {
 	t.Helper()
+	testkit.SlowWhenRaced(t)
 	c := &Cluster{Net: simnet.New(seed), Log: newLog(t), t: t, seed: seed, dir: t.TempDir()}
 	testkit.Must(t, pki.CreateCA(c.path("ca"), time.Now()))
 	c.CAFile = c.issue("localhost").CA
@@ -122,7 +126,7 @@ func (c *Cluster) Add(name string, change ...func(*broker.Config)) *Node {
 	c.t.Helper()
 	paths := c.issue(name)
 	own := &broker.Cluster{Listen: c.Net.FreeAddr(name), CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key}
-	own.Zone = c.zone(len(c.Members()))
+	own.Zone, own.Groups = c.zone(len(c.Members())), defaultGroups
 	for _, n := range c.Members() {
 		own.Join = append(own.Join, n.Config.Cluster.Listen)
 		if n.Config.Cluster.Join != nil { // the first member keeps an empty Join, so that it bootstraps the cluster

@@ -11,6 +11,7 @@ import (
 )
 
 func TestRecordsSurviveEachWayToEndABroker(t *testing.T) {
+	testkit.Long(t)
 	for name, transport := range map[string]client.Transport{"quic": client.TransportQUIC, "tcp": client.TransportTCP} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -27,6 +27,7 @@ type Network struct {
 // New returns a network without nodes.
 func New(t testing.TB) *Network {
 	t.Helper()
+	testkit.SlowWhenRaced(t)
 	n := &Network{Network: simnet.New(testkit.Seed(t)), t: t, ca: t.TempDir(), certs: map[string]*pki.Files{}, addrs: map[string]string{}}
 	testkit.Must(t, pki.CreateCA(n.ca, time.Now()))
 	return n

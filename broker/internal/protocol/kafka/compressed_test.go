@@ -75,6 +75,8 @@ func (f *fixture) wantNativeValues(from uint64, want []string) {
 }
 
 func TestProducedBytesSurviveForwardingAndPowerLoss(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"Quorum", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
@@ -115,6 +117,7 @@ func TestProducedBytesSurviveForwardingAndPowerLoss(t *testing.T) {
 }
 
 func TestFetchUsesOnlyCodecsOfTheClient(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	type consumer struct {
 		software string
@@ -147,6 +150,7 @@ func TestFetchUsesOnlyCodecsOfTheClient(t *testing.T) {
 }
 
 func TestLargeBatchReachesPlainReaders(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		c, want := f.login("n1", f.Token), orders(0, 10_000)
@@ -202,6 +206,8 @@ func TestRetentionCountsCompressedBytes(t *testing.T) {
 }
 
 func TestStorageCompressionAppliesToEveryProtocol(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		ctx, value := t.Context(), strings.Join(orders(0, 10), ",")
@@ -235,6 +241,7 @@ func TestStorageCompressionAppliesToEveryProtocol(t *testing.T) {
 }
 
 func TestUnusualCompressionNeverReachesConsumers(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		c := f.loginAs("n1", "kgo")

@@ -25,6 +25,7 @@ func topicsOf(resp *kmsg.MetadataResponse) (names []string) {
 }
 
 func TestSASLSelectsTheNamespace(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("a", 1)
 		f.createStream("db.schema.table", 1, func(s *admin.StreamSpec) { s.Namespace = "other" })
@@ -57,6 +58,7 @@ func TestSASLSelectsTheNamespace(t *testing.T) {
 }
 
 func TestUnauthenticatedClientsAreDisconnected(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		for _, message := range []string{"\x00dev\x00wrong", "\x00other\x00" + f.Token, "\x00dev/a/b\x00" + f.Token, "admin\x00dev\x00" + f.Token, ""} {
 			c := f.dial("n1")

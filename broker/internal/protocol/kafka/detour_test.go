@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // A consumer that ignores the error still receives every record.
 func TestBusyConsumerIsSentToTheLeader(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AwaitInSync()

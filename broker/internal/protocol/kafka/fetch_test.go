@@ -14,6 +14,7 @@ import (
 
 // Without TLS, a response alternates between copied bytes and large batches that are written from the cache.
 func TestPlaintextFetchMixesSmallAndLargeBatches(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		socket, err := f.Net.Host(simcluster.ClientHost).DialContext(t.Context(), "tcp", f.Node("n1").Config.Kafka.Listen)
 		testkit.Must(t, err)

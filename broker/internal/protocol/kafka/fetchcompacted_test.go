@@ -14,6 +14,7 @@ import (
 )
 
 func TestFetchSkipsCompactedOffsets(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, codec := range map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "lz4": kgo.Lz4Compression()} {
 		t.Run(name, func(t *testing.T) { simulate(t, 3, func(t *testing.T, f *fixture) { fetchCompacted(t, f, codec) }) })

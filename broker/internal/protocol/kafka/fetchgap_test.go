@@ -15,6 +15,8 @@ import (
 )
 
 func TestCaughtUpFetchSurvivesTheExpiryOfATrimRecord(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	t.Run("standalone", func(t *testing.T) { fetchAfterExpiredTrim(t, "relay", "n1") })
 	t.Run("cluster", func(t *testing.T) { fetchAfterExpiredTrim(t, "relay", "n1", "n2", "n3") })
@@ -45,6 +47,8 @@ func fetchAfterExpiredTrim(t *testing.T, nodes ...string) {
 }
 
 func TestCaughtUpReadersSurviveTheRemovalOfAGenerationStart(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		restartAll := func() {
 			for _, n := range f.Members() {

@@ -6,9 +6,12 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestPlainFetchStartsAtItsOffsetAndKeepsBatches(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.AddRelay("relay", f.Nodes(), withKafka).Start()
 		c, relayed := f.login("n1", f.Token), f.login("relay", f.Token)

@@ -20,6 +20,7 @@ func (f *fixture) cutOff(n *simcluster.Node) {
 }
 
 func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AwaitInSync()

@@ -12,6 +12,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 func wideFetch(topic string, partitions int32) *kmsg.FetchRequest {
@@ -23,6 +24,7 @@ func wideFetch(topic string, partitions int32) *kmsg.FetchRequest {
 }
 
 func TestConsumerOfMorePartitionsThanSubscriptionsPerConnection(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		topics, c := strings.Fields("a b c d e"), f.login("n1", f.Token)
 		for _, topic := range topics {
@@ -34,6 +36,7 @@ func TestConsumerOfMorePartitionsThanSubscriptionsPerConnection(t *testing.T) {
 }
 
 func TestPartitionsTakeTurnsAtTheTenantLimit(t *testing.T) {
+	testkit.Raced(t)
 	const partitions = 7
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("t", partitions)
@@ -73,6 +76,7 @@ func TestPartitionsTakeTurnsAtTheTenantLimit(t *testing.T) {
 }
 
 func TestFullResponseReadsNoFurtherPartitions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 20)
 		c, req, size := f.login("n1", f.Token), wideFetch("t", 20), 0
@@ -88,6 +92,7 @@ func TestFullResponseReadsNoFurtherPartitions(t *testing.T) {
 }
 
 func TestFetchCanNameThousandsOfLongTopics(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c, req := f.login("n1", f.Token), fetchRequest("t", 0, 0)

@@ -122,6 +122,8 @@ func (m *groupMember) deleteOffset(topic string, partition int32) int16 {
 }
 
 func TestGroupLifecycleThroughEveryBrokerAndARelay(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 3)
 		f.AddRelay("r1", f.Members(), withKafka).Start()
@@ -162,6 +164,7 @@ func TestGroupLifecycleThroughEveryBrokerAndARelay(t *testing.T) {
 }
 
 func TestForwardedJoinWaitsForASlowMember(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AddRelay("r1", f.Members(), withKafka).Start()
@@ -180,6 +183,7 @@ func TestForwardedJoinWaitsForASlowMember(t *testing.T) {
 }
 
 func TestInvalidCommitsStoreNothing(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.createStream("ticks", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
@@ -209,6 +213,7 @@ func TestInvalidCommitsStoreNothing(t *testing.T) {
 }
 
 func TestGroupPermissions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.createStream("other", 1)
@@ -238,6 +243,7 @@ func TestGroupPermissions(t *testing.T) {
 }
 
 func TestNativeGroupRequestsNeitherRetainNorRevealNames(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("secret", 1)
 		f.groupMember("n1", f.Token).joinAlone("secret")
@@ -272,6 +278,7 @@ func TestDescribeFindsEachOfSeveralGroups(t *testing.T) {
 }
 
 func TestOffsetsOfIdleGroupsExpire(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		ctx, api := t.Context(), f.Node("n1").Admin()
 		st, err := api.BeginRestore(ctx, admin.RestoreRequest{Spec: admin.StreamSpec{Name: topicName("orders")}, Source: "test", FirstOffsets: []uint64{0}})
@@ -314,6 +321,7 @@ func TestPatternSubscriptionsSeeOnlyPermittedTopics(t *testing.T) {
 }
 
 func TestMemberThatLosesItsPermissionIsRemoved(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AddRelay("r1", f.Members(), withKafka).Start()

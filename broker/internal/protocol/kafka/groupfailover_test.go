@@ -87,6 +87,8 @@ func wantGroupSurvives(t *testing.T, f *fixture, faults ...func() string) {
 }
 
 func TestGroupSurvivesCoordinatorChanges(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		transfer := func() string {
 			leader, other := f.coordinator()
@@ -107,6 +109,7 @@ func TestGroupSurvivesCoordinatorChanges(t *testing.T) {
 }
 
 func TestGroupSurvivesStandaloneRestarts(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		n := f.Node("n1")
 		wantGroupSurvives(t, f, func() string { n.PowerOff(); return n.Start().Name }, func() string { n.Stop(); return n.Start().Name })

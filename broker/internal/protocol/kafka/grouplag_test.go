@@ -21,6 +21,7 @@ func (f *fixture) lagByGroup() map[string]uint64 {
 }
 
 func TestLagOmitsControlRecords(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 2)
 		m := f.groupMember("n1", f.Token)
@@ -47,6 +48,7 @@ func TestLagOmitsControlRecords(t *testing.T) {
 }
 
 func TestNativeGroupDoesNotHideAKafkaGroup(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		_, err := f.Node("n1").Admin().ApplyGroup(t.Context(), topicName("orders"), "kafka:billing", admin.GroupConfig{})

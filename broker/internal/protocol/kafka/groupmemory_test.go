@@ -16,6 +16,8 @@ import (
 )
 
 func TestCommitOnBrokerWithFullMemoryLogsItsCause(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	testkit.Must(t, err)
 	defer log.Close()

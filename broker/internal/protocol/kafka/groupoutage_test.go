@@ -16,6 +16,8 @@ import (
 )
 
 func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	logged, count := captureLog(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 3, func(s *admin.StreamSpec) { s.Durability = "Durable" })
@@ -85,6 +87,7 @@ func TestUnavailableShardAffectsOnlyItsOwnOffsets(t *testing.T) {
 }
 
 func TestStreamThatRejectsClientsIsNotReportedAsMissing(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		_, err := f.Node("n1").Admin().BeginRestore(t.Context(), admin.RestoreRequest{
 			Spec: admin.StreamSpec{Name: topicName("orders"), Shards: 1}, Source: "backup", FirstOffsets: []uint64{0},
@@ -100,6 +103,8 @@ func TestStreamThatRejectsClientsIsNotReportedAsMissing(t *testing.T) {
 }
 
 func TestOffsetRequestsHaveOneDeadlineForAllPartitions(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		const topics, shards = 3, 200 // a third of them becomes unavailable
 		commit := &kmsg.OffsetCommitRequest{Version: 8, Group: "billing", Generation: -1}

@@ -13,6 +13,7 @@ import (
 )
 
 func TestStaleCatalogReportsNoOffsetAsMissing(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("grown", 1)
 		leader, stale := f.coordinator()
@@ -48,6 +49,8 @@ func TestStaleCatalogReportsNoOffsetAsMissing(t *testing.T) {
 }
 
 func TestDeposedCoordinatorReportsNoOffsetAsMissing(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		if leader, _ := f.coordinator(); leader.Name != "n3" {
 			testkit.Must(t, leader.Admin().TransferLeader(t.Context(), 0, "n3", ""))
@@ -80,6 +83,7 @@ func TestDeposedCoordinatorReportsNoOffsetAsMissing(t *testing.T) {
 
 // A relay caches the number of partitions, and a broker learns of added ones after the coordinator does.
 func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		leader, slow := f.coordinator()
@@ -106,6 +110,7 @@ func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
 }
 
 func TestAllOffsetsConfirmTopicsConcurrently(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		const topics, delay = 40, 25 * time.Millisecond
 		leader, follower := f.coordinator()
@@ -128,6 +133,7 @@ func TestAllOffsetsConfirmTopicsConcurrently(t *testing.T) {
 
 // librdkafka's admin client crashes if this request reports that the coordinator is unavailable or has moved.
 func TestAllOffsetsAreLoadingWithoutACoordinator(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		leader, follower := f.coordinator()

@@ -15,6 +15,8 @@ import (
 )
 
 func TestStaticLeaderAssignsPartitionsAddedWhileItWasDown(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.AddRelay("r1", f.Members(), withKafka).Start()
 		var partitions []int32
@@ -55,6 +57,7 @@ func (m *groupMember) stateAndType() string {
 }
 
 func TestGroupWithoutOffsetsOutlivesItsLastMember(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		m := f.groupMember("n1", f.Token)
 		m.joinAlone("orders")
@@ -91,6 +94,7 @@ func TestGroupHasNoProtocolTypeUntilItHasAMember(t *testing.T) {
 }
 
 func TestCommitStoresItsRetentionTime(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		api, c := f.Node("n1").Admin(), f.login("n1", f.Token)

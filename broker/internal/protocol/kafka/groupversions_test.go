@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -45,6 +46,8 @@ func (m *groupMember) sync(assigned ...*groupMember) string {
 }
 
 func TestRestartedStaticLeaderLeadsWithoutAssigning(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AddRelay("r1", f.Members(), withKafka).Start()
@@ -89,6 +92,7 @@ func TestRestartedStaticLeaderLeadsWithoutAssigning(t *testing.T) {
 }
 
 func TestFindCoordinatorAnswersEachKey(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		for keyType, want := range []*kerr.Error{nil, kerr.TransactionalIDAuthorizationFailed, kerr.InvalidRequest} {
@@ -109,6 +113,7 @@ func TestFindCoordinatorAnswersEachKey(t *testing.T) {
 }
 
 func TestOffsetFetchAnswersEachGroup(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 2)
 		m := f.groupMember("n1", f.Mint("group.consume:group:"+simcluster.Tenant+"/default/orders/billing", "stream.read:*"))
@@ -135,6 +140,7 @@ func TestOffsetFetchAnswersEachGroup(t *testing.T) {
 }
 
 func TestGroupTypesAndUnknownGroups(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		m := f.groupMember("n1", f.Token)
@@ -153,6 +159,7 @@ func TestGroupTypesAndUnknownGroups(t *testing.T) {
 }
 
 func TestReasonsForJoiningAndLeavingAreLogged(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		m := f.groupMember("n1", f.Token)

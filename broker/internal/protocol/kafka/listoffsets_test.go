@@ -59,6 +59,8 @@ func (c *rawConn) wantSearchesMatchFetch(step, topic string, count int) {
 }
 
 func TestSearchByTimeUsesFetchedTimestamps(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		const future = 9_000_000_000_000
 		f.AddRelay("relay", f.Members(), withKafka).Start()
@@ -105,6 +107,7 @@ func TestSearchByTimeUsesFetchedTimestamps(t *testing.T) {
 }
 
 func TestSlowSearchByTimeIsRetriableUntilIndexed(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		f.createStream("small", 1)
@@ -140,6 +143,7 @@ func TestSlowSearchByTimeIsRetriableUntilIndexed(t *testing.T) {
 }
 
 func TestWideSearchByTimeIsExactOrRetriable(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c, req := f.login("n1", f.Token), &kmsg.ListOffsetsRequest{Version: 11}
 		for i := range 16 {
@@ -159,6 +163,8 @@ func TestWideSearchByTimeIsExactOrRetriable(t *testing.T) {
 }
 
 func TestSearchByTimeReadsLittleAfterRestartOrFailover(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for name, brokers := range map[string]int{"restart": 1, "failover": 3} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, brokers, func(t *testing.T, f *fixture) {
@@ -203,6 +209,7 @@ func TestSearchByTimeReadsLittleAfterRestartOrFailover(t *testing.T) {
 }
 
 func TestSpecialTimestampsNeedTheirVersions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c := f.login("n1", f.Token)
@@ -223,6 +230,7 @@ func TestSpecialTimestampsNeedTheirVersions(t *testing.T) {
 }
 
 func TestSearchByTimeNeverSkipsUnreadableRecords(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		const future = 9_000_000_000_000
@@ -240,6 +248,7 @@ func TestSearchByTimeNeverSkipsUnreadableRecords(t *testing.T) {
 }
 
 func TestSlowSearchByTimeUsesAppendTimesUntilFinalized(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c, old := f.login("n1", f.Token), one(strings.Repeat("x", 200<<10))

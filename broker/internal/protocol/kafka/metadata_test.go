@@ -23,6 +23,7 @@ func (c *rawConn) partitionCounts(topics ...string) map[string]int {
 }
 
 func TestRelayListsTheTopicsOfItsUpstream(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 2)
 		f.createStream("other", 1)
@@ -60,6 +61,7 @@ func TestRelayWithoutAListReportsTheTopicsInUse(t *testing.T) {
 }
 
 func TestRelayReportsAddedPartitions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.AddRelay("r1", f.Nodes(), withKafka).Start()
@@ -72,6 +74,7 @@ func TestRelayReportsAddedPartitions(t *testing.T) {
 }
 
 func TestMetadataFindsTopicsByID(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 2)
 		f.createStream("other", 1)

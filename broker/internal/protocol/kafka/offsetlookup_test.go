@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 const maxListOffsetsTime = 8500 * time.Millisecond
@@ -43,6 +45,7 @@ func TestListOffsetsOfManySlowPartitionsHasADeadline(t *testing.T) {
 }
 
 func TestRetryListsTheLatestOffsetOfASteadilySlowLeader(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.login("n1", f.Token).produce("orders", one("a"), nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -48,6 +49,7 @@ func forEachOutage(t *testing.T, shards int, test func(*testing.T, *fixture, sha
 
 // Responses are sent in order, and librdkafka retries a failed partition on the connection that serves the others.
 func TestRetriesForAnUnavailableShardDoNotDelayOtherPartitions(t *testing.T) {
+	testkit.Long(t)
 	forEachOutage(t, consumedShards, testShardOutage)
 }
 
@@ -115,6 +117,7 @@ func testShardOutage(t *testing.T, f *fixture, o shardOutage) {
 }
 
 func TestProduceToAnUnavailableShardDoesNotDelayOtherPartitions(t *testing.T) {
+	testkit.Long(t)
 	forEachOutage(t, producedShards, testProduceOutage)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -67,6 +68,8 @@ func forEachSite(t *testing.T, test func(t *testing.T, f *fixture, leader *simcl
 }
 
 func TestProduceWaitsForTheOutcomeUpToItsTimeout(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	forEachSite(t, func(t *testing.T, f *fixture, _ *simcluster.Node, site string) {
 		c := f.login(site, f.Token)
 		var want []string
@@ -107,6 +110,8 @@ func TestProduceWaitsForTheOutcomeUpToItsTimeout(t *testing.T) {
 }
 
 func TestNoErrorRaisesTheEpochWhileABatchIsUnconfirmed(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	forEachSite(t, func(t *testing.T, f *fixture, leader *simcluster.Node, site string) {
 		batch := func(sequence int32) []byte { return one(fmt.Sprint(sequence), sequenced(0, sequence)) }
 		invalid := one("x", sequenced(0, 4), func(b *kmsg.RecordBatch) { b.Attributes = 1 })
@@ -143,6 +148,7 @@ func TestGapOnANewConnectionIsReportedWhenTheBatchIsResent(t *testing.T) {
 }
 
 func TestJavaBatchCannotOvertakeAFirstBatchOnAnotherConnection(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.createStream("forgotten", 1)

@@ -127,6 +127,7 @@ func equal[T any](t *testing.T, what string, got, want T) {
 }
 
 func TestRecordsSurviveExactlyOnEveryPath(t *testing.T) {
+	testkit.Long(t)
 	type fields struct {
 		Key, Value []byte
 		Headers    []kgo.RecordHeader
@@ -184,6 +185,7 @@ func (f *fixture) request(method, url, body string) string {
 }
 
 func TestProtocolsReadEachOthersRecords(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		ctx, native, s := t.Context(), f.Node("n1").Client(), client.Stream{Namespace: "default", Name: "t"}
@@ -218,6 +220,8 @@ func TestProtocolsReadEachOthersRecords(t *testing.T) {
 }
 
 func TestIdempotentProducerAcrossLeaderKills(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("t", 3)
 		const rounds, perRound = 3, 300
@@ -268,6 +272,7 @@ func TestIdempotentProducerAcrossLeaderKills(t *testing.T) {
 }
 
 func TestSequenceErrors(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c := f.login("n1", f.Token)
@@ -286,6 +291,7 @@ func TestSequenceErrors(t *testing.T) {
 }
 
 func TestInvalidProduceWritesNothing(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c := f.login("n1", f.Token)
@@ -337,6 +343,7 @@ func TestInvalidProduceWritesNothing(t *testing.T) {
 }
 
 func TestFetchWaitsAndReportsOffsets(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		f.AddRelay("relay", f.Nodes(), withKafka).Start()
@@ -413,6 +420,7 @@ func TestFetchersShareOneEncoding(t *testing.T) {
 }
 
 func TestPermissions(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		f.login("n1", f.Token).produce("t", one("secret"), nil)
@@ -439,6 +447,7 @@ func TestPermissions(t *testing.T) {
 }
 
 func TestKeyGrantReadsNothingThroughAnyBroker(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		f.AddRelay("relay", f.Members(), withKafka).Start()
@@ -463,6 +472,7 @@ func TestKeyGrantReadsNothingThroughAnyBroker(t *testing.T) {
 func autoCreate(cfg *broker.Config) { cfg.Kafka.AutoCreateTopics = new(true) }
 
 func TestSessionEndsWithItsToken(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
 		message := func() string {
@@ -485,6 +495,7 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 }
 
 func TestTenantLimitsApply(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		first, second, third := f.login("n1", f.Token), f.login("n1", f.Token), f.dial("n1")
@@ -504,6 +515,7 @@ func TestTenantLimitsApply(t *testing.T) {
 }
 
 func TestGracefulStopsLoseAndRepeatNothing(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		producer, consumer := f.client(), f.client(kgo.ConsumeTopics("t"))

@@ -10,9 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestHiddenRejectionsAreLoggedOnceAMinute(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
@@ -40,6 +42,7 @@ func TestHiddenRejectionsAreLoggedOnceAMinute(t *testing.T) {
 }
 
 func TestDistinctRejectionsAreLimitedForEachRequestType(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c, long := f.login("n1", f.Token), strings.Repeat("x", 10_000)
@@ -54,6 +57,7 @@ func TestDistinctRejectionsAreLimitedForEachRequestType(t *testing.T) {
 }
 
 func TestInvalidValueOfAnIgnoredSettingIsLogged(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })

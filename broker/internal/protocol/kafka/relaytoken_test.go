@@ -48,6 +48,7 @@ func (f *fixture) addRelayChain(options ...func(*broker.Config)) []string {
 }
 
 func TestPermissionThatARelayLacksIsAnAuthorizationError(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		f.createStream("other", 1)
@@ -83,6 +84,8 @@ func TestPermissionThatARelayLacksIsAnAuthorizationError(t *testing.T) {
 }
 
 func TestExpiredTokenOfARelayIsRetriable(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		publish, subscribe := grant("stream.publish", "orders"), grant("stream.subscribe", "orders")
@@ -110,6 +113,8 @@ func TestExpiredTokenOfARelayIsRetriable(t *testing.T) {
 }
 
 func TestFetchReportsAPermissionThatARelayHasLost(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 1)
 		expiring, renew := upstreamToken(t, f.MintFor(time.Minute, grant("stream.read", "orders")))

@@ -58,6 +58,8 @@ func (c *rawConn) replicaCounts(topic string) map[replicaCounts]int {
 }
 
 func TestMetadataFollowsBrokerFailures(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	forEachAddressing(t, func(t *testing.T, f *fixture, listed int) {
 		f.createStream("orders", 3)
 		f.createStream("single", 3, durable)
@@ -122,6 +124,8 @@ func (c *rawConn) logSizes(topics ...kmsg.DescribeLogDirsRequestTopic) map[strin
 }
 
 func TestDescribeClusterAndLogDirs(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	forEachAddressing(t, func(t *testing.T, f *fixture, listed int) {
 		f.createStream("orders", 3)
 		f.createStream("single", 3, durable)
@@ -175,6 +179,8 @@ func (c *rawConn) fillPartitions(topic string, partitions int32, value string) {
 }
 
 func TestStoppedReplicaKeepsItsID(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		f.createStream("orders", 3, durable)
 		f.AwaitInSync()

@@ -11,6 +11,7 @@ import (
 )
 
 func TestProducerAndConsumerMoveToAStandby(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		ctx, name := t.Context(), topicName("orders")
 		source, target := f.Node("n1").Admin(), f.AddStandalone("n2", withKafka).Start().Admin()

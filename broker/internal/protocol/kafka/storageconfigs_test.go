@@ -41,6 +41,8 @@ func topicWith(topic string, pairs ...string) kmsg.CreateTopicsRequestTopic {
 }
 
 func TestStorageSettingsReadBack(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
 			simulate(t, brokers, func(t *testing.T, f *fixture) {
@@ -116,6 +118,7 @@ func TestCompactTopicsKeepAllRecordsUntilTheyOptIn(t *testing.T) {
 }
 
 func TestPolicyDoesNotOverrideOptOut(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		wantCode(t, c.createTopic(topicWith("created", "cleanup.policy=compact,delete", "felix.compaction=false")), nil)

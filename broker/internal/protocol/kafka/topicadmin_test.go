@@ -51,6 +51,8 @@ func (c *rawConn) retention(topic string) (values []string) {
 }
 
 func TestTopicLifecycle(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		a, b := f.login("n2", f.Token), f.login("n3", f.Token)
 		topic := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 2, ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{
@@ -84,6 +86,7 @@ func TestTopicLifecycle(t *testing.T) {
 }
 
 func TestInvalidTopicChangesAreRefused(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "cache~t"}), kerr.InvalidTopicException)
@@ -110,6 +113,7 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 }
 
 func TestLimitsThatWouldNotApplyAreRefused(t *testing.T) {
+	testkit.Raced(t)
 	simulateUnfinalized(t, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		create := func(maxBytes string) int16 {
@@ -141,6 +145,7 @@ func TestFullStreamAsksProducersToRetry(t *testing.T) {
 }
 
 func TestDescribedSettingsCreateACopy(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c, topic := f.login("n1", f.Token), kmsg.CreateTopicsRequestTopic{Topic: "copy"}
 		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Retention.MaxAge = admin.Duration(time.Hour) })
@@ -156,6 +161,7 @@ func TestDescribedSettingsCreateACopy(t *testing.T) {
 }
 
 func TestUnknownSettingsAndUnsupportedValuesHaveDifferentMessages(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		for name, want := range map[string]string{"typo": "is unknown", "message.timestamp.type": "only CreateTime", "felix.durability": "only Durable"} {

@@ -71,6 +71,7 @@ func TestKafkaDefaultsReadBack(t *testing.T) {
 }
 
 func TestAcceptedSettingsReadBack(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		wantCode(t, c.createTopic(topicWith("t", "segment.ms=soon", "max.message.bytes=9000", "felix.compaction=false")), nil)
@@ -113,6 +114,7 @@ func TestUnmetMinInSyncIsLoweredAndLogged(t *testing.T) {
 }
 
 func TestEnforcedSettingsRequireFinalizing(t *testing.T) {
+	testkit.Raced(t)
 	simulateUnfinalized(t, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		wantCode(t, c.createTopic(topicWith("t", "segment.ms=1", "local.retention.ms=-2", "message.timestamp.type=CreateTime")), nil)
@@ -123,6 +125,8 @@ func TestEnforcedSettingsRequireFinalizing(t *testing.T) {
 }
 
 func TestTopicLimitsRejectBatches(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		at := func(d time.Duration) func(*kmsg.RecordBatch) {
 			return func(b *kmsg.RecordBatch) { b.FirstTimestamp = time.Now().Add(d).UnixMilli() }
@@ -150,6 +154,7 @@ func TestTopicLimitsRejectBatches(t *testing.T) {
 }
 
 func TestLogAppendTimeReplacesProducerTimes(t *testing.T) {
+	testkit.Long(t)
 	for _, compression := range []string{"producer", "zstd"} {
 		t.Run(compression, func(t *testing.T) {
 			simulate(t, 3, func(t *testing.T, f *fixture) {
@@ -209,6 +214,7 @@ func TestOmittedSettingsDeleteNoRecords(t *testing.T) {
 func retainOneHour(cfg *broker.Config) { cfg.Kafka.DefaultRetention = "1h" }
 
 func TestDefaultRetentionAppliesOnlyToNewTopics(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		c := f.login("n1", f.Token)
 		c.metadata("automatic")
@@ -224,6 +230,7 @@ func TestDefaultRetentionAppliesOnlyToNewTopics(t *testing.T) {
 }
 
 func TestAppendAndSubtract(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		const add, remove = kmsg.IncrementalAlterConfigOpAppend, kmsg.IncrementalAlterConfigOpSubtract
 		c := f.login("n1", f.Token)

@@ -40,6 +40,7 @@ func withHeaders(count int32, headers ...kmsg.Header) []byte {
 }
 
 func TestWideHeadersReachKafkaAndNativeReaders(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("memory", 1, func(s *admin.StreamSpec) { s.Durability = "Memory" })
 		wantCode(t, f.login("n1", f.Token).createTopic(kmsg.CreateTopicsRequestTopic{Topic: "compacted", NumPartitions: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{
@@ -69,6 +70,7 @@ func TestWideHeadersReachKafkaAndNativeReaders(t *testing.T) {
 }
 
 func TestHTTPReportsOmittedHeaders(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c := f.login("n1", f.Token)
@@ -86,6 +88,7 @@ func TestHTTPReportsOmittedHeaders(t *testing.T) {
 }
 
 func TestWideHeadersCountTowardSizeLimits(t *testing.T) {
+	testkit.Raced(t)
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)
 		c := f.login("n1", f.Token)
@@ -99,6 +102,7 @@ func TestWideHeadersCountTowardSizeLimits(t *testing.T) {
 }
 
 func TestWideHeadersRequireFinalizing(t *testing.T) {
+	testkit.Raced(t)
 	logged, count := captureLog(t)
 	simulateUnfinalized(t, func(t *testing.T, f *fixture) {
 		f.createStream("t", 1)

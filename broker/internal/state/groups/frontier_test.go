@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // newFullShards returns a group whose first shards are full of parked records. Behind those, a slower publisher has
@@ -39,6 +40,7 @@ func newFullShards(t *testing.T, full uint32) *shardedGroup {
 }
 
 func TestFullShardsKeepKeyOrder(t *testing.T) {
+	testkit.Long(t)
 	for _, full := range []uint32{1, 2} {
 		s := newFullShards(t, full)
 		s.poll(1, 1)

@@ -70,6 +70,7 @@ func TestMovedKeyKeepsTheGraceUnlessRoutedIsConfirmed(t *testing.T) {
 }
 
 func TestRoutedGroupKeepsKeyOrderWithAnyClocks(t *testing.T) {
+	testkit.Long(t)
 	seed := testkit.Seed(t)
 	for run := range testkit.Cases[uint64](100, 3000) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {

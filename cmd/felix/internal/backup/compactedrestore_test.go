@@ -21,6 +21,7 @@ func isCompactedTime(err error) bool {
 }
 
 func TestRestoreUntilOfACompactedStreamIsExactOrRefused(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table, random := source.createTable(time.Second), rand.New(rand.NewPCG(testkit.Seed(t), 0))
@@ -46,6 +47,7 @@ func TestRestoreUntilOfACompactedStreamIsExactOrRefused(t *testing.T) {
 }
 
 func TestRestoreUntilOmitsNoCompactedShard(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		ctx, spec := t.Context(), keytable.New(t, named("orders")).Spec("", time.Hour)
@@ -77,6 +79,7 @@ func TestRestoreUntilOmitsNoCompactedShard(t *testing.T) {
 }
 
 func TestMissedTombstonesAreSignalledAfterARestore(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, _ *testRepository) {
 		ctx, table, orders := t.Context(), source.createTable(time.Second), client.Stream{Namespace: "default", Name: "orders"}
@@ -106,6 +109,7 @@ func TestMissedTombstonesAreSignalledAfterARestore(t *testing.T) {
 }
 
 func TestEarlierCommandCannotOmitSettingsThatASizeLimitNeeds(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
 		limit, on := admin.Retention{MaxBytes: 1 << 20}, admin.Compaction{Enabled: true}

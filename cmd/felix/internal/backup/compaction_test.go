@@ -32,6 +32,7 @@ func (d *deployment) createTable(tombstoneLifetime time.Duration) *keytable.Tabl
 }
 
 func TestIncrementalBackupOfACompactedLog(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		lifetime   time.Duration
@@ -68,6 +69,8 @@ func TestIncrementalBackupOfACompactedLog(t *testing.T) {
 
 // A purge happens before each of the backup's reads in turn.
 func TestBackupDuringAPurge(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	for at, reads := 1, 1; at <= reads; at++ {
 		simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
@@ -98,6 +101,7 @@ func TestBackupDuringAPurge(t *testing.T) {
 }
 
 func TestBackupSlowerThanTheTombstoneLifetime(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table := source.createTable(time.Second)
@@ -144,6 +148,7 @@ func TestRestoreUntilRejectsACompactedTime(t *testing.T) {
 
 // Both backups would be the same if a rollback had replaced the first one's last record.
 func TestRestoreUntilDistrustsProgressThatCompactionHides(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table := source.createTable(time.Hour)
@@ -185,6 +190,7 @@ func TestRestoreUntilUndoesEnablingCompaction(t *testing.T) {
 
 // The earlier backup has a value that was later trimmed, and the later backup lacks its tombstone.
 func TestUndoingATrimRevivesNoKey(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table := source.createTable(time.Second)
@@ -204,6 +210,7 @@ func TestUndoingATrimRevivesNoKey(t *testing.T) {
 }
 
 func TestReusedChunksRestoreNoStaleSequence(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table, p := source.createTable(time.Hour), fieldtest.Producer{Stream: "orders"}
@@ -222,6 +229,7 @@ func TestReusedChunksRestoreNoStaleSequence(t *testing.T) {
 }
 
 func TestCompactedQuorumStreamIsRestoredTwice(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		members, table := simcluster.Start(t, 3).Members(), keytable.New(t, named("orders"))
@@ -258,6 +266,7 @@ func (b plainBroker) ImportLog(ctx context.Context, shard admin.ShardRef, page [
 }
 
 func TestPageVersion1IsPlain(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table := source.createTable(time.Hour)
@@ -275,6 +284,7 @@ func TestPageVersion1IsPlain(t *testing.T) {
 }
 
 func TestImportRejectsBadCompressedBatches(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, _, target *deployment, _ *testRepository) {
 		st, err := target.BeginRestore(t.Context(), admin.RestoreRequest{Spec: admin.StreamSpec{Name: named("orders")}, Source: "test", FirstOffsets: []uint64{0}})
@@ -297,6 +307,7 @@ func TestImportRejectsBadCompressedBatches(t *testing.T) {
 }
 
 func TestRestoreCompactedFixture(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, _ *testRepository) {
 		table, r := source.createTable(time.Hour), openRepository(t, "testdata/compacted")
@@ -315,6 +326,7 @@ func TestRestoreCompactedFixture(t *testing.T) {
 }
 
 func TestUnfinalizedBrokerRestoresOnlyPlainRecords(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
@@ -348,6 +360,7 @@ func TestUnfinalizedBrokerRestoresOnlyPlainRecords(t *testing.T) {
 }
 
 func TestBackupOfALogThatEndsWithATombstone(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		table := source.createTable(time.Second)

@@ -74,6 +74,8 @@ func TestIncrementalBackupIncludesRecoveredOldestRecords(t *testing.T) {
 }
 
 func TestFailedBackupIsNotListed(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	d := withOrders(t, 50, 100<<10)
 	for puts := range int64(4) { // the lease, two chunks and the manifest
@@ -168,6 +170,7 @@ func TestBackupRepairsCorruptObjects(t *testing.T) {
 }
 
 func TestBackupFailsIfTheStoreCorruptsAnUpload(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("orders")})

@@ -18,6 +18,7 @@ import (
 )
 
 func TestUntilKeepsDeadLettersWithTheOnlyCopyOfARecord(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	for _, earlierBackup := range []bool{false, true} {
 		t.Run(fmt.Sprint("earlier backup ", earlierBackup), func(t *testing.T) {
@@ -63,6 +64,7 @@ func TestUntilKeepsDeadLettersWithTheOnlyCopyOfARecord(t *testing.T) {
 }
 
 func TestUntilKeepsTheProgressOfAFormat1GroupThatGainsACopy(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, r := t.Context(), simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
@@ -112,6 +114,7 @@ func TestUntilKeepsTheProgressOfAFormat1GroupThatGainsACopy(t *testing.T) {
 }
 
 func TestUntilOmitsDeadLettersOfLaterRecords(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("orders")})
@@ -149,6 +152,7 @@ func FuzzGroupEntries(f *testing.F) {
 }
 
 func TestRestoredRecordsWithADeadLetterCopyAreNotLost(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		ctx, g := t.Context(), source.group("orders", "g")

@@ -43,6 +43,8 @@ func TestRestoresTheMessageIDsOfRestoredRecordsOnly(t *testing.T) {
 
 // The broker forgets an ID with the first batch that lists it.
 func TestUntilListsAReusedMessageIDOnlyInItsNewestBatch(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())

@@ -119,6 +119,7 @@ func (d *deployment) progress() []int {
 }
 
 func TestRestoredProgressIsNeverNewerThanTheData(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.createPipeline()
@@ -136,6 +137,7 @@ func TestRestoredProgressIsNeverNewerThanTheData(t *testing.T) {
 }
 
 func TestUntilRestoresNoLaterProgress(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		earlierBackup, duringBackup bool
@@ -213,6 +215,7 @@ func TestBackupIncludesStreamsAndShardsAddedMeanwhile(t *testing.T) {
 }
 
 func TestCommitWithoutUndoDataDuringBackupKeepsItsEvent(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("ledger")})
@@ -236,6 +239,7 @@ func TestCommitWithoutUndoDataDuringBackupKeepsItsEvent(t *testing.T) {
 }
 
 func TestMessageIDsOfAnOldBackupAbsorbRepeats(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
@@ -258,6 +262,7 @@ func TestMessageIDsOfAnOldBackupAbsorbRepeats(t *testing.T) {
 }
 
 func TestBackupOfEarlierReleaseWarnsAboutGroups(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		preceding   *CreateOptions

@@ -14,6 +14,7 @@ import (
 
 // The catalog decides where a Postgres stream begins, so the test needs no database.
 func TestPostgresStreamIsRestoredOnlyAtItsFirstOffset(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
@@ -91,6 +92,7 @@ func (b withGroupAt) ConsumerGroups(context.Context, admin.ConsumerGroupQuery) (
 }
 
 func TestRestoreReportsThePositionsOfPostgresGroups(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("events"), Durability: "Postgres", Database: admin.Database{DSNFile: r.target + "/none"}})
@@ -104,6 +106,7 @@ func TestRestoreReportsThePositionsOfPostgresGroups(t *testing.T) {
 }
 
 func TestPartialRestoreContinuesAfterItsStreamsWereUsed(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("events"), Durability: "Postgres", Database: admin.Database{DSNFile: r.target + "/none"}})

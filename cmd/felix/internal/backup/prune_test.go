@@ -184,6 +184,7 @@ func TestPruneRetainsLastIntactCopyOfStream(t *testing.T) {
 }
 
 func TestPruneRetainsTheLastBackupThatVerifies(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("orders")})

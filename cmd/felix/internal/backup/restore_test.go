@@ -70,6 +70,8 @@ func TestRestoreDeletedStream(t *testing.T) {
 }
 
 func TestRestoreAcrossClusterSizes(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	cluster, r := deploy(t, 3), openRepository(t, t.TempDir())
 	testkit.Must(t, cluster.files.Settled(t.Context()))
@@ -321,6 +323,7 @@ func TestRestoreFormatVersion1(t *testing.T) {
 }
 
 func TestRepeatedRestoreFailsIfTheStreamHasChanged(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.create(admin.StreamSpec{Name: named("orders")})

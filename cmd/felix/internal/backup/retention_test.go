@@ -10,6 +10,7 @@ import (
 )
 
 func TestRetentionRemovesNoRecordOfTheRestoreTime(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, d, _ *deployment, r *testRepository) {
 		ctx := t.Context()

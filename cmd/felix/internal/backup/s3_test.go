@@ -17,9 +17,10 @@ import (
 
 func TestS3(t *testing.T) {
 	weed, err := exec.LookPath("weed")
-	if err != nil || testing.Short() {
+	if err != nil {
 		t.Skip("requires SeaweedFS: run make test-s3")
 	}
+	testkit.Long(t)
 	endpoint, err := url.Parse(s3server.Start(t, weed))
 	testkit.Must(t, err)
 	forward := httputil.NewSingleHostReverseProxy(endpoint)

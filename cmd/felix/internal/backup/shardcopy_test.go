@@ -44,6 +44,7 @@ func (b cursorTracker) ReadState(ctx context.Context, shard admin.ShardRef, curs
 }
 
 func TestBackupLeavesNoSnapshotOnTheBroker(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, _ *deployment, r *testRepository) {
 		source.fillCache(3, 600<<10)

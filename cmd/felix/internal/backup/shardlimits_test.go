@@ -13,6 +13,7 @@ import (
 )
 
 func TestShardAboveItsEqualShareIsRestoredWholeOrRefused(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, r := t.Context(), simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())

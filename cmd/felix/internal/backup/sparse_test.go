@@ -40,6 +40,7 @@ func (d *deployment) firstSparse(events int) seglog.Record {
 }
 
 func TestRestoreKeepsSparseRecords(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	for trim, events := range map[uint64]int{0: 4, 2: 3} {
 		simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {

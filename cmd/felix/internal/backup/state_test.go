@@ -83,6 +83,8 @@ func (d *deployment) wantState(name string, want *shardstate.State) {
 }
 
 func TestRestoresShardState(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	d, states := withCommits(t,
 		[]stream.StateChange{{Key: "a", Value: make([]byte, shardstate.PageBytes)}, {Key: "b", Value: []byte("1")}},

@@ -14,6 +14,8 @@ import (
 )
 
 func TestRestoresAsMuchStateAsAStartLoads(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	t.Parallel()
 	// With this memory limit, clients can store 15 MiB and a start loads 46 MiB.
 	const limit, values, valueBytes = 64 << 20, 25, 1_000_000
@@ -64,6 +66,7 @@ func (b *announcedState) BeginRestore(ctx context.Context, req admin.RestoreRequ
 }
 
 func TestRestoreAnnouncesOnlyTheStateThatItLeaves(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.fillCache(3, 1000)

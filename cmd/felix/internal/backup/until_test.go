@@ -169,6 +169,7 @@ func TestUntilRestoresCacheWithoutLaterChanges(t *testing.T) {
 }
 
 func TestUntilReportsACacheShardThatItLeavesEmpty(t *testing.T) {
+	testkit.Raced(t)
 	t.Parallel()
 	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
 		source.fillCache(1, 1)

@@ -8,13 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestCluster runs a load against a multi-process cluster, through a broker that forwards it.
 func TestCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three processes")
-	}
+	testkit.Raced(t)
+	testkit.Long(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "r.json")
 	out, err := execute(t, "publish", "--durability", "quorum", "--through", "follower", "--size", "100", "--publishers", "4",
@@ -62,9 +63,8 @@ func TestCluster(t *testing.T) {
 
 // Streams still work after an idle period.
 func TestIdleCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three processes")
-	}
+	testkit.Raced(t)
+	testkit.Long(t)
 	out, err := execute(t, "idle-cluster", "--streams", "3", "--warmup", "10ms", "--duration", "100ms", "--dir", t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // inProcess is a broker in this process, so that the race detector sees both sides.
@@ -56,6 +57,8 @@ func tiny(scenario string, f func(*params)) params {
 }
 
 func TestScenarios(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	for _, c := range []struct {
 		name  string
 		p     params

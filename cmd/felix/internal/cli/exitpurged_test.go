@@ -21,6 +21,8 @@ func TestExpiredTombstonesRestartEveryShard(t *testing.T) {
 }
 
 func TestSubRefusesAnOffsetBeforeExpiredTombstones(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.New(t, testkit.Seed(t))
 		c.AddStandalone("n1").Start()

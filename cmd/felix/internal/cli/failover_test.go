@@ -49,6 +49,7 @@ func groupLeaders(t *testing.T, c *simcluster.Cluster, g *client.Group, cfg clie
 }
 
 func TestPubWithIDStoresEachRecordOnceAcrossALeaderKill(t *testing.T) {
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
 		runSimCommand(t, c, "stream create s --durability Quorum", 0)
@@ -70,6 +71,8 @@ func TestPubWithIDStoresEachRecordOnceAcrossALeaderKill(t *testing.T) {
 }
 
 func TestGroupCommandsContinuePastAnUnavailableShard(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, s := t.Context(), simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
 		runSimCommand(t, c, "stream create s --durability Durable --shards 3", 0)
@@ -96,6 +99,8 @@ func TestGroupCommandsContinuePastAnUnavailableShard(t *testing.T) {
 }
 
 func TestKafkaGroupIsDescribedWithoutWaitingForAnUnavailableShard(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
 		runSimCommand(t, c, "stream create s --durability Durable --shards 3", 0)
@@ -126,6 +131,8 @@ func TestKafkaGroupIsDescribedWithoutWaitingForAnUnavailableShard(t *testing.T) 
 }
 
 func TestGroupCommandsExplainFailedRecords(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c, s := simcluster.New(t, 1), client.Stream{Namespace: "default", Name: "s"}
 		n := c.AddStandalone("n1").Start()
@@ -150,6 +157,8 @@ func TestGroupCommandsExplainFailedRecords(t *testing.T) {
 }
 
 func TestBrokerCrashIsNotBlamedOnTheClient(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
 		runSimCommand(t, c, "stream create s --durability Durable", 0)
@@ -167,6 +176,7 @@ func TestBrokerCrashIsNotBlamedOnTheClient(t *testing.T) {
 }
 
 func TestPubReportsWhyItRetries(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.New(t, testkit.Seed(t))
 		n := c.AddStandalone("n1").Start()

@@ -46,6 +46,8 @@ func stoppedWithSegments(t *testing.T, log *syncBuffer) *testBroker {
 }
 
 func TestRemovedFilesAreReportedByInspectAndBroker(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	const orders = "streams/dev/default/orders"
 	for name, c := range map[string]struct {
 		remove   []string

@@ -62,6 +62,8 @@ func (c *simCommand) expect(t *testing.T, within time.Duration, status int, stdo
 }
 
 func TestCommandsOutlastOutage(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.New(t, testkit.Seed(t))
 		c.AddStandalone("n1").Start()
@@ -159,6 +161,7 @@ func FuzzResumeTimeoutFlag(f *testing.F) {
 }
 
 func TestSubReportsChangesDuringOutage(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.New(t, testkit.Seed(t))
 		c.AddStandalone("n1").Start()
@@ -200,6 +203,7 @@ func TestSubReportsChangesDuringOutage(t *testing.T) {
 }
 
 func TestShardedSubAfterOutage(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.New(t, testkit.Seed(t))
 		c.AddStandalone("n1").Start()
@@ -241,6 +245,8 @@ func TestShardedSubAfterOutage(t *testing.T) {
 }
 
 func TestSubNamesAnUnavailableShardAndItsOwner(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)
 		var addrs []string

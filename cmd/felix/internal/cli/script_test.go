@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"felix.dev/felix/internal/freeport"
+	"felix.dev/felix/internal/testkit"
 )
 
 // leakTested checks for leaked goroutines after the tests. The scripts' commands run in separate processes and are not
@@ -36,6 +37,8 @@ func TestMain(m *testing.M) {
 }
 
 func TestScripts(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/testkit"
 )
 
 // TestSlowConsumer runs the demo over real QUIC.
 func TestSlowConsumer(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	results, err := SlowConsumer(t.Context(), SlowConfig{Records: minRecords(4096), Say: t.Logf})
 	if err != nil {
 		t.Fatal(err)

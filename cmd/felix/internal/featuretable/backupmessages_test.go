@@ -13,6 +13,7 @@ import (
 )
 
 func TestBackupExplainsUnavailableAndLostShards(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := &world{t: t, cluster: simcluster.Start(t, 3, memberConfig)}

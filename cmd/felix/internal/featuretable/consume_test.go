@@ -100,6 +100,7 @@ func TestSubReportsRecordsThatItsGroupLost(t *testing.T) {
 }
 
 func TestGroupLossOmitsLeaderChanges(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := &world{t: t, cluster: simcluster.Start(t, 3, memberConfig)}

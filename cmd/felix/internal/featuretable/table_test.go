@@ -137,6 +137,9 @@ func TestFeaturesAgainstChangesWithCompressionAndCompaction(t *testing.T) { runT
 func runTable(t *testing.T, compacted bool) {
 	for column, apply := range changes {
 		t.Run(string(column), func(t *testing.T) {
+			if column != failover || !compacted {
+				testkit.Long(t)
+			}
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
 				w := newWorld(t, compacted)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestUnreachableSourceCountsAsUnfenced(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		east.Kill()
@@ -27,6 +28,7 @@ func TestUnreachableSourceCountsAsUnfenced(t *testing.T) {
 }
 
 func TestFencedSourceWithoutALogFailsBackWithoutResync(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		ticks, m := nameOf("ticks"), west.mirrorOf(east)
 		east.create(admin.StreamSpec{Name: ticks, Durability: "Memory"})
@@ -63,6 +65,7 @@ func TestLateDemotionLetsACompletelyCopiedSourceFollow(t *testing.T) {
 }
 
 func TestLateDemotionRetainsRecordsThatWereNotCopied(t *testing.T) {
+	testkit.Raced(t)
 	for _, missing := range []int{1, 2, 50} {
 		withRegions(t, func(t *testing.T, east, west *region) {
 			west.copyOnce(east)

@@ -23,6 +23,7 @@ func publishSequence(t *testing.T, n *simcluster.Node, name admin.Name, sequence
 }
 
 func TestPromotionCopiesProducersOfRemovedRecords(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Simulate(t, func(t *testing.T) {
 		east, west := simcluster.Start(t, 1).Nodes()[0], simcluster.Start(t, 1).Nodes()[0]
 		m, offsets := &Mirror{Source: east.Admin(), Target: west.Admin()}, map[admin.Name]uint64{}

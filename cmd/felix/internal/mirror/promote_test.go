@@ -19,6 +19,7 @@ import (
 )
 
 func TestPromotionIsRepeatableAfterEachRequest(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		for limit, interrupted := int64(1), true; interrupted; limit++ {
@@ -44,6 +45,7 @@ func TestPromotionIsRepeatableAfterEachRequest(t *testing.T) {
 }
 
 func TestPrepareCompletesAnInterruptedPromotion(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		m := west.mirrorOf(east)
@@ -59,6 +61,7 @@ func TestPrepareCompletesAnInterruptedPromotion(t *testing.T) {
 }
 
 func TestMirrorsInBothDirectionsFollowPromotions(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		forward, back := west.follow(east), east.follow(west)
 		west.awaitRecordsOf(east)
@@ -74,6 +77,7 @@ func TestMirrorsInBothDirectionsFollowPromotions(t *testing.T) {
 }
 
 func TestForcedPromotionWarnsOfMissingKeys(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		name, m := nameOf("table"), west.mirrorOf(east)
 		table := keytable.New(t, name)
@@ -109,6 +113,7 @@ func TestForcedPromotionWarnsOfMissingKeys(t *testing.T) {
 }
 
 func TestForcedPromotionAndResync(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		east.publish("lost")
@@ -138,6 +143,7 @@ func TestForcedPromotionAndResync(t *testing.T) {
 }
 
 func TestFencedSourceRetainsItsRecordsAndNeverFollows(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		for range 3 { // each forced promotion reverses the last
@@ -164,6 +170,7 @@ func TestFencedSourceRetainsItsRecordsAndNeverFollows(t *testing.T) {
 }
 
 func TestResyncIsRepeatableAfterEachRequest(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		for limit, interrupted := int64(1), true; interrupted; limit++ {

@@ -22,6 +22,7 @@ func (r *region) trim(before uint64) {
 }
 
 func TestRunFollowsTrimsShardsAndNewStreams(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		p := west.follow(east)
 		west.awaitRecordsOf(east)
@@ -46,6 +47,8 @@ func TestRunFollowsTrimsShardsAndNewStreams(t *testing.T) {
 }
 
 func TestRunSurvivesOutages(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		p := west.follow(east)
 		west.awaitRecordsOf(east)
@@ -71,6 +74,7 @@ func TestRunSurvivesOutages(t *testing.T) {
 }
 
 func TestConflictStopsUntilResync(t *testing.T) {
+	testkit.Raced(t)
 	for name, c := range map[string]struct {
 		reason string
 		change func(east *region, rollBack func())
@@ -103,6 +107,7 @@ func TestConflictStopsUntilResync(t *testing.T) {
 }
 
 func TestRolledBackSettingsPreventPromotion(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		volume := east.SnapshotVolume()
 		_, err := east.api.UpdateStream(t.Context(), ordersName, admin.StreamChange{Compression: new("zstd")})
@@ -117,6 +122,7 @@ func TestRolledBackSettingsPreventPromotion(t *testing.T) {
 }
 
 func TestRolledBackStandbyOfIdleSourceIsRefilled(t *testing.T) {
+	testkit.Raced(t)
 	for _, otherShards := range []uint32{1, maxPolls} {
 		withRegions(t, func(t *testing.T, east, west *region) {
 			east.create(admin.StreamSpec{Name: nameOf("other"), Shards: otherShards})
@@ -147,6 +153,7 @@ func TestLagRisesWhenTheStandbyLosesRecords(t *testing.T) {
 }
 
 func TestFirstCopyIsNotOvertaken(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		testkit.Must(t, west.mirrorOf(east).Resync(t.Context(), ordersName))
 		east.trim(2)
@@ -155,6 +162,7 @@ func TestFirstCopyIsNotOvertaken(t *testing.T) {
 }
 
 func TestRefusesItselfAndUnrelatedStreams(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		wantFailure(t, "run", east.mirrorOf(east).Run(t.Context()), "same cluster")
 		wantFailure(t, "resync", east.mirrorOf(east).Resync(t.Context(), ordersName), "same cluster")
@@ -168,6 +176,8 @@ func TestRefusesItselfAndUnrelatedStreams(t *testing.T) {
 }
 
 func TestStatusNeedsNoRunningMirror(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		time.Sleep(10 * time.Second)

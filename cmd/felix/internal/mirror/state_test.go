@@ -52,6 +52,8 @@ func (r *region) copyGroupsOnce(source *region) {
 }
 
 func TestStateAcrossPlannedAndForcedPromotions(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		ctx, entity := t.Context(), []byte("e")
 		commit := func(r *region, value string) {
@@ -117,6 +119,7 @@ func TestStateAcrossPlannedAndForcedPromotions(t *testing.T) {
 
 // The standby's first shard ends before the offset at which keys moved to the second.
 func TestOrderedGroupContinuesAfterForcedPromotionWithAnAddedShard(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		ctx := t.Context()
 		want, err := east.api.ApplyGroup(ctx, ordersName, "g", admin.GroupConfig{Ordered: new(true), GroupPolicy: admin.GroupPolicy{MaxAttempts: 7}})

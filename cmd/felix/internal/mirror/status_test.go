@@ -7,6 +7,7 @@ import (
 )
 
 func TestSwitchIsIncompleteWhileBothClustersAcceptWrites(t *testing.T) {
+	testkit.Raced(t)
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		toWest, toEast := west.mirrorOf(east), east.mirrorOf(west)

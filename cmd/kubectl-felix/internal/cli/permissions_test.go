@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
+	"felix.dev/felix/internal/testkit"
 )
 
 var permission = regexp.MustCompile("`((?:get|list|create|patch|delete) [a-z/]+)`")
@@ -42,6 +43,8 @@ func documented(t *testing.T, verb string) (needs, more []string) {
 // Each command uses only the permissions in docs/reference/kubectl.md. Without a required permission it fails and names
 // the permission. Without an optional one it succeeds.
 func TestCommandsUseDocumentedPermissions(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	status, statusMore := documented(t, "status")
 	recovers, _ := documented(t, "recover")
 	for _, c := range []struct {

@@ -15,6 +15,8 @@ import (
 
 // The first commit creates the state files. Each of its file operations fails in turn, and the power fails afterwards.
 func TestShardOpensAfterFailedFirstCommitAndPowerLoss(t *testing.T) {
+	testkit.Raced(t)
+	testkit.Long(t)
 	ops := []faultfs.Op{faultfs.OpMkdir, faultfs.OpOpen, faultfs.OpWrite, faultfs.OpDatasync, faultfs.OpRename, faultfs.OpSyncDir}
 	for _, op := range ops {
 		for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
