@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs a script of test/browser/package.json, after installing the locked packages if they have changed.
+# Runs a script of test/browser/package.json, after installing the locked packages if they have changed. Without
+# arguments, it only installs them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,4 +11,4 @@ if ! cmp -s package-lock.json node_modules/.installed; then
 	echo 'module node_modules' >node_modules/go.mod # hides the Go files of npm packages from ./...
 	cp package-lock.json node_modules/.installed
 fi
-exec npm run --silent "$@"
+[ $# -eq 0 ] || exec npm run --silent "$@"

@@ -4,8 +4,12 @@ exec </dev/null
 export CI=true DEBIAN_FRONTEND=noninteractive GIT_TERMINAL_PROMPT=0 TERM=dumb
 
 logs=$(mktemp -d "${TMPDIR:-/tmp}/felix-ci.XXXXXX")
-declare -A groups=() began=()
-finished=() failed=()
+declare -A groups=() kinds=() commands=()
+queue=() finished=() failed=()
+
+# host_cpu prints the CPU seconds that the host has used since it started.
+host_cpu() { awk -v hz="$(getconf CLK_TCK)" '/^cpu / { print int(($2 + $3 + $4 + $7 + $8) / hz) }' /proc/stat 2>/dev/null || echo 0; }
+cpu_at_start=$(host_cpu)
 
 cleanup() {
 	local group
@@ -20,9 +24,9 @@ start() {
 	local name=$1 minutes=$2
 	shift 2
 	echo "=== $name: $*" >"$logs/$name"
-	timeout --kill-after=20s "${minutes}m" "$@" >>"$logs/$name" 2>&1 &
+	FELIX_PACKAGE_TIMES=$logs/$name.packages timeout --kill-after=20s "${minutes}m" \
+		hack/cputime.sh "$logs/$name.time" "$@" >>"$logs/$name" 2>&1 &
 	groups[$name]=$!
-	began[$name]=$SECONDS
 }
 
 # finish NAME prints a step's output and waits for its end.
@@ -40,7 +44,7 @@ finish() {
 		echo "=== $name FAILED (exit status $status)"
 		failed+=("$name")
 	fi
-	echo "=== $name: $((SECONDS - began[$name])) s"
+	echo "=== $name ended at $SECONDS s"
 }
 
 # step NAME MINUTES COMMAND... runs a step.
@@ -49,9 +53,58 @@ step() {
 	finish "$1"
 }
 
+# enqueue NAME KIND MINUTES COMMAND... adds a step for run_queue. hack/suite.sh describes the kinds. Busy steps have a
+# lower priority, so that they do not delay the real-time clusters of the others.
+enqueue() {
+	local niceness=0
+	[ "$2" != busy ] || niceness=5
+	queue+=("$1")
+	kinds[$1]=$2
+	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
+}
+
+# may_start NAME allows three steps at once, of which one may be busy.
+may_start() {
+	local name
+	for name in "${!groups[@]}"; do
+		[[ ${kinds[$1]} != busy || ${kinds[$name]} != busy ]] || return 1
+	done
+	[ ${#groups[@]} -lt 3 ]
+}
+
+# run_queue starts each queued step as soon as may_start allows, and waits for all of them.
+run_queue() {
+	local i name
+	while [ $((${#queue[@]} + ${#groups[@]})) -gt 0 ]; do
+		for i in "${!queue[@]}"; do
+			may_start "${queue[i]}" || continue
+			eval "${commands[${queue[i]}]}"
+			unset "queue[i]"
+		done
+		sleep 0.5
+		for name in "${!groups[@]}"; do
+			kill -0 "${groups[$name]}" 2>/dev/null || finish "$name"
+		done
+	done
+}
+
+# print_times prints the times of each step, and of its test packages. The rest of a step's time is mostly compilation.
+print_times() {
+	local name
+	printf '\n%8s %8s\n' 'CPU s' 'wall s'
+	for name in "${finished[@]}"; do
+		touch "$logs/$name".{time,packages}
+		awk -v name="$name" '/^[0-9]/ { printf "%8.0f %8.0f  %s\n", $2 + $3, $1, name }' "$logs/$name.time"
+		awk -v root="$PWD/" '/^[0-9]/ { printf "%8.1f %8.1f      %s\n", $2 + $3, $1, substr($0, index($0, root) + length(root)) }' \
+			"$logs/$name.packages" | sort -nr
+	done
+	printf '%8d %8d  the whole host, including Kubernetes and its pods\n' $(($(host_cpu) - cpu_at_start)) "$SECONDS"
+}
+
 # summary repeats the test runners' closing lines and failure messages, and exits 1 if a step failed.
 summary() {
 	local name
+	print_times
 	printf '\n=== summary after %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 	for name in "${finished[@]}"; do
 		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |

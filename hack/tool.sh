@@ -21,7 +21,7 @@ done
 [ -n "$package" ] || { echo "hack/tool.sh: none of hack/tools, hack/kubetools and hack/charttools has a tool named $name" >&2; exit 1; }
 cd "$module"
 
-pins=$(cat go.mod go.sum | sha256sum | cut -c 1-16)
+pins=$(cat go.mod go.sum | git hash-object --stdin | cut -c 1-16)
 dir=${FELIX_TOOLS_DIR:-$cache/tools}/$pins-$(go env GOVERSION)
 binary=$dir/$name
 

@@ -64,7 +64,8 @@ lint=$(hack/tool.sh golangci-lint) || exit 1
 check "generated code is current" generated
 check "go.mod is tidy" go mod tidy -diff
 check "the source type-checks" go build ./...
-check "repository checks (imports, dependencies, links)" go test -vet=off -count=1 ./hack/house
+# In CI, `make test` and the long suite run these.
+[ -n "${FELIX_DEFERRED_TESTS:-}" ] || check "repository checks (imports, dependencies, links)" go test -vet=off -count=1 ./hack/house
 check "format (gofumpt, gci)" formatted
 check "golangci-lint, with every go vet check" "$lint" run ./...
 check "config/ can be built" kustomized

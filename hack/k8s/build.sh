@@ -26,7 +26,7 @@ for package in k8s.io/component-base/version k8s.io/client-go/pkg/version; do
 done
 
 prebuilt=$(../prebuilt.sh kubernetes) || prebuilt=
-stamp=$({ echo "$prebuilt"; go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd -type f | LC_ALL=C sort | xargs cat; } | sha256sum | cut -c 1-16)
+stamp=$({ echo "$prebuilt"; go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd -type f | LC_ALL=C sort | xargs cat; } | git hash-object --stdin | cut -c 1-16)
 home=${FELIX_K8S_DIR:-$cache/k8s}
 bin=$home/$stamp
 

@@ -7,10 +7,20 @@
 # README.md lists the environment variables. The last line of output is 'N passed, N failed'.
 # Exit status: 0 passed, 1 a case or the build failed, 2 usage error, 3 the client could not be installed,
 # 4 Python cannot create a virtual environment.
+#
+# suite: conformance waits 20 The published Python client, against a broker and a cluster
+# suite: clients soak 20 The conformance suite with the newest Python client
+# suite: felixctl soak 30 The published felixctl
+# suite: rust soak 30 The published Rust client
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 python=${PYTHON:-python3}
+
+case ${SUITE:-} in
+clients) export FELIX_CLIENTS=latest ;;
+felixctl | rust) make bin/felix && exec env -u SUITE "$here/$SUITE.sh" "$@" ;;
+esac
 
 say() { echo "conformance: $*" >&2; }
 
@@ -70,7 +80,6 @@ if [ -z "${FELIX_BIN:-}" ]; then
 	FELIX_BIN=$root/bin/felix
 fi
 go build -buildvcs=false -o bin/framelog ./test/conformance/framelog || { say "the frame logger does not build"; exit 1; }
-go test ./test/conformance/... || { say "the frame logger does not work"; exit 1; }
 
 export FELIX_BIN FELIX_FRAMELOG=$root/bin/framelog PYTHONDONTWRITEBYTECODE=1
 exec "$venv/bin/python" -u "$here/main.py" "$@" </dev/null

@@ -1,20 +1,16 @@
 #!/usr/bin/env bash
-# Runs the controller tests with the race detector, including those that need a real API server. Fails if statement
-# coverage is below FLOOR percent.
-#
-#   hack/k8s/controllers.sh            FLOOR=80
-#   hack/k8s/controllers.sh -run TestLeadersAreBalancedAfterUpdate
+# suite: controllers waits 30 The operator against a real API server, with a statement coverage of at least FLOOR=80 percent
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+: "${SUITE:?run this with make suite}"
 
 KUBEBUILDER_ASSETS=$(hack/k8s/build.sh control)
 export KUBEBUILDER_ASSETS
 mkdir -p dist
 profile=dist/controllers.cover
-# These packages start no goroutines and are slow with the race detector. `make test` runs their tests.
-mapfile -t packages < <(go list ./controllers/... | grep -v -E '/(autoscale|desired|plan)$')
-hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" -covermode=atomic -coverpkg=./controllers/... -coverprofile="$profile" \
-	"$@" ./test/controllers/... "${packages[@]}"
+# Atomic coverage counters are very slow under the race detector. The race suite covers the controllers' unit tests.
+[ -n "${FELIX_SOAK:-}" ] || export RACE=${RACE:-0}
+FELIX_DEFERRED_TESTS='' hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" -coverpkg=./controllers/... -coverprofile="$profile" \
+	-short "$@" ./test/controllers/... ./controllers/...
 
 # Every package's tests report coverage for all packages, and a block is covered if any of them ran it. The fake brokers
 # are excluded.

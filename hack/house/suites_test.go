@@ -1,0 +1,59 @@
+package house
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+// The long suite repeats only the tests that testkit has seen, so a direct call would keep a case out of CI.
+func TestShortRunsGoThroughTestkit(t *testing.T) {
+	got := string(command(t, "git", "grep", "--untracked", "-l", `testing[.]Short(`, "--", "*.go"))
+	if want := "internal/testkit/marks.go\ntest/postgres/main_test.go\n"; got != want {
+		t.Errorf("files that check -short instead of calling testkit.Long or testkit.Short: got %q, want %q", got, want)
+	}
+}
+
+func TestSuitesAreDeclaredOnce(t *testing.T) {
+	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|waits|soak) [1-9]\d* \S`), map[string]bool{}
+	for line := range strings.SplitSeq(strings.TrimSpace(string(command(t, "hack/suite.sh", "--table"))), "\n") {
+		m := declaration.FindStringSubmatch(line)
+		if m == nil || seen[m[1]] {
+			t.Fatalf("list the suites: got %q, want a new name in the form %s", line, declaration)
+		}
+		seen[m[1]] = true
+	}
+}
+
+func TestQueueRunsEveryStepAndReportsFailures(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the step runner requires bash 4 and GNU coreutils")
+	}
+	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", `
+		. hack/steps.sh
+		for name in first second; do enqueue $name busy 2 sh -c 'mkdir "$LOCK" && sleep 0.1 && rmdir "$LOCK"'; done
+		enqueue broken waits 2 false
+		for name in third fourth; do enqueue $name waits 2 true; done
+		run_queue
+		summary`)
+	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "LOCK="+t.TempDir()+"/lock")
+	out, err := cmd.CombinedOutput()
+	timed := regexp.MustCompile(`(?m)^ +\d+ +\d+  [a-z]+$`).FindAll(out, -1)
+	if err == nil || len(timed) != 5 || !strings.HasSuffix(string(out), "\nFAILED: broken\n") {
+		t.Errorf("run the queue: got error %v and the output below, want five timed steps and one failure\n%s", err, out)
+	}
+}
+
+// With another version of any dependency, the test cluster's programs would compile client-go again, which takes minutes.
+func TestClusterToolsShareClientGo(t *testing.T) {
+	tools := string(read(t, "hack/k8s/go.mod"))
+	modules := command(t, "go", "list", "-deps", "-f", "{{with .Module}}{{.Path}} {{.Version}}{{end}}", "k8s.io/client-go/kubernetes")
+	for module := range strings.Lines(string(modules)) {
+		if want := strings.TrimSpace(module); !strings.Contains(tools, "\t"+want) {
+			t.Fatalf("read hack/k8s/go.mod: got another version or none, want %s", want)
+		}
+	}
+}

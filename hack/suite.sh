@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Runs a test suite, or lists them all. Further arguments go to the suite's test runner.
+#
+#   hack/suite.sh
+#   hack/suite.sh kafka -run TestKcat
+#
+# A file test/run.sh or test/*/run.sh declares each of its suites in a line:
+#
+#   # suite: NAME KIND MINUTES DESCRIPTION
+#
+# KIND is "busy" for a CI suite that can use every CPU, "waits" for one that often waits, and "soak" for a suite that only
+# the soak runs. CI stops a suite after MINUTES, and starts those with the highest limit first. The script runs in the
+# repository's root, with the name in SUITE and the settings of hack/env.sh.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+table() { sed -n 's/^# suite: //p' test/run.sh test/*/run.sh; }
+
+case ${1:-} in
+'') table | sort | while read -r name kind _ text; do
+	[ "$kind" = soak ] || kind=CI
+	printf '%-16s %-5s %s\n' "$name" "$kind" "$text"
+done ;;
+--table) table | sort -k 3,3nr -k 1,1 ;;
+*)
+	if ! script=$(grep -l -F "# suite: $1 " test/run.sh test/*/run.sh); then
+		echo "unknown suite '$1'; 'make suite' lists them" >&2
+		exit 2
+	fi
+	. hack/env.sh
+	SUITE=$1 exec "$script" "${@:2}"
+	;;
+esac

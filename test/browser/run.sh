@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# suite: browser waits 15 The console, the JavaScript client and the web examples in Chromium (SCREENSHOTS=/some/dir)
+set -euo pipefail
+: "${SUITE:?run this with make suite}"
+
+for need in browser postgres python kcat; do hack/need.sh $need; done
+make bin/felix
+go build -buildvcs=false -o bin/order-worker ./examples/order-worker
+if bin=$(hack/prebuilt.sh nodejs); then PATH=$bin:$PATH; fi
+hack/npm.sh test "$@"

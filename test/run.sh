@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# suite: long busy 45 The tests that `make test` skips or shortens
+# suite: race busy 50 Unit tests, and selected simulations, with the race detector
+# suite: tcp busy 15 The client and fault tests over TCP
+# suite: s3 waits 10 Backups against SeaweedFS
+set -euo pipefail
+: "${SUITE:?run this with make suite}"
+
+export GOGC=${GOGC:-400} # as in `make test`
+
+case $SUITE in
+long)
+	# In CI, `make test` has listed the tests that remain. Without that list, every test runs.
+	selection=(./...)
+	if [ -s "${FELIX_DEFERRED_TESTS:-}" ]; then
+		mapfile -t selection < <(cut -d ' ' -f 2- "$FELIX_DEFERRED_TESTS" | sort -u)
+		selection+=(-run "^($(cut -d ' ' -f 1 "$FELIX_DEFERRED_TESTS" | sort -u | paste -s -d '|' -))\$")
+	fi
+	RACE=0 hack/test.sh -count=1 -timeout 40m "${selection[@]}" "$@"
+	;;
+race)
+	hack/need.sh cc
+	if [ -n "${FELIX_SOAK:-}" ]; then
+		# Wall-clock limits and the soak's larger cases do not allow for the race detector.
+		FELIX_SOAK='' hack/test.sh -count=1 -parallel 4 -timeout 180m ./... "$@"
+	else
+		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 4 -timeout 30m ./... "$@"
+	fi
+	;;
+tcp)
+	export FELIX_TEST_TRANSPORT=tcp
+	hack/test.sh -count=1 -parallel 4 -timeout 9m ./client "$@"
+	RACE=0 hack/test.sh -count=1 -timeout 9m ./test/faults "$@"
+	;;
+s3)
+	bin=$(hack/prebuilt.sh seaweedfs)
+	PATH=$PATH:$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./cmd/felix/internal/backup "$@"
+	;;
+esac
