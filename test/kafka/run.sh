@@ -16,7 +16,7 @@ case $SUITE in
 kafka)
 	hack/need.sh kcat
 	hack/test.sh -tags kafka -count=1 -timeout 4m ./test/kafka "$@"
-	hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/protocol/kafka "$@"
+	hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/protocol/kafka/brokertest "$@"
 	;;
 kafka-compare)
 	hack/need.sh kcat
