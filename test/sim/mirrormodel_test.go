@@ -102,10 +102,15 @@ func (h *shardHistory) checkStored(r replay) error {
 
 func (h *mirrorHistory) checkWhole(reads []replay) (err error) {
 	for i, r := range reads {
-		r.end, r.atOnce = max(r.end, logEnd(h.shards[i].log)), true
-		err = errors.Join(err, h.shards[i].checkStored(r))
+		err = errors.Join(err, h.shards[i].checkStored(r.through(logEnd(h.shards[i].log))))
 	}
 	return err
+}
+
+// through returns r as a read that must account for every record below end.
+func (r replay) through(end uint64) replay {
+	r.end, r.atOnce = max(r.end, end), true
+	return r
 }
 
 // branch returns the history that continues a site's records, which must be a prefix of h.

@@ -170,7 +170,7 @@ func (m *mirrored) checkFormerSource(source *site, old *mirrorHistory, copied []
 		if demoted && r.end > end && i < len(copied) && max(copied[i].from, copied[i].end) >= end {
 			h = &m.history.shards[i]
 		} else {
-			r.end, r.atOnce = max(r.end, end), true
+			r = r.through(end)
 		}
 		testkit.Must(m.t, h.checkStored(r))
 	}
