@@ -52,8 +52,12 @@ func (o *offsetLookups) start(topic string, millis int64, p *kmsg.ListOffsetsRes
 	}
 	o.started = append(o.started, l)
 	o.spawn(func() {
+		began := time.Now()
 		if l.err = l.run(o.ctx, call); !isOutage(l.err) {
 			return
+		}
+		if o.ctx.Err() != nil && time.Since(began) < locateTimeout {
+			return // the request's deadline left too little time to judge the partition
 		}
 		if c.outages.add(l.key()); l.confirms() {
 			c.unconfirmed.add(l.key())

@@ -77,5 +77,10 @@ func TestRetriedLookupsShareTheDeadlineOfListOffsets(t *testing.T) {
 		}
 		wantCode(t, got[0].ErrorCode, nil)
 		wantCode(t, got[partitions-1].ErrorCode, kerr.NotLeaderForPartition)
+
+		// The last lookup was cut short, which is no outage. After one, this link would be too slow for the probe.
+		f.Net.Delay("n1", "relay", 300*time.Millisecond, 0)
+		time.Sleep(3 * time.Second)
+		wantCode(t, c.listLatest("orders", partitions-1, partitions)[0].ErrorCode, nil)
 	})
 }
