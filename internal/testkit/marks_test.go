@@ -33,7 +33,7 @@ func TestMarksSelectTests(t *testing.T) {
 				}
 				run := func(name string, mark func(testing.TB)) {
 					t.Run(name, func(t *testing.T) {
-						mark(t)
+						Simulate(t, func(t *testing.T) { mark(t) })
 						ran = append(ran, prefix+name)
 					})
 				}

@@ -28,7 +28,9 @@ func Simulate(t *testing.T, test func(t *testing.T)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go watchClock(ctx, t.Name(), &ticks)
+	var skipped bool
 	synctest.Test(t, func(t *testing.T) {
+		defer func() { skipped = t.Skipped() }()
 		done := make(chan struct{})
 		t.Cleanup(func() { // registered first, so it runs after the test's own cleanups
 			time.Sleep(Timeout) // let pending timeouts expire, because the clock stops when the test ends
@@ -46,6 +48,9 @@ func Simulate(t *testing.T, test func(t *testing.T)) {
 		}()
 		test(t)
 	})
+	if skipped { // synctest passes on only a failure
+		t.SkipNow()
+	}
 }
 
 // Simulated reports whether the caller runs in simulated time, which starts in the year 2000.
