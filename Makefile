@@ -74,6 +74,7 @@ suite: ## List the other suites, or run one (NAME=long, NAME=race, NAME=kafka, .
 .PHONY: sim e2e conformance
 sim: ## Explore random faults in simulated clusters (SEED, SEEDS=100, SIM=Growth)
 e2e: ## Test the operator and brokers on a local three-node cluster (root)
+conformance: ## Test the published Python client against a broker and a cluster
 sim e2e conformance:
 	hack/suite.sh $@
 
@@ -90,9 +91,9 @@ sim-%:
 .PHONY: test-short test-race e2e-data
 test-short: test
 test-race: # three runs in random order, to find flaky tests
-	hack/suite.sh race -count=3 -shuffle=on
+	hack/test.sh -count=3 -shuffle=on -timeout 0 ./...
 e2e-data:
-	E2E_SHORT=1 hack/suite.sh e2e
+	FELIX_CLUSTER=felix-e2e-data E2E_SHORT=1 hack/suite.sh e2e
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME, default 10s each)

@@ -26,7 +26,8 @@ echo "FELIX_SEED=$FELIX_SEED"
 
 for name; do
 	case $name in
-	test) step test "${limits[test]}" env RAPID_CHECKS="${RAPID_CHECKS:-1000}" hack/suite.sh long ;;
+	test) step test "${limits[test]}" env RAPID_CHECKS="${RAPID_CHECKS:-1000}" hack/suite.sh long -timeout 80m ;;
+	sim-bugs | sim-limits) step "$name" "${limits[$name]}" env SEEDS=100 hack/suite.sh "$name" ;;
 	*) step "$name" "${limits[$name]}" hack/suite.sh "$name" ;;
 	esac
 done

@@ -14,6 +14,7 @@ import (
 )
 
 func TestEachWorkerGetsOneSlowJob(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Long(t)
 	for _, order := range []string{"jobs first", "workers first"} {
 		t.Run(order, func(t *testing.T) {

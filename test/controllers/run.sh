@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: controllers waits 30 The operator against a real API server, with a statement coverage of at least FLOOR=80 percent
+# suite: controllers waits 30 The operator against a real API server, with the race detector; the unit tests' coverage (FLOOR=80)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
@@ -7,10 +7,9 @@ KUBEBUILDER_ASSETS=$(hack/k8s/build.sh control)
 export KUBEBUILDER_ASSETS
 mkdir -p dist
 profile=dist/controllers.cover
-# Atomic coverage counters are very slow under the race detector. The race suite covers the controllers' unit tests.
-[ -n "${FELIX_SOAK:-}" ] || export RACE=${RACE:-0}
-FELIX_DEFERRED_TESTS='' hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" -coverpkg=./controllers/... -coverprofile="$profile" \
-	-short "$@" ./test/controllers/... ./controllers/...
+hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" "$@" ./test/controllers/...
+# Coverage counters are very slow under the race detector, so the unit tests alone must reach the floor.
+FELIX_DEFERRED_TESTS='' RACE=0 hack/test.sh -short -count=1 -coverpkg=./controllers/... -coverprofile="$profile" ./controllers/...
 
 # Every package's tests report coverage for all packages, and a block is covered if any of them ran it. The fake brokers
 # are excluded.

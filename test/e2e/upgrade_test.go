@@ -13,6 +13,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	felixv1 "felix.dev/felix/api/v1alpha1"
@@ -77,6 +78,7 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 		eventually(t, 3*time.Minute, "the feature is enabled", func(ctx context.Context) error { return b.streamReady(ctx, testStream) })
 	})
 	helm(t, "uninstall", "--wait", "--timeout", "2m")
+	must(kube.Delete(suiteCtx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: chartNamespace}})) // the brokers outlive the chart
 }
 
 // upgradeValues returns a values file with three brokers, which follow the chart's image.

@@ -17,7 +17,8 @@ var shared *pgserver.Server
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if _, err := pgserver.Find(); testing.Short() || err != nil && os.Getenv("SUITE") != "postgres" {
+	_, missing := pgserver.Find()
+	if suite := os.Getenv("SUITE"); suite != "postgres" && (suite != "" || testing.Short() || missing != nil) {
 		fmt.Println("skipped: these tests are long and require PostgreSQL; run make suite NAME=postgres")
 		return
 	}

@@ -40,7 +40,7 @@ pool_mode = %s
 	}
 	program, _ := osexec.LookPath("pgbouncer")
 	cmd := osexec.Command(cmp.Or(program, "/usr/sbin/pgbouncer"), args...)
-	if err := cmd.Start(); os.IsNotExist(err) {
+	if err := cmd.Start(); os.IsNotExist(err) && os.Getenv("SUITE") == "" {
 		t.Skip("requires PgBouncer, which make suite NAME=postgres installs")
 	} else if err != nil {
 		t.Fatalf("start PgBouncer: %v", err)

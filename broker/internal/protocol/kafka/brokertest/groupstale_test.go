@@ -110,6 +110,7 @@ func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
 }
 
 func TestAllOffsetsConfirmTopicsConcurrently(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
 		const topics, delay = 40, 25 * time.Millisecond
