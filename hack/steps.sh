@@ -63,13 +63,18 @@ enqueue() {
 	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
 }
 
-# may_start NAME allows three steps at once, of which one may be busy.
+# may_start NAME allows three steps at once, of which one may be busy. A step with clusters counts as two, because
+# two such steps would starve each other into elections and timeouts.
 may_start() {
-	local name
-	for name in "${!groups[@]}"; do
-		[[ ${kinds[$1]} != busy || ${kinds[$name]} != busy ]] || return 1
+	local name slots=0 busy=0
+	for name in "$1" "${!groups[@]}"; do
+		case ${kinds[$name]} in
+		busy) busy=$((busy + 1)) ;;
+		clusters) slots=$((slots + 1)) ;;
+		esac
+		slots=$((slots + 1))
 	done
-	[ ${#groups[@]} -lt 3 ]
+	[[ $slots -le 3 && $busy -le 1 ]]
 }
 
 # run_queue starts each queued step as soon as may_start allows, and waits for all of them.

@@ -8,9 +8,9 @@
 #
 #   # suite: NAME KIND MINUTES DESCRIPTION
 #
-# KIND is "busy" for a CI suite that can use every CPU, "waits" for one that often waits, and "soak" for a suite that only
-# the soak runs. CI stops a suite after MINUTES, and starts those with the highest limit first. The script runs in the
-# repository's root, with the name in SUITE and the settings of hack/env.sh.
+# KIND is "busy" for a CI suite that can use every CPU, "clusters" for one that runs many brokers in real time, "waits"
+# for one that often waits, and "soak" for a suite that only the soak runs. CI stops a suite after MINUTES, and starts those
+# with the highest limit first. The script runs in the repository's root, with the name in SUITE and hack/env.sh applied.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

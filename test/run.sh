@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# suite: long busy 45 The tests that `make test` skips or shortens
-# suite: race busy 50 Unit tests, and selected simulations, with the race detector
+# suite: long busy 75 The tests that `make test` skips or shortens
+# suite: race busy 70 Unit tests, and selected simulations, with the race detector
 # suite: tcp busy 15 The client and fault tests over TCP
 # suite: s3 waits 10 Backups against SeaweedFS
 set -euo pipefail

@@ -18,7 +18,7 @@ func TestShortRunsGoThroughTestkit(t *testing.T) {
 }
 
 func TestSuitesAreDeclaredOnce(t *testing.T) {
-	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|waits|soak) [1-9]\d* \S`), map[string]bool{}
+	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|clusters|waits|soak) [1-9]\d* \S`), map[string]bool{}
 	for line := range strings.SplitSeq(strings.TrimSpace(string(command(t, "hack/suite.sh", "--table"))), "\n") {
 		m := declaration.FindStringSubmatch(line)
 		if m == nil || seen[m[1]] {

@@ -213,8 +213,6 @@ power() { # NODE: starts its first process, in cgroups below the caller's
 				if [ "$controller" = cpuset ]; then # a new cpuset is empty and accepts no process
 					for list in cpuset.cpus cpuset.mems; do cat "$group/$list" >"$group/$part/$list"; done
 				fi
-				# By default, all pods together would get the CPU share of one thread of another process.
-				[ ! -e "$group/$part/cpu.shares" ] || echo 8192 >"$group/$part/cpu.shares"
 				group+=/$part
 			done
 			echo $$ >"$group/cgroup.procs"

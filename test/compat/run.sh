@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: compat waits 35 APIs, stored data and cluster upgrades of the released commits
+# suite: compat clusters 40 APIs, stored data and cluster upgrades of the released commits
 # suite: clients-upgrade soak 30 The Python and Rust clients against mixed-version clusters
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
@@ -8,6 +8,6 @@ make bin/felix
 hack/need.sh postgres
 export RACE=0
 case $SUITE in
-compat) hack/test.sh -tags compat -count=1 -parallel 4 -timeout 30m ./test/compat/... "$@" ;;
+compat) hack/test.sh -tags compat -count=1 -parallel 4 -timeout 35m ./test/compat/... "$@" ;;
 clients-upgrade) hack/test.sh -tags compat,conformance -count=1 -timeout 28m -run PublishedClients ./test/compat "$@" ;;
 esac

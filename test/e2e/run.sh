@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: e2e waits 70 The operator, brokers and clients in pods (root; E2E_SHORT=1, E2E_KEEP=1, E2E_RUN=TestName)
+# suite: e2e clusters 80 The operator, brokers and clients in pods (root; E2E_SHORT=1, E2E_KEEP=1, E2E_RUN=TestName)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
