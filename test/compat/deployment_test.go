@@ -25,7 +25,7 @@ import (
 	"felix.dev/felix/test/internal/proc"
 )
 
-const pollInterval = 50 * time.Millisecond
+const pollInterval = 200 * time.Millisecond
 
 // deployment is a standalone broker or a cluster. A released binary generates its configuration, keys,
 // certificates and token; each broker can then run any build.
@@ -116,6 +116,7 @@ func run(t *testing.T, cli proc.Runner, with *build, args ...string) string {
 	t.Helper()
 	commandSlots <- struct{}{}
 	defer func() { <-commandSlots }()
+	cli.Env = append([]string{"GOMAXPROCS=1", "GOGC=400"}, cli.Env...) // short commands gain nothing from idle threads and collections
 	return output(t, cli.Start(t, with.felix, args...))
 }
 

@@ -73,7 +73,7 @@ func (f *compactedFixture) write(s session) {
 	f.writes++
 	table, size := f.table(s), 16<<10+f.writes // the size makes the values of each write distinct
 	table.Write(s.client, size, "replaced", "deleted", fmt.Sprint("key", f.writes), "replaced", "-deleted", "replaced")
-	testkit.Retry(s, "compact "+f.stream.Name, 5*pollInterval, func(context.Context) error {
+	testkit.Retry(s, "compact "+f.stream.Name, pollInterval, func(context.Context) error {
 		if log := table.Verify(s.d.admin()); log.Removals == 0 {
 			return fmt.Errorf("got %+v, want removed records", log)
 		}
