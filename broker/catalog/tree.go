@@ -50,6 +50,6 @@ func (t tree[V]) diff(since tree[V]) iter.Seq2[V, V] {
 }
 
 func valueOrZero[V any](stored any) V {
-	value, _ := stored.(V) //nolint:errcheck // nil stands for the zero value
+	value, _ := stored.(V)
 	return value
 }

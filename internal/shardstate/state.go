@@ -109,7 +109,7 @@ type table struct {
 // treeOf returns a table's entries, or nil before the first write. The field does not name the tree's type, because Go
 // compiles a generic type again in every package that can reach it (golang/go#56718).
 func treeOf(t table) *btree.Map[string, *hashedEntry] {
-	tree, _ := t.tree.(*btree.Map[string, *hashedEntry]) //nolint:errcheck // nil has no type
+	tree, _ := t.tree.(*btree.Map[string, *hashedEntry])
 	return tree
 }
 

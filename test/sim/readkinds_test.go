@@ -108,14 +108,14 @@ func (f *freshness) logEnd() *register {
 				return page.NextOffset, err
 			},
 			"Kafka fetch": f.overKafka(func(ctx context.Context, m *kafkatest.Member, end int64) (int64, error) {
-				_, _, err := m.Client.Fetch(ctx, readPartition, end, 0)
+				_, _, err := m.Fetch(ctx, readPartition, end, 0)
 				return end, err
 			}),
 			"Kafka ListOffsets": f.overKafka(func(ctx context.Context, m *kafkatest.Member, _ int64) (int64, error) {
-				return m.Client.ListOffset(ctx, readPartition, kafkatest.Latest)
+				return m.ListOffset(ctx, readPartition, kafkatest.Latest)
 			}),
 			"Kafka search by time": f.overKafka(func(ctx context.Context, m *kafkatest.Member, _ int64) (int64, error) {
-				offset, err := m.Client.ListOffset(ctx, readPartition, f.began.UnixMilli())
+				offset, err := m.ListOffset(ctx, readPartition, f.began.UnixMilli())
 				return offset + 1, err
 			}),
 		},
