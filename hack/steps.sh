@@ -4,7 +4,7 @@ exec </dev/null
 export CI=true DEBIAN_FRONTEND=noninteractive GIT_TERMINAL_PROMPT=0 TERM=dumb
 
 logs=$(mktemp -d "${TMPDIR:-/tmp}/felix-ci.XXXXXX")
-declare -A groups=() kinds=() commands=()
+declare -A groups=() lanes=() commands=()
 queue=() finished=() failed=()
 
 # host_cpu prints the CPU seconds that the host has used since it started.
@@ -59,22 +59,16 @@ enqueue() {
 	local niceness=0
 	[ "$2" != busy ] || niceness=5
 	queue+=("$1")
-	kinds[$1]=$2
+	lanes[$1]=${2/clusters/busy}
 	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
 }
 
-# may_start NAME allows three steps at once, of which one may be busy. A step with clusters counts as two, because
-# two such steps would starve each other into elections and timeouts.
+# may_start NAME allows one step that waits, and one of another kind. More would starve clusters into timeouts.
 may_start() {
-	local name slots=0 busy=0
-	for name in "$1" "${!groups[@]}"; do
-		case ${kinds[$name]} in
-		busy) busy=$((busy + 1)) ;;
-		clusters) slots=$((slots + 1)) ;;
-		esac
-		slots=$((slots + 1))
+	local name
+	for name in "${!groups[@]}"; do
+		[ "${lanes[$name]}" != "${lanes[$1]}" ] || return 1
 	done
-	[[ $slots -le 3 && $busy -le 1 ]]
 }
 
 # run_queue starts each queued step as soon as may_start allows, and waits for all of them.

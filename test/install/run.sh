@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# suite: install waits 15 Installation from a release archive and with go install, outside the checkout
+# suite: install waits 28 Installation from a release archive and with go install, outside the checkout
 # suite: dist soak 45 The release builds for every platform
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
 case $SUITE in
-install) RACE=0 hack/test.sh -tags install -count=1 -timeout 14m ./test/install/... "$@" ;;
+install) RACE=0 hack/test.sh -tags install -count=1 -timeout 24m ./test/install/... "$@" ;;
 dist) make dist ;;
 esac
