@@ -127,6 +127,12 @@ func (b *broker) startLoad(t *testing.T, change func(*corev1.Pod)) *load {
 	return l
 }
 
+// lightLoad lowers the rate of a load client that runs for minutes.
+func lightLoad(p *corev1.Pod) {
+	p.Spec.Tolerations = nil // the ledger must stay off the nodes that are replaced
+	p.Spec.Containers[0].Args = append(p.Spec.Containers[0].Args, "--rate", "20")
+}
+
 func (l *load) report(ctx context.Context) (report.Report, error) {
 	var r report.Report
 	text, err := kube.kube.CoreV1().Pods(l.b.namespace).ProxyGet("http", l.name, "9090", "/report", nil).DoRaw(ctx)

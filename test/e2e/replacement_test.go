@@ -118,11 +118,7 @@ func (b *broker) replacingVolumes(t *testing.T, what string, do func()) {
 	stream.Spec.Shards = 3
 	testkit.Must(t, kube.Create(suiteCtx, stream, owner))
 	eventually(t, time.Minute, "the Durable stream", durable.ready)
-	light := func(p *corev1.Pod) {
-		p.Spec.Tolerations = nil // the ledger must stay off the nodes that are replaced
-		p.Spec.Containers[0].Args = slices.Concat(p.Spec.Containers[0].Args, []string{"--rate", "20"})
-	}
-	before, quorumLoad, durableLoad := b.claimIDs(t), b.startLoad(t, light), durable.startLoad(t, light)
+	before, quorumLoad, durableLoad := b.claimIDs(t), b.startLoad(t, lightLoad), durable.startLoad(t, lightLoad)
 	quorumLoad.during(t, what+", Quorum", func() {
 		durableLoad.during(t, what+", Durable", func() {
 			do()

@@ -58,7 +58,7 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 	}
 	release("install", released, releasedChart, "--values", upgradeValues(t, released), "--take-ownership")
 
-	b.underLoad(t, "upgrade, rollback, upgrade and finalize", func() {
+	b.startLoad(t, lightLoad).during(t, "upgrade, rollback, upgrade and finalize", func() {
 		// The new operator alone restarts no pod.
 		pods := b.podIDs(t)
 		release("upgrade", released, chartFolder, "--values", upgradeValues(t, next), "--set", "brokers.main.spec.image="+released)
