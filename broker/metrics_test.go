@@ -477,6 +477,7 @@ func shutdownMetrics(t *testing.T, w *metricsTracker) {
 	k := p.session(n.token)
 	n.subscribe(n.dial(), "demo", client.Latest())
 	entered, release := n.disk.Hold(faultfs.OpDatasync, inStream("demo"))
+	defer release()
 	k.send("demo", 100)
 	<-entered
 	down := make(chan struct{})
@@ -485,12 +486,15 @@ func shutdownMetrics(t *testing.T, w *metricsTracker) {
 		n.stop()
 	}()
 	testkit.Eventually(t, "the broker is not ready any more", func() bool { return n.scrape()["felix_ready"] == 0 })
-	testkit.Eventually(t, "publishes are refused", func() bool {
-		k.send("demo", 100)
-		return k.outcome() == "draining"
+	// Readiness ends before the drain begins. A publish in between would be admitted, and wait for the held flush.
+	testkit.Eventually(t, "sessions are refused", func() bool {
+		s, m := p.auth(tenant, n.token)
+		_ = s.s.Close()
+		return m.MessageType() == "error"
 	})
-	if _, m := p.auth(tenant, n.token); m.MessageType() != "error" {
-		t.Errorf("a session was begun: %+v", m)
+	k.send("demo", 100)
+	if got := k.outcome(); got != "draining" {
+		t.Errorf("publish during the shutdown: got %s, want draining", got)
 	}
 	if now := n.scrape(); now[`felix_sessions_rejected_total{reason="draining"}`] == 0 || now[`felix_publish_requests_total{result="draining"}`] == 0 {
 		t.Errorf("draining is not counted")

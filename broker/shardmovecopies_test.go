@@ -279,6 +279,7 @@ func TestCompleteCopyWithMissingStateIsCopiedAgain(t *testing.T) {
 		f.fill(32 << 10)
 		f.commit("key", 8)
 		renamed, release := f.other().Disk().Hold(faultfs.OpRename, func(name string) bool { return strings.Contains(name, "/HANDED") })
+		defer release()
 		m := f.begin()
 		f.await("the marker is written", func() bool { return len(renamed) > 0 })
 		m.to.Kill()

@@ -66,6 +66,7 @@ func TestMetrics(t *testing.T) {
 		away.restart()
 		c.settled()
 		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
+		defer release()
 		p := leader.group.Propose([]byte("x"))
 		// The proposal expires shortly after the state reports stuck. If the disk resumed in between, it would
 		// be applied.

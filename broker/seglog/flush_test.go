@@ -20,6 +20,7 @@ func TestGroupCommit(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	before := d.fs.Counts().Of(faultfs.OpDatasync)
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	mustAppend(t, l, batch(0, 1, 10))
 	<-entered
 	for i := uint64(1); i < 100; i++ {
@@ -65,6 +66,7 @@ func TestHangingFlushBlocksNoReader(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, release := d.fs.Hold(faultfs.OpDatasync, nil)
+			defer release()
 			mustAppend(t, l, batch(fill, 1, 10))
 			synctest.Wait()
 			time.Sleep(2 * defaultFsyncEvery) // in interval mode, the flush starts during this sleep

@@ -231,6 +231,7 @@ func TestCommitOrderAcrossJournalAndSegment(t *testing.T) {
 	cfg.SegmentBytes, cfg.JournalMax = 1<<20, 200
 	l, _ := mustOpen(t, cfg)
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	mustAppend(t, l, batch(0, 1, 10)) // small
 	if err := c.wait(1); err != nil {
 		t.Fatal(err)
@@ -269,6 +270,7 @@ func TestJournalDiscardsRecordsAfterGap(t *testing.T) {
 	cfg.JournalMax, cfg.SegmentBytes = 200, 1<<20
 	l, _ := mustOpen(t, cfg)
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	mustAppend(t, l, batch(0, 2, 1000)) // large
 	<-entered
 	mustAppend(t, l, batch(2, 3, 10)) // journals offsets [2, 5)
@@ -350,6 +352,7 @@ func TestCheckpoint(t *testing.T) {
 		t.Errorf("the journal still holds %d", n)
 	}
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	mustAppend(t, l, batch(10, 1, 50))
 	checked := make(chan error, 1)
 	go func() { checked <- l.Checkpoint() }()

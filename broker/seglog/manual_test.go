@@ -283,6 +283,7 @@ func TestSyncDuringRemovalReportsAClosedLog(t *testing.T) {
 	l, _ = mustOpen(t, d.manual())
 	var first atomic.Bool
 	entered, release := d.fs.Hold(faultfs.OpSyncDir, func(string) bool { return !first.Swap(true) })
+	defer release()
 	result := make(chan error)
 	go func() { result <- l.Sync() }()
 	<-entered

@@ -177,6 +177,7 @@ func TestPunchUnderReader(t *testing.T) {
 			l := openOversized(t, d.punching(FsyncAlways))
 			var held atomic.Bool
 			entered, release := d.fs.Hold(faultfs.OpRead, func(string) bool { return !held.Swap(true) })
+			defer release()
 			done := make(chan error, 1)
 			go func() { done <- read(l) }()
 			<-entered

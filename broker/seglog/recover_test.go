@@ -206,6 +206,7 @@ func TestBitFlipInUnacknowledgedTail(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	for i := range uint64(5) {
 		mustAppend(t, l, batch(i, 1, 100))
 	}
@@ -333,6 +334,7 @@ func TestCrashBeforeDirectorySync(t *testing.T) {
 		}
 	}
 	entered, release := d.fs.Hold(faultfs.OpSyncDir, nil)
+	defer release()
 	opened := make(chan *Log)
 	go func() {
 		l, _, err := Open(cfg)
@@ -349,6 +351,7 @@ func TestCrashBeforeDirectorySync(t *testing.T) {
 
 	for range 3 {
 		entered, release := d.fs.Hold(faultfs.OpSyncDir, nil)
+		defer release()
 		rolled := make(chan error)
 		go func() {
 			for segs := len(*l.segs.Load()); len(*l.segs.Load()) == segs; {
@@ -372,6 +375,7 @@ func TestCrashBeforeDirectorySync(t *testing.T) {
 	}
 
 	entered, release = d.fs.Hold(faultfs.OpSyncDir, nil)
+	defer release()
 	trimmed := make(chan error)
 	l.SetRetention(Retention{MaxBytes: 1})
 	segs := *l.segs.Load()

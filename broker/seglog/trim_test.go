@@ -150,6 +150,7 @@ func TestTrimUnderReader(t *testing.T) {
 	}
 	var reads atomic.Int32 // only the reader's call is held, because a trim also reads the end of each segment
 	entered, release := d.fs.Hold(faultfs.OpRead, func(string) bool { return reads.Add(1) == 1 })
+	defer release()
 	type result struct {
 		page Page
 		err  error

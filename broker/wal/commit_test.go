@@ -24,6 +24,7 @@ func TestGroupCommit(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	must(t, put(mustJournal(t, l, "first"), 0, 1, []byte("x"))) // creates the file
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	a := newAcks()
 	first := mustJournal(t, l, "first")
 	first.Append(1, 2, []byte("held"), a.done)
@@ -72,6 +73,7 @@ func TestPendingBytesAreBounded(t *testing.T) {
 	l, _ := mustOpen(t, testConfig(fsys))
 	must(t, put(mustJournal(t, l, "j"), 0, 1, []byte("x")))
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	a := newAcks()
 	j := mustJournal(t, l, "j")
 	j.Append(1, 2, make([]byte, 10<<10), a.done) // accepted although it is larger than a batch

@@ -218,6 +218,7 @@ func TestCommandsShareAFlushAndAreInvisibleBeforeIt(t *testing.T) {
 	testkit.Must(t, f.write("cursor"))
 	before := disk.Counts().Of(faultfs.OpDatasync)
 	entered, release := disk.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	done := make(chan error, 100)
 	for i := range cap(done) {
 		f.Submit(f.cursor(fmt.Sprint(i)), func(_ any, err error) { done <- err })

@@ -35,6 +35,7 @@ func TestFinalOffsetCoversUnconfirmedWrites(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	hanging, release := fs.Hold(faultfs.OpDatasync, nil)
+	defer release()
 	late := publish()
 	<-hanging
 	if end := finalOffset(e, 0, &k); end != 9 {
