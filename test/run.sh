@@ -16,7 +16,7 @@ long)
 		mapfile -t selection < <(cut -d ' ' -f 2- "$FELIX_DEFERRED_TESTS" | sort -u)
 		selection+=(-run "^($(cut -d ' ' -f 1 "$FELIX_DEFERRED_TESTS" | sort -u | paste -s -d '|' -))\$")
 	fi
-	RACE=0 hack/test.sh -count=1 -timeout 40m "${selection[@]}" "$@"
+	RACE=0 hack/test.sh -count=1 -timeout 20m "${selection[@]}" "$@"
 	;;
 race)
 	hack/need.sh cc

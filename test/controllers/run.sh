@@ -3,6 +3,7 @@
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
+export GOGC=${GOGC:-400} # as in `make test`
 KUBEBUILDER_ASSETS=$(hack/k8s/build.sh control)
 export KUBEBUILDER_ASSETS
 mkdir -p dist

@@ -22,7 +22,9 @@ func TestCommandLine(t *testing.T) {
 		return string(out)
 	}
 	// A cold build can take minutes on a busy host.
-	if out, err := osexec.CommandContext(t.Context(), "go", "build", "-o", felix, "felix.dev/felix/cmd/felix").CombinedOutput(); err != nil {
+	build := osexec.CommandContext(t.Context(), "go", "build", "-ldflags", "-s -w", "-o", felix, "felix.dev/felix/cmd/felix")
+	build.Env = append(build.Environ(), "CGO_ENABLED=0") // the race detector's cgo would compile every package again
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	d := newDatabaseOf(t, shared, false)
