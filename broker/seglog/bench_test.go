@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // writeGroup is the input of one benchmark append, 64 publishes of one record each.
@@ -37,7 +38,7 @@ func (c *writeGroup) at(base uint64) []Record {
 
 // An append and its flush may allocate for an occasional index entry, but never per record.
 func TestAppendAllocations(t *testing.T) {
-	if raceEnabled {
+	if testkit.RaceDetector {
 		t.Skip("the race detector allocates")
 	}
 	for _, mode := range []Fsync{FsyncAlways, FsyncInterval} {
@@ -58,7 +59,7 @@ func TestAppendAllocations(t *testing.T) {
 
 // A sequential read into a large enough buffer does not allocate.
 func TestReadAllocations(t *testing.T) {
-	if raceEnabled {
+	if testkit.RaceDetector {
 		t.Skip("the race detector allocates")
 	}
 	l, _ := mustOpen(t, Config{Dir: t.TempDir(), Fsync: FsyncInterval})

@@ -16,7 +16,7 @@ import (
 // failure prints the seed, and FELIX_SEED=n starts with that seed.
 func TestRandomHistories(t *testing.T) {
 	seeds := 300
-	if testkit.Short(t) || raceEnabled {
+	if testkit.Short(t) || testkit.RaceDetector {
 		seeds = 40
 	}
 	start := testkit.Seed(t)

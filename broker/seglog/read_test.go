@@ -279,7 +279,7 @@ func TestRandomReaders(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)
 	records, readers, rounds := uint64(1_000_000), 8, 10
-	if testkit.Short(t) || raceEnabled {
+	if testkit.Short(t) || testkit.RaceDetector {
 		records, rounds = 60_000, 3
 	}
 	const perBatch = 20

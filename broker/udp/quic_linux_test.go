@@ -152,7 +152,9 @@ func TestOffloadOff(t *testing.T) {
 func TestFallbackAfterRejectedTrain(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)
-	if raceDetector {
+	// quic-go records a rejected train in a plain bool that its send goroutine writes and its main goroutine reads.
+	// The race is harmless, but the detector reports it.
+	if testkit.RaceDetector {
 		t.Skip("quic-go's fallback is not clean under the race detector")
 	}
 	for name, tt := range map[string]struct {

@@ -123,7 +123,7 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)
 	seeds, ops := uint64(3), 80
-	if raceEnabled || testkit.Short(t) {
+	if testkit.RaceDetector || testkit.Short(t) {
 		seeds, ops = 1, 25
 	}
 	for seed := range seeds {

@@ -185,7 +185,7 @@ func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 		rng := testkit.Rand(t)
 		records := scaled(60_000, 20_000)
 		segment := int64(256 << 10)
-		if raceEnabled {
+		if testkit.RaceDetector {
 			segment = 64 << 10
 		}
 		n := startNode(t, func(c *broker.Config) { c.Streams.SegmentBytes, c.Streams.TailBytes = segment, 128<<10 })

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
 )
 
 // testWait limits every wait. It is not a performance target.
@@ -18,7 +19,7 @@ const testWait = 2 * time.Minute
 // scaled selects a data volume. The race detector slows tests tenfold, so it gets a smaller volume that still fills
 // every buffer.
 func scaled(n, underRace uint64) uint64 {
-	if raceEnabled {
+	if testkit.RaceDetector {
 		return underRace
 	}
 	return n
