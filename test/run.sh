@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # suite: long busy 75 The tests that `make test` skips or shortens
 # suite: race busy 70 Unit tests, and selected simulations, with the race detector
-# suite: tcp busy 15 The client and fault tests over TCP
+# suite: tcp waits 15 The client and fault tests over TCP
 # suite: s3 waits 10 Backups against SeaweedFS
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
@@ -24,7 +24,8 @@ race)
 		# Wall-clock limits and the soak's larger cases do not allow for the race detector.
 		FELIX_SOAK='' hack/test.sh -count=1 -parallel 4 -timeout 180m ./... "$@"
 	else
-		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 4 -timeout 30m ./... "$@"
+		# A package has one thread, on which a simulation would starve a real-time test. More packages run at once instead.
+		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -p $(($(getconf _NPROCESSORS_ONLN) * 3)) -timeout 30m ./... "$@"
 	fi
 	;;
 tcp)

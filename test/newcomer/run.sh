@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: newcomer busy 20 The demos, and the commands of the README and the getting-started pages in a clone of HEAD
+# suite: newcomer waits 20 The demos, and the commands of the README and the getting-started pages in a clone of HEAD
 #
 # It counts as busy so that it never overlaps the unit tests, one of which also uses the default ports.
 set -euo pipefail
