@@ -29,6 +29,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/fleet/fleettest"
+	"felix.dev/felix/internal/testkit"
 )
 
 // fixture is a Reconciler with an in-memory API server and simulated brokers. Only the test creates pods.
@@ -45,6 +46,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *fixture {
 	t.Helper()
+	testkit.SlowWhenRaced(t) // these tests reconcile on one goroutine; the controllers suite races the whole operator
 	// Only the API groups in use: the fake client rebuilds a REST mapper from the scheme on every write.
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{

@@ -30,6 +30,7 @@ func coreBroker() *v1alpha1.FelixBroker {
 }
 
 func TestRelayPool(t *testing.T) {
+	testkit.Raced(t)
 	w := &writes{}
 	b := newFixture(t, w.hooks(), newBroker(relays), coreBroker())
 	b.ready()
@@ -95,6 +96,7 @@ func TestRelaysScaleUpTogetherAndDownOneAtATime(t *testing.T) {
 }
 
 func TestRelaysAutoscale(t *testing.T) {
+	testkit.Raced(t)
 	testkit.Raced(t)
 	testkit.Long(t)
 	b := newFixture(t, interceptor.Funcs{}, newBroker(relays, autoscaled(v1alpha1.AutoscalingInternal)), coreBroker())

@@ -166,7 +166,9 @@ func (s *recordSource) Read(p []byte) (int, error) {
 		if s.closed.Load() {
 			return 0, io.EOF
 		}
-		time.Sleep(2 * time.Millisecond)
+		if s.count.Load()%10 == 0 { // a commit for every line would take most of the CPU time of this test
+			time.Sleep(20 * time.Millisecond)
+		}
 		s.pending.Reset(inputLine(int(s.count.Add(1)) - 1))
 	}
 	return s.pending.Read(p)

@@ -122,13 +122,16 @@ func (l *testEnv) must(err error) {
 	}
 }
 
+// checkInterval is long, because each check requests objects from the API server.
+const checkInterval = 200 * time.Millisecond
+
 // eventually waits until check returns nil. Each instance of the operator gets the whole timeout, because a test may
 // crash dozens of them before one can finish a reconcile.
 func (l *testEnv) eventually(what string, check func() error) {
 	l.Helper()
 	for done := false; !done; {
 		instance := l.starts.Load()
-		testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error {
+		testkit.Retry(l, what, checkInterval, func(context.Context) error {
 			err := check()
 			if done = err == nil; l.starts.Load() != instance {
 				return nil

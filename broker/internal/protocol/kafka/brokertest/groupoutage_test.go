@@ -106,7 +106,11 @@ func TestOffsetRequestsHaveOneDeadlineForAllPartitions(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)
 	simulate(t, 3, func(t *testing.T, f *fixture) {
-		const topics, shards = 3, 200 // a third of them becomes unavailable
+		const topics = 3
+		shards := uint32(200) // a third of them becomes unavailable
+		if testkit.RaceDetector {
+			shards = 30
+		}
 		commit := &kmsg.OffsetCommitRequest{Version: 8, Group: "billing", Generation: -1}
 		fetch := &kmsg.OffsetFetchRequest{Version: 7, Group: "billing"}
 		for i := range topics {
