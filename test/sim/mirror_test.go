@@ -18,7 +18,7 @@ import (
 const maxMirroredShards = 3
 
 // TestExploreMirror mirrors a stream between two clusters, and switches between them during faults.
-func TestExploreMirror(t *testing.T) { runSeeds(t, 4, exploreMirror) }
+func TestExploreMirror(t *testing.T) { runSeeds(t, 5, exploreMirror) }
 
 // site is one of the two clusters.
 type site struct {
@@ -63,8 +63,8 @@ func exploreMirror(t *testing.T, seed uint64) {
 	// A run has time for one of these, so consecutive seeds take turns.
 	disasters := []func(){
 		m.changeHistory, m.forcePromotion, m.rollBackSource,
-		m.changeHistory, m.forceInterruptedPromotion, m.rollBackSource,
-		m.changeHistory, m.forcePromotion, m.recoverStandby,
+		m.changeHistory, m.forceInterruptedPromotion, m.recoverStandby,
+		m.changeHistory, m.forcePromotion, m.rollBackSource,
 	}
 	for _, round := range m.rand.Perm(2) {
 		if round == 0 {
