@@ -17,10 +17,13 @@ cd "$(dirname "$0")/.."
 table() { sed -n 's/^# suite: //p' test/run.sh test/*/run.sh; }
 
 case ${1:-} in
-'') table | sort | while read -r name kind _ text; do
-	[ "$kind" = soak ] || kind=CI
-	printf '%-16s %-5s %s\n' "$name" "$kind" "$text"
-done ;;
+'')
+	printf '%-16s %-7s %s\n' NAME 'RUNS IN' CHECKS
+	table | sort | while read -r name kind _ text; do
+		[ "$kind" = soak ] || kind=CI
+		printf '%-16s %-7s %s\n' "$name" "$kind" "$text"
+	done
+	;;
 --table) table | sort -k 3,3nr -k 1,1 ;;
 *)
 	if ! script=$(grep -l -F "# suite: $1 " test/run.sh test/*/run.sh); then

@@ -2,7 +2,7 @@
 # suite: chaos waits 32 Brokers that are killed, paused and partitioned under load (CHAOS_FOR=20m adds seeds)
 # suite: memory soak 20 Overload in 512 MiB cgroups (OVERLOAD_FOR=25s)
 # suite: stalled soak 30 Stalled subscribers of every protocol in a 512 MiB cgroup (STALLED=6000, CASES=regexp)
-# suite: ageing soak 45 State at its limits in 512 MiB cgroups (OMIT= adds four slow steps)
+# suite: ageing soak 45 State at its limits in 512 MiB cgroups (OMIT lists the steps to skip, by default four slow ones)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
