@@ -50,7 +50,10 @@ func (s StreamSpec) validateStorage() (errs []error) {
 	return errs
 }
 
-const formerShardReason = "a tombstone would not delete the records in its key's former shard"
+const (
+	formerShardReason = "a tombstone would not delete the records in its key's former shard"
+	copyAdvice        = " ('felix sub OLD --from earliest --to-end --json | felix pub NEW --from-json')"
+)
 
 // checkFormerShards rejects a change after which a compacted stream could have one key in several shards.
 func (e *Entry) checkFormerShards(ch *Change) error {
@@ -64,10 +67,10 @@ func (e *Entry) checkFormerShards(ch *Change) error {
 		return errors.New("cannot enable compaction while shards are being added")
 	case ch.IgnoreFormerShards:
 	case after.Compaction.Enabled && after.Shards > e.Spec.Shards:
-		return errors.New("cannot add shards to a compacted stream: " + formerShardReason + "; copy the records to a stream with more shards")
+		return errors.New("cannot add shards to a compacted stream: " + formerShardReason + "; copy the records to a stream with more shards" + copyAdvice)
 	case enables && e.hasShardHistory():
 		return errors.New("cannot enable compaction after shards were added: " + formerShardReason +
-			"; trim the records from before the addition, or copy the records to a new stream")
+			"; trim the records from before the addition, or copy the records to a new stream" + copyAdvice)
 	}
 	return nil
 }

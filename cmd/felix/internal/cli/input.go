@@ -28,7 +28,10 @@ type input struct {
 	headers   []client.Header
 	separator string // if set, splits each record into key and payload at its first occurrence
 	id        string // if set, the message ID of the first record; see numberIDs
+	json      bool   // whether each input record is a line of `felix sub --json`
 	tombstone bool   // whether to publish tombstones: one for key if keyed is set, or else one for each input record as a key
+
+	warnOfNull func(format string, args ...any) // nil after its first call
 }
 
 // inputRecord is a record and its position in the input, for error messages.
@@ -101,8 +104,11 @@ func (in *input) read(r io.Reader, name string, yield func(inputRecord) error) e
 }
 
 func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) error) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 0, 64<<10), wire.MaxRecord+len(usertext.BOM+"\r\n"))
+	lines, limit := bufio.NewScanner(r), wire.MaxRecord
+	if in.json {
+		limit = maxJSONLine
+	}
+	lines.Buffer(make([]byte, 0, 64<<10), limit+len(usertext.BOM+"\r\n"))
 	if in.exact {
 		lines.Split(scanLines)
 	} else {
@@ -141,6 +147,15 @@ func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) err
 
 func (in *input) emit(payload []byte, location string, yield func(inputRecord) error) error {
 	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}
+	if in.json {
+		if len(bytes.TrimSpace(payload)) == 0 {
+			return nil
+		}
+		var err error
+		if m, err = in.jsonMessage(payload, location); err != nil {
+			return err
+		}
+	}
 	if in.tombstone {
 		m.Key, m.Keyed, m.Payload, m.Tombstone = payload, true, nil, true
 	}

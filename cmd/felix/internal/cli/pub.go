@@ -37,6 +37,10 @@ With --id, repeating the command does not store its records twice. The first rec
 following ones ID#2, ID#3 and so on, so the same input resumes after an interruption. A shard remembers an ID for 15
 minutes, up to 500,000 IDs, and its newest 10,000 for 24 hours. Payloads are not compared: use a new ID for different input.
 
+With --from-json, each line is a record as 'felix sub --json' prints it. Keys, headers and tombstones are copied. The
+copies get new offsets and times, and their keys select their shards. The order of headers can change, and Kafka
+timestamps are not copied.
+
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
 Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the input are ignored, unless you pass
@@ -49,6 +53,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   felix pub orders --header trace=4bf9 hello
   felix pub orders --id order-1042 '{"n":1}'          # safe to repeat
   felix pub prices --tombstone --key sku-7            # delete a key from a compacted stream
+  felix sub old --from earliest --to-end --json | felix pub new --from-json
   seq 1000000 | felix pub orders --rate 1000`,
 		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}
@@ -64,6 +69,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	headers := f.StringArrayP("header", "H", nil, "header for all records, as NAME=VALUE; may be repeated")
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.BoolVar(&o.tombstone, "tombstone", false, "publish a null value for --key, or else for each input record as a key")
+	f.BoolVar(&o.json, "from-json", false, "read records with their keys and headers, as 'felix sub --json' prints them")
 	shard := f.Uint32("shard", 0, "with --tombstone and --key, the shard to delete the key from, if a Kafka producer stored it there")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
@@ -86,7 +92,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		if o.id != "" && !o.publisher.Unacked { // the IDs make retries safe
 			o.publisher.Idempotent = true
 		}
-		o.stdin = a.env.Stdin
+		o.stdin, o.warnOfNull = a.env.Stdin, a.notice
 		if err := o.validate(); err != nil {
 			return err
 		}
@@ -103,6 +109,8 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 
 func (o *pubOptions) validate() error {
 	switch {
+	case o.json && (o.keyed || o.separator != "" || o.tombstone || o.whole || o.exact):
+		return usagef("--from-json cannot be combined with --key, --key-separator, --tombstone, --whole or --exact")
 	case o.keyed && o.separator != "":
 		return usagef("--key and --key-separator are mutually exclusive")
 	case o.tombstone && (o.separator != "" || o.keyed && len(o.args)+len(o.files) > 0):
@@ -142,7 +150,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 	if o.tombstone {
 		a.warnOfUnroutedKeys(ctx, c, stream)
-	} else if !o.keyed && o.separator == "" {
+	} else if !o.keyed && o.separator == "" && !o.json {
 		a.warnOfKeylessRecords(ctx, c, stream)
 	}
 	var probe *client.Publisher
