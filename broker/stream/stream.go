@@ -57,6 +57,8 @@ type Stream struct {
 	CompressesStorage bool
 	// TombstoneLifetime is 0 unless this broker compacts the stream.
 	TombstoneLifetime time.Duration
+	// KeepsEveryKey reports that the stream is compacted, and that its Kafka cleanup policy is only "compact".
+	KeepsEveryKey bool
 	// Standby makes this broker reject writes, also to a new shard that has not stored its role yet.
 	Standby bool
 	// DemotedShards is the number of a standby's shards that were writable, and so decide about retried batches themselves.

@@ -175,6 +175,8 @@ type TrimBefore struct {
 	Shard          uint32 `json:"shard"`
 	Before         uint64 `json:"before"`
 	ExpectedOffset uint64 `json:"expected_offset"`
+	// ObeyPolicy rejects the trim of a compacted stream whose Kafka cleanup policy is only "compact". It is an extension.
+	ObeyPolicy bool `json:"obey_policy,omitempty"`
 	// Unconditional makes the broker ignore ExpectedOffset. It is an extension to the base protocol.
 	Unconditional bool   `json:"unconditional,omitempty"`
 	Headers       []byte `json:"headers,omitzero"`

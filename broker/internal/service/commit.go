@@ -160,7 +160,15 @@ func servePublishIf(ctx context.Context, c *Call, m *wire.PublishIf) (wire.Messa
 	return &wire.PublishOK{RequestID: m.RequestID, Offset: &offset}, nil
 }
 
+// ReasonCompactPolicy is the Reason of a trim that wire.TrimBefore.ObeyPolicy has rejected.
+const ReasonCompactPolicy = "compact_policy"
+
 func serveTrim(ctx context.Context, c *Call, m *wire.TrimBefore) (wire.Message, error) {
+	if m.ObeyPolicy && c.Stream.KeepsEveryKey {
+		e := Errorf(wire.CodeInvalidRequest, "the cleanup policy of stream %s does not permit deleting records", c.Stream.Name)
+		e.Reason = ReasonCompactPolicy
+		return nil, e
+	}
 	c.svc.groups.PrepareTrim(ctx, c.svc.groupSite(c.Location), m.Before)
 	trimmed, err := c.Shard.Trim(ctx, stream.Trim{Before: m.Before, Expected: m.ExpectedOffset, Unconditional: m.Unconditional, Headers: m.Headers})
 	if err != nil {

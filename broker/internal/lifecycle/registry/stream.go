@@ -63,18 +63,20 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	if s.Entry.Spec.Compaction.Enabled {
 		tombstones = s.Entry.Spec.Compaction.TombstoneLifetime
 	}
+	keepsKeys := s.Entry.Spec.Compaction.Enabled && s.Entry.Spec.Retention.Compact
 	role := s.Entry.Mirror
 	var demoted uint32
 	if s.Entry.Spec.HasLog() {
 		demoted = s.Entry.DemotedShards
 	}
 	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.DemotedShards != demoted ||
-		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones ||
+		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones || s.serving.KeepsEveryKey != keepsKeys ||
 		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
 		s.serving.TombstoneLifetime, s.serving.Standby, s.serving.DemotedShards = tombstones, role.Standby, demoted
+		s.serving.KeepsEveryKey = keepsKeys
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)

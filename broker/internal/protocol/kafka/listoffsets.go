@@ -111,12 +111,17 @@ func (c *conn) trim(ctx context.Context, topic string, partition int32, before i
 	if before < 0 {
 		return -1, errOutOfRange
 	}
-	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{StreamRef: name.Ref(), Shard: uint32(partition), Before: uint64(before), Unconditional: true})
+	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{
+		StreamRef: name.Ref(), Shard: uint32(partition), Before: uint64(before), Unconditional: true, ObeyPolicy: true,
+	})
 	if err == nil {
 		return int64(done.Oldest), nil
 	}
-	if service.AsError(err).Reason == stream.ReasonTrimPastTail {
+	switch e := service.AsError(err); e.Reason {
+	case stream.ReasonTrimPastTail:
 		return -1, errOutOfRange
+	case service.ReasonCompactPolicy:
+		return -1, errorf(kerr.PolicyViolation, "%s", e.Message)
 	}
 	return -1, err
 }

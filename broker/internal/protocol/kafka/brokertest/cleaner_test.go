@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,4 +56,24 @@ func TestCompactionDeadlineRemovesDeletedValues(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeleteRecordsObeysTheCleanupPolicy(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		for _, node := range append(f.addRelayChain(), "n1") {
+			for i, tt := range []struct {
+				policy, compaction string
+				want               *kerr.Error
+			}{{"compact", "true", kerr.PolicyViolation}, {"compact", "false", nil}, {"compact,delete", "true", nil}} {
+				topic := fmt.Sprint(node, "-", i)
+				wantCode(t, f.login("n1", f.Token).createTopic(kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{
+					{Name: "cleanup.policy", Value: &tt.policy}, {Name: "felix.compaction", Value: &tt.compaction},
+				}}), nil)
+				wantCode(t, call[*kmsg.DeleteRecordsResponse](f.login(node, f.Token), &kmsg.DeleteRecordsRequest{Version: 2, Topics: []kmsg.DeleteRecordsRequestTopic{
+					{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}},
+				}}).Topics[0].Partitions[0].ErrorCode, tt.want)
+			}
+		}
+	})
 }
