@@ -109,6 +109,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_background_failing",
 		// TestStorageMetricsMatchTheShardStatus checks this one.
 		"felix_compaction_pending_bytes",
+		// TestSizeLimitEvictsValuesThatDoNotFit checks this one.
+		"felix_compaction_evictions_total",
 		// The tests of wrong clocks move these.
 		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.

@@ -60,7 +60,7 @@ func (b *Broker) openEnv(context.Context) error {
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics, Log: b.log,
-		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID), IndexesTimestamps: b.cfg.Kafka != nil,
+		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID), IndexesTimestamps: b.cfg.Kafka != nil, CompactionDue: make(chan struct{}, 1),
 	}
 	return nil
 }

@@ -13,6 +13,8 @@ type ShardCompaction struct {
 	CleanedOffset uint64 `json:"cleaned_offset"`
 	// Stored size of the records from the cleaned offset on.
 	PendingBytes int64 `json:"pending_bytes"`
+	// Stored size that counts toward a DropOldest size limit.
+	CountedBytes int64 `json:"counted_bytes,omitempty"`
 	// Bytes freed since the broker opened the shard.
 	RemovedBytes int64 `json:"removed_bytes"`
 }

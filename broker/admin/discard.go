@@ -22,7 +22,8 @@ func discardWarnings(before, updated *Stream) (warnings []string) {
 			return !known || size > limit && s.OldestOffset < s.NextOffset
 		})
 	}
-	if limit := shardLimit(updated); isLimitLowered(shardLimit(before), limit) && exceeds(limit) {
+	endsCompaction := before.Spec.Compaction.Enabled && !after.Compaction.Enabled // uncompacted records then count too
+	if limit := shardLimit(updated); (isLimitLowered(shardLimit(before), limit) || endsCompaction && limit > 0) && exceeds(limit) {
 		warning := fmt.Sprintf("each shard now retains at most %d bytes; its oldest records beyond that are discarded", limit)
 		if after.Shards > before.Spec.Shards {
 			warning += fmt.Sprintf(" (the retention size is divided among %d shards)", after.Shards)

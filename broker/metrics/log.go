@@ -22,6 +22,8 @@ type Log struct {
 	WALSync prometheus.Histogram // latency of write-ahead log syncs, in seconds
 	Errors  Counters[LogErrorKind]
 	Trimmed prometheus.Counter
+	// Evictions counts the trims of compacted logs by size.
+	Evictions prometheus.Counter
 }
 
 func newLog(b *builder) Log {
@@ -31,6 +33,7 @@ func newLog(b *builder) Log {
 		WALSync: b.latencyHistogram("felix_wal_sync_seconds", "Latency of write-ahead log data syncs. An idle log does not sync."),
 		Errors: newCounters(b, "felix_log_errors_total", "Shard log errors, by kind.", "kind",
 			[]LogErrorKind{LogFull, LogReadOnly, LogWrite, LogPoisoned, LogCorruption, LogRead}),
-		Trimmed: b.counter("felix_log_segments_trimmed_total", "Segments removed by retention."),
+		Trimmed:   b.counter("felix_log_segments_trimmed_total", "Segments removed by retention."),
+		Evictions: b.counter("felix_compaction_evictions_total", "Times that a size limit removed records from a compacted stream."),
 	}
 }

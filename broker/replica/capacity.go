@@ -28,7 +28,7 @@ func (s *shard) reserve(p *stream.Publish) pendingPublish {
 	// Reserve before reading the log's size, so that a concurrently applied publish is counted twice instead of
 	// missed.
 	pending := s.reservedBytes.Add(i.reservedBytes)
-	if pending+s.log.Stats().Bytes > set.MaxBytes {
+	if excess := pending + s.log.Stats().Bytes - set.MaxBytes; !s.Admits(p, excess, set.MaxBytes) {
 		s.reservedBytes.Add(-i.reservedBytes)
 		i.reservedBytes, i.fullErr = 0, stream.NoRoom(set.MaxBytes)
 	}

@@ -26,6 +26,8 @@ type Settings struct {
 	MaxAge   time.Duration // retention limit by age; 0 means unlimited
 	// KeepAll rejects publishes at MaxBytes instead of removing old records. MaxAge still applies.
 	KeepAll bool
+	// Compacted is seglog.Config.Compacted.
+	Compacted bool
 }
 
 // Config configures a Group. A zero limit or interval uses the default in brackets.

@@ -123,7 +123,7 @@ func (s *shard) readSettings(spec []byte) {
 			return
 		}
 	}
-	s.settings.Store(&settings)
+	defer s.settings.Store(&settings) // a trim must not use a new limit before the log knows that it is compacted
 	if l, ok := s.log.log().(retentionAware); ok {
 		l.SetRetention(seglog.Retention(settings))
 	}

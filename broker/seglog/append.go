@@ -202,6 +202,7 @@ func (l *Log) prepareAppend(size int64) (*writer, error) {
 			return nil, err
 		}
 		w = l.active.Load()
+		l.requestCompaction()
 	}
 	return w, nil
 }

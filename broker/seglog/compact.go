@@ -34,6 +34,9 @@ type compactionState struct {
 	marksInDoubt atomic.Bool
 	copyEnd      uint64 // end of the records that AcceptCopy announced; guarded by appendMu
 
+	eviction   atomic.Pointer[Eviction]
+	evictedEnd uint64 // the last argument of Config.Evicting; guarded by trimMu
+
 	running iolock.Mutex            // held for the duration of Compact; locked only under appendMu
 	cancel  context.CancelCauseFunc // interrupts the latest Compact; guarded by appendMu
 	covered []uint64                // bases of merged segments that are not yet durably deleted; guarded by trimMu

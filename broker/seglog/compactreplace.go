@@ -3,7 +3,6 @@ package seglog
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -124,8 +123,8 @@ func (w *replacement) commit(ctx context.Context, old []*segment) error {
 	for _, s := range old {
 		freed += s.size()
 	}
-	if limit := c.l.retention().trimBytes(); freed < 0 && limit > 0 && c.l.size()-freed > limit { // retention would delete live keys
-		return fmt.Errorf("%w of %d bytes by %d; increase the retention size", errOutgrowsLimit, limit, c.l.size()-freed-limit)
+	if err := c.checkGrowth(-freed); err != nil {
+		return err
 	}
 	replaced, err := c.l.replaceSegments(old, w.seg, w.path)
 	if replaced {

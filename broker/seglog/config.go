@@ -72,6 +72,14 @@ type Config struct {
 	MaxAge   time.Duration // age limit; retention removes segments whose newest record is older; 0 means no limit
 	KeepAll  bool          // disables removal by MaxBytes, so the owner must limit its appends; see Log.Expire
 
+	// Compacted means that the owner compacts the log. MaxBytes then counts only the records that compaction has reached,
+	// and obeys Log.SetEviction. The owner should delay its appends while Stats.Overflowing is set.
+	Compacted bool
+	// CompactionDue is called when a Compacted log outgrows MaxBytes. Evicting is called if the log exceeds MaxBytes
+	// despite compaction, with the first offset to retain. Both are optional, and must not block or call the log.
+	CompactionDue func()
+	Evicting      func(oldest uint64)
+
 	// MayPunch reports whether retention may free the start of a segment by punching a hole in the file, which changes
 	// the segment's format to version 2. While MayPunch reports false, a trim that needs a hole returns an error. If
 	// MayPunch is nil, space is freed only in whole segments.

@@ -37,7 +37,7 @@ func (l *Log) RecordBytesAfter(offset uint64) (total int64) {
 	for _, s := range slices.Backward(*l.segs.Load()) {
 		at := s.first()
 		if at.offset < offset { // after an error, the result is an earlier position
-			at, _ = l.findRecord(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool { return h.next() > offset })
+			at, _ = l.recordAt(s, offset)
 		}
 		if total += s.end.Load() - at.pos; s.base <= offset {
 			break

@@ -159,7 +159,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		stopping:   make(chan struct{}),
 	}
 	l.keys.indexer.signal = make(chan struct{}, 1)
-	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll})
+	l.limits.Store(&Retention{MaxBytes: cfg.MaxBytes, MaxAge: cfg.MaxAge, KeepAll: cfg.KeepAll, Compacted: cfg.Compacted})
 	l.policy.Store(&syncPolicy{cfg.Fsync, cfg.FsyncEvery})
 	l.maxSegmentBytes.Store(maxSegmentBytes)
 	l.segmentBytes.Store(cfg.SegmentBytes)
@@ -307,11 +307,13 @@ type Stats struct {
 	KeyIndexBytes         int64 // size of the entries of the key index, once it is loaded
 	Compressed            bool  // whether the log has ever stored a compressed batch
 	Compaction            CompactionMarks
+	Overflowing           bool // whether uncompacted records have brought a Compacted log to twice its size limit
 }
 
 // Stats returns the log's statistics. The fields are not read atomically as a group.
 func (l *Log) Stats() Stats {
 	segs := *l.segs.Load()
+	_, overflowing := l.compactionDemand()
 	return Stats{
 		Oldest: l.Oldest(), Next: l.Next(), Durable: l.Durable(),
 		Segments:        len(segs),
@@ -326,7 +328,7 @@ func (l *Log) Stats() Stats {
 		Err:             l.Err(),
 		Gaps:            l.gaps.Load(), Skips: Skips{l},
 		NewestMicros: l.newestTime.Load(), Compressed: l.Requires(featureCompressed),
-		Compaction: l.CompactionMarks(),
+		Compaction: l.CompactionMarks(), Overflowing: overflowing,
 	}
 }
 

@@ -8,9 +8,10 @@ import (
 
 // Retention contains the retention limits of Config, which can change while the log is open.
 type Retention struct {
-	MaxBytes int64
-	MaxAge   time.Duration
-	KeepAll  bool
+	MaxBytes  int64
+	MaxAge    time.Duration
+	KeepAll   bool
+	Compacted bool
 }
 
 // trimBytes returns the log size above which records are removed, or 0 if there is no such limit.

@@ -28,6 +28,7 @@ func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (ui
 		storeMax(&l.expiredEnd, point)
 	}
 	bySize, sizeErr := l.pinnedSizeTrimPoint(maxBytes)
+	l.noteEviction(bySize)
 	return max(point, bySize), cmp.Or(err, sizeErr)
 }
 
@@ -41,15 +42,10 @@ func (l *Log) sizeTrimPoint(maxBytes int64) (point uint64, err error) {
 	if maxBytes == 0 || l.size() <= maxBytes {
 		return 0, nil
 	}
-	segs, excess := *l.segs.Load(), -maxBytes
-	for i, s := range segs {
-		if i < len(segs)-1 && s.headerErr == nil {
-			// Until its index is loaded, a segment's size can include preallocated space.
-			if _, err := l.newestTimeOf(s); err != nil {
-				return 0, err
-			}
-		}
-		excess += s.size()
+	segs := *l.segs.Load()
+	excess, err := l.excessBytes(segs, maxBytes)
+	if err != nil {
+		return 0, err
 	}
 	for i := 0; excess > 0; i++ {
 		s, active := segs[i], i == len(segs)-1
@@ -76,6 +72,11 @@ func (l *Log) offsetAt(s *segment, pos int64) (uint64, error) {
 		return at >= pos || h.next() >= next
 	})
 	return e.offset, err
+}
+
+// recordAt returns the location of the record of s that contains offset. The caller holds trimMu.
+func (l *Log) recordAt(s *segment, offset uint64) (indexEntry, error) {
+	return l.findRecord(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool { return h.next() > offset })
 }
 
 // findRecord scans s for the first record that the found callback accepts, and returns its location or the end of the

@@ -5,11 +5,46 @@ import (
 	"math"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/wire"
 )
 
 // fullRetryAfter is the retry delay of a publish to a full shard. Only expiry or an administrator frees space.
 const fullRetryAfter = 5 * time.Second
+
+// Tombstones may exceed the size limit of a compacted shard by 1/tombstoneDivisor of it, or by minTombstoneBytes.
+const (
+	tombstoneDivisor  = 8
+	minTombstoneBytes = 64 << 10
+)
+
+// Admits reports whether a publish may be stored if the shard then exceeds maxBytes by excess bytes, which can be
+// negative. A full compacted shard still admits some tombstones, because they free space.
+func (s *Shard) Admits(p *Publish, excess, maxBytes int64) bool {
+	return excess <= 0 || s.isCompacted() && excess <= max(maxBytes/tombstoneDivisor, minTombstoneBytes) && p.hasOnlyTombstones()
+}
+
+func (p *Publish) hasOnlyTombstones() bool {
+	records := p.Records
+	switch {
+	case p.hasMessageIDs():
+		records, _, _ = parseIDsCommand(p.Command.Data) // the machine rejects a malformed command
+	case p.Compressed != nil && records.Bytes == nil:
+		expanded, buf, err := batchzip.Expand(p.Compressed)
+		if err != nil {
+			return false
+		}
+		defer buf.Give()
+		records = expanded
+	}
+	attributes := records.Meta.Reader(0)
+	for range records.Count {
+		if a := attributes.Next(); !a.Keyed || !a.Null {
+			return false
+		}
+	}
+	return records.Count > 0
+}
 
 // Room returns the number of bytes that the batch counts against Config.MaxBytes. The stored batch can be a bit larger.
 func (p *Publish) Room() int64 { return int64(p.Stored().Size() + wire.OffsetFrameOverhead) }

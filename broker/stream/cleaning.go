@@ -33,6 +33,7 @@ func (s *Shard) Clean(ctx context.Context, log *seglog.Log, before uint64, pass 
 		defer s.cleaning.cleanedBeforePass.Store(nil)
 		defer s.DropCopiesBefore(before) // a failed pass may have replaced some segments
 		err := pass(ctx)
+		s.blockers.signal() // ends waitForCleaner
 		if corrupt, ok := errors.AsType[*seglog.CorruptionError](err); ok {
 			s.noteCorruption(corrupt.Offset, err)
 		}

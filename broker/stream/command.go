@@ -61,6 +61,7 @@ func (p *Publish) hasMessageIDs() bool {
 func (p *Publish) appends() bool { return p.Command == nil || p.Command.Appends }
 
 func (w *sequencer) submit(p *Publish) {
+	w.setQueuedAt(p)
 	q := &w.shard.queue
 	q.mu.Lock()
 	err := q.closeErr
@@ -229,6 +230,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 	if appends {
 		sealed = max(w.shard.SealedEpoch(), w.pendingSeal)
 		if slices.ContainsFunc(commands, (*Publish).addsRecords) {
+			w.shard.waitForCleaner(commands)
 			blocked = w.shard.waitForBlockers(time.Time{}, len(commands))
 		}
 		in.Next, free, noMemory = w.next, w.freeBytes(commands, maxBytes), w.shard.tail.admit(commands)
@@ -239,7 +241,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			results[i].Err = blocked
 			continue
 		}
-		fits := int64(p.frameSize()) <= free // not Room, because the batch is stored uncompressed
+		fits := w.shard.Admits(p, int64(p.frameSize())-free, maxBytes) // not Room, because the batch is stored uncompressed
 		in.Full = !fits || noMemory != nil && (p.Command == nil || p.hasMessageIDs())
 		var stores bool
 		if p.Command == nil {

@@ -37,16 +37,16 @@ func (e *externalWriter) submit(p *Publish) {
 	}
 }
 
-// publish proposes p immediately, or queues it if a subscriber can block it or earlier publishes are queued.
+// publish proposes p immediately, or queues it if it may have to wait or earlier publishes are queued.
 func (e *externalWriter) publish(p *Publish) {
-	q := &e.shard.queue
+	q, mayWait := &e.shard.queue, !e.sourceAppliesBackpressure && e.shard.delaysPublishes()
 	q.mu.Lock()
 	if err := q.closeErr; err != nil {
 		q.mu.Unlock()
 		p.Done(Result{Err: err})
 		return
 	}
-	if !q.running && (e.sourceAppliesBackpressure || !e.shard.blockers.active()) {
+	if !q.running && !mayWait {
 		q.mu.Unlock()
 		e.proposer.Propose(e.shard, p)
 		return
@@ -75,6 +75,7 @@ func (e *externalWriter) drain() {
 		}
 		g := q.nextGroup()
 		q.mu.Unlock()
+		e.shard.waitForCleaner(g.publishes)
 		for _, p := range g.publishes {
 			if err := e.shard.waitForBlockers(p.queuedAt, 1); err != nil {
 				p.Done(Result{Err: err})

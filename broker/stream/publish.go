@@ -38,7 +38,7 @@ type Publish struct {
 	sequencing wire.Sequencing // the rule for Sequence, if HasProducer is set
 	digest     uint64          // hash of Records, if HasProducer is set and batches are numbered
 	offset     uint64          // offset of the first record, once assigned
-	queuedAt   time.Time       // when the publish was queued; zero unless a subscriber can block it
+	queuedAt   time.Time       // when the publish was queued; zero unless it may have to wait
 }
 
 // Result is the outcome of a Publish: the offset of its first record, or an *Error or *RefusedError. Owner is set if

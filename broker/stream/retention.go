@@ -52,6 +52,13 @@ func (r *retention) checkSoon() {
 	}
 }
 
+// CheckSizeSoon makes a durable shard apply its size limit even if no publish follows.
+func (s *Shard) CheckSizeSoon() {
+	s.retention.mu.Lock() // a check in progress may have used an earlier size
+	defer s.retention.mu.Unlock()
+	s.retention.checkSoon()
+}
+
 // Retain sets the retention limits of a durable shard and enforces them until Close. log must be the shard's log.
 // Oldest reflects the limits when Retain returns, and space is freed in the background. The failed callback receives
 // the first error of each series of failed checks. Retain has no effect on other kinds of shard.

@@ -64,10 +64,7 @@ func (w *sequencer) publish(p *Publish) {
 	if p.HasProducer {
 		p.identify()
 	}
-	p.queuedAt = time.Time{}
-	if w.shard.blockers.active() {
-		p.queuedAt = w.shard.cfg.Now()
-	}
+	w.setQueuedAt(p)
 	q := &w.shard.queue
 	q.mu.Lock()
 	if err := q.closeErr; err != nil {
@@ -92,9 +89,16 @@ func (w *sequencer) publish(p *Publish) {
 	}
 }
 
-// run writes the queued publishes, on a new goroutine if a subscriber can block them. The caller has set queue.running.
+func (w *sequencer) setQueuedAt(p *Publish) {
+	p.queuedAt = time.Time{}
+	if w.shard.delaysPublishes() {
+		p.queuedAt = w.shard.cfg.Now()
+	}
+}
+
+// run writes the queued publishes, on a new goroutine if they may have to wait. The caller has set queue.running.
 func (w *sequencer) run() {
-	if w.shard.blockers.active() {
+	if w.shard.delaysPublishes() {
 		w.shard.tasks.Go(w.drain)
 		return
 	}
@@ -103,11 +107,11 @@ func (w *sequencer) run() {
 
 // writeQueued writes publishes until none is ready, then clears queue.running. If inline is set, it runs on a
 // publisher's goroutine and never waits for subscribers. A blocking subscription that is added just after the check of
-// blockers.active cannot be full yet, so skipping the wait is safe.
+// delaysPublishes cannot be full yet, so skipping the wait is safe.
 func (w *sequencer) writeQueued(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
-		if inline && (n == maxInlineWriteGroups || w.shard.blockers.active()) {
+		if inline && (n == maxInlineWriteGroups || w.shard.delaysPublishes()) {
 			w.shard.tasks.Go(w.drain)
 			return
 		}
@@ -122,6 +126,7 @@ func (w *sequencer) writeQueued(inline bool) {
 		w.commands.publishesAhead -= len(g.publishes)
 		q.mu.Unlock()
 		if !inline {
+			w.shard.waitForCleaner(g.publishes)
 			if err := w.shard.waitForBlockers(g.publishes[0].queuedAt, len(g.publishes)); err != nil {
 				g.fail(err)
 				continue
@@ -189,7 +194,7 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 			w.ackDuplicate(g, p, *first)
 			continue
 		}
-		if p.Room() > free && !p.isControl {
+		if !p.isControl && !w.shard.Admits(p, p.Room()-free, maxBytes) {
 			p.Done(Result{Err: NoRoom(maxBytes)})
 			continue
 		}

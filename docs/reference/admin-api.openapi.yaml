@@ -1489,6 +1489,10 @@ components:
           description: Stored size of the records from the cleaned offset on.
           type: integer
           format: int64
+        counted_bytes:
+          description: Stored size that counts toward a DropOldest size limit.
+          type: integer
+          format: int64
         removed_bytes:
           description: Bytes freed since the broker opened the shard.
           type: integer

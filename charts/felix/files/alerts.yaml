@@ -245,6 +245,13 @@ groups:
           summary: A stream in {{ $labels.namespace }} is full and is rejecting publishes.
           description: The stream uses the RejectNew policy. Increase retention.maxBytes, or set retention.maxAge.
           runbook: docs/operations/alerts.md#felixstreamfull
+      - alert: FelixKeysEvicted
+        expr: sum by (namespace, pod) (increase(felix_compaction_evictions_total[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A size limit has removed the oldest keys of a compacted stream on {{ $labels.pod }} in {{ $labels.namespace }}.
+          description: The broker's log names the stream. Increase its retention.maxBytes, and publish the lost keys again.
+          runbook: docs/operations/alerts.md#felixkeysevicted
       - alert: FelixPublishesFail
         expr: |-
           sum by (namespace) (rate(felix_publish_requests_total{result!~"ok|refused|draining"}[5m]))

@@ -33,6 +33,12 @@ var regressions = []bug{
 
 	// Replication and compaction.
 	{
+		"size-limit-counts-uncompacted-records",
+		scripted("broker", "TestSizeLimitKeepsValuesThatFit"), "broker/seglog/compactlimit.go",
+		"(e.Ceiling == 0 || l.size() <= e.Ceiling)",
+		"${0} && !BUG",
+	},
+	{
 		"append-below-snapshot-rejected",
 		scripted("broker/quorum", "TestRewrittenRequestsFollowRaftPaper"), "broker/quorum/rewrite.go",
 		"if a.PrevLogEntry > log.snapshotIndex {",

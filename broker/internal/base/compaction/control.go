@@ -22,7 +22,9 @@ type Status struct {
 	Cleaned, Purged uint64
 	// DirtyBytes is the size of the records from Cleaned on.
 	DirtyBytes int64
-	Running    bool
+	// CountedBytes is the size that counts toward a size limit.
+	CountedBytes int64
+	Running      bool
 	// Paused is the reason that the cleaner skips the shard, or "".
 	Paused string
 	// Stalled is set if attempts have failed or a pass has hung for StallAfter. Error is that of the last attempt, or "".

@@ -30,6 +30,8 @@ type Policy struct {
 	MinBytes int64
 	// LimitBytes is the shard's size limit, or 0 if it has none.
 	LimitBytes int64
+	// NewLimit is set if this leader has made no decision for LimitBytes yet. A few tombstones may make the log fit it.
+	NewLimit bool
 	// Quiet is set if the shard has had no recent write.
 	Quiet bool
 	// OverdueMicros is the append time before which a record has exceeded the maximum lag, or 0 if there is no maximum.
@@ -42,7 +44,7 @@ type Policy struct {
 // become due, an eighth of the limit must be dirty, so that a permanently full log is not rewritten continuously.
 func (p Policy) nearLimit(d Dirty) bool {
 	near := p.LimitBytes > 0 && d.CleanBytes+d.Bytes+d.YoungBytes >= p.LimitBytes-p.LimitBytes/4
-	return near && (p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
+	return near && (p.NewLimit && d.CleanBytes+d.Bytes+d.YoungBytes > p.LimitBytes || p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
 }
 
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It

@@ -138,6 +138,10 @@ func (h *Health) corruption() *Problem {
 func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	cfg.Synced = func(took time.Duration, _ error) { h.metrics.Log.Sync.Observe(took.Seconds()) }
 	cfg.Trimmed = func(segments int) { h.metrics.Log.Trimmed.Add(float64(segments)) }
+	cfg.Evicting = func(oldest uint64) {
+		h.metrics.Log.Evictions.Inc()
+		h.Log.Warn("the size limit removes the oldest keys of a compacted stream; raise the limit, or check that compaction has not stalled", slog.Uint64("oldest", oldest))
+	}
 	if committed := cfg.Committed; committed != nil {
 		cfg.Committed = func(next uint64, err error) {
 			if err != nil {

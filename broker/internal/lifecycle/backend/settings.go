@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Env holds the broker-wide settings from which shard and log configurations are derived.
@@ -33,6 +34,8 @@ type Env struct {
 	Reserve       *datadir.Reserve
 	Memory        *memory.Budget
 	StateMemory   *statemem.Pool
+	// CompactionDue wakes the cleaner. Its capacity is 1.
+	CompactionDue chan struct{}
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
 	RedirectTime time.Duration
 	// IndexesTimestamps is set if the broker maintains time indexes in the background.
@@ -103,6 +106,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 
 		ReserveKeyIndexer: env.reserveKeyIndexer,
+		CompactionDue:     func() { sleep.Wake(env.CompactionDue) },
 	}
 	if cfg.First != e.FirstOffsets[i] {
 		// An existing log may have been created at a different first offset, so accept two more values. Release
@@ -114,7 +118,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		cfg.Now, cfg.Cutoff = env.Clock.Now, env.Clock.Cutoff
 	}
 	limits := EnforcedRetention(e)
-	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll = limits.MaxBytes, limits.MaxAge, limits.KeepAll
+	cfg.MaxBytes, cfg.MaxAge, cfg.KeepAll, cfg.Compacted = limits.MaxBytes, limits.MaxAge, limits.KeepAll, limits.Compacted
 	mode, every := env.Fsync.Mode, env.Fsync.Every
 	if spec.Fsync.Mode != "" {
 		mode, every = spec.Fsync.Mode, cmp.Or(spec.Fsync.Every, every)
@@ -159,7 +163,7 @@ func EnforcedRetention(e *catalog.Entry) seglog.Retention {
 // ShardRetention returns one shard's share of a stream's retention limits.
 func ShardRetention(spec *catalog.StreamSpec) seglog.Retention {
 	spec = new(spec.WithLogSettings())
-	r := seglog.Retention{MaxAge: spec.Retention.MaxAge}
+	r := seglog.Retention{MaxAge: spec.Retention.MaxAge, Compacted: spec.Compaction.Enabled}
 	if spec.Retention.MaxBytes > 0 {
 		r.MaxBytes = sizelimit.OfShard(spec)
 		r.KeepAll = spec.Retention.OnFull == catalog.RejectNew

@@ -54,6 +54,9 @@ type cleaner struct {
 
 	shards map[*backend.Shard]*shard
 	round  uint64
+
+	interrupted *shard // the shard whose pass waits for visitUrgent, or nil
+	missedWake  bool   // whether visitUrgent has received from CompactionDue in this round
 }
 
 // shard is what the cleaner remembers of a local shard.
@@ -68,6 +71,9 @@ type shard struct {
 	extent    extent
 	changedAt time.Time // when the committed mark was last seen to change
 	measured  measurement
+	leads     bool // as of the last call of observeRole
+	limit     sizeLimit
+	counted   sizeBasis
 
 	status                compaction.Status
 	failingSince, retryAt time.Time
@@ -85,9 +91,9 @@ func (s *shard) subject() string { return fmt.Sprintf("%s shard %d", s.name, s.i
 func Run(ctx context.Context, cfg Config) {
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
 	c := &cleaner{Config: cfg, shards: map[*backend.Shard]*shard{}}
-	for sleep.For(ctx, c.Interval) == nil {
-		for unfinished := true; unfinished; {
-			unfinished = false
+	for sleep.UntilWoken(ctx, c.Interval, c.CompactionDue) == nil {
+		for unfinished := true; unfinished || c.missedWake; {
+			unfinished, c.missedWake = false, false
 			for _, s := range c.findShards() { // one pass each, so that a large shard cannot starve the others
 				unfinished = ctx.Err() == nil && c.visit(ctx, s) || unfinished
 			}
@@ -131,7 +137,9 @@ func mustCatchUp(k *backend.Shard) bool {
 
 // visit runs at most one decision and one pass. It reports whether another pass should follow immediately.
 func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
+	c.observeRole(s)
 	if s.observe(); time.Now().Before(s.retryAt) {
+		c.applySizeLimit(s)
 		return false
 	}
 	before := s.extent.marks
@@ -140,6 +148,7 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 		err = c.decide(ctx, s, settings)
 	}
 	if err == nil && !s.settled() {
+		c.applySizeLimit(s) // the records that have passed the minimum lag must not count twice after the pass
 		err = c.clean(ctx, s)
 		s.observe()
 	}
@@ -147,6 +156,16 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 		c.report(s, err)
 	}
 	return err == nil && s.extent.marks != before && !s.settled()
+}
+
+// observeRole forgets a follower's failures when it becomes the leader. Their cause, such as a partition, has probably
+// ended, and a leader that counts as stalled lets the size limit remove live keys.
+func (c *cleaner) observeRole(s *shard) {
+	led := s.leads
+	if s.leads = s.Leads(); s.leads && !led && !s.failingSince.IsZero() {
+		s.retryAt = time.Time{}
+		c.report(s, nil)
+	}
 }
 
 // observe updates the shard's extent and the offsets in its status.
@@ -226,5 +245,6 @@ func (c *cleaner) report(s *shard, err error) {
 		s.failingSince, s.status.Error, s.status.Stalled = time.Time{}, "", false
 		background.Report(c.Log, background.Compaction, s.subject(), nil)
 	}
+	c.applySizeLimit(s)
 	s.Cleaning().SetStatus(s.status)
 }

@@ -43,13 +43,15 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	}
 	state := s.Tables()
 	current := state.Compaction()
-	before, tombstones, changed := compaction.Decide(current, s.measured.Dirty, c.policy(s, settings))
+	policy := c.policy(s, settings)
+	before, tombstones, changed := compaction.Decide(current, s.measured.Dirty, policy)
 	if role := state.Role(); role.Standby { // remove only what the source has removed
 		ctx = stream.OnStandby(ctx, role.Epoch)
 		before, tombstones = current.Before, min(tombstones, state.Followed().Purged)
 		changed = tombstones > current.TombstonesBefore || current.Cleaned() < before
 	}
 	if !changed {
+		s.limit.decided = policy.LimitBytes
 		return nil
 	}
 	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings {
@@ -61,6 +63,9 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	if err != nil && !errors.Is(err, stream.ErrNotLeader) && s.Role() == state.Role() {
 		return fmt.Errorf("commit the compaction offsets: %w", err)
 	}
+	if err == nil {
+		s.limit.decided = policy.LimitBytes
+	}
 	s.observe()
 	return nil
 }
@@ -71,11 +76,13 @@ func (c *cleaner) policy(s *shard, settings catalog.Compaction) compaction.Polic
 		Quiet:         time.Since(s.changedAt) >= quietIntervals*c.Interval,
 		ExpiredMicros: s.Cutoff(settings.TombstoneLifetime).UnixMicro(),
 	}
-	if e := c.Streams.Stored(s.name); e != nil {
-		p.LimitBytes = backend.ShardRetention(&e.Spec).MaxBytes
-	}
+	r := c.retention(s)
+	p.LimitBytes, p.NewLimit = r.MaxBytes, r.MaxBytes != s.limit.decided
 	if settings.MaxLag > 0 { // needs no guarded clock, because an early pass still respects the minimum lag
 		p.OverdueMicros = s.Now().Add(-settings.MaxLag).UnixMicro()
+	}
+	if r.KeepAll && s.Segments.Stats().Bytes > r.MaxBytes { // tombstones can keep a full shard from becoming quiet
+		p.OverdueMicros = max(p.OverdueMicros, s.Now().Add(-settings.MinLag).Add(-quietIntervals*c.Interval).UnixMicro())
 	}
 	return p
 }
@@ -106,8 +113,12 @@ func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dir
 	if d.EventsEnd = b.End; err != nil || from >= b.End {
 		return d, math.MaxInt64, err
 	}
-	if d.FirstMicros, err = s.timeAt(ctx, from); err != nil || d.FirstMicros >= cutoff {
+	if d.FirstMicros, err = s.timeAt(ctx, from); err != nil || d.FirstMicros == math.MaxInt64 {
 		return d, d.FirstMicros, err
+	}
+	if d.FirstMicros >= cutoff {
+		d.YoungBytes = s.Segments.BytesAfter(from)
+		return d, d.FirstMicros, nil
 	}
 	d.End, d.Bytes = b.End, s.Segments.BytesAfter(from)
 	d.CleanBytes = s.Segments.BytesAfter(b.Oldest) - d.Bytes

@@ -71,6 +71,9 @@ func AfterChange(before, after *catalog.StreamSpec, sizes []int64) int64 {
 	if !isDivided(after) || after.Shards == before.Shards && before.ShardBytes == 0 && !mayExceed(sizes, equalShare(after)) {
 		return 0
 	}
+	if after.Compaction.Enabled { // the shards may fit once they are compacted; otherwise AfterGrowth lowers the limit
+		sizes = nil
+	}
 	return shardBytes(after, min(capacity(before), fit(sizes, after.Retention.MaxBytes)))
 }
 

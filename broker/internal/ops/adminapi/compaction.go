@@ -23,7 +23,8 @@ func compactionView(s compaction.Status) admin.ShardCompaction {
 		state = "running"
 	}
 	return admin.ShardCompaction{
-		State: state, Detail: cmp.Or(s.Paused, s.Error), TargetOffset: s.Before, CleanedOffset: s.Cleaned, PendingBytes: s.DirtyBytes, RemovedBytes: s.RemovedBytes,
+		State: state, Detail: cmp.Or(s.Paused, s.Error), TargetOffset: s.Before, CleanedOffset: s.Cleaned,
+		PendingBytes: s.DirtyBytes, CountedBytes: s.CountedBytes, RemovedBytes: s.RemovedBytes,
 	}
 }
 

@@ -63,6 +63,17 @@ func shardSizes(e *catalog.Entry, st *admin.Stream, ring func(*admin.Shard) int6
 	return sizes
 }
 
+// countedSizes is like shardSizes, but omits the records that compaction may still remove.
+func countedSizes(e *catalog.Entry, st *admin.Stream) []int64 {
+	sizes := shardSizes(e, st, ringRecords)
+	for i, size := range sizes {
+		if e.Spec.Compaction.Enabled && size > 0 {
+			sizes[i] = min(size, st.Shards[i].Compaction.CountedBytes)
+		}
+	}
+	return sizes
+}
+
 // LowerShardLimits lowers the shard limit of each stream whose shards together exceed the stream's size limit.
 func (a Streams) LowerShardLimits(ctx context.Context) error {
 	var entries []*catalog.Entry
@@ -78,7 +89,7 @@ func (a Streams) LowerShardLimits(ctx context.Context) error {
 	a.fillRemoteStatus(ctx, views)
 	var errs []error
 	for i, e := range entries {
-		limit := sizelimit.AfterGrowth(&e.Spec, shardSizes(e, &views[i], ringRecords))
+		limit := sizelimit.AfterGrowth(&e.Spec, countedSizes(e, &views[i]))
 		if limit == e.Spec.ShardBytes {
 			continue
 		}

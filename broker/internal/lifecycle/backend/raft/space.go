@@ -77,6 +77,11 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 // reclaimable reports whether reclaim may free space. It is true after a failed attempt, which can advance the oldest
 // offset without freeing anything.
 func (s *logState) reclaimable(state *catalog.State, incarnation string, oldest uint64) bool {
+	if e := state.ByIncarnation(incarnation); e != nil && e.EverCompacted() && !e.Spec.Compaction.Enabled {
+		if r := backend.EnforcedRetention(e); !r.KeepAll && r.MaxBytes > 0 && s.segments.Stats().Bytes > r.MaxBytes {
+			return true // the log may not know yet that its uncompacted records count
+		}
+	}
 	return s.reclaimFailed || trimPoint(state, incarnation, s.segments) > oldest
 }
 
