@@ -86,6 +86,9 @@ func (w *world) limitSize() {
 		w.administer("stream", "update", s.ledger.Name, "--retain-bytes", limit)
 		w.administer("cache", "update", s.cache, "--history-bytes", fmt.Sprint(shardBytes))
 	}
+	if w.compacted { // the cleaners measure the shards, the metadata leader divides the limit, and the cleaners adopt their shares
+		time.Sleep(compactionInterval + 2*time.Second + compactionInterval)
+	}
 	time.Sleep(retentionDelay)
 }
 

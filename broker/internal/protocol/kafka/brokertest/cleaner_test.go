@@ -59,7 +59,6 @@ func TestCompactionDeadlineRemovesDeletedValues(t *testing.T) {
 }
 
 func TestDeleteRecordsObeysTheCleanupPolicy(t *testing.T) {
-	t.Parallel()
 	simulate(t, 1, func(t *testing.T, f *fixture) {
 		for _, node := range append(f.addRelayChain(), "n1") {
 			for i, tt := range []struct {
