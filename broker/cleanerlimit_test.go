@@ -300,6 +300,19 @@ func TestFollowersStallDoesNotEvictOnceItLeads(t *testing.T) {
 	})
 }
 
+// A reopened log has the status of its predecessor when the cleaner finds it.
+func TestCleanerDoesNotInheritAStall(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		k := startLimitedTable(t, admin.StreamSpec{Durability: "Durable", Retention: admin.Retention{MaxBytes: tableLimit}})
+		k.leader().Cleaning().SetStatus(compaction.Status{Stalled: true})
+		defer k.leader().PauseCleaning()()
+		k.write("quiet", 1, 1)
+		k.write("busy", 1, valuesPerLimit*3/2)
+		k.wantEveryKey()
+	})
+}
+
 func TestLongPassLetsASmallLogKeepItsSizeLimit(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

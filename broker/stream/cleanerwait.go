@@ -5,7 +5,8 @@ import "time"
 const (
 	// cleanerWaitPerByte makes the delay proportional to the size of a publish, so that light publishers hardly notice it.
 	cleanerWaitPerByte = time.Microsecond
-	// maxCleanerWait is far below the time for which other publishes wait for the ingress budget that these occupy.
+	// maxCleanerWait is far below the time for which a publish waits for the shard's ingress budget. Delayed publishes
+	// occupy that budget, so a longer delay would make others fail.
 	maxCleanerWait = 250 * time.Millisecond
 )
 

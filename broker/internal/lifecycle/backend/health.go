@@ -140,7 +140,7 @@ func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	cfg.Trimmed = func(segments int) { h.metrics.Log.Trimmed.Add(float64(segments)) }
 	cfg.Evicting = func(oldest uint64) {
 		h.metrics.Log.Evictions.Inc()
-		h.Log.Warn("the size limit removes the oldest keys of a compacted stream; raise the limit, or check that compaction has not stalled", slog.Uint64("oldest", oldest))
+		h.Log.Warn("the size limit is removing the oldest keys of a compacted stream; raise the limit, or check that compaction has not stalled", slog.Uint64("oldest", oldest))
 	}
 	if committed := cfg.Committed; committed != nil {
 		cfg.Committed = func(next uint64, err error) {

@@ -111,7 +111,9 @@ func (c *cleaner) findShards() (found []*shard) {
 			}
 			s := c.shards[k]
 			if s == nil {
-				s = &shard{Shard: k, name: st.Entry.Spec.Name, incarnation: st.Entry.Incarnation, index: i, status: k.Cleaning().Status()}
+				s = &shard{Shard: k, name: st.Entry.Spec.Name, incarnation: st.Entry.Incarnation, index: i}
+				old := k.Cleaning().Status() // an earlier stall or pause does not apply to a reopened log or new settings
+				s.status = compaction.Status{Passes: old.Passes, LastPass: old.LastPass, RemovedBytes: old.RemovedBytes}
 				c.shards[k] = s
 			}
 			s.round, found = c.round, append(found, s)

@@ -51,6 +51,7 @@ type pacer struct {
 	resumedAt time.Time
 	bytes     int64 // since resumedAt
 	rests     int
+	yieldAt   time.Time // when other work may interrupt the pass again
 
 	measure    func() traffic
 	traffic    traffic
@@ -78,6 +79,15 @@ func (p *pacer) wait(ctx context.Context, bytes int) error {
 	err := sleep.For(ctx, restAfter(worked, p.bytes, p.rests))
 	p.resumedAt, p.bytes = time.Now(), 0
 	return err
+}
+
+// yield runs other work for at most half of the time, and does not count it as the work of the pass.
+func (p *pacer) yield(other func()) {
+	if begin := time.Now(); !begin.Before(p.yieldAt) {
+		other()
+		took := time.Since(begin)
+		p.resumedAt, p.yieldAt = p.resumedAt.Add(took), begin.Add(2*took)
+	}
 }
 
 func restAfter(worked time.Duration, bytes int64, rests int) time.Duration {

@@ -38,3 +38,19 @@ func TestPassYieldsToPublishersWhileItKeepsUp(t *testing.T) {
 		}
 	})
 }
+
+func TestOtherWorkGetsHalfOfAPassesTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, turns := newPacer(nil), 0
+		for range 30 {
+			p.yield(func() {
+				turns++
+				time.Sleep(10 * time.Second)
+			})
+			time.Sleep(time.Second)
+		}
+		if worked := time.Since(p.resumedAt); turns != 3 || worked != 30*time.Second {
+			t.Errorf("yield: got %d turns and %v of work, want 3 and 30s", turns, worked)
+		}
+	})
+}

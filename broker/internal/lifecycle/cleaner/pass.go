@@ -80,7 +80,7 @@ func (c *cleaner) throttle(s *shard) func(context.Context, int) error {
 		if err := p.wait(ctx, bytes); err != nil {
 			return err
 		}
-		c.visitUrgent(ctx, s)
+		p.yield(func() { c.visitUrgent(ctx, s) })
 		if c.Reserve.Full() {
 			return datadir.ErrFull
 		}

@@ -61,9 +61,9 @@ func (c *cleaner) retention(s *shard) seglog.Retention {
 func (c *cleaner) applySizeLimit(s *shard) {
 	var e seglog.Eviction
 	switch limit := c.retention(s).MaxBytes; {
-	case !s.leads, s.status.Paused == string(pauseDisabled):
-		if s.limit, s.measured = (sizeLimit{}), (measurement{}); c.Reserve.Low() { // a full follower cannot receive its leader's trims
-			e.MinLimit = limit
+	case !s.leads, s.Role().Standby, s.status.Paused == string(pauseDisabled): // a copy removes only what its source has removed
+		if s.limit = (sizeLimit{}); !s.leads {
+			s.measured = measurement{}
 		}
 	case s.status.Stalled:
 		e.Ceiling = limit
@@ -101,7 +101,7 @@ func (c *cleaner) visitUrgent(ctx context.Context, large *shard) {
 		case s.Shard == large.Shard, !st.Overflowing, ctx.Err() != nil:
 		case st.Bytes <= maxBytes:
 			c.visit(ctx, s)
-		default: // it needs at least a ceiling
+		default: // a shard that must wait still needs a ceiling
 			c.observeRole(s)
 			c.applySizeLimit(s)
 		}
