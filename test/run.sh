@@ -24,8 +24,8 @@ race)
 		# Wall-clock limits and the soak's larger cases do not allow for the race detector.
 		FELIX_SOAK='' hack/test.sh -count=1 -parallel 4 -timeout 180m ./... "$@"
 	else
-		# A package has one thread, on which a simulation would starve a real-time test. More packages run at once instead.
-		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -p $(($(getconf _NPROCESSORS_ONLN) * 3)) -timeout 30m ./... "$@"
+		# A package has one thread, on which a simulation would starve a real-time test.
+		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -timeout 30m ./... "$@"
 	fi
 	;;
 tcp)

@@ -25,9 +25,15 @@ import (
 func TestHostileClientsAtRandom(t *testing.T) {
 	const clients = 10
 	seed := testkit.Seed(t)
-	h := startWith(t, egress.Config{SlowConsumerTimeout: 300 * time.Millisecond}, func(c *Config) {
-		c.AnswerTimeout, c.IdleTimeout = 200*time.Millisecond, testWait/3 // for those whose last packet was lost
-		c.EventStreamWait, c.PublishIngressWait = 100*time.Millisecond, 20*time.Millisecond
+	// The write timeouts apply to the well-behaved client too. On the race suite's one thread, a preempted writer waits
+	// for every hostile goroutine, which can take longer than the short timeouts.
+	unit := 100 * time.Millisecond
+	if testkit.RaceDetector {
+		unit = 2 * time.Second
+	}
+	h := startWith(t, egress.Config{SlowConsumerTimeout: 3 * unit}, func(c *Config) {
+		c.AnswerTimeout, c.IdleTimeout = 2*unit, testWait/3 // for those whose last packet was lost
+		c.EventStreamWait, c.PublishIngressWait = unit, 20*time.Millisecond
 		c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 512<<10, 192<<10, 96<<10
 		c.MaxUnanswered, c.MaxSubscriptions, c.MaxStreams, c.MaxUnauthenticated = 32, 16, 64, 4
 	})
