@@ -47,10 +47,27 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 
 		quorum.finish(t, d)
-		d.felix(t, current, "cluster", "verify")
+		d.verifyReplicas(t)
 		for _, b := range d.brokers {
 			d.read(t, released, "created-after-"+b.name, 200)
 		}
+	})
+}
+
+// verifyReplicas waits until all replicas can be compared, because each compacts its log on its own schedule. A difference
+// fails the test immediately.
+func (d *deployment) verifyReplicas(t *testing.T) {
+	t.Helper()
+	testkit.Retry(t, "all replicas can be compared", time.Second, func(context.Context) error {
+		p := d.cli.Start(t, current.felix, "cluster", "verify")
+		err := p.Wait(t)
+		if err != nil {
+			t.Logf("cluster verify:\n%s", p.Stdout())
+			if !strings.Contains(p.Stderr(), "could not be compared") {
+				t.Fatalf("cluster verify: got %v, want consistent replicas", err)
+			}
+		}
+		return err
 	})
 }
 
