@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // Epochs is a stream's progress through sealed additions of shards. Any other value than zero requires format version 8.
@@ -17,6 +18,8 @@ type Epochs struct {
 	Routed bool `json:"routed,omitempty"`
 	// RoutedTails is wire.StreamDetails.RoutedTails.
 	RoutedTails *[]uint64 `json:"routed_tails,omitempty"`
+	// Placements is wire.StreamDetails.Placements.
+	Placements *[]wire.KeyPlacement `json:"placements,omitempty"`
 	// Unrouted is the event that cleared Routed, or "" if none has. Entry.UnroutedCause explains it.
 	Unrouted string `json:"unrouted,omitempty"`
 	// Adding is the accepted change that adds shards, until it is applied or cancelled.
@@ -38,8 +41,11 @@ const (
 	unroutedByPromotion = "promotion"
 )
 
-// clearRouted retains the first cause. It discards RoutedTails, which unsealed additions and recoveries invalidate.
+// clearRouted retains the first cause. It discards the tails, which unsealed additions and recoveries invalidate.
 func (e Epochs) clearRouted(cause string) Epochs {
+	if e.Placements != nil {
+		e.Placements = &[]wire.KeyPlacement{{Flags: uint32(e.layout().Placement() | shardplan.Unknown)}}
+	}
 	if e.RoutedTails = nil; e.Routed {
 		e.Routed, e.Unrouted = false, cause
 	}
@@ -48,7 +54,7 @@ func (e Epochs) clearRouted(cause string) Epochs {
 
 // ended returns the following epoch, without a pending addition.
 func (e Epochs) ended() Epochs {
-	return Epochs{Ended: e.Current(), Routed: e.Routed, RoutedTails: e.RoutedTails, Unrouted: e.Unrouted}
+	return Epochs{Ended: e.Current(), Routed: e.Routed, RoutedTails: e.RoutedTails, Placements: e.Placements, Unrouted: e.Unrouted}
 }
 
 // PendingShards returns the shard count of the pending addition, or 0 if there is none.
@@ -105,6 +111,8 @@ type EpochStep struct {
 	Adding *Change     `json:"adding,omitempty"`
 	// Tails becomes Epochs.RoutedTails if the step clears Routed.
 	Tails *[]uint64 `json:"tails,omitempty"`
+	// Placement has the flags that ClearRouted adds to Epochs.Placements. It requires command version 9.
+	Placement uint32 `json:"placement,omitempty"`
 }
 
 var errEpochStep = errors.New("invalid step of an addition of shards")
@@ -130,10 +138,7 @@ func (e *Entry) epochsAfter(ch *Change) (Epochs, error) {
 	case step == nil:
 		next.Adding = withoutSettings(next.Adding, ch)
 	case step.Action == ClearRouted:
-		if next.Routed { // the tails of a later step can follow a record outside its chain
-			next = next.clearRouted(unroutedByPublish)
-			next.RoutedTails = step.Tails
-		}
+		next = next.placed(step)
 	case step.Epoch != next.Current(), step.Action == BeginSealing && next.Sealing:
 		return next, fmt.Errorf("catalog: update %s: %w: shards are being added concurrently", e.Spec.Name.Describe(), ErrConflict)
 	case step.Action == BeginSealing:

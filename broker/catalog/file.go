@@ -14,7 +14,7 @@ import (
 
 const (
 	formatName    = "felix-catalog"
-	formatVersion = 9
+	formatVersion = 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -73,6 +73,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
+	case s.finalized >= versionKeyOrder:
+		return 10
 	case s.finalized > VersionRebalancing: // a release without epochs would report a journal record with them as corruption
 		return 9
 	case s.finalized != 0, s.settings.Groups > MaxGroups: // pins, rebalancing, shard histories and Kafka groups require a Finalize

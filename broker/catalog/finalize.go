@@ -84,6 +84,10 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesKafkaRouting(cmd):
+		return capability.KafkaRouting
+	case usesPlacements(cmd):
+		return capability.KeyPlacements
 	case usesMirror(cmd):
 		return capability.Standby
 	case usesCompaction(cmd):

@@ -46,6 +46,8 @@ type SourceState struct {
 	EndedEpochs  uint32            `json:"ended_epochs,omitempty"`
 	Routed       bool              `json:"routed,omitempty"`
 	RoutedTails  []uint64          `json:"routed_tails,omitempty"`
+	// Placements requires command version 9.
+	Placements []wire.KeyPlacement `json:"placements,omitempty"`
 }
 
 // NewStandby makes CreateStream create a standby.
@@ -127,13 +129,16 @@ func (s *SourceState) copyTo(e *Entry, shards uint32) error {
 	switch {
 	case !s.ShardHistory.Valid(shards):
 		return errShardHistory
-	case len(s.RoutedTails) > int(shards) || s.EndedEpochs > math.MaxInt32:
+	case len(s.RoutedTails) > int(shards) || s.EndedEpochs > math.MaxInt32 || !validPlacements(s.Placements, shards):
 		return errors.New("the layout of the source is out of range")
 	}
 	e.ShardHistory, e.Epochs.Ended = s.ShardHistory, max(e.Epochs.Ended, s.EndedEpochs)
 	if !s.Routed {
 		if e.Epochs = e.Epochs.clearRouted(unroutedBySource); len(s.RoutedTails) > 0 {
 			e.Epochs.RoutedTails = new(s.RoutedTails)
+		}
+		if len(s.Placements) > 0 {
+			e.Epochs.Placements = new(s.Placements)
 		}
 	}
 	return nil

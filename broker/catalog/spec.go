@@ -164,7 +164,7 @@ func (s StreamSpec) Validate() error {
 	}
 	add(s.Shards > MaxShards, "shards %d: must be at most %d", s.Shards, MaxShards)
 	add(!slices.Contains([]Durability{Memory, Durable, Quorum, Postgres}, s.Durability), "durability %q: must be %s, %s, %s or %s", s.Durability, Memory, Durable, Quorum, Postgres)
-	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "unknown routing %v", s.Routing)
+	add(s.Routing > wire.RoutingCRC32, "unknown routing %v", s.Routing)
 	add(s.Compression != CompressionNone && s.Compression != CompressionZstd, "compression %q: must be none or %s", s.Compression, CompressionZstd)
 	errs = append(errs, s.validateCache()...)
 	errs = append(errs, s.validateStorage()...)

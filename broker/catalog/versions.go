@@ -17,13 +17,16 @@ const VersionShardState = 6
 // format version that added those features.
 const VersionRebalancing = 7
 
+// versionKeyOrder is the version of commands that record placements or use Kafka's routings, and their format version.
+const versionKeyOrder = 9
+
 // MaxGroups is the limit of data groups before VersionRebalancing is finalized. MaxDataGroups is the limit afterwards.
 const MaxGroups = 64
 
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
-	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 8,
-	CreateStream{}.kind(): 8, UpdateStream{}.kind(): 8, SealStream{}.kind(): 8,
+	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 9,
+	CreateStream{}.kind(): 9, UpdateStream{}.kind(): 9, SealStream{}.kind(): 8,
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
 	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7, Finalize{}.kind(): 8,
@@ -33,6 +36,8 @@ var latestVersions = map[Kind]int{
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
+	case usesPlacements(cmd), usesKafkaRouting(cmd):
+		return versionKeyOrder
 	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd), usesMirror(cmd):
 		return int(capability.ShardLimits.Version())
 	case usesRebalancing(cmd), usesShardHistory(cmd):
@@ -159,6 +164,10 @@ func (s *State) anyEntry(match func(*Entry) bool) bool {
 		}
 	}
 	return false
+}
+
+func usesKafkaRouting(cmd Command) bool {
+	return createsStream(cmd, func(s *StreamSpec) bool { return s.Routing.IsKafka() })
 }
 
 func usesTopicConfig(cmd Command) bool {

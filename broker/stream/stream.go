@@ -49,10 +49,11 @@ type Stream struct {
 	FirstOffsets []uint64
 	// History lists the recorded additions of shards.
 	History wire.ShardHistory
-	// Epoch, Routed and RoutedTails are those of wire.StreamDetails.
+	// Epoch, Routed, RoutedTails and Placements are those of wire.StreamDetails.
 	Epoch       uint32
 	Routed      bool
 	RoutedTails *[]uint64
+	Placements  *[]wire.KeyPlacement
 	// CompressesStorage makes the broker that receives a plain batch compress it.
 	CompressesStorage bool
 	// TombstoneLifetime is 0 unless this broker compacts the stream.
@@ -71,7 +72,10 @@ type Stream struct {
 
 // Layout returns the stream's shards and their history.
 func (s *Stream) Layout() shardplan.Layout {
-	return shardplan.Layout{Shards: uint32(len(s.places)), Routing: s.Routing, History: s.History, Epoch: s.Epoch, Routed: s.Routed, RoutedTails: s.RoutedTails}
+	return shardplan.Layout{
+		Shards: uint32(len(s.places)), Routing: s.Routing, History: s.History, Epoch: s.Epoch,
+		Routed: s.Routed, RoutedTails: s.RoutedTails, Placements: s.Placements,
+	}
 }
 
 // NewStream returns a stream with the given shard handles, which are indexed by shard number.

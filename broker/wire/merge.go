@@ -37,6 +37,8 @@ func NewMerge(history ShardHistory, routing Routing, shards uint32) *Merge {
 // NewReplayMerge returns a merge for a reader of all keys. It covers only the records that can precede another shard's,
 // so Admit finishes a shard at the end of the last AdoptionWindow. Read the remaining records in any order afterwards.
 // Shards of equal rank take turns, so that retention does not overtake a waiting shard.
+//
+// It does not order a key that publishers hash differently. Prefer client.SubscribeAll, which does.
 func NewReplayMerge(history ShardHistory, routing Routing) *Merge {
 	if len(history) == 0 || !history.Valid(history.Latest()) {
 		return &Merge{}

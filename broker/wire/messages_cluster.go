@@ -39,7 +39,7 @@ type StreamShards struct {
 	Via     []string `json:"via,omitempty"`
 	// Watch requests one StreamChanged when the shard count differs from the response. It requires FeatureHiFollow.
 	Watch bool `json:"watch,omitempty"`
-	// Confirm makes StreamDetails.Routed false unless the metadata leader confirms it.
+	// Confirm makes StreamDetails.Routed and Placements current. Without a metadata leader, they allow a key in any shard.
 	Confirm bool `json:"confirm,omitempty"`
 }
 
@@ -88,11 +88,21 @@ type StreamDetails struct {
 	Routed bool `json:"routed,omitempty"`
 	// RoutedTails has, by shard, an offset below which Routed still holds after a publish has cleared it. It may be nil.
 	RoutedTails *[]uint64 `json:"routed_tails,omitempty"`
+	// Placements describes where publishers have stored keys since Routed was cleared. If it is nil, that is unknown.
+	Placements *[]KeyPlacement `json:"placements,omitempty"`
 	// Incarnation changes when the stream is deleted and recreated.
 	Incarnation string `json:"incarnation,omitempty"`
 	// GroupIncarnation is like Incarnation, but is the same on all standalone brokers that serve one Postgres stream.
 	// Kafka topic IDs are derived from it.
 	GroupIncarnation string `json:"group_incarnation,omitempty"`
+}
+
+// KeyPlacement records that publishers began to select the shards of keys in a new way. It requires format version 9.
+type KeyPlacement struct {
+	// Flags has the bits that docs/internals/key-order.md lists. An unknown bit means that a key can be in any shard.
+	Flags uint32 `json:"flags"`
+	// Tails has, by shard, an offset below which no record was placed in that way. A missing offset is 0.
+	Tails []uint64 `json:"tails,omitempty"`
 }
 
 // History returns the stream's shard history. d may be nil.

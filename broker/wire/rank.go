@@ -62,7 +62,7 @@ func (h ShardHistory) Rank(routing Routing, shard uint32, offset uint64, r *Attr
 		return rank, 0
 	}
 	var left uint32
-	hash := keyHash(r.Key)
+	hash := keyHash(r.Key, routing)
 	here := shardOfHash(hash, h[0].From, routing) == shard
 	for _, a := range h.Before(shard, offset, r.TimeMicros) {
 		wasHere := here

@@ -1,6 +1,11 @@
 package wire
 
-import "fmt"
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math"
+)
 
 // Routing is the method that maps keys to shards. A stream's routing never changes.
 type Routing uint8
@@ -9,7 +14,14 @@ type Routing uint8
 const (
 	RoutingModulo Routing = iota
 	RoutingJump
+	// RoutingMurmur2 matches the default partitioner of Kafka's Java client, franz-go and KafkaJS.
+	RoutingMurmur2
+	// RoutingCRC32 matches the default partitioner of librdkafka.
+	RoutingCRC32
 )
+
+// IsKafka reports whether the method is the partitioner of a Kafka client. Those require format version 9.
+func (r Routing) IsKafka() bool { return r == RoutingMurmur2 || r == RoutingCRC32 }
 
 func (r Routing) String() string {
 	switch r {
@@ -17,6 +29,10 @@ func (r Routing) String() string {
 		return "modulo"
 	case RoutingJump:
 		return "jump_hash"
+	case RoutingMurmur2:
+		return "murmur2"
+	case RoutingCRC32:
+		return "crc32"
 	}
 	return fmt.Sprintf("routing_%d", uint8(r))
 }
@@ -32,6 +48,10 @@ func (r *Routing) UnmarshalText(b []byte) error {
 		*r = RoutingModulo
 	case "jump_hash":
 		*r = RoutingJump
+	case "murmur2":
+		*r = RoutingMurmur2
+	case "crc32":
+		*r = RoutingCRC32
 	default:
 		return fmt.Errorf("%w: unknown routing %q", ErrMalformed, b)
 	}
@@ -43,10 +63,46 @@ func ShardOf(key []byte, keyed bool, shards uint32, routing Routing) uint32 {
 	if !keyed || shards <= 1 {
 		return 0
 	}
-	return shardOfHash(keyHash(key), shards, routing)
+	return shardOfHash(keyHash(key, routing), shards, routing)
 }
 
-func keyHash(key []byte) uint64 { return mixHash(fnv1a64(key)) }
+func keyHash(key []byte, routing Routing) uint64 {
+	switch routing {
+	case RoutingMurmur2:
+		return uint64(murmur2(key) & math.MaxInt32)
+	case RoutingCRC32:
+		return uint64(crc32IEEE(key))
+	default:
+		return mixHash(fnv1a64(key))
+	}
+}
+
+// crc32IEEE equals crc32.ChecksumIEEE, which would move the keys of all callers of ShardOf to the heap.
+func crc32IEEE(key []byte) uint32 {
+	h := ^uint32(0)
+	for _, b := range key {
+		h = crc32.IEEETable[byte(h)^b] ^ h>>8
+	}
+	return ^h
+}
+
+// murmur2 is the 32-bit MurmurHash2 with Kafka's seed.
+func murmur2(key []byte) uint32 {
+	const seed, multiplier = 0x9747b28c, 0x5bd1e995
+	h := seed ^ uint32(len(key))
+	for ; len(key) >= 4; key = key[4:] {
+		word := binary.LittleEndian.Uint32(key) * multiplier
+		h = h*multiplier ^ (word^word>>24)*multiplier
+	}
+	for i, b := range key {
+		h ^= uint32(b) << (8 * i)
+	}
+	if len(key) > 0 {
+		h *= multiplier
+	}
+	h = (h ^ h>>13) * multiplier
+	return h ^ h>>15
+}
 
 func shardOfHash(h uint64, shards uint32, routing Routing) uint32 {
 	if routing == RoutingJump {

@@ -21,6 +21,8 @@ type Layout struct {
 	Routed bool
 	// RoutedTails is wire.StreamDetails.RoutedTails.
 	RoutedTails *[]uint64
+	// Placements is wire.StreamDetails.Placements.
+	Placements *[]wire.KeyPlacement
 }
 
 // Of returns the layout that a broker described. d may be nil. An invalid history is ignored.
@@ -28,7 +30,7 @@ func Of(shards uint32, routing wire.Routing, d *wire.StreamDetails) Layout {
 	if d == nil || !d.History().Valid(shards) {
 		return Layout{Shards: shards, Routing: routing}
 	}
-	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed, RoutedTails: d.RoutedTails}
+	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed, RoutedTails: d.RoutedTails, Placements: d.Placements}
 }
 
 // routedTail returns a shard's offset in RoutedTails, or 0 if it has none.

@@ -2,7 +2,7 @@ package capability
 
 import "strings"
 
-// Version is a format version. Up to 8 it equals the version of the catalog's commands.
+// Version is a format version. Up to 9 it equals the version of the catalog's commands.
 type Version int
 
 const (
@@ -12,7 +12,7 @@ const (
 	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.
-	Latest Version = 8
+	Latest Version = 9
 
 	// testVersion is far above any release, so that no release accepts data that a test build finalized.
 	testVersion Version = 1000
@@ -58,6 +58,9 @@ const (
 	KafkaAddresses
 	FollowerReads
 	Standby
+	KeyPlacements
+	KeptTombstones
+	KafkaRouting
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -101,6 +104,9 @@ var table = [...]struct {
 	KafkaAddresses:    {"the Kafka IDs of stopped brokers", 8},
 	FollowerReads:     {"reads from followers", 8},
 	Standby:           {"standby streams", 8},
+	KeyPlacements:     {"the recorded hashes of publishers", 9},
+	KeptTombstones:    {"compaction of streams with added shards", 9},
+	KafkaRouting:      {"the routings murmur2 and crc32", 9},
 	Test:              {"the test capability", testVersion},
 }
 
