@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -61,7 +62,7 @@ func TestStatusAndLogExplainAnAddition(t *testing.T) {
 		expect("cancelled adding shards", 0, "")
 		st, err := s.core.Broker().Streams().Stream(stream.Name(named("s")))
 		testkit.Must(t, err)
-		testkit.Must(t, s.core.Broker().API().ClearRouted(t.Context(), st))
+		testkit.Must(t, s.core.Broker().API().RecordPlacement(t.Context(), st, shardplan.Unknown))
 		expect("no longer routed", 0, "a publisher chose")
 		wantPending("delete the stream", s.core.Broker().Admin().DeleteStream(t.Context(), named("s")))
 	})

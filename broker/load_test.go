@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -145,7 +146,7 @@ func TestReadingIsTheSameLoadOnEveryProtocol(t *testing.T) {
 		s.fill()
 		st, err := s.leader.Broker().Streams().Stream(stream.Name(named("s")))
 		testkit.Must(s.t, err)
-		testkit.Must(s.t, s.leader.Broker().API().ClearRouted(s.t.Context(), st)) // a routed stream needs no merge
+		testkit.Must(s.t, s.leader.Broker().API().RecordPlacement(s.t.Context(), st, shardplan.Unknown)) // a routed stream needs no merge
 		s.addShard()
 		before := s.measure()
 		testkit.Must(s.t, readLoadEvents(s.http()("GET", "events?from=earliest&key=k", nil)))

@@ -60,7 +60,7 @@ func (r *relayMode) start(context.Context) error {
 
 func (r *relayMode) configureServer(cfg *server.Config) {
 	cfg.Directory, cfg.RelayID = relayDirectory{r.b.streams, r.upstream}, r.id
-	cfg.Describe, cfg.Refresh, cfg.UpstreamRouted = r.upstream.Describe, r.upstream.Relay.Refresh, r.upstream.Relay.ConfirmRouted
+	cfg.Describe, cfg.Refresh, cfg.UpstreamPlacement = r.upstream.Describe, r.upstream.Relay.Refresh, r.upstream.Relay.ConfirmPlacement
 	cfg.Forward = r.upstream.Relay.Forward
 }
 

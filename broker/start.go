@@ -253,6 +253,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			out.Details.ShardMaxBytes = limit
 		}
 		out.Details.Epoch, out.Details.Routed, out.Details.RoutedTails = st.Epoch, st.Routed, st.RoutedTails
+		out.Details.Placements = st.Placements
 		if len(st.History) > 0 {
 			out.Details.ShardHistory = new(st.History)
 		}

@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // ShardBatch contains consecutive events of one shard.
@@ -24,20 +25,24 @@ type ShardBatch struct {
 // Prefer SubscribeAll, which also orders new records, and uses sealed epochs instead of clocks.
 func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscription) iter.Seq2[ShardBatch, error] {
 	if len(subs) < 2 {
-		return mergeHistory(ctx, nil, wire.RoutingModulo, subs)
+		return mergeHistory(ctx, shardplan.Layout{}, subs)
 	}
 	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true})
 	if err != nil {
 		return func(yield func(ShardBatch, error) bool) { yield(ShardBatch{}, err) }
 	}
-	return mergeHistory(ctx, d.Details.History(), d.Routing, subs)
+	l := d.readerLayout()
+	if len(l.History) > 0 { // this merge has no barriers, so ranks must order the epochs
+		l = l.WithPlacement(shardplan.Pinned, nil)
+	}
+	return mergeHistory(ctx, l, subs)
 }
 
-func mergeHistory(ctx context.Context, history wire.ShardHistory, routing wire.Routing, subs []*Subscription) iter.Seq2[ShardBatch, error] {
+func mergeHistory(ctx context.Context, l shardplan.Layout, subs []*Subscription) iter.Seq2[ShardBatch, error] {
 	return func(yield func(ShardBatch, error) bool) {
-		m := wire.NewMerge(history, routing, uint32(len(subs)))
+		m := wire.NewMerge(nil, l.Routing, uint32(len(subs)))
 		for i, ok := m.Next(); ok; i, ok = m.Next() {
-			events, err := subs[i].nextMerged(ctx, m)
+			events, err := subs[i].nextMerged(ctx, m, &l)
 			if err == nil && len(events) == 0 {
 				continue
 			}
@@ -52,7 +57,7 @@ func mergeHistory(ctx context.Context, history wire.ShardHistory, routing wire.R
 var errHistoryEnded = errors.New("felix: the subscription has read its stored records")
 
 // nextMerged returns the next stored events that m admits, or finishes the shard if it has no more.
-func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, error) {
+func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge, l *shardplan.Layout) ([]Event, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
 	}
@@ -68,7 +73,7 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 	if len(stored) == 0 {
 		m.Finish()
 	}
-	events := admittedEvents(m, stored)
+	events := admittedEvents(m, l, stored)
 	if s.cursor += len(events); len(events) > 0 {
 		s.advancePosition(&events[len(events)-1])
 	}
@@ -76,10 +81,14 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge) ([]Event, 
 }
 
 // admittedEvents returns the leading events of m's selected shard that are due.
-func admittedEvents(m *wire.Merge, events []Event) []Event {
+func admittedEvents(m *wire.Merge, l *shardplan.Layout, events []Event) []Event {
+	if !l.NeedsRanks() {
+		return events
+	}
+	shard, _ := m.Next()
 	for i := range events {
 		a := rankedAttributes(events[i].Metadata)
-		if !m.Admit(m.Rank(events[i].Offset, &a)) {
+		if !m.Admit(l.Rank(shard, events[i].Offset, &a)) {
 			return events[:i]
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -149,6 +150,15 @@ func (c *Client) requestInTurn(ctx context.Context, request wire.ShardRequest, o
 // ConfirmRouted reports whether wire.StreamDetails.Routed was true when the call began. It returns false if the request
 // fails. Relays use it, and pass via as for Describe.
 func (c *Client) ConfirmRouted(ctx context.Context, s Stream, via []string) bool {
+	return c.ConfirmPlacement(ctx, s, via) == 0
+}
+
+// ConfirmPlacement is like ConfirmRouted, but returns the flags of all wire.StreamDetails.Placements, or 0 for a routed
+// stream. If the request fails, the flags allow a key in any shard.
+func (c *Client) ConfirmPlacement(ctx context.Context, s Stream, via []string) uint32 {
 	d, err := c.describe(ctx, &wire.StreamShards{Namespace: s.Namespace, Stream: s.Name, Details: true, Via: via, Confirm: true})
-	return err == nil && d.Details != nil && d.Details.Routed
+	if err != nil {
+		return uint32(shardplan.Unknown)
+	}
+	return uint32(d.readerLayout().Placement())
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardplan"
@@ -39,13 +40,26 @@ func (a *StreamSubscription) openDescribed(ctx context.Context) error {
 		return err
 	}
 	a.readers = make([]*shardReader, a.plan.Shards())
+	var backlogs []shardplan.Range
 	for _, o := range a.plan.Open() {
 		r := a.newReader(o.Shard)
 		if err := a.retryUnknown(ctx, o.Shard, func() error { return r.subscribe(ctx, o) }); err != nil {
 			return err
 		}
 		a.incarnation = cmp.Or(a.incarnation, r.sub.Incarnation())
-		a.opened(r)
+		backlogs = append(backlogs, shardplan.Range{Shard: o.Shard, Start: r.sub.StartOffset(), End: r.sub.LiveOffset()})
+	}
+	for _, hole := range a.plan.Holes(backlogs) {
+		a.readers[hole.Shard].gapFrom = hole.Start
+	}
+	for _, r := range a.readers {
+		if r != nil {
+			a.opened(r)
+		}
+		if r != nil && a.readers[r.shard] == nil { // the shard has no more matching records
+			r.sub.reportRemovedRecords(r.gapFrom)
+			r.close()
+		}
 	}
 	if last := a.plan.Shards() - 1; last >= a.described.Count { // fails unless the description was outdated
 		sub, err := a.client.Subscribe(ctx, a.stream, a.probeConfig(last, Latest()))
@@ -67,12 +81,17 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 	}
 	a.plan = shardplan.NewReader(a.described.readerLayout(), request)
 	if a.cfg.readsStored() {
-		a.plan.Confirm(func() bool { return a.client.ConfirmRouted(ctx, a.stream, nil) })
+		a.plan.Confirm(func(wait time.Duration) shardplan.Placement {
+			ctx, cancel := context.WithTimeout(ctx, wait)
+			defer cancel()
+			return shardplan.Placement(a.client.ConfirmPlacement(ctx, a.stream, nil))
+		})
 	}
-	if a.cfg.startsAtTime() && len(a.plan.Rounds()) > 1 {
-		return a.plan.LocateTime(func(shard uint32) (wire.Start, bool, error) { return a.findTime(ctx, shard) })
+	findTime := func(shard uint32, since time.Time) (wire.Start, bool, error) { return a.findTime(ctx, shard, since) }
+	if a.cfg.startsAtTime() && (len(a.plan.Rounds()) > 1 || a.plan.Layout().Placement().Spread()) {
+		return a.plan.LocateTime(a.cfg.Since, findTime)
 	}
-	return a.plan.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return a.findLast(ctx, shard, n) })
+	return a.plan.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return a.findLast(ctx, shard, n) }, findTime)
 }
 
 func (cfg *StreamConfig) startsAtTime() bool { return !cfg.Since.IsZero() && len(cfg.Positions) == 0 }
@@ -100,7 +119,7 @@ func (a *StreamSubscription) shardConfig(shard uint32) SubscribeConfig {
 }
 
 // findTime reads the shard's end first, so that a record that is appended during the search is not skipped.
-func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wire.Start, found bool, err error) {
+func (a *StreamSubscription) findTime(ctx context.Context, shard uint32, since time.Time) (at wire.Start, found bool, err error) {
 	err = a.retryUnknown(ctx, shard, func() error {
 		sub, err := a.client.Subscribe(ctx, a.stream, a.probeConfig(shard, Latest()))
 		if err != nil {
@@ -109,7 +128,7 @@ func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wir
 		at = wire.StartAt(sub.Position())
 		_ = sub.Close() // Subscription.Close always returns nil
 		return a.client.lookUp(ctx, a.cfg.retriesForever(), func() error {
-			offset, ok, err := a.client.OffsetForTime(ctx, a.stream, shard, a.cfg.Since)
+			offset, ok, err := a.client.OffsetForTime(ctx, a.stream, shard, since)
 			if found = ok; found {
 				at = wire.StartAt(offset)
 			}
@@ -121,7 +140,7 @@ func (a *StreamSubscription) findTime(ctx context.Context, shard uint32) (at wir
 
 func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
 	cfg := a.probeConfig(shard, Last(n))
-	cfg.Metadata = !a.plan.Layout().Routed
+	cfg.Metadata = true
 	var sub *Subscription
 	err = a.retryUnknown(ctx, shard, func() (err error) {
 		sub, err = a.client.Subscribe(ctx, a.stream, cfg)
@@ -138,7 +157,7 @@ func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) (mat
 		}
 		for _, e := range batch.Events {
 			ranked := rankedAttributes(e.Metadata)
-			matches = append(matches, shardplan.Match{Offset: e.Offset, TimeMicros: ranked.TimeMicros, HasProducerTime: ranked.HasProducerTime})
+			matches = append(matches, a.plan.Match(shard, e.Offset, &ranked))
 		}
 	}
 	return matches, end, nil

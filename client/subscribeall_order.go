@@ -92,7 +92,7 @@ func (a *StreamSubscription) settle(r *shardReader) {
 		clear(a.limits)
 	}
 	a.plan.Advance(r.shard, r.position)
-	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil && a.merge.replay || len(a.due(r, 1)) == 0)
+	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil && a.cfg.Keys.IsZero() || len(a.due(r, 1)) == 0)
 	if a.plan.Done(r.shard) {
 		a.plan.Closed(r.shard)
 		a.readers[r.shard] = nil
@@ -141,36 +141,28 @@ func (a *StreamSubscription) endIfFinished() {
 // shards, and otherwise by shard.
 type storedMerge struct {
 	layout shardplan.Layout
-	replay bool // whether the subscription has no filter
 	rounds [][]uint64
 	order  *wire.Merge // of rounds[0]; nil until that round begins
 }
 
 // ranksStored reports whether the subscription needs ranks to order a key's stored records.
 func (a *StreamSubscription) ranksStored() bool {
-	l := a.plan.Layout()
-	return len(l.History) > 0 && !l.Routed && a.cfg.readsStored()
+	return a.plan.Layout().NeedsRanks() && a.cfg.readsStored()
 }
 
 // newStoredMerge returns nil if the plan's limits suffice.
 func (a *StreamSubscription) newStoredMerge() *storedMerge {
-	m := &storedMerge{layout: a.plan.Layout(), replay: a.cfg.Keys.IsZero(), rounds: a.plan.Rounds()}
-	if a.plan.Shards() < 2 || m.replay && !a.ranksStored() {
+	if a.plan.Shards() < 2 || a.cfg.Keys.IsZero() && !a.ranksStored() {
 		return nil
 	}
-	if m.layout.Routed {
-		m.layout.History = nil
-	}
-	return m
+	return &storedMerge{layout: a.plan.Layout(), rounds: a.plan.Rounds()}
 }
 
 // next returns the shard to read and the end of its round, or false after the last round.
 func (m *storedMerge) next() (shard uint32, end uint64, ok bool) {
 	for ; len(m.rounds) > 0; m.rounds, m.order = m.rounds[1:], nil {
-		if m.order == nil && m.replay {
-			m.order = wire.NewReplayMerge(m.layout.History, m.layout.Routing)
-		} else if m.order == nil {
-			m.order = wire.NewMerge(m.layout.History, m.layout.Routing, m.layout.Shards)
+		if m.order == nil {
+			m.order = m.layout.NewMerge()
 		}
 		if shard, ok := m.order.Next(); ok {
 			return shard, m.rounds[0][shard], true
@@ -199,7 +191,7 @@ func (a *StreamSubscription) nextStored(n int) (*shardReader, []Event) {
 		if len(events) == 0 {
 			break
 		}
-		if events = admittedEvents(a.merge.order, events); len(events) > 0 {
+		if events = admittedEvents(a.merge.order, &a.merge.layout, events); len(events) > 0 {
 			return r, events
 		}
 	}

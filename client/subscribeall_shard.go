@@ -45,9 +45,7 @@ func (a *StreamSubscription) newReader(shard uint32) *shardReader {
 	r := &shardReader{all: a, shard: shard, incarnation: a.incarnation, drained: make(chan struct{}, 1)}
 	l := a.plan.Layout()
 	r.optional = l.Epoch != 0 && len(a.cfg.Positions) > 0 && !a.cfg.Keys.IsZero()
-	if len(l.History) > 0 {
-		r.optional, r.ranked = r.optional || shard >= l.History[0].From, a.ranksStored()
-	}
+	r.optional, r.ranked = r.optional || len(l.History) > 0 && shard >= l.History[0].From, a.ranksStored()
 	r.lifetime, r.stop = context.WithCancel(a.lifetime)
 	a.readers[shard] = r
 	return r

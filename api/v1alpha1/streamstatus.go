@@ -24,6 +24,12 @@ type FelixStreamStatus struct {
 	// +kubebuilder:validation:MaxLength=400
 	WireName string `json:"wireName,omitempty"`
 
+	// Set if publishers select the shards of keys with different hashes. Kafka consumers and ordered groups can then see
+	// a key in several shards. The text names the remedy.
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	KeyWarning string `json:"keyWarning,omitempty"`
+
 	// Highest number of replicas of any shard of the stream.
 	// +optional
 	ReplicationFactor int32 `json:"replicationFactor,omitempty"`

@@ -77,6 +77,8 @@ type RestoreRequest struct {
 	HighestOffset uint64 `json:"highest_offset,omitempty"`
 	// Shard history of the original stream. It is ignored until format version 7 is finalized.
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Flags of all placements of the original stream.
+	Placement uint32 `json:"placement,omitempty"`
 	// Memory that the shard state of the Durable streams still to be restored needs. The request is rejected if the brokers lack it.
 	StateBytes uint64 `json:"state_bytes,omitempty"`
 	// The same for one replica of the Quorum streams.

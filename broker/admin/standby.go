@@ -51,6 +51,8 @@ type SourceLayout struct {
 	Routed bool `json:"routed,omitempty"`
 	// Next offset of each shard when the stream stopped being routed.
 	RoutedTails []uint64 `json:"routed_tails,omitempty"`
+	// How publishers have placed keys since then.
+	Placements []wire.KeyPlacement `json:"placements,omitempty"`
 	// Size limit of each shard in bytes, if it is above the equal share.
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 }
@@ -164,7 +166,7 @@ func (s Stream) HasSettingsOf(source Stream) bool {
 }
 
 func (s Stream) layout() SourceLayout {
-	return SourceLayout{EndedEpochs: s.EndedEpochs, Routed: s.Routed, RoutedTails: s.RoutedTails, ShardMaxBytes: s.ShardMaxBytes}
+	return SourceLayout{EndedEpochs: s.EndedEpochs, Routed: s.Routed, RoutedTails: s.RoutedTails, Placements: s.Placements, ShardMaxBytes: s.ShardMaxBytes}
 }
 
 // oldestOffsets returns the offset at which a copy of each shard can begin. Shards below from may be unavailable.
@@ -194,6 +196,9 @@ func standbyPath(name Name) string {
 func (c *Client) CreateStandby(ctx context.Context, req StandbyRequest) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodPost, standbysPath, nil, req, &st)
+	if req.Layout.dropPlacements(err) {
+		return c.CreateStandby(ctx, req)
+	}
 	return st, err
 }
 
@@ -201,7 +206,19 @@ func (c *Client) CreateStandby(ctx context.Context, req StandbyRequest) (Stream,
 func (c *Client) UpdateStandby(ctx context.Context, name Name, req StandbyUpdate) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodPatch, standbyPath(name), nil, req, &st)
+	if req.Layout.dropPlacements(err) {
+		return c.UpdateStandby(ctx, name, req)
+	}
 	return st, err
+}
+
+// dropPlacements removes the placements if err shows that the broker's release lacks them, and reports whether it did.
+func (l *SourceLayout) dropPlacements(err error) bool {
+	rejected := err != nil && l.Placements != nil && strings.Contains(err.Error(), `"placements"`)
+	if rejected {
+		l.Placements = nil
+	}
+	return rejected
 }
 
 // DemoteStream turns a stream into a standby, and returns once every shard rejects writes. It can be repeated until

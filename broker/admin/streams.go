@@ -206,7 +206,7 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 	if err != nil {
 		return err
 	}
-	st.Warnings = discardWarnings(&before, &st)
+	st.Warnings = append(discardWarnings(&before, &st), growthWarnings(&before, &st)...)
 	s.cfg.Log.Info("stream changed", "stream", name.String(), "by", p.ID())
 	writeEntry(w, http.StatusOK, st)
 	return nil

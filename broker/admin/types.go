@@ -210,6 +210,12 @@ type Stream struct {
 	EndedEpochs uint32 `json:"ended_epochs,omitempty"`
 	// Next offset of each shard when the stream stopped being routed, if known.
 	RoutedTails []uint64 `json:"routed_tails,omitempty"`
+	// How publishers have placed keys since then.
+	Placements []wire.KeyPlacement `json:"placements,omitempty"`
+	// Hashes whose shards a subscription by key reads, beginning with the routing. Absent if it reads every shard.
+	KeyHashes []string `json:"key_hashes,omitempty"`
+	// Why a key can be in several shards at once, and the remedy. The wording may change between releases.
+	KeyWarning string `json:"key_warning,omitempty"`
 	// Warnings about records that an update discards or a new stream shares. Set only in the responses to those requests.
 	Warnings []string `json:"warnings,omitempty"`
 }

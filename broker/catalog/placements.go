@@ -14,6 +14,13 @@ func (e Epochs) layout() shardplan.Layout {
 	return shardplan.Layout{Routed: e.Routed, RoutedTails: e.RoutedTails, Placements: e.Placements}
 }
 
+// Layout returns the shards of the stream and their history.
+func (e *Entry) Layout() shardplan.Layout {
+	l := e.Epochs.layout()
+	l.Shards, l.Routing, l.History, l.Epoch = e.Spec.Shards, e.Spec.Routing, e.ShardHistory, e.Epochs.Current()
+	return l
+}
+
 // placed returns the epochs after a ClearRouted step. Earlier tails stay, because the step's can follow a record that
 // another broker has placed in the same way.
 func (e Epochs) placed(step *EpochStep) Epochs {
@@ -41,7 +48,7 @@ func usesPlacements(cmd Command) bool {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Epochs.Placements != nil })
 	case CreateStream:
-		return c.Standby != nil && len(c.Standby.Source.Placements) > 0
+		return c.Origin != nil && c.Origin.Placement != 0 || c.Standby != nil && len(c.Standby.Source.Placements) > 0
 	case UpdateStream:
 		step, mirror := c.Change.Step, c.Change.Mirror
 		return step != nil && step.Placement != 0 || mirror != nil && len(mirror.Source.Placements) > 0

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 const (
@@ -36,6 +37,8 @@ type Origin struct {
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
 	// ShardHistory is the history of the original stream. It requires command version 7.
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Placement has the flags of the original stream's placements. It requires command version 9.
+	Placement uint32 `json:"placement,omitempty"`
 }
 
 var errRestorePending = errors.New("the shard count cannot change until the restore is complete")
@@ -68,6 +71,7 @@ func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
 	if e.Spec.Durability == Postgres { // the database assigns offsets
 		return &e, nil
 	}
+	e.Epochs.Placements = shardplan.Layout{}.WithPlacement(shardplan.Placement(o.Placement), nil).Placements
 	e.floors, e.floor = o.FirstOffsets, max(o.ResumeOffset, g.highestFloor())
 	e.Restore.ResumeOffset = e.floor
 	if hasLog {

@@ -40,21 +40,20 @@ func (s *Stream) adopt(d client.Description) bool {
 		return false
 	}
 	if before.Epoch != 0 && after.Epoch != 0 && old.Details.Incarnation == d.Details.Incarnation {
-		// Only a forced recovery lowers the epoch permanently. It also clears Routed.
-		if grown := s.grownAt.Load(); after.Epoch < before.Epoch && (after.Routed || grown != nil && time.Since(*grown) < growthGrace) {
+		// Only a forced recovery lowers the epoch permanently. It also makes the placement Unknown.
+		if grown := s.grownAt.Load(); after.Epoch < before.Epoch && (after.Placement()&shardplan.Unknown == 0 || grown != nil && time.Since(*grown) < growthGrace) {
 			return false
 		}
 		details := *d.Details
-		if after.Routed {
-			after.Routed, details.RoutedTails = before.Routed, before.RoutedTails
-		}
-		d.Details, details.Routed = &details, after.Routed
+		merged := before.WithPlacementsOf(after)
+		details.Routed, details.RoutedTails, details.Placements = merged.Routed, merged.RoutedTails, merged.Placements
+		d.Details = &details
 	}
 	if after.Epoch > max(before.Epoch, 1) {
 		s.grownAt.Store(new(time.Now()))
 	}
 	s.described.Store(&d)
-	return after.Shards != before.Shards || after.Epoch != before.Epoch || after.Routed != before.Routed
+	return after.Shards != before.Shards || after.Epoch != before.Epoch || layoutOf(d).Placement() != before.Placement()
 }
 
 // layoutOutdated reports whether a seal or an added shard shows that upstream has, or will soon have, a newer layout.
@@ -80,18 +79,26 @@ func (s *Stream) followLayout() {
 }
 
 // checkLayout refreshes a layout that is outdated, or on which a subscriber may rely to leave out shards. No seal
-// announces that a stream has ceased to be Routed.
+// announces a new placement.
 func (s *Stream) checkLayout() {
 	s.followLayout()
-	if l := layoutOf(s.Description()); !s.relay.cfg.Proxy && l.Routed && l.Shards > 1 && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) {
+	if l := layoutOf(s.Description()); !s.relay.cfg.Proxy && !l.Placement().Unbounded() && l.Shards > 1 && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) {
 		s.refreshInBackground(descriptionTTL / 2)
 	}
 }
 
 // ConfirmRouted reports whether upstream confirms that a stream is still Routed. It uses no cached description.
 func (r *Relay) ConfirmRouted(ctx context.Context, name stream.Name, via []string) bool {
+	return r.ConfirmPlacement(ctx, name, via) == 0
+}
+
+// ConfirmPlacement returns the result of client.Client.ConfirmPlacement at upstream.
+func (r *Relay) ConfirmPlacement(ctx context.Context, name stream.Name, via []string) uint32 {
 	c, err := r.client(ctx, name.Tenant)
-	return err == nil && c.ConfirmRouted(ctx, upstreamName(name), append(slices.Clip(via), r.cfg.Self))
+	if err != nil {
+		return uint32(shardplan.Unknown)
+	}
+	return c.ConfirmPlacement(ctx, upstreamName(name), append(slices.Clip(via), r.cfg.Self))
 }
 
 func (sh *shard) handleSeal(m wire.ShardSealed) {

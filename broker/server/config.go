@@ -23,6 +23,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/tuning"
 )
@@ -80,6 +81,8 @@ type Config struct {
 	Refresh func(name stream.Name)
 	// UpstreamRouted is set on a relay. It reports whether upstream confirms that a stream is still Routed.
 	UpstreamRouted func(ctx context.Context, name stream.Name, via []string) bool
+	// UpstreamPlacement replaces UpstreamRouted. It returns the flags of wire.KeyPlacement that upstream confirms.
+	UpstreamPlacement func(ctx context.Context, name stream.Name, via []string) uint32
 	// Ready, if set, reports whether the health checks of the HTTP listener succeed. They also fail during a shutdown.
 	Ready func() bool
 	// Inspector serves shard_inspect and subscriptions_list. If it is nil, these requests are not advertised.
@@ -302,8 +305,8 @@ func (c Config) WithDefaults() Config {
 func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
 		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, KeyRouting: c.KeyRouting, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
-		UpstreamRouted:  c.UpstreamRouted,
-		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
+		UpstreamPlacement: c.upstreamPlacement(),
+		MetadataEnabled:   c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
 		GroupPolicy:      grouppolicy.Policy(c.GroupPolicy),
@@ -322,4 +325,14 @@ func (c *Config) serviceConfig() *service.Config {
 		}
 	}
 	return cfg
+}
+
+func (c *Config) upstreamPlacement() func(context.Context, stream.Name, []string) uint32 {
+	routed := c.UpstreamRouted
+	if c.UpstreamPlacement != nil || routed == nil {
+		return c.UpstreamPlacement
+	}
+	return func(ctx context.Context, name stream.Name, via []string) uint32 {
+		return uint32(shardplan.Layout{Routed: routed(ctx, name, via)}.Placement())
+	}
 }

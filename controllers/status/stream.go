@@ -56,7 +56,7 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 		out.Applied = o.Applied
 	}
 	if o.Actual != nil {
-		out.StreamID = o.Actual.Incarnation
+		out.StreamID, out.KeyWarning = o.Actual.Incarnation, o.Actual.KeyWarning
 		setShardStatus(&out, o.Actual)
 	}
 	out.Groups = groupStatuses(s, o.Groups)

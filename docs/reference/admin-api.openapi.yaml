@@ -1740,6 +1740,10 @@ components:
           description: Number of routing epochs that have ended. Each attempt to add shards ends one.
           type: integer
           format: uint32
+        placements:
+          description: How publishers have placed keys since the stream stopped being routed.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/KeyPlacement'}
         routed_tails:
           description: Next offset of each shard when the stream stopped being routed, if known.
           type: [array, 'null']
@@ -1755,6 +1759,13 @@ components:
         routed:
           type: boolean
           description: Whether every key is in the shards that the routing selects, so that a subscription by key reads only those.
+        key_hashes:
+          description: Hashes whose shards a subscription by key reads, beginning with the routing. Absent if it reads every shard.
+          type: [array, 'null']
+          items: {type: string}
+        key_warning:
+          type: string
+          description: Why a key can be in several shards at once, and the remedy. The wording may change between releases.
         unrouted_cause:
           type: string
           description: Why the stream is not routed. The wording may change between releases.
@@ -1797,6 +1808,10 @@ components:
           description: Highest offset that the original stream is known to have reached.
           type: integer
           format: uint64
+        placement:
+          description: Flags of all placements of the original stream. They are ignored until format version 9 is finalized.
+          type: integer
+          format: uint32
         shard_history:
           description: Shard history of the original stream. It is ignored until format version 7 is finalized.
           type: array
@@ -1812,6 +1827,19 @@ components:
         unequal_shards:
           description: Whether a shard still to be restored exceeds its equal share of a size limit. The request is then rejected before format version 8.
           type: boolean
+    KeyPlacement:
+      description: A new way in which publishers began to select the shards of keys.
+      type: object
+      properties:
+        flags:
+          description: Bits that docs/internals/key-order.md lists.
+          type: integer
+          format: uint32
+        tails:
+          description: Offset of each shard below which no record was placed in that way.
+          type: [array, 'null']
+          items: {type: integer, format: uint64}
+      required: [flags]
     ShardAddition:
       description: One increase of a stream's shard count.
       type: object
@@ -1879,6 +1907,10 @@ components:
         routed:
           description: Whether every key is in the shards that the routing selects.
           type: boolean
+        placements:
+          description: How publishers have placed keys since the stream stopped being routed.
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/KeyPlacement'}
         routed_tails:
           description: Next offset of each shard when the stream stopped being routed.
           type: [array, 'null']

@@ -13,15 +13,15 @@ type keyHash struct {
 	name string
 	// used is the fact that makes subscribers open the hash's shards. The stream's routing needs none.
 	used Placement
-	// refuted is the fact that the hash does not explain all records.
-	refuted Placement
+	// refuted is the fact that the hash does not explain all records, and inexact that it needs an earlier count for some.
+	refuted, inexact Placement
 }
 
 var keyHashes = [...]keyHash{
-	{"murmur2", byMurmur2, notMurmur2},
-	{"crc32", byCRC32, notCRC32},
-	{"fnv1a", byFNV1a, notFNV1a},
-	{"", 0, notRouting},
+	{"murmur2", byMurmur2, notMurmur2, inexactMurmur2},
+	{"crc32", byCRC32, notCRC32, inexactCRC32},
+	{"fnv1a", byFNV1a, notFNV1a, inexactFNV1a},
+	{"", 0, notRouting, inexactRouting},
 }
 
 func (h *keyHash) shardOf(key []byte, shards uint32, routing wire.Routing) uint32 {
@@ -54,21 +54,45 @@ func (l Layout) counts() iter.Seq2[uint32, wire.ShardAddition] {
 	}
 }
 
-// ShardsOf returns, in ascending order, the shards that can have records of a key.
-func (l Layout) ShardsOf(key []byte) (shards []uint32) {
-	p := l.Placement()
-	if p.Unbounded() {
-		for shard := range l.Shards {
-			shards = append(shards, shard)
-		}
-		return shards
-	}
+// HashNames returns the names of the Kafka hashes in p.
+func (p Placement) HashNames() (names []string) {
 	for _, h := range keyHashes {
-		for count := range l.counts() {
-			if p&h.used == h.used {
-				shards = append(shards, h.shardOf(key, count, l.Routing))
+		if p&h.used != 0 {
+			names = append(names, h.name)
+		}
+	}
+	return names
+}
+
+// strayRanges yields the ranges in which a key can have records outside its Chain. They are Open, and can overlap.
+func (l Layout) strayRanges(key []byte) iter.Seq[Range] {
+	return func(yield func(Range) bool) {
+		for i, step := range l.placements() {
+			p, since := Placement(step.Flags), wire.ShardAddition{Tails: step.Tails}
+			for shard := uint32(0); p.Unbounded() && shard < l.Shards; shard++ {
+				if !yield(Range{shard, since.Tail(shard), Open}) {
+					return
+				}
+			}
+			for _, h := range keyHashes {
+				if p&h.used == 0 && (h.used != 0 || i > 0) { // the first step also permits the routing with any count
+					continue
+				}
+				for count, a := range l.counts() {
+					shard := h.shardOf(key, count, l.Routing)
+					if !yield(Range{shard, max(since.Tail(shard), a.Tail(shard)), Open}) {
+						return
+					}
+				}
 			}
 		}
+	}
+}
+
+// ShardsOf returns, in ascending order, the shards that can have records of a key.
+func (l Layout) ShardsOf(key []byte) (shards []uint32) {
+	for _, part := range slices.AppendSeq(l.Chain(key), l.strayRanges(key)) {
+		shards = append(shards, part.Shard)
 	}
 	slices.Sort(shards)
 	return slices.Compact(shards)

@@ -4,110 +4,167 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 )
 
-// maxSearches limits the shards that LocateLast searches concurrently.
-const maxSearches = 16
+const (
+	// maxSearches limits the shards that LocateLast searches concurrently.
+	maxSearches = 16
+	// maxCandidates limits the matches that LocateLast retains between searches. It omits the oldest.
+	maxCandidates = 1 << 18
+)
 
-// Match is a record of the requested key. A Routed stream needs only its Offset.
+// Match is a record that the request's filter selects.
 type Match struct {
-	Offset          uint64
-	TimeMicros      int64
-	HasProducerTime bool
+	shard  uint32
+	offset uint64
+	micros int64
+	rank   wire.Rank
+	// later has the shards that can have later records of the key. If it is nil, all can.
+	later []uint32
+}
+
+// Match describes a record for LocateLast. It is safe for concurrent use during that call.
+func (r *Reader) Match(shard uint32, offset uint64, a *wire.Attributes) Match {
+	l := r.layout
+	m := Match{shard: shard, offset: offset, micros: a.TimeMicros, rank: l.Rank(shard, offset, a)}
+	if m.rank&maxTime == unmovedTime { // only a merge needs that rank
+		m.rank = m.rank&^maxTime | timeRank(a)
+	}
+	if len(r.keys) != 1 && !l.Placement().Unbounded() {
+		m.later = l.ShardsOf(a.Key)
+	}
+	return m
 }
 
 // FindLast returns a shard's last n matching records in ascending order, and may add newer ones. It also returns the
 // shard's end at the time of the search. It must be safe for concurrent use.
 type FindLast func(shard, n uint32) (matches []Match, end uint64, err error)
 
-// LocateLast makes a request for the last records of one key count across the shards, instead of in each shard.
-// It does nothing for other requests. Call it before Open.
-func (r *Reader) LocateLast(find FindLast) error {
-	switch n := uint32(r.request.Start.Last()); {
-	case n == 0 || len(r.request.Positions) > 0 || len(r.keys) != 1:
-	case len(r.layout.History) == 0: // no key has moved, so a search would only read the records twice
-	case !r.narrow():
-		return r.locateLastByRank(n, find)
-	case len(r.chains[0]) > 1:
+// LocateLast makes a request for the last records of one key count across the shards. Any other filter counts in each
+// shard, but omits a record if another shard may omit a later one of its key. Call it before Open.
+func (r *Reader) LocateLast(find FindLast, findTime FindTime) error {
+	switch l, n := r.layout, uint32(r.request.Start.Last()); {
+	case n == 0 || len(r.request.Positions) > 0 || r.request.Keys.IsZero():
+	case r.narrow() && !slices.ContainsFunc(r.chains, func(chain []Range) bool { return len(chain) > 1 }):
+	case r.narrow() && len(r.keys) == 1:
 		return r.locateLastInChain(n, find)
+	case len(r.keys) == 1 && l.NeedsRanks(), len(l.History) > 0, l.Placement().Spread():
+		return r.locateLastByRank(n, find, findTime)
 	}
 	return nil
 }
 
 func (r *Reader) locateLastInChain(missing uint32, find FindLast) (err error) {
-	found := map[uint32][]Match{}
-	for _, part := range slices.Backward(r.chains[0]) {
-		matches, visited := found[part.Shard]
-		if missing == 0 {
-			if !visited {
-				found[part.Shard] = nil
-				r.locate(part.Shard, startAt(part.End))
-			}
-			continue
-		}
-		if !visited {
-			if matches, _, err = find(part.Shard, missing); err != nil {
+	chain, found := r.chains[0], map[uint32][]Match{}
+	first, start := len(chain)-1, chain[len(chain)-1].Start // of the oldest selected record
+	for i := first; i >= 0 && missing > 0; i-- {
+		part := chain[i]
+		if _, visited := found[part.Shard]; !visited {
+			if found[part.Shard], _, err = find(part.Shard, missing); err != nil {
 				return err
 			}
-			found[part.Shard] = matches
 		}
-		start := part.Start
-		for _, m := range slices.Backward(matches) {
-			if missing > 0 && part.Start <= m.Offset && m.Offset < part.End {
-				start, missing = m.Offset, missing-1
+		for _, m := range slices.Backward(found[part.Shard]) {
+			if missing > 0 && part.Start <= m.offset && m.offset < part.End {
+				first, start, missing = i, m.offset, missing-1
 			}
 		}
-		r.locate(part.Shard, startAt(start))
+	}
+	for _, part := range chain[:first] {
+		r.locate(part.Shard, startAt(part.End))
+	}
+	for _, part := range slices.Backward(chain[first+1:]) {
+		r.locate(part.Shard, startAt(part.Start))
+	}
+	r.locate(chain[first].Shard, startAt(start))
+	return nil
+}
+
+func (r *Reader) locateLastByRank(n uint32, find FindLast, findTime FindTime) error {
+	var needed []uint32
+	for shard := range r.layout.Shards {
+		if !r.Done(shard) {
+			needed = append(needed, shard)
+		}
+	}
+	limit := maxCandidates
+	if len(r.keys) == 1 {
+		limit = int(n)
+	}
+	var last []Match
+	found := map[uint32]int{}
+	omitted := map[uint32]wire.Rank{} // by shard, a rank up to which it may omit matches
+	for shards := range slices.Chunk(needed, maxSearches) {
+		for _, s := range searchShards(shards, n, find) {
+			if s.err != nil {
+				return s.err
+			}
+			if found[s.shard] = len(s.matches); len(s.matches) >= int(n) {
+				omitted[s.shard] = s.matches[0].rank
+			}
+			var previous Match
+			for _, m := range s.matches {
+				m.rank, m.micros = max(m.rank, previous.rank), max(m.micros, previous.micros)
+				last, previous, s.end = append(last, m), m, max(s.end, m.offset+1)
+			}
+			r.locate(s.shard, startAt(s.end))
+		}
+		slices.SortStableFunc(last, func(a, b Match) int { return cmp.Compare(a.rank, b.rank) })
+		last = last[max(len(last)-limit, 0):]
+	}
+	oldest, ok := r.selectMatches(last, omitted, found)
+	for _, shard := range needed {
+		if _, omits := omitted[shard]; ok && shard != oldest.shard && !omits && found[shard] == 0 {
+			if err := r.coverSince(shard, oldest, findTime); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
-// rankedMatch is a match and its place in a merge.
-type rankedMatch struct {
-	rank   wire.Rank
-	micros int64
-	shard  uint32
-	offset uint64
-}
-
-func (a rankedMatch) compare(b rankedMatch) int {
-	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.micros, b.micros))
-}
-
-// recency returns the rank by which a match is selected. Routing lowers it only for a late write to the key's previous
-// shard. Otherwise one old record with another hash would outrank all later ones.
-func (r *Reader) recency(shard uint32, m Match) wire.Rank {
-	l, key := r.layout, r.keys[0]
-	rank := l.History.RankAt(shard, m.Offset, m.TimeMicros)
-	if rank != 0 && rank != wire.LastRank(rank.Shards()) && wire.ShardOf(key, true, rank.Shards(), l.Routing) != shard {
-		rank, _ = l.History.Rank(l.Routing, shard, m.Offset, &wire.Attributes{Key: key, TimeMicros: m.TimeMicros, HasProducerTime: m.HasProducerTime})
-	}
-	return rank
-}
-
-// locateLastByRank selects the n most recent records. Append times decide between equal ranks.
-func (r *Reader) locateLastByRank(n uint32, find FindLast) error {
-	var last []rankedMatch
-	for first := uint32(0); first < r.layout.Shards; first += maxSearches {
-		for _, s := range searchShards(first, min(first+maxSearches, r.layout.Shards), n, find) {
-			if s.err != nil {
-				return s.err
+// selectMatches starts each shard at its oldest match that all later records of its key follow. It subtracts the selected
+// matches from unselected, and returns the oldest.
+func (r *Reader) selectMatches(matches []Match, omitted map[uint32]wire.Rank, unselected map[uint32]int) (oldest Match, ok bool) {
+	spread, ended := r.layout.Placement().Spread(), map[uint32]bool{}
+	for _, m := range slices.Backward(matches) {
+		for shard, rank := range omitted {
+			if !ended[m.shard] && shard != m.shard && (rank>>timeBits > m.rank>>timeBits || spread && rank > m.rank) &&
+				(m.later == nil || slices.Contains(m.later, shard)) {
+				ended[m.shard], omitted[m.shard] = true, m.rank
 			}
-			var previous rankedMatch
-			for _, m := range s.matches {
-				previous = rankedMatch{max(r.recency(s.shard, m), previous.rank), max(m.TimeMicros, previous.micros), s.shard, m.Offset}
-				last, s.end = append(last, previous), max(s.end, m.Offset+1)
-			}
-			r.locate(s.shard, startAt(s.end))
 		}
-		slices.SortStableFunc(last, rankedMatch.compare)
-		last = last[max(len(last)-int(n), 0):]
+		if !ended[m.shard] {
+			r.locate(m.shard, startAt(m.offset))
+			oldest, ok = m, true
+			unselected[m.shard]--
+		}
 	}
-	for _, m := range slices.Backward(last) {
-		r.locate(m.shard, startAt(m.offset))
+	return oldest, ok
+}
+
+// coverSince starts a shard whose matches are all selected early enough for Holes to find what it has lost since m.
+func (r *Reader) coverSince(shard uint32, m Match, find FindTime) error {
+	at := r.shards[shard].at
+	if h, epoch := r.layout.History, int(m.rank>>timeBits); epoch < len(h) && h[epoch].Sealed {
+		at = startAt(min(offsetOf(at), h[epoch].Tail(shard)))
 	}
+	if r.layout.Placement().Spread() {
+		since, _, err := find(shard, time.UnixMicro(m.micros))
+		if err == nil {
+			since, err = r.exposeRemoved(shard, since, find)
+		}
+		if err != nil {
+			return err
+		}
+		if since == earliest {
+			at = earliest
+		}
+	}
+	r.locate(shard, at)
 	return nil
 }
 
@@ -119,13 +176,13 @@ type search struct {
 	err     error
 }
 
-// searchShards searches the shards in [from, to) concurrently.
-func searchShards(from, to, n uint32, find FindLast) []search {
-	searches := make([]search, to-from)
+// searchShards searches shards concurrently.
+func searchShards(shards []uint32, n uint32, find FindLast) []search {
+	searches := make([]search, len(shards))
 	var tasks sync.WaitGroup
-	for i := range to - from {
+	for i, shard := range shards {
 		s := &searches[i]
-		s.shard = from + i
+		s.shard = shard
 		tasks.Go(func() { s.matches, s.end, s.err = find(s.shard, n) })
 	}
 	tasks.Wait()

@@ -33,14 +33,6 @@ func Of(shards uint32, routing wire.Routing, d *wire.StreamDetails) Layout {
 	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed, RoutedTails: d.RoutedTails, Placements: d.Placements}
 }
 
-// routedTail returns a shard's offset in RoutedTails, or 0 if it has none.
-func (l Layout) routedTail(shard uint32) uint64 {
-	if l.RoutedTails == nil || int(shard) >= len(*l.RoutedTails) {
-		return 0
-	}
-	return (*l.RoutedTails)[shard]
-}
-
 // Outdated reports whether a shard that has sealed the given epoch can have records that l does not explain.
 func (l Layout) Outdated(sealed uint32) bool { return l.Epoch != 0 && sealed >= l.Epoch }
 

@@ -15,8 +15,8 @@ const (
 	byMurmur2 Placement = 1 << iota
 	byCRC32
 	byFNV1a
-	// anywhere means that no hash explains some record's shard.
-	anywhere
+	// Anywhere means that a key can be in any shard, usually because no hash explains some record.
+	Anywhere
 	// Unknown means that some writes were not examined, so that a key can be in any shard.
 	Unknown
 )
@@ -27,16 +27,20 @@ const (
 	Chosen Placement = 1 << (iota + 8)
 	// Pinned means that a publisher used the stream's routing, but could not follow an addition of shards.
 	Pinned
-	// late means that only an earlier shard count explains some record's shard.
-	late
 	// Each of these means that the hash does not explain some record's shard.
 	notRouting
 	notMurmur2
 	notCRC32
 	notFNV1a
+	// Each of these means that the hash does not explain some record's shard with the count of the record's epoch.
+	inexactRouting
+	inexactMurmur2
+	inexactCRC32
+	inexactFNV1a
 
+	allInexact = inexactRouting | inexactMurmur2 | inexactCRC32 | inexactFNV1a
 	notAnyHash = notRouting | notMurmur2 | notCRC32 | notFNV1a
-	advisory   = Chosen | Pinned | late | notAnyHash
+	advisory   = Chosen | Pinned | allInexact | notAnyHash
 )
 
 // AddsShards reports whether p has a fact without which a subscriber could miss records.
@@ -49,7 +53,7 @@ func (p Placement) Unbounded() bool { return p&^(advisory|byMurmur2|byCRC32|byFN
 func (p Placement) Mixed() bool { return p&notAnyHash == notAnyHash }
 
 // Spread reports whether publishers are known to have disagreed about the shards of keys within an epoch.
-func (p Placement) Spread() bool { return p.Mixed() || p&late != 0 }
+func (p Placement) Spread() bool { return p&allInexact == allInexact }
 
 // Placement returns all facts of the layout.
 func (l Layout) Placement() (p Placement) {
@@ -108,3 +112,13 @@ func (l Layout) WithPlacementsOf(other Layout) Layout {
 
 // KeysSpanShards reports whether a key can have records in several shards.
 func (l Layout) KeysSpanShards() bool { return l.Shards > 1 && (!l.Routed || len(l.History) > 0) }
+
+// MixedAdvice tells users what follows from a Mixed placement, and how to avoid it.
+const MixedAdvice = "Kafka consumers and ordered groups can see a key in several shards and out of order; " +
+	"to prevent that, use a stream whose routing (murmur2 or crc32) matches all Kafka producers"
+
+// NeedsRanks reports whether only a merge by Rank puts a key's stored records in order. Otherwise barriers suffice, or
+// the broker is too old to tell.
+func (l Layout) NeedsRanks() bool {
+	return !l.Routed && l.Shards > 1 && (l.Epoch != 0 || len(l.History) > 0)
+}

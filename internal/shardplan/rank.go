@@ -30,7 +30,11 @@ func (l Layout) Rank(shard uint32, offset uint64, r *wire.Attributes) wire.Rank 
 			}
 		}
 	}
-	return epoch | wire.Rank(min(max(r.TimeMicros, unmovedTime+1), maxTime))
+	return epoch | timeRank(r)
+}
+
+func timeRank(r *wire.Attributes) wire.Rank {
+	return wire.Rank(min(max(r.TimeMicros, unmovedTime+1), maxTime))
 }
 
 // NewMerge returns a merge of the layout's shards, whose Admit takes the results of Rank.

@@ -2,9 +2,14 @@ package shardplan
 
 import (
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 )
+
+// A reader of exact keys waits through an election for a confirmation, because it would otherwise open every shard.
+// Any other reader only saves a merge.
+const confirmWait, briefConfirmWait = 10 * time.Second, time.Second
 
 // Reader plans one subscription to a whole stream, so that each key's records are delivered in order. The caller opens
 // the shards that Open returns, delivers their records below Limit, and reports its progress with Advance.
@@ -21,6 +26,7 @@ type Reader struct {
 type cursor struct {
 	at        wire.Start
 	ranges    []Range // the parts of the chains in this shard
+	strayFrom uint64  // the first offset outside the chains that can match, or Open if none can
 	gapFrom   uint64  // missing offsets below it are not a gap
 	exhausted uint64  // the shard has no more records below this offset
 	sealed    uint32
@@ -69,32 +75,36 @@ func (r *Reader) Shards() uint32 { return uint32(len(r.shards)) }
 // Update adopts what is new in a layout of the same stream, and reports whether anything was.
 func (r *Reader) Update(l Layout) bool {
 	old := r.layout
-	routed := old.Routed && l.Routed
-	if l.Shards < old.Shards || l.Shards == old.Shards && l.Epoch <= old.Epoch {
-		if routed == old.Routed {
-			return false
-		}
-		old.RoutedTails = l.RoutedTails
-		l = old
+	merged := old.WithPlacementsOf(l)
+	switch {
+	case l.Shards > old.Shards || l.Shards == old.Shards && l.Epoch > old.Epoch:
+		merged.Shards, merged.Routing, merged.History, merged.Epoch = l.Shards, l.Routing, l.History, l.Epoch
+	case merged.Placement() == old.Placement():
+		return false
 	}
-	l.Routed = routed
-	r.adopt(l)
+	r.adopt(merged)
 	return true
 }
 
-// Confirm widens the plan to all shards if it leaves out records outside the chains and routed returns false. A reader of
-// stored records calls it first, because its layout can predate an acknowledged publish that cleared Routed.
-func (r *Reader) Confirm(routed func() bool) {
-	l := r.layout
-	if !r.narrow() || l.Shards == 1 || routed() {
+// Confirm adds the facts that current returns to the plan. A reader of stored records calls it first, because its layout
+// can predate an acknowledged publish. The function returns Unknown if it fails or takes longer than wait.
+func (r *Reader) Confirm(current func(wait time.Duration) Placement) {
+	l, wait := r.layout, confirmWait
+	if l.Shards == 1 || l.Placement().Unbounded() || r.keys == nil && !l.Routed {
 		return
 	}
-	if l.Routed = false; !r.request.Resumed { // the request's start applies to every shard
-		*r = *NewReader(l, r.request)
-		return
+	if r.keys == nil {
+		wait = briefConfirmWait
 	}
-	l.RoutedTails = new(slices.Repeat([]uint64{Open}, int(l.Shards))) // a missing confirmation does not make removed records a gap
-	r.Update(l)
+	switch missing := current(wait) &^ l.Placement(); {
+	case missing == 0:
+	case !r.request.Resumed: // the request's start applies to every shard
+		*r = *NewReader(l.WithPlacement(missing, nil), r.request)
+	case missing == Unknown: // a missing confirmation does not make removed records a gap
+		r.adopt(l.WithPlacement(missing, new(slices.Repeat([]uint64{Open}, int(l.Shards)))))
+	default:
+		r.adopt(l.WithPlacement(missing, nil))
+	}
 }
 
 func (r *Reader) adopt(l Layout) {
@@ -104,9 +114,17 @@ func (r *Reader) adopt(l Layout) {
 		r.shards = append(r.shards, cursor{at: earliest})
 	}
 	for i := range r.shards {
-		r.shards[i].ranges = nil
+		c := &r.shards[i]
+		if c.ranges, c.strayFrom = nil, Open; r.keys == nil {
+			c.strayFrom = 0
+		}
 	}
 	for _, key := range r.keys {
+		for part := range l.strayRanges(key) {
+			if part.Shard < r.Shards() { // an added shard can have failed to open
+				r.shards[part.Shard].strayFrom = min(r.shards[part.Shard].strayFrom, part.Start)
+			}
+		}
 		chain := slices.DeleteFunc(l.Chain(key), func(part Range) bool { return part.End <= part.Start })
 		r.chains = append(r.chains, chain)
 		for _, part := range chain {
@@ -157,9 +175,7 @@ func (r *Reader) Open() (openings []Opening) {
 		if next := c.nextInChain(); r.narrow() && next > offsetOf(c.at) && (c.at == earliest || c.at.Kind == wire.StartOffset) {
 			c.at, c.initial = wire.StartAt(next), false
 		}
-		if r.keys != nil { // no matching record is outside the chains and below the routed tail
-			c.gapFrom = max(c.gapFrom, min(c.nextInChain(), r.layout.routedTail(shard)))
-		}
+		c.gapFrom = max(c.gapFrom, min(c.nextInChain(), c.strayFrom))
 		openings = append(openings, Opening{shard, c.at, c.initial, max(c.gapFrom, offsetOf(c.at))})
 		c.open = true
 	}
@@ -198,7 +214,10 @@ func (r *Reader) Exhaust(shard uint32) {
 }
 
 // Done reports whether a shard has no more matching records in the current layout, so that it can be closed.
-func (r *Reader) Done(shard uint32) bool { return r.narrow() && r.shards[shard].nextInChain() == Open }
+func (r *Reader) Done(shard uint32) bool {
+	c := &r.shards[shard]
+	return c.strayFrom == Open && c.nextInChain() == Open && !r.layout.Placement().Unbounded()
+}
 
 // Closed records that a shard is no longer open. Open returns it again unless it is Done.
 func (r *Reader) Closed(shard uint32) { r.shards[shard].open = false }
@@ -233,7 +252,9 @@ func (r *Reader) Limit(shard uint32) uint64 {
 	return limit
 }
 
-func (r *Reader) unfinished(part Range) bool { return !r.shards[part.Shard].reached(part.End) }
+func (r *Reader) unfinished(part Range) bool {
+	return !r.shards[part.Shard].reached(part.End) && !r.Done(part.Shard)
+}
 
 func (r *Reader) chainLimit(shard uint32) uint64 {
 	limit := r.shards[shard].chainEnd()

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
@@ -130,7 +131,7 @@ func (m *modelSubscriber) start(oneKey bool) (from int, err error) {
 	case kind == 1:
 		plan(earliest)
 		from = m.random.IntN(len(m.log) + 1)
-		return from, m.plan.LocateTime(func(shard uint32) (wire.Start, bool, error) {
+		return from, m.plan.LocateTime(time.Time{}, func(shard uint32, _ time.Time) (wire.Start, bool, error) {
 			since := m.offsets(shard, func(r modelRecord) bool { return r.index >= from })
 			return wire.StartAt(append(since, m.end(shard))[0]), len(since) > 0, nil
 		})
@@ -144,10 +145,10 @@ func (m *modelSubscriber) start(oneKey bool) (from int, err error) {
 		}
 		return from, m.plan.LocateLast(func(shard, n uint32) (matches []Match, end uint64, _ error) {
 			for _, offset := range m.last(shard, n) {
-				matches = append(matches, Match{Offset: offset})
+				matches = append(matches, m.plan.Match(shard, offset, &wire.Attributes{Key: []byte("k0")}))
 			}
 			return matches, m.end(shard), nil
-		})
+		}, nil)
 	}
 	plan(earliest)
 	return 0, nil
@@ -253,7 +254,7 @@ func TestExhaustedShardReleasesItsBarrier(t *testing.T) {
 
 func TestSlowClockDoesNotHideLaterRecords(t *testing.T) {
 	r := NewReader(oneToFour(), Request{Keys: filterOf(t, []string{"cy"}, nil), Start: earliest})
-	err := r.LocateTime(func(uint32) (wire.Start, bool, error) { return wire.StartAt(7), true, nil })
+	err := r.LocateTime(time.Time{}, func(uint32, time.Time) (wire.Start, bool, error) { return wire.StartAt(7), true, nil })
 	want := []Opening{{0, wire.StartAt(7), false, Open}, {2, earliest, false, Open}}
 	if got := r.Open(); err != nil || !slices.Equal(got, want) {
 		t.Errorf("opened %v, %v; want %v", got, err, want)

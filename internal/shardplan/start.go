@@ -2,6 +2,7 @@ package shardplan
 
 import (
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -39,7 +40,7 @@ func NewReader(l Layout, request Request) *Reader {
 			c.at, c.initial = request.Start, true
 		}
 		switch end := c.chainEnd(); {
-		case r.narrow() && c.at.Kind != wire.StartOffset && (end == 0 || end != Open && c.at.Kind == wire.StartLatest):
+		case c.at.Kind != wire.StartOffset && (r.Done(uint32(i)) || r.narrow() && end != Open && c.at.Kind == wire.StartLatest):
 			c.at, c.initial = startAt(end), false
 		case request.Resumed && r.keys != nil && l.Epoch != 0 && c.parked() && (l.Routed || c.at == earliest):
 			c.initial = false // unless the stream is Routed, removed records may have matched and are a gap
@@ -75,21 +76,25 @@ func (r *Reader) locate(shard uint32, at wire.Start) {
 	}
 }
 
-// LocateTime moves a request for the earliest records to a time. Call it before Open. The find function returns the
-// position of a shard's first record since that time, or else the shard's end and false. All epochs after the first one
-// that contains such a record are read in full, so that clocks that disagree cannot leave out a key's later records.
-func (r *Reader) LocateTime(find func(shard uint32) (wire.Start, bool, error)) error {
+// FindTime returns the position of a shard's first record since a time, or else the shard's end and false.
+type FindTime func(shard uint32, since time.Time) (wire.Start, bool, error)
+
+// LocateTime moves a request for the earliest records to a time. Call it before Open. All epochs after the first one that
+// contains such a record are read in full, so that clocks that disagree cannot leave out a key's later records.
+func (r *Reader) LocateTime(since time.Time, find FindTime) error {
 	rounds, starts := r.Rounds(), map[uint32]wire.Start{}
 	first := len(rounds) - 1
 	for shard := range r.layout.Shards {
 		if r.Done(shard) {
 			continue
 		}
-		at, found, err := find(shard)
+		at, found, err := find(shard, since)
 		if err != nil {
 			return err
 		}
-		starts[shard] = at
+		if starts[shard], err = r.exposeRemoved(shard, at, find); err != nil {
+			return err
+		}
 		for found && first > 0 && at.Offset < rounds[first-1][shard] {
 			first--
 		}

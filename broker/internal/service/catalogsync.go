@@ -8,13 +8,14 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 
 // catalogSyncTimeout limits a request's wait for the metadata leader's catalog.
 const catalogSyncTimeout = 3 * time.Second
 
-// ConfirmRouted outlasts an election. Its attempts are short, because a request to a dead leader receives no response.
+// ConfirmPlacement outlasts an election. Its attempts are short, because a request to a dead leader receives no response.
 const confirmTimeout, confirmAttempt, confirmRetry = 4 * time.Second, time.Second, 100 * time.Millisecond
 
 // clusterDirectory is a Directory that can catch up with the metadata leader, first in its catalog and then for a stream.
@@ -53,23 +54,25 @@ func (s *Service) SyncStream(ctx context.Context, t wire.Target) bool {
 	return s.catalogIsCurrent(ctx) && directory.SyncStream(ctx, catalog.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}) == nil
 }
 
-// ConfirmRouted reports whether a stream was Routed when the call began. It returns false if the metadata leader does not
-// confirm that in time. via lists the relays that the request has passed through.
-func (s *Service) ConfirmRouted(ctx context.Context, name stream.Name, via []string) bool {
+// ConfirmPlacement returns a stream's placement as of the call. It returns Unknown if the metadata leader does not
+// respond in time. via lists the relays that the request has passed through.
+func (s *Service) ConfirmPlacement(ctx context.Context, name stream.Name, via []string) shardplan.Placement {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	if s.UpstreamRouted != nil {
-		return s.UpstreamRouted(ctx, name, via)
+	if s.UpstreamPlacement != nil {
+		return shardplan.Placement(s.UpstreamPlacement(ctx, name, via))
 	}
 	for {
 		attempt, stop := context.WithTimeout(ctx, confirmAttempt)
 		current := s.SyncStream(attempt, logTarget(name))
 		if stop(); current {
-			st, err := s.Lookup(logTarget(name))
-			return err == nil && st.Routed
+			if st, err := s.Lookup(logTarget(name)); err == nil {
+				return st.Layout().Placement()
+			}
+			return shardplan.Unknown
 		}
 		if sleep.For(ctx, confirmRetry) != nil {
-			return false
+			return shardplan.Unknown
 		}
 	}
 }

@@ -36,20 +36,20 @@ type Config struct {
 		InspectShard(*wire.ShardInspect) (wire.ShardView, error)
 		InspectSubscriptions() []stream.SubscriptionInfo
 	}
-	Describe        func(name stream.Name, via []string) (Description, error)
-	Watch           func(name stream.Name, changed func(*stream.Stream)) (stop func())
-	UpstreamRouted  func(context.Context, stream.Name, []string) bool
-	Refresh         func(stream.Name)
-	Forward         func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
-	TenantLimit     func(tenant string) TenantLimit
-	MetadataEnabled func() bool
-	ReadTokenSecret func() []byte
-	Capabilities    *capability.Gate
-	GroupPolicy     grouppolicy.Policy
-	Egress          *egress.Engine
-	Memory          *memory.Budget
-	Metrics         *metrics.Metrics
-	Log             *slog.Logger
+	Describe          func(name stream.Name, via []string) (Description, error)
+	Watch             func(name stream.Name, changed func(*stream.Stream)) (stop func())
+	UpstreamPlacement func(context.Context, stream.Name, []string) uint32
+	Refresh           func(stream.Name)
+	Forward           func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
+	TenantLimit       func(tenant string) TenantLimit
+	MetadataEnabled   func() bool
+	ReadTokenSecret   func() []byte
+	Capabilities      *capability.Gate
+	GroupPolicy       grouppolicy.Policy
+	Egress            *egress.Engine
+	Memory            *memory.Budget
+	Metrics           *metrics.Metrics
+	Log               *slog.Logger
 
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 	KafkaStore       *kafkagroups.Store

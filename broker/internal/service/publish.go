@@ -132,13 +132,10 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 func (s *Session) selectShard(r *route, p *Publish) (stream.Place, *stream.Error) {
 	places := r.stream.Places()
 	switch {
-	case p.Shard != nil:
-		if p.StoredShard = *p.Shard; p.StoredShard >= uint32(len(places)) {
-			return nil, s.missingShardError(r.stream, p.StoredShard)
-		}
-		if r.stream.Routed && hasKeys(p.Records.Meta) {
-			return places[p.StoredShard], s.svc.admitForeignKeys(s.conn.ctx, r.stream)
-		}
+	case p.Shard != nil && *p.Shard >= uint32(len(places)):
+		return nil, s.missingShardError(r.stream, *p.Shard)
+	case p.Shard != nil && (s.svc.RelayID != "" || s.svc.epochOf(r.stream) == 0): // a relay's upstream holds the batch
+		p.StoredShard = *p.Shard
 	case s.svc.epochOf(r.stream) == 0:
 		p.StoredShard = wire.ShardOf(p.Key, p.Keyed, cmp.Or(p.PinnedShards, uint32(len(places))), r.stream.Routing)
 	default:

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // epochWait is how long a publish waits for the next epoch. It exceeds the times after which an addition is postponed
@@ -33,6 +34,8 @@ type publishGate struct {
 	oldestIDs map[uint32]uint64
 	// idOutages has the shards that do not respond to lookups of message IDs, and when a publish last needed each.
 	idOutages map[uint32]time.Time
+	// unrecorded has the advisory facts that a goroutine is trying to store in the catalog.
+	unrecorded shardplan.Placement
 }
 
 type gateKey struct {
@@ -158,11 +161,7 @@ func (g *publishGate) tryRelease(r *routedPublish) bool {
 	}
 	g.held[0], g.held = nil, g.held[1:]
 	g.mu.Unlock()
-	if r.routeErr != nil {
-		r.handleResult(stream.Result{Err: r.routeErr})
-	} else {
-		r.send()
-	}
+	r.send()
 	return true
 }
 

@@ -36,7 +36,7 @@ func (d *growingDirectory) Stream(stream.Name) (*stream.Stream, error) { return 
 func (d *growingDirectory) Generation() uint64                         { return 0 }
 func (d *growingDirectory) Brokers() []wire.Broker                     { return nil }
 
-func (d *growingDirectory) ClearRouted(context.Context, *stream.Stream) error {
+func (d *growingDirectory) RecordPlacement(context.Context, *stream.Stream, shardplan.Placement) error {
 	return errors.New("a routed publish cleared Routed")
 }
 
@@ -177,12 +177,12 @@ func TestPlanOfAPublish(t *testing.T) {
 		want   publishPlan
 	}{
 		{Pin{}, "cy", publishPlan{shard: 2}},
-		{Pin{}, "ann", publishPlan{shard: 2, foreign: true}},
+		{Pin{}, "ann", publishPlan{shard: 2, placement: shardplan.Chosen}},
 		{Pin{Shards: 1, Mode: PinFollows}, "cy", publishPlan{shard: 2, pin: 4}},
 		{Pin{Shards: 1, Mode: PinExact}, "cy", publishPlan{pin: 1, outdated: true}},
 		{Pin{Shards: 4, Mode: PinExact}, "cy", publishPlan{shard: 2, pin: 4}},
-		{Pin{Shards: 1}, "cy", publishPlan{pin: 1, foreign: true}},
-		{Pin{Shards: 4}, "cy", publishPlan{shard: 2, pin: 4, foreign: true}},
+		{Pin{Shards: 1}, "cy", publishPlan{pin: 1, placement: shardplan.Pinned}},
+		{Pin{Shards: 4}, "cy", publishPlan{shard: 2, pin: 4, placement: shardplan.Pinned}},
 	} {
 		p := &Publish{Pin: c.pin}
 		p.Keyed, p.Key, p.Records.Meta = true, []byte("cy"), wire.Metadata(nil).Append(1, wire.Attributes{Keyed: true, Key: []byte(c.stored)})

@@ -25,13 +25,19 @@ type publishPlan struct {
 	pin   uint32 // the count that selected the shard; 0 if the batch is not pinned
 	// outdated is set if the batch must not be stored. The shard can still recognize it as a retry.
 	outdated bool
-	// foreign is set if the stream must cease to be Routed before the batch is stored.
-	foreign bool
+	// placement has Chosen or Pinned if the batch can store a key outside its chain.
+	placement shardplan.Placement
 }
 
-// planPublish routes a batch that names no shard.
+// planPublish routes a batch.
 func planPublish(l shardplan.Layout, p *Publish) publishPlan {
 	plan := publishPlan{pin: p.Pin.Shards}
+	if p.Shard != nil {
+		if plan.shard = *p.Shard; hasKeys(p.Records.Meta) && (!l.Routing.IsKafka() || hasForeignKey(l.Routing, latestCount(l), plan.shard, p.Records.Meta)) {
+			plan.placement = shardplan.Chosen
+		}
+		return plan
+	}
 	incomplete := l.Shards < l.History.Latest() // added shards have failed to open, so the previous count still applies
 	if plan.pin != 0 && !incomplete && l.SealedSince(plan.pin) {
 		if plan.outdated = p.Pin.Mode == PinExact; p.Pin.Mode == PinFollows {
@@ -40,15 +46,21 @@ func planPublish(l shardplan.Layout, p *Publish) publishPlan {
 	}
 	count := cmp.Or(plan.pin, l.Shards)
 	plan.shard = wire.ShardOf(p.Key, p.Keyed, count, l.Routing)
-	switch fixed := plan.pin != 0 && p.Pin.Mode == PinFixed; {
-	case !l.Routed || plan.outdated:
-	case incomplete, count < l.Shards, fixed && len(l.History) > 0: // a fixed batch can overtake its publisher's batches of the previous count
-		plan.foreign = p.Keyed || hasKeys(p.Records.Meta)
-	case fixed || plan.pin == 0:
-		plan.foreign = hasForeignKey(l, plan.shard, p.Records.Meta)
+	if plan.outdated {
+		return plan
+	}
+	fixed := plan.pin != 0 && p.Pin.Mode == PinFixed // such a batch can overtake its publisher's batches of the previous count
+	if (incomplete || count < l.Shards || fixed && len(l.History) > 0) && (p.Keyed || hasKeys(p.Records.Meta)) {
+		plan.placement = shardplan.Pinned
+	}
+	if (fixed || plan.pin == 0) && hasForeignKey(l.Routing, count, plan.shard, p.Records.Meta) {
+		plan.placement |= shardplan.Chosen
 	}
 	return plan
 }
+
+// latestCount includes added shards that have failed to open.
+func latestCount(l shardplan.Layout) uint32 { return max(l.Shards, l.History.Latest()) }
 
 func hasKeys(m wire.Metadata) bool {
 	for range m.Keys() {
@@ -58,12 +70,12 @@ func hasKeys(m wire.Metadata) bool {
 }
 
 // hasForeignKey reports whether the routing assigns any key in m to another shard.
-func hasForeignKey(l shardplan.Layout, shard uint32, m wire.Metadata) bool {
-	if l.Shards == 1 {
+func hasForeignKey(routing wire.Routing, count, shard uint32, m wire.Metadata) bool {
+	if count == 1 {
 		return false
 	}
 	for key := range m.Keys() {
-		if wire.ShardOf(key, true, l.Shards, l.Routing) != shard {
+		if wire.ShardOf(key, true, count, routing) != shard {
 			return true
 		}
 	}

@@ -50,6 +50,7 @@ type retryQueue struct {
 
 type retriedBatch struct {
 	p        *Publish
+	place    stream.Place
 	done     func(stream.Result)
 	deadline time.Time
 
@@ -82,7 +83,10 @@ func (r *Retrier) Close() {
 // after the deadline. A batch that was stored too long ago for the shard to know its offset gets stream.SequenceExpired.
 // Only one goroutine may call Publish.
 func (r *Retrier) Publish(p *Publish, name stream.Name, place stream.Place, deadline time.Time) {
-	b, key := &retriedBatch{p: p, done: p.Done, deadline: deadline}, retryKey{place, p.HasProducer, p.Producer}
+	b, key := &retriedBatch{p: p, place: place, done: p.Done, deadline: deadline}, retryKey{place, p.HasProducer, p.Producer}
+	if routed, ok := place.(*routedPublish); ok {
+		key.place, routed.retried = routed.Place, true
+	}
 	r.mu.Lock()
 	q := r.queues[key]
 	if q == nil {
@@ -143,6 +147,9 @@ func (r *Retrier) advanceAndUnlock(q *retryQueue) {
 	for _, b := range finished {
 		if b.charged {
 			r.svc.retriedBytes.Add(-b.p.cost)
+		}
+		if routed, ok := b.place.(*routedPublish); ok {
+			routed.recycle()
 		}
 		b.done(b.result)
 	}
@@ -245,7 +252,7 @@ func (r *Retrier) resend(q *retryQueue) {
 		if b := q.batches[i]; !b.isStored() {
 			q.beginAttempt(b)
 			r.mu.Unlock()
-			q.key.place.Publish(&b.p.Publish)
+			b.place.Publish(&b.p.Publish)
 			r.mu.Lock()
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// routedPublish is the shard handle that Admit returns for one batch whose shard depends on the stream's epoch. Values
+// routedPublish is the shard handle that Admit returns for one batch that an addition of shards must hold. Values
 // are reused through routedPool.
 type routedPublish struct {
 	stream.Place // the destination of the next attempt
@@ -25,6 +25,7 @@ type routedPublish struct {
 	deadline time.Time     // zero unless the gate has held the publish
 	routeErr *stream.Error // why routing the held publish failed
 	rejected bool          // whether a shard has sealed the epoch of stream
+	retried  bool          // whether a Retrier can publish the batch again after its result
 }
 
 var routedPool sync.Pool
@@ -48,13 +49,10 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 		return stream.StandbyError()
 	case r.plan.outdated && (!r.p.HasProducer || st.Epoch == 1): // a restored stream has a history, but no seals or producers
 		return shardsSealedError()
-	case r.plan.foreign:
-		e = r.gate.svc.admitForeignKeys(ctx, st)
+	case !r.plan.outdated:
+		e = r.gate.admitKeys(ctx, st, keyedWrite{r.plan.shard, r.p.Records.Meta, r.plan.placement})
 	}
-	if e == nil && !r.plan.outdated {
-		e = r.gate.svc.checkTombstones(ctx, st, r.plan.shard, r.p.Records)
-	}
-	if e == nil && len(st.History) > 0 && !r.p.HasProducer && r.p.Records.Meta.HasIDs() {
+	if e == nil && r.p.Shard == nil && len(st.History) > 0 && !r.p.HasProducer && r.p.Records.Meta.HasIDs() {
 		r.earlier, e = r.gate.findEarlierDuplicates(ctx, st, r.plan.shard, r.p.Records)
 	}
 	return e
@@ -68,6 +66,10 @@ func (r *routedPublish) Publish(*stream.Publish) {
 }
 
 func (r *routedPublish) send() {
+	if r.routeErr != nil {
+		r.handleResult(stream.Result{Err: r.routeErr})
+		return
+	}
 	a := &r.attempt
 	*a = r.p.Publish
 	a.Done, a.Epoch, a.PinnedShards, a.ExactPin = r.done, r.stream.Epoch, r.plan.pin, r.p.Pin.Mode != PinFixed
@@ -115,7 +117,13 @@ func (r *routedPublish) reportDuplicates(result *stream.Result) {
 
 func (r *routedPublish) finish(result stream.Result) {
 	p := r.p
+	if r.deadline = (time.Time{}); !r.retried {
+		r.recycle()
+	}
+	p.Done(result)
+}
+
+func (r *routedPublish) recycle() {
 	*r = routedPublish{done: r.done}
 	routedPool.Put(r)
-	p.Done(result)
 }

@@ -13,7 +13,10 @@ func logLayoutChange(log *slog.Logger, before, after *catalog.Entry) {
 	}
 	log = log.With(slog.String("stream", after.Spec.Name.String()))
 	if before.Epochs.Routed && !after.Epochs.Routed {
-		log.Info("stream is no longer routed; subscriptions by key read every shard", slog.String("cause", after.UnroutedCause()))
+		log.Info("stream is no longer routed", slog.String("cause", after.UnroutedCause()))
+	}
+	if now := after.Layout().Placement(); now.Unbounded() && !before.Layout().Placement().Unbounded() {
+		log.Info("a key can be in any shard, so subscriptions by key read every shard")
 	}
 	switch shards, pending := after.Spec.Shards, after.Epochs.PendingShards(); {
 	case shards > before.Spec.Shards:

@@ -71,13 +71,14 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	}
 	if s.serving == nil || s.serving.Standby != role.Standby || s.serving.DemotedShards != demoted ||
 		s.serving.CompressesStorage != compresses || s.serving.TombstoneLifetime != tombstones || s.serving.KeepsEveryKey != keepsKeys ||
-		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Routed != s.Entry.Epochs.Routed {
+		!slices.Equal(s.serving.Places(), handles) || s.serving.Epoch != epoch || s.serving.Layout().Placement() != s.Entry.Layout().Placement() {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
 		s.serving.FirstOffsets, s.serving.History, s.serving.CompressesStorage = s.Entry.FirstOffsets, s.Entry.ShardHistory, compresses
 		s.serving.TombstoneLifetime, s.serving.Standby, s.serving.DemotedShards = tombstones, role.Standby, demoted
 		s.serving.KeepsEveryKey = keepsKeys
 		s.serving.Epoch, s.serving.Routed, s.serving.RoutedTails = epoch, s.Entry.Epochs.Routed, s.Entry.Epochs.RoutedTails
+		s.serving.Placements = s.Entry.Epochs.Placements
 		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
 		} else if role.Origin != "" { // subscribers and consumers continue as in the same stream

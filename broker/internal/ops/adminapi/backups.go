@@ -90,6 +90,9 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	if a.Capabilities.Enabled(capability.ShardHistory) { // otherwise the response shows that the history was dropped
 		cmd.Origin.ShardHistory = req.ShardHistory
 	}
+	if a.Capabilities.Enabled(capability.KeyPlacements) {
+		cmd.Origin.Placement = req.Placement
+	}
 	if !a.Capabilities.Enabled(capability.SealedEpochs) {
 		cmd.Origin.ShardHistory = cmd.Origin.ShardHistory.Unsealed()
 	}

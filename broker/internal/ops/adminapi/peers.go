@@ -46,6 +46,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	handleShardCall[sealRequest](s, streams, methodSeal)
 	handleShardCall[idsRequest](s, streams, methodIDs)
 	handleShardCall[markRequest](s, streams, methodMark)
+	handleShardCall[sampleRequest](s, streams, methodSample)
 	handleShardCall[liveKeyRequest](s, streams, methodLiveKey)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key

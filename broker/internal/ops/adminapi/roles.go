@@ -25,7 +25,7 @@ var _ admin.Standbys = Backups{}
 func (a Backups) CreateStandby(ctx context.Context, req admin.StandbyRequest) (admin.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	spec, source, err := sourceOf(&admin.StandbyUpdate{
+	spec, source, err := a.sourceOf(&admin.StandbyUpdate{
 		Spec: &req.Spec, ShardHistory: req.ShardHistory, FirstOffsets: req.FirstOffsets, Layout: req.Layout, SourceVersion: req.SourceVersion,
 	})
 	if err != nil {
@@ -53,12 +53,15 @@ func (a Backups) CreateStandby(ctx context.Context, req admin.StandbyRequest) (a
 	return a.standbyView(ctx, s), nil
 }
 
-func sourceOf(req *admin.StandbyUpdate) (*catalog.StreamSpec, catalog.SourceState, error) {
+func (a Backups) sourceOf(req *admin.StandbyUpdate) (*catalog.StreamSpec, catalog.SourceState, error) {
 	spec, err := req.Spec.CatalogSpec()
 	spec.ShardBytes = max(req.Layout.ShardMaxBytes, 0)
+	if !a.Capabilities.Enabled(capability.KeyPlacements) { // subscribers of the standby then read every shard
+		req.Layout.Placements = nil
+	}
 	return &spec, catalog.SourceState{
 		Version: req.SourceVersion, FirstOffsets: req.FirstOffsets, ShardHistory: req.ShardHistory,
-		EndedEpochs: req.Layout.EndedEpochs, Routed: req.Layout.Routed, RoutedTails: req.Layout.RoutedTails,
+		EndedEpochs: req.Layout.EndedEpochs, Routed: req.Layout.Routed, RoutedTails: req.Layout.RoutedTails, Placements: req.Layout.Placements,
 	}, err
 }
 
@@ -87,7 +90,7 @@ func (a Backups) UpdateStandby(ctx context.Context, name admin.Name, req admin.S
 	case req.Spec.Shards > catalog.MaxShards:
 		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "shards %d: must be at most %d", req.Spec.Shards, catalog.MaxShards)
 	default:
-		if step.Spec, step.Source, err = sourceOf(&req); err != nil {
+		if step.Spec, step.Source, err = a.sourceOf(&req); err != nil {
 			return admin.Stream{}, err
 		}
 	}

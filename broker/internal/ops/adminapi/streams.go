@@ -174,6 +174,7 @@ func streamView(s *registry.Stream) admin.Stream {
 	out.ShardHistory, out.ShardMaxBytes = e.ShardHistory, e.Spec.ShardBytes
 	out.PendingShards, out.Routed, out.UnroutedCause = e.Epochs.PendingShards(), e.Epochs.Routed, e.UnroutedCause()
 	out.Mirror, out.Version, out.EndedEpochs = admin.Mirror(e.Mirror), e.Version, e.Epochs.Ended
+	describePlacement(&out, e)
 	if tails := e.Epochs.RoutedTails; tails != nil {
 		out.RoutedTails = *tails
 	}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -45,7 +46,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	if filtered {
 		history, historyKnown = f.request.shardHistory(st)
 	}
-	f.readsPages = len(history) > 0 && !f.plan.reader.Layout().Routed // orderHistory may select a merge
+	f.readsPages.Store(filtered && f.readsStored() && f.rankedLayout(history).NeedsRanks()) // orderStored may select a merge
 	subs, errs := make([]*subscription, shards), make([]error, len(openings))
 	for i, o := range openings {
 		f.tasks.Go(func() {
@@ -68,7 +69,10 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 			err = errs[i]
 		}
 	}
-	if err = cmp.Or(err, outdated); err != nil {
+	if err = cmp.Or(err, outdated); err == nil && f.plan != nil {
+		err = f.orderStored(st, f.rankedLayout(history), subs)
+	}
+	if err != nil {
 		for _, sub := range subs {
 			if sub != nil {
 				sub.Cancel()
@@ -76,10 +80,8 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 		}
 		return nil, err
 	}
-	if filtered {
-		f.orderHistory(st, history, subs)
-	} else if f.plan != nil {
-		f.orderReplay(st, subs)
+	if f.plan != nil {
+		f.expectHoles(subs)
 	}
 	return subs, nil
 }
@@ -132,7 +134,7 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 	if f.shard != allShards || f.keys != nil { // the response has a fixed set of shards
 		for i := range uint32(shards) {
 			if f.since != nil {
-				if f.from[i], _, err = f.startAtSince(i); err != nil {
+				if f.from[i], _, err = f.findTime(i, *f.since); err != nil {
 					return nil, err
 				}
 			}
@@ -144,14 +146,14 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 		request.Start = earliest
 	}
 	r := shardplan.NewReader(layoutOf(st), request)
-	if f.mergesKeys() && (!countKnown || f.svc.RelayID != "") {
-		r.Confirm(func() bool { return f.svc.ConfirmRouted(f.out.ctx, f.request.name, nil) })
+	if synced := f.mergesKeys() && countKnown && f.svc.RelayID == ""; f.readsStored() && !synced {
+		r.Confirm(f.confirmPlacement)
 	}
 	if f.since != nil {
-		err = r.LocateTime(f.startAtSince)
+		err = r.LocateTime(*f.since, f.findTime)
 	} else {
-		f.readsPages = true
-		err = r.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return f.findLast(r.Layout(), shard, n) })
+		f.readsPages.Store(true)
+		err = r.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return f.findLast(r, shard, n) }, f.findTime)
 	}
 	for i := range f.from {
 		f.from[i] = r.Position(uint32(i))
@@ -166,19 +168,26 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 	return openings, err
 }
 
-func (f *follower) startAtSince(i uint32) (wire.Start, bool, error) {
+func (f *follower) confirmPlacement(wait time.Duration) shardplan.Placement {
+	ctx, cancel := context.WithTimeout(f.out.ctx, wait)
+	defer cancel()
+	return f.svc.ConfirmPlacement(ctx, f.request.name, nil)
+}
+
+func (f *follower) findTime(i uint32, since time.Time) (wire.Start, bool, error) {
 	shard := f.shardAt(int(i))
-	at, found, err := f.request.startAtTime(f.out.ctx, shard, *f.since)
+	at, found, err := f.request.startAtTime(f.out.ctx, shard, since)
 	return at, found, nameShard(err, shard)
 }
 
 // findLast implements shardplan.FindLast.
-func (f *follower) findLast(l shardplan.Layout, shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
+func (f *follower) findLast(plan *shardplan.Reader, shard, n uint32) (matches []shardplan.Match, end uint64, err error) {
 	sub, err := f.subscribe(int(shard), wire.StartAtLast(n), false, startWait)
 	if err != nil {
 		return nil, 0, err
 	}
 	sub.Cancel()
+	l := plan.Layout()
 	if last := len(l.History) - 1; !l.Routed && last >= 0 && l.History[last].Sealed && sub.LagsBehind(l.History[last].Tail(shard)) {
 		return nil, 0, errOutdatedLayout // the mirror's end is not the shard's
 	}
@@ -188,7 +197,7 @@ func (f *follower) findLast(l shardplan.Layout, shard, n uint32) (matches []shar
 		err := f.request.source.Read(f.out.ctx, shard, wire.StartAt(from), maxLimit, func(p *service.Page) {
 			for i := range p.Records {
 				r := &p.Records[i]
-				matches = append(matches, shardplan.Match{Offset: r.Offset, TimeMicros: r.TimeMicros, HasProducerTime: r.HasProducerTime})
+				matches = append(matches, plan.Match(shard, r.Offset, &r.Attributes))
 			}
 			next = p.Next
 		})
@@ -213,48 +222,4 @@ func (f *follower) expectedStart(o shardplan.Opening, start uint64) wire.Start {
 		return wire.StartAt(start)
 	}
 	return wire.StartAt(min(max(o.GapFrom, first.Offset), start))
-}
-
-// orderHistory selects how a filtered response orders its stored records, in addition to the plan's limits. Those suffice
-// for a Routed stream. They also replace a merge that would miss older records on a lagging mirror.
-func (f *follower) orderHistory(st *stream.Stream, history wire.ShardHistory, subs []*subscription) {
-	if len(history) > 0 {
-		last := history[len(history)-1]
-		for i, sub := range subs {
-			if f.plan.reader.Layout().Routed || last.Sealed && sub != nil && sub.LagsBehind(last.Tail(uint32(i))) {
-				return
-			}
-		}
-		f.merge = wire.NewMerge(history, st.Routing, uint32(len(subs)))
-	}
-	f.turns = make([]*historyTurn, len(subs))
-}
-
-// replayNeeds reports whether a shard starts before a sealed addition whose late publishers only a merge can order.
-func (f *follower) replayNeeds(o shardplan.Opening) bool {
-	if f.plan == nil || o.Start != earliest && o.Start.Kind != wire.StartOffset {
-		return false
-	}
-	l := f.plan.reader.Layout()
-	return !l.Routed && slices.ContainsFunc(l.History, func(a wire.ShardAddition) bool {
-		return a.Sealed && o.Shard < a.From && (o.Start == earliest || o.Start.Offset < a.Tail(o.Shard))
-	})
-}
-
-// orderReplay selects a merge for an unfiltered response whose publishers can have adopted a shard count late. The plan's
-// limits replace a merge that would miss older records on a lagging copy, or release a Block subscriber's Memory records.
-func (f *follower) orderReplay(st *stream.Stream, subs []*subscription) {
-	l := f.plan.reader.Layout()
-	if l.Routed || len(l.History) == 0 {
-		return
-	}
-	older, inMemory := subs[:l.History[len(l.History)-1].From], st.Durability == stream.Memory && f.svc.RelayID == ""
-	for i, sub := range older {
-		if sub != nil && (sub.LagsBehind(l.LastTail(uint32(i))) || inMemory && sub.Info().OnFull == stream.Block) {
-			return
-		}
-	}
-	if slices.ContainsFunc(older, (*subscription).hasBacklog) {
-		f.merge = wire.NewReplayMerge(l.History, l.Routing)
-	}
 }

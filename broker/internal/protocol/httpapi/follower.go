@@ -41,11 +41,12 @@ type follower struct {
 	recreated   bool                // whether the requested position is in an earlier stream with the same name
 	restored    bool                // whether the stream was restored from a backup
 	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
-	readsPages  bool                // whether page reads depend on the subscriptions' offsets, so that both must use a mirror
+	readsPages  atomic.Bool         // whether page reads depend on the subscriptions' offsets, so that both must use a mirror
 	plan        *feedPlan           // nil if the response reads one shard or a cache
 	postponed   []shardplan.Opening // the shards that were unavailable when the response began
-	merge       *wire.Merge         // replaces turns if the stream has gained shards and is not Routed
-	turns       []*historyTurn      // by shard; nil unless orderHistory has set it
+	merge       *storedMerge        // replaces turns if the layout needs ranks
+	turns       []*historyTurn      // by shard; nil unless orderStored has set it
+	lastTurn    *historyTurn        // ends with the stored records, which a shard that opens later must follow; may be nil
 	unwatch     func()              // stops watching for added shards; nil if there is no watch
 	liveShards  atomic.Int32        // number of open shards that have not yet reported the stream's deletion
 	tasks       sync.WaitGroup      // feeders and attempts to subscribe
@@ -140,7 +141,7 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		if f.asJSON {
 			o.Shape = jsonShape{shard, f.tag}
 		}
-		sub.Subscription, err = src.SubscribeEvents(shard, o, !f.readsPages)
+		sub.Subscription, err = src.SubscribeEvents(shard, o, !f.readsPages.Load())
 	}
 	if err != nil {
 		return nil, err
@@ -172,7 +173,7 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		head = appendNotice(head, "start", started, at)
 	}
 	f.out.open(to, head, at, keepAlive)
-	if f.merge != nil && slices.ContainsFunc(subs, (*subscription).hasBacklog) {
+	if f.merge != nil {
 		f.startMerge(subs)
 	} else {
 		f.startFeeders(subs)
@@ -189,11 +190,10 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 }
 
 func (f *follower) startFeeders(subs []*subscription) {
-	var previous *historyTurn
 	for i := range f.turns {
 		if subs[i] != nil {
-			previous = &historyTurn{previous: previous, live: subs[i].LiveOffset(), done: make(chan struct{})}
-			f.turns[i] = previous
+			f.lastTurn = &historyTurn{previous: f.lastTurn, live: subs[i].LiveOffset(), done: make(chan struct{})}
+			f.turns[i] = f.lastTurn
 		}
 	}
 	for i, sub := range subs {
@@ -260,8 +260,10 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
 	f.tasks.Add(1)
 	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset()}, follower: f, sub: sub}
-	if i < len(f.turns) {
+	if i < len(f.turns) && f.turns[i] != nil {
 		w.turn = f.turns[i]
+	} else if f.lastTurn != nil {
+		w.turn = &historyTurn{previous: f.lastTurn, done: make(chan struct{})}
 	}
 	var out egress.Writer = &w.shardWriter
 	if f.plan != nil {

@@ -24,8 +24,10 @@ const shardCountWait = time.Second
 
 // mergesKeys reports whether the response can have a key's stored records from several shards.
 func (f *follower) mergesKeys() bool {
-	return f.shard == allShards && !f.request.keys.IsZero() && (f.others.Kind != wire.StartLatest || f.since != nil)
+	return f.shard == allShards && !f.request.keys.IsZero() && f.readsStored()
 }
+
+func (f *follower) readsStored() bool { return f.others.Kind != wire.StartLatest || f.since != nil }
 
 // syncShardCount makes this broker learn of added shards. It returns false if the count is known to be unconfirmed.
 func (f *follower) syncShardCount() bool {
@@ -103,26 +105,23 @@ func (f *follower) startMerge(subs []*subscription) {
 	for i, sub := range subs {
 		if sub != nil {
 			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
-			if f.request.keys.IsZero() {
-				backlogs[i].limit = 1 // the first record usually shows that the shard is past the addition
-			} else {
-				blocks[i] = sub.Info().OnFull == stream.Block
-			}
+			blocks[i] = sub.Info().OnFull == stream.Block
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
 			f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
 		}
 	}
+	f.lastTurn = &historyTurn{done: make(chan struct{})}
 	f.tasks.Go(func() {
-		merged := &historyTurn{done: make(chan struct{})}
 		for i := range blocks {
-			blocks[i] = blocks[i] && f.followAfter(merged, &backlogs[i])
+			blocks[i] = blocks[i] && f.followAfter(&backlogs[i])
 		}
 		if err := f.sendMerged(backlogs); err != nil {
 			f.out.sendEnd(err)
 			return
 		}
-		merged.reached(0)
+		f.lastTurn.reached(0)
+		f.readsPages.Store(false)
 		f.openPostponed()
 		for i, sub := range subs {
 			if sub != nil && !blocks[i] {
@@ -134,7 +133,7 @@ func (f *follower) startMerge(subs []*subscription) {
 
 // followAfter subscribes to a shard's new records, so that the Block policy protects them while they wait for the merge.
 // The backlog then ends where the subscription starts. followAfter reports whether it has subscribed.
-func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
+func (f *follower) followAfter(b *backlog) bool {
 	sub, err := f.subscribe(b.index, wire.Start{Kind: wire.StartLatest}, false, 0)
 	if err != nil { // the merge retries the shard, or reports the error
 		return false
@@ -144,7 +143,6 @@ func (f *follower) followAfter(merged *historyTurn, b *backlog) bool {
 		return false
 	}
 	b.live = sub.StartOffset()
-	f.turns[b.index] = &historyTurn{previous: merged, done: make(chan struct{})}
 	f.startFeeder(b.index, wire.StartAt(b.live), sub)
 	return true
 }
@@ -162,7 +160,7 @@ func (f *follower) sendMerged(backlogs []backlog) (err error) {
 		case f.out.ctx.Err() != nil:
 			err = f.out.ctx.Err()
 		case len(b.events) > 0:
-			if err = b.sendAdmitted(f.merge); len(b.events) == 0 {
+			if err = b.sendAdmitted(f.merge.Merge); len(b.events) == 0 {
 				b.discard(f.svc.Memory)
 			}
 		case b.next < b.live:
@@ -258,7 +256,7 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 		} else if b.encoded, err = (jsonShape{uint32(b.index), f.tag}).appendEvent(b.encoded, r); err != nil {
 			return err
 		}
-		b.events = append(b.events, rankedEvent{f.merge.Rank(r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
+		b.events = append(b.events, rankedEvent{f.merge.layout.Rank(uint32(b.index), r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
 		reported = r.Offset + 1
 	}
 	p.CountSent(len(b.events))

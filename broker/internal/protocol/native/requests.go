@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 // producerInit issues a random producer ID. A shard learns of the producer only from the producer's first batch.
@@ -46,8 +47,9 @@ func (s *session) streamShards(m *wire.StreamShards) error {
 	if m.Watch && e == nil && d.Shards > 0 && s.Offer.FeaturesHi.Has(wire.FeatureHiFollow) && s.svc.Watch != nil && s.svc.Describe != nil {
 		view.Watching = s.conn.Protocol.watches.add(s.conn, name, versionOf(&d))
 	}
-	if m.Confirm && view.Details != nil && view.Details.Routed {
-		view.Details.Routed = s.svc.ConfirmRouted(s.conn.Context(), name, m.Via)
+	if l := shardplan.Of(d.Shards, d.Routing, view.Details); m.Confirm && !l.Placement().Unbounded() {
+		l = l.WithPlacement(s.svc.ConfirmPlacement(s.conn.Context(), name, m.Via), nil)
+		view.Details.Routed, view.Details.Placements = l.Routed, l.Placements
 	}
 	return s.respond(view, e)
 }

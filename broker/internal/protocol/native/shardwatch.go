@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -38,11 +39,11 @@ type watchedStream struct {
 // layoutVersion changes with a stream's shardplan.Layout.
 type layoutVersion struct {
 	shards, epoch uint32
-	routed        bool
+	placement     shardplan.Placement
 }
 
 func versionOf(d *service.Description) layoutVersion {
-	return layoutVersion{d.Shards, d.Details.Epoch, d.Details.Routed}
+	return layoutVersion{d.Shards, d.Details.Epoch, shardplan.Of(d.Shards, d.Routing, &d.Details).Placement()}
 }
 
 type shardWatch struct {

@@ -62,6 +62,8 @@ type streamNotes struct {
 	FirstOffset uint64    `json:"first_offset,omitempty"` // offset at which a Postgres stream began; unset for other streams
 
 	ShardHistory wire.ShardHistory `json:"shard_history,omitempty"`
+	// Placement has the flags of all wire.KeyPlacements of the stream.
+	Placement uint32 `json:"placement,omitempty"`
 	// Groups has the committed offsets of a Postgres stream's consumer groups.
 	Groups map[string]uint64 `json:"groups,omitempty"`
 	// LargestShardBytes is set if the shards were allowed to exceed their equal shares of the size limit.

@@ -151,6 +151,9 @@ func (c *backupRun) addStreams(streams []admin.Stream) {
 			continue
 		}
 		s.Spec, s.notes.Created, s.notes.FirstOffset, s.notes.ShardHistory = st.Spec, st.CreatedAt, st.FirstOffset, st.ShardHistory
+		for _, placement := range st.Placements {
+			s.notes.Placement |= placement.Flags
+		}
 		s.standby = st.Mirror.Standby
 		s.notes.LargestShardBytes = max(s.notes.LargestShardBytes, largestShardBytes(st))
 		for j := range st.Shards {

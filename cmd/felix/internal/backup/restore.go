@@ -294,6 +294,10 @@ func (p *streamRestore) begin(ctx context.Context, b Broker) (admin.Stream, erro
 	request := p.request
 	send := func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, request) }
 	st, err := retry(ctx, send)
+	if isInvalidRequest(err) && request.Placement != 0 {
+		request.Placement = 0
+		st, err = retry(ctx, send)
+	}
 	if isInvalidRequest(err) && request.StateBytes+request.QuorumStateBytes > 0 {
 		request.StateBytes, request.QuorumStateBytes = 0, 0 // earlier releases reject unknown fields
 		st, err = retry(ctx, send)

@@ -179,7 +179,7 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 }
 
 func restoreRequest(s *restoreSource, o *RestoreOptions) admin.RestoreRequest {
-	req := admin.RestoreRequest{Spec: s.Spec, Source: s.backup, HighestOffset: s.Highest, ShardHistory: s.ShardHistory}
+	req := admin.RestoreRequest{Spec: s.Spec, Source: s.backup, HighestOffset: s.Highest, ShardHistory: s.ShardHistory, Placement: s.Placement}
 	if s.baseBackup != "" {
 		req.Source += " and " + s.baseBackup
 	}

@@ -17,6 +17,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/term"
 )
 
@@ -110,10 +111,10 @@ type exportedShard struct {
 func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
 	last := &shards[len(shards)-1]
 	merge := wire.NewMerge(nil, wire.RoutingModulo, last.Index+1)
-	rank := func(_ uint64, a *wire.Attributes) wire.Rank { return wire.Rank(max(a.TimeMicros, 0)) }
+	layout, ranked := shardplan.Layout{}, true
 	if e := dir.Entry(last); e != nil {
-		merge = wire.NewMerge(e.ShardHistory, e.Spec.Routing, last.Index+1)
-		rank = merge.Rank
+		layout = e.Layout()
+		ranked = layout.KeysSpanShards()
 	}
 	return func(yield func(exportedShard) bool) {
 		var finished exportedShard
@@ -121,7 +122,7 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 		for i := range shards {
 			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
 				n, err := o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
-					for !merge.Admit(rank(offset, a)) {
+					for ranked && !merge.Admit(layout.Rank(shards[i].Index, offset, a)) {
 						if !pause(struct{}{}) {
 							return context.Canceled
 						}

@@ -42,10 +42,17 @@ func describeStream(w io.Writer, s admin.Stream) error {
 		about.Row("role", role)
 	}
 	about.Row("routing", s.Spec.Routing)
-	if s.Routed {
+	switch {
+	case s.Routed:
 		about.Row("routed", "yes; a subscription by key reads only that key's shards")
-	} else if s.UnroutedCause != "" { // earlier releases report neither
+	case len(s.KeyHashes) > 0:
+		about.Row("routed", "no, because "+s.UnroutedCause)
+		about.Row("key hashes", strings.Join(s.KeyHashes, ", ")+"; a subscription by key reads only the shards that they select")
+	case s.UnroutedCause != "": // earlier releases report neither
 		about.Row("routed", "no, because "+s.UnroutedCause+"; a subscription by key reads every shard")
+	}
+	if s.KeyWarning != "" {
+		about.Row("warning", s.KeyWarning)
 	}
 	if s.PendingShards > 0 {
 		about.Row("adding shards", fmt.Sprintf("from %d to %d, once every shard accepts writes; to cancel, update with --shards %[1]d", len(s.Shards), s.PendingShards))

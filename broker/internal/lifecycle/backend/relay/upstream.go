@@ -80,11 +80,12 @@ func (u *Upstream) update(s *relay.Stream) {
 
 // epochsOf returns the epochs whose current one is that of l. Without epochs, Ended wraps around so that it is 0.
 func epochsOf(l shardplan.Layout) catalog.Epochs {
-	return catalog.Epochs{Ended: l.Epoch - 1, Routed: l.Routed, RoutedTails: l.RoutedTails}
+	return catalog.Epochs{Ended: l.Epoch - 1, Routed: l.Routed, RoutedTails: l.RoutedTails, Placements: l.Placements}
 }
 
 func (s *snapshot) has(l shardplan.Layout) bool {
-	return s.entry.Spec.Shards == l.Shards && s.entry.Epochs.Current() == l.Epoch && s.entry.Epochs.Routed == l.Routed && len(s.entry.ShardHistory) == len(l.History)
+	return s.entry.Spec.Shards == l.Shards && s.entry.Epochs.Current() == l.Epoch &&
+		s.entry.Layout().Placement() == l.Placement() && len(s.entry.ShardHistory) == len(l.History)
 }
 
 func newSnapshot(s *relay.Stream, l shardplan.Layout) *snapshot {

@@ -1,0 +1,75 @@
+package httpapi
+
+import (
+	"slices"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+)
+
+// storedMerge orders the stored records of a response by their ranks in a layout.
+type storedMerge struct {
+	*wire.Merge
+	layout shardplan.Layout
+}
+
+// rankedLayout returns the plan's layout, with the given history if that is longer.
+func (f *follower) rankedLayout(history wire.ShardHistory) shardplan.Layout {
+	l := f.plan.reader.Layout()
+	if len(history) > len(l.History) && history.Valid(history.Latest()) {
+		l.History = history
+	}
+	return l
+}
+
+// orderStored selects how a response orders its stored records, in addition to the plan's limits. Those suffice unless
+// publishers disagree about shards. They therefore replace a merge that would miss older records on a lagging copy, or
+// release a Block subscriber's Memory records.
+func (f *follower) orderStored(st *stream.Stream, l shardplan.Layout, subs []*subscription) error {
+	filtered, inMemory := !f.request.keys.IsZero(), st.Durability == stream.Memory && f.svc.RelayID == ""
+	if !l.NeedsRanks() {
+		if filtered && len(subs) > 1 && len(l.History) == 0 {
+			f.turns = make([]*historyTurn, len(subs))
+		}
+		return nil
+	}
+	spread := l.Placement().Spread()
+	for i, sub := range subs {
+		lags := sub != nil && sub.LagsBehind(l.LastTail(uint32(i)))
+		if lags && spread && f.readsStored() && !st.Standby {
+			return errOutdatedLayout
+		}
+		if lags || sub != nil && !spread && !filtered && inMemory && sub.Info().OnFull == stream.Block {
+			return nil
+		}
+	}
+	if slices.ContainsFunc(subs, (*subscription).hasBacklog) {
+		f.merge = &storedMerge{l.NewMerge(), l}
+	}
+	return nil
+}
+
+// replayNeeds reports whether a response must not start without a shard, because only a merge can order its records.
+func (f *follower) replayNeeds(o shardplan.Opening) bool {
+	if f.plan == nil || o.Start != earliest && o.Start.Kind != wire.StartOffset {
+		return false
+	}
+	l := f.plan.reader.Layout()
+	return l.Placement().Spread() || !l.Routed && slices.ContainsFunc(l.History, func(a wire.ShardAddition) bool {
+		return a.Sealed && o.Shard < a.From && (o.Start == earliest || o.Start.Offset < a.Tail(o.Shard))
+	})
+}
+
+// expectHoles moves f.from before the removed records that can follow a delivered record, so that they are a gap.
+func (f *follower) expectHoles(subs []*subscription) {
+	var backlogs []shardplan.Range
+	for i, sub := range subs {
+		if sub != nil {
+			backlogs = append(backlogs, shardplan.Range{Shard: uint32(i), Start: sub.StartOffset(), End: sub.LiveOffset()})
+		}
+	}
+	for _, hole := range f.plan.reader.Holes(backlogs) {
+		f.from[hole.Shard] = f.expectedStart(shardplan.Opening{Shard: hole.Shard, GapFrom: hole.Start}, hole.End)
+	}
+}

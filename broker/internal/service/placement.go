@@ -1,0 +1,120 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/sleep"
+)
+
+// advisoryWait is how long a publish waits for the catalog to store advisory facts, and the pause between later attempts.
+const advisoryWait = time.Second
+
+// keyedWrite describes where a batch stores its keys.
+type keyedWrite struct {
+	shard     uint32
+	meta      wire.Metadata
+	placement shardplan.Placement // as in publishPlan
+}
+
+// missingFacts returns what the catalog lacks for the write, and whether subscribers could miss the write without that.
+func (w keyedWrite) missingFacts(l shardplan.Layout) (facts shardplan.Placement, required bool) {
+	known := l.Placement()
+	if (known|w.placement)&shardplan.Chosen == 0 && (w.placement == 0 || known.Unbounded()) || w.placement == 0 && known.Mixed() {
+		return 0, false
+	}
+	facts = w.placement&^known | l.Explain(w.shard, w.meta)
+	return facts, l.Routed || facts.AddsShards()
+}
+
+// recordsPlacements reports whether this broker examines the keys of writes to st. A relay leaves that to its upstream.
+func (s *Service) recordsPlacements(st *stream.Stream) bool {
+	return s.KeyRouting != nil && st.Durability != stream.Postgres &&
+		(st.Routed || st.Placements != nil || s.Capabilities.Enabled(capability.KeyPlacements))
+}
+
+// admitKeys must precede each write, so that the catalog explains the shard of every stored key.
+func (g *publishGate) admitKeys(ctx context.Context, st *stream.Stream, w keyedWrite) *stream.Error {
+	if !g.svc.recordsPlacements(st) {
+		return nil
+	}
+	switch facts, required := w.missingFacts(st.Layout()); {
+	case required && st.Standby:
+		return stream.StandbyError()
+	case required:
+		if err := g.svc.recordWrite(ctx, st, w, leaderWait); err != nil {
+			g.svc.Log.Warn("failed to record how publishers choose the shards of a stream", "stream", st.Name.String(), "error", err)
+			return notWrittenError(stream.ReasonNotReady, "the first publish that chooses a key's shard with a new hash must update the catalog, which is unavailable")
+		}
+	case facts == 0, st.Standby:
+	case g.hasUnrecorded() || g.svc.recordWrite(ctx, st, w, advisoryWait) != nil:
+		g.recordLater(st, facts)
+	}
+	return nil
+}
+
+// recordWrite catches up with the catalog first, because the publisher can know a newer shard count than this broker.
+// A seal then rejects the write, and it is admitted again.
+func (s *Service) recordWrite(ctx context.Context, st *stream.Stream, w keyedWrite, wait time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	syncing, stop := context.WithTimeout(ctx, confirmAttempt)
+	s.SyncStream(syncing, logTarget(st.Name)) // an outdated layout only leads to more facts than necessary
+	stop()
+	if current, err := s.Directory.Stream(st.Name); err == nil && current.Incarnation == st.Incarnation {
+		st = current
+	}
+	if facts, _ := w.missingFacts(st.Layout()); facts != 0 {
+		return s.KeyRouting.RecordPlacement(ctx, st, facts)
+	}
+	return nil
+}
+
+func (g *publishGate) hasUnrecorded() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.unrecorded != 0
+}
+
+// recordLater stores advisory facts once the catalog is available, unless the stream is deleted or the broker stops.
+func (g *publishGate) recordLater(st *stream.Stream, facts shardplan.Placement) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	running := g.unrecorded != 0
+	if g.unrecorded |= facts; running {
+		return
+	}
+	g.svc.Go(func() {
+		for facts != 0 && sleep.For(g.svc.polls, advisoryWait) == nil {
+			ctx, cancel := context.WithTimeout(g.svc.polls, leaderWait)
+			err := g.svc.KeyRouting.RecordPlacement(ctx, st, facts)
+			cancel()
+			current, lookupErr := g.svc.Directory.Stream(st.Name)
+			g.mu.Lock()
+			if err == nil || isMissing(lookupErr) || lookupErr == nil && (current.Incarnation != st.Incarnation || current.Standby) {
+				g.unrecorded &^= facts
+			}
+			facts = g.unrecorded
+			g.mu.Unlock()
+		}
+	})
+}
+
+// admitKeys prepares the call's shard for records with the given metadata, or with the given key if there is none.
+func (c *Call) admitKeys(ctx context.Context, key []byte, meta wire.Metadata) *stream.Error {
+	l, w := c.Stream.Layout(), keyedWrite{shard: c.Index, meta: meta}
+	if len(meta) == 0 && key != nil {
+		w.meta = wire.Metadata(nil).Append(1, wire.Attributes{Keyed: true, Key: key})
+	}
+	if hasForeignKey(l.Routing, latestCount(l), w.shard, w.meta) {
+		w.placement = shardplan.Chosen
+	}
+	if facts, _ := w.missingFacts(l); facts == 0 { // finding the gate needs a lock that all streams share
+		return nil
+	}
+	return c.svc.gateOf(c.Stream).admitKeys(ctx, c.Stream, w)
+}

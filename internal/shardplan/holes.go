@@ -1,0 +1,76 @@
+package shardplan
+
+import (
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// Holes returns the removed ranges that a new request must report as gaps. Retention applies to each shard separately, so
+// one shard can retain a key's record after another has removed its successors. Pass the stored range of each shard that
+// the first call of Open returned, before any call of Advance.
+func (r *Reader) Holes(backlogs []Range) (holes []Range) {
+	if r.request.Resumed || !r.layout.KeysSpanShards() {
+		return nil
+	}
+	stored := make([]Range, len(r.shards))
+	for _, b := range backlogs {
+		stored[b.Shard] = b
+	}
+	for _, b := range backlogs {
+		c := &r.shards[b.Shard]
+		if c.at != earliest && c.at.Kind != wire.StartOffset || offsetOf(c.at) >= b.Start {
+			continue
+		}
+		if from := max(r.firstSuccessor(b.Shard, stored), offsetOf(c.at), min(c.nextInChain(), c.strayFrom)); from < b.Start {
+			holes = append(holes, Range{b.Shard, from, b.Start})
+		}
+	}
+	return holes
+}
+
+// firstSuccessor returns the first offset of a shard that can follow a delivered record of its key in another shard, or
+// Open if none can.
+func (r *Reader) firstSuccessor(shard uint32, stored []Range) uint64 {
+	delivers := func(part Range) bool {
+		return max(part.Start, stored[part.Shard].Start) < min(part.End, stored[part.Shard].End)
+	}
+	first := uint64(Open)
+	switch l := r.layout; {
+	case r.narrow():
+		for _, chain := range r.chains {
+			for i, part := range chain {
+				if part.Shard == shard && slices.ContainsFunc(chain[:i], delivers) {
+					first = min(first, part.Start)
+				}
+			}
+		}
+	case l.Placement().Spread():
+		for _, other := range stored {
+			if other.Shard != shard && other.Start < other.End {
+				first = min(first, Layout{History: l.History.Before(other.Shard, other.Start, 0)}.LastTail(shard))
+			}
+		}
+	default:
+		for _, a := range l.History {
+			if earlier, _ := l.Barrier(shard, a.Tail(shard)); slices.ContainsFunc(earlier, delivers) {
+				return a.Tail(shard)
+			}
+		}
+	}
+	return first
+}
+
+// exposeRemoved returns earliest in place of a position that no retained record precedes, so that Holes examines the
+// shard. Unless publishers disagree about shards, the epochs show all holes.
+func (r *Reader) exposeRemoved(shard uint32, at wire.Start, find FindTime) (wire.Start, error) {
+	if !r.layout.Placement().Spread() {
+		return at, nil
+	}
+	oldest, _, err := find(shard, time.Unix(0, 0))
+	if oldest.Offset >= at.Offset {
+		at = earliest
+	}
+	return at, err
+}
