@@ -35,9 +35,8 @@ type subOptions struct {
 	horizons []client.Horizon // belongs to positions()
 }
 
-const keyOrderHelp = `Records are ordered within a shard. A key keeps its order across shards added in format version 8, but only
-approximately with Kafka producers, older clients or earlier additions. A key has no order across shards if Kafka and
-other clients both write it, or if it moved before format version 7.`
+const keyOrderHelp = `Records are ordered within a shard. A key's stored records are also ordered across shards. If its publishers disagree
+about its shard, as Kafka and other clients do, append times decide, and new records can arrive in either order.`
 
 func (a *app) subCommand() *cobra.Command {
 	o := &subOptions{}
@@ -75,7 +74,7 @@ Output formats:
 	f := cmd.Flags()
 	from := f.String("from", "latest", "start position: latest, earliest or an offset")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
-	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key across added shards, at most 10000")
+	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key across its shards, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
