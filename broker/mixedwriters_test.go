@@ -170,3 +170,29 @@ func TestNativePublishNeedsNoMetadataLeaderAfterAKafkaProducer(t *testing.T) {
 		s.wantKeyReplay(key, 0, "12", 0)
 	})
 }
+
+func TestMergedReplayDoesNotBlockThePublishersOfAnotherShard(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const stored, live, width = 100, 150, 128 << 10
+		s := &httpSite{t: t, c: newCluster(t)}
+		s.core = s.c.AddStandalone("core", withHTTP).Start()
+		createStream(t, s.core, admin.StreamSpec{Name: named("s"), Durability: "Durable", Shards: 2, Queue: admin.Queue{Entries: 8, OnFull: "Block"}})
+		c := s.core.Client()
+		produce := func(shard uint32, from, to int) {
+			for i := from; i < to; i++ {
+				fieldtest.Produce(t, c, streamOf("s"), shard, "k", fmt.Sprintf("%-*d", width, i))
+			}
+		}
+		produce(0, 0, stored)
+		httpRequest(t, s.c, s.core, "GET", "events?from=earliest", "", "")
+		sub := subscribeAll(t, s.core.Client(), client.StreamConfig{SubscribeConfig: client.SubscribeConfig{Start: client.Earliest()}})
+		produce(1, stored, stored+live)
+		for i := range stored + live {
+			if e, err := sub.Next(bounded(t)); err != nil || strings.TrimSpace(string(e.Payload)) != fmt.Sprint(i) {
+				t.Fatalf("replay: got %.8q and error %v, want %d", e.Payload, err, i)
+			}
+		}
+	})
+}

@@ -167,15 +167,14 @@ func (r *shardReader) read() error {
 			}
 			continue
 		}
+		var mayPause bool
 		r.update(func() {
-			if r.pending = events; r.all.merge == nil && !r.all.cfg.Metadata {
+			if r.pending, mayPause = events, r.all.mayBlockPublishers(); r.all.merge == nil && !r.all.cfg.Metadata {
 				r.sub.dec.includeMetadata = false
 			}
 		})
-		select {
-		case <-r.drained:
-		case <-r.lifetime.Done():
-			return r.lifetime.Err()
+		if err := r.awaitDrained(mayPause); err != nil {
+			return err
 		}
 	}
 }

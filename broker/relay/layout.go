@@ -92,8 +92,27 @@ func (r *Relay) ConfirmRouted(ctx context.Context, name stream.Name, via []strin
 	return r.ConfirmPlacement(ctx, name, via) == 0
 }
 
-// ConfirmPlacement returns the result of client.Client.ConfirmPlacement at upstream.
+// ConfirmPlacement returns the result of client.Client.ConfirmPlacement at upstream. Concurrent calls share a request.
 func (r *Relay) ConfirmPlacement(ctx context.Context, name stream.Name, via []string) uint32 {
+	s := r.findOpen(name)
+	if s == nil {
+		return r.requestPlacement(ctx, name, via)
+	}
+	err := s.confirmations.Do(ctx, func(ctx context.Context) error {
+		flags := r.requestPlacement(ctx, name, via)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		s.confirmed.Store(flags)
+		return nil
+	})
+	if err != nil {
+		return uint32(shardplan.Unknown)
+	}
+	return s.confirmed.Load()
+}
+
+func (r *Relay) requestPlacement(ctx context.Context, name stream.Name, via []string) uint32 {
 	c, err := r.client(ctx, name.Tenant)
 	if err != nil {
 		return uint32(shardplan.Unknown)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/sharedcall"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -37,6 +38,8 @@ type Stream struct {
 
 	described     atomic.Pointer[client.Description] // the source of the layout; replaced under growMu
 	followsLayout atomic.Bool                        // whether followLayout is refreshing the stream
+	confirmations *sharedcall.Group
+	confirmed     atomic.Uint32 // the result of the last call in confirmations
 
 	incarnation atomic.Pointer[string] // the stream's incarnation, set by the first call of Relay.Mirror
 	// upstreamIncarnation is the incarnation that the stream's first upstream subscription reported.
@@ -75,7 +78,7 @@ func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error
 	if err != nil {
 		return nil, err
 	}
-	s := &Stream{Name: name, Routing: d.Routing, relay: r, refreshedAt: time.Now(), retired: make(chan struct{})}
+	s := &Stream{Name: name, Routing: d.Routing, relay: r, refreshedAt: time.Now(), retired: make(chan struct{}), confirmations: sharedcall.New()}
 	s.details.Store(d.Details)
 	s.described.Store(&d)
 	if err := s.openShards(c, d.Count); err != nil {

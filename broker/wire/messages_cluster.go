@@ -74,6 +74,8 @@ type StreamDetails struct {
 	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
 	// ShardMaxBytes is the size limit of each shard, or 0 if one shard can use the whole limit of the stream.
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
+	// Persistent reports that the records are stored on disk or in a database.
+	Persistent bool `json:"persistent,omitempty"`
 	// Compress reports whether the stream's deliveries are compressed.
 	Compress bool `json:"compress,omitempty"`
 	// Compacted reports whether the stream is, or ever was, compacted by key.

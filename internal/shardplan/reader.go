@@ -100,10 +100,8 @@ func (r *Reader) Confirm(current func(wait time.Duration) Placement) {
 	case missing == 0:
 	case !r.request.Resumed: // the request's start applies to every shard
 		*r = *NewReader(l.WithPlacement(missing, nil), r.request)
-	case missing == Unknown: // a missing confirmation does not make removed records a gap
-		r.adopt(l.WithPlacement(missing, new(slices.Repeat([]uint64{Open}, int(l.Shards)))))
-	default:
-		r.adopt(l.WithPlacement(missing, nil))
+	default: // the facts are recent or unconfirmed, so they do not make removed records a gap
+		r.adopt(l.WithPlacement(missing, new(slices.Repeat([]uint64{Open - 1}, int(l.Shards)))))
 	}
 }
 

@@ -24,6 +24,9 @@ type keyedWrite struct {
 // missingFacts returns what the catalog lacks for the write, and whether subscribers could miss the write without that.
 func (w keyedWrite) missingFacts(l shardplan.Layout) (facts shardplan.Placement, required bool) {
 	known := l.Placement()
+	if l.Routed && w.placement == shardplan.Chosen && l.Routing.IsKafka() && !hasForeignKey(l.Routing, latestCount(l), w.shard, w.meta) {
+		return 0, false
+	}
 	if (known|w.placement)&shardplan.Chosen == 0 && (w.placement == 0 || known.Unbounded()) || w.placement == 0 && known.Mixed() {
 		return 0, false
 	}
@@ -46,12 +49,12 @@ func (g *publishGate) admitKeys(ctx context.Context, st *stream.Stream, w keyedW
 	case required && st.Standby:
 		return stream.StandbyError()
 	case required:
-		if err := g.svc.recordWrite(ctx, st, w, leaderWait); err != nil {
+		if err := g.recordWrite(ctx, st, w, leaderWait); err != nil {
 			g.svc.Log.Warn("failed to record how publishers choose the shards of a stream", "stream", st.Name.String(), "error", err)
 			return notWrittenError(stream.ReasonNotReady, "the first publish that chooses a key's shard with a new hash must update the catalog, which is unavailable")
 		}
 	case facts == 0, st.Standby:
-	case g.hasUnrecorded() || g.svc.recordWrite(ctx, st, w, advisoryWait) != nil:
+	case g.hasUnrecorded() || g.recordWrite(ctx, st, w, advisoryWait) != nil:
 		g.recordLater(st, facts)
 	}
 	return nil
@@ -59,17 +62,23 @@ func (g *publishGate) admitKeys(ctx context.Context, st *stream.Stream, w keyedW
 
 // recordWrite catches up with the catalog first, because the publisher can know a newer shard count than this broker.
 // A seal then rejects the write, and it is admitted again.
-func (s *Service) recordWrite(ctx context.Context, st *stream.Stream, w keyedWrite, wait time.Duration) error {
+func (g *publishGate) recordWrite(ctx context.Context, st *stream.Stream, w keyedWrite, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	syncing, stop := context.WithTimeout(ctx, confirmAttempt)
-	s.SyncStream(syncing, logTarget(st.Name)) // an outdated layout only leads to more facts than necessary
+	g.svc.SyncStream(syncing, logTarget(st.Name)) // an outdated layout only leads to more facts than necessary
 	stop()
-	if current, err := s.Directory.Stream(st.Name); err == nil && current.Incarnation == st.Incarnation {
+	select { // most of the waiting publishes find that the first has recorded their facts
+	case g.recording <- struct{}{}:
+		defer func() { <-g.recording }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if current, err := g.svc.Directory.Stream(st.Name); err == nil && current.Incarnation == st.Incarnation {
 		st = current
 	}
 	if facts, _ := w.missingFacts(st.Layout()); facts != 0 {
-		return s.KeyRouting.RecordPlacement(ctx, st, facts)
+		return g.svc.KeyRouting.RecordPlacement(ctx, st, facts)
 	}
 	return nil
 }

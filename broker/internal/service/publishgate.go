@@ -22,7 +22,8 @@ const epochWait = 10 * time.Second
 // the same epoch. Once a shard rejects one, the gate holds it and all new ones, and routes them again in the next epoch.
 // The ingress budgets limit the held publishes.
 type publishGate struct {
-	svc *Service
+	svc       *Service
+	recording chan struct{} // semaphore of recordWrite
 
 	mu        sync.Mutex
 	next      uint64 // the position of the next publish
@@ -63,7 +64,7 @@ func (s *Service) gateOf(st *stream.Stream) *publishGate {
 		maps.DeleteFunc(gs.byStream, func(_ gateKey, g weak.Pointer[publishGate]) bool { return g.Value() == nil })
 		gs.sweepAt = 2 * len(gs.byStream)
 	}
-	g := &publishGate{svc: s}
+	g := &publishGate{svc: s, recording: make(chan struct{}, 1)}
 	gs.byStream[key] = weak.Make(g)
 	return g
 }

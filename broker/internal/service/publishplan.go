@@ -33,7 +33,7 @@ type publishPlan struct {
 func planPublish(l shardplan.Layout, p *Publish) publishPlan {
 	plan := publishPlan{pin: p.Pin.Shards}
 	if p.Shard != nil {
-		if plan.shard = *p.Shard; hasKeys(p.Records.Meta) && (!l.Routing.IsKafka() || hasForeignKey(l.Routing, latestCount(l), plan.shard, p.Records.Meta)) {
+		if plan.shard = *p.Shard; hasKeys(p.Records.Meta) {
 			plan.placement = shardplan.Chosen
 		}
 		return plan

@@ -60,6 +60,9 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 
 // Publish sends the batch that was admitted.
 func (r *routedPublish) Publish(*stream.Publish) {
+	if r.routeErr != nil { // a Retrier repeats the publish
+		r.routeErr = r.route(r.gate.svc.polls, r.stream)
+	}
 	if r.gate.enter(r) {
 		r.send()
 	}

@@ -12,6 +12,8 @@ import (
 type storedMerge struct {
 	*wire.Merge
 	layout shardplan.Layout
+	// keepsBlocking applies the Block policy to new records during the merge. An unfiltered replay of a log takes too long.
+	keepsBlocking bool
 }
 
 // rankedLayout returns the plan's layout, with the given history if that is longer.
@@ -21,6 +23,15 @@ func (f *follower) rankedLayout(history wire.ShardHistory) shardplan.Layout {
 		l.History = history
 	}
 	return l
+}
+
+// needsLeaderOffsets reports whether a merge must not end at the offsets of followers, which can lag.
+func (f *follower) needsLeaderOffsets(history wire.ShardHistory) bool {
+	if f.plan == nil || !f.readsStored() {
+		return false
+	}
+	l := f.rankedLayout(history)
+	return l.NeedsRanks() && (!f.request.keys.IsZero() || l.Placement().Spread())
 }
 
 // orderStored selects how a response orders its stored records, in addition to the plan's limits. Those suffice unless
@@ -44,8 +55,9 @@ func (f *follower) orderStored(st *stream.Stream, l shardplan.Layout, subs []*su
 			return nil
 		}
 	}
-	if slices.ContainsFunc(subs, (*subscription).hasBacklog) {
-		f.merge = &storedMerge{l.NewMerge(), l}
+	// After a merge, even an empty one, the response can leave its mirrors for local followers.
+	if slices.ContainsFunc(subs, (*subscription).hasBacklog) || f.svc.Cluster && f.readsPages.Load() {
+		f.merge = &storedMerge{l.NewMerge(), l, filtered || inMemory}
 	}
 	return nil
 }

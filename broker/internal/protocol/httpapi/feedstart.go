@@ -42,11 +42,10 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 		return nil, err
 	}
 	history, historyKnown := wire.ShardHistory(nil), true
-	filtered := shards > 1 && !f.request.keys.IsZero()
-	if filtered {
+	if shards > 1 && !f.request.keys.IsZero() {
 		history, historyKnown = f.request.shardHistory(st)
 	}
-	f.readsPages.Store(filtered && f.readsStored() && f.rankedLayout(history).NeedsRanks()) // orderStored may select a merge
+	f.readsPages.Store(f.needsLeaderOffsets(history))
 	subs, errs := make([]*subscription, shards), make([]error, len(openings))
 	for i, o := range openings {
 		f.tasks.Go(func() {

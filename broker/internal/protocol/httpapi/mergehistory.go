@@ -105,7 +105,7 @@ func (f *follower) startMerge(subs []*subscription) {
 	for i, sub := range subs {
 		if sub != nil {
 			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
-			blocks[i] = sub.Info().OnFull == stream.Block
+			blocks[i] = f.merge.keepsBlocking && sub.Info().OnFull == stream.Block
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
 			f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
