@@ -119,6 +119,9 @@ var errEpochStep = errors.New("invalid step of an addition of shards")
 
 // valid reports whether e is possible for a stream with the given shard count.
 func (e Epochs) valid(shards uint32) bool {
+	if e.Placements != nil && !validPlacements(*e.Placements, shards) {
+		return false
+	}
 	if e.Adding == nil {
 		return !e.Sealing
 	}
