@@ -9,6 +9,10 @@ type Routing = wire.Routing
 const (
 	RoutingModulo = wire.RoutingModulo
 	RoutingJump   = wire.RoutingJump
+	// RoutingMurmur2 matches the default partitioner of Kafka's Java client, franz-go and KafkaJS.
+	RoutingMurmur2 = wire.RoutingMurmur2
+	// RoutingCRC32 matches the default partitioner of librdkafka.
+	RoutingCRC32 = wire.RoutingCRC32
 )
 
 // ShardOf returns the shard that stores records with the given key. The result can change when shards are added.

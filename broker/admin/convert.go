@@ -28,7 +28,7 @@ func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	if s.Routing != "" {
 		var r wire.Routing
 		if err := r.UnmarshalText([]byte(s.Routing)); err != nil {
-			return catalog.StreamSpec{}, invalidRequest("routing %q: want %s or %s", s.Routing, wire.RoutingModulo, wire.RoutingJump)
+			return catalog.StreamSpec{}, invalidRequest("routing %q: want modulo, jump_hash, murmur2 or crc32", s.Routing)
 		}
 		out.Routing = r
 	}

@@ -112,7 +112,7 @@ type StreamSpec struct {
 	// One of Memory, Durable, Quorum, Postgres.
 	Durability string `json:"durability,omitempty"`
 	// Mapping from key to shard. Defaults to modulo. Immutable.
-	// One of modulo, jump_hash.
+	// One of modulo, jump_hash, murmur2, crc32.
 	Routing string `json:"routing,omitempty"`
 	// Retention limits.
 	Retention Retention `json:"retention,omitzero"`

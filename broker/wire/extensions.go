@@ -24,6 +24,7 @@ var extensions = [...]struct {
 	{FeatureHiGroupPolicy, "group_policy"},
 	{FeatureHiGroupRuns, "group_runs"},
 	{FeatureHiHorizon, "horizon"},
+	{FeatureHiKafkaRouting, "kafka_routing"},
 	{FeatureHiKeyFilter, "key_filter"},
 	{FeatureHiMessageIDs, "message_ids"},
 	{FeatureHiMultiplex, "multiplex"},

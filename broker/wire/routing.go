@@ -7,6 +7,9 @@ import (
 	"math"
 )
 
+// FeatureHiKafkaRouting is offered by a client that supports RoutingMurmur2 and RoutingCRC32. It is a protocol extension.
+const FeatureHiKafkaRouting FeaturesHi = 0x0004_0000
+
 // Routing is the method that maps keys to shards. A stream's routing never changes.
 type Routing uint8
 

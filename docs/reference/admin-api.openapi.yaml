@@ -1388,7 +1388,7 @@ components:
         routing:
           description: Mapping from key to shard. Defaults to modulo. Immutable.
           type: string
-          enum: [modulo, jump_hash]
+          enum: [modulo, jump_hash, murmur2, crc32]
         retention:
           description: Retention limits.
           $ref: '#/components/schemas/Retention'

@@ -60,7 +60,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		set:        cmd.Flags(),
 		durability: newEnumFlag(string(catalog.Durable), string(catalog.Memory), string(catalog.Quorum), string(catalog.Postgres)),
 		codec:      newEnumFlag(admin.CompressionNone, string(catalog.CompressionZstd)),
-		routing:    newEnumFlag("modulo", "jump_hash"),
+		routing:    newEnumFlag("modulo", "jump_hash", "murmur2", "crc32"),
 		whenFull:   newEnumFlag(admin.DropOldest, string(catalog.RejectNew)),
 		onFull:     newEnumFlag(string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)),
 		fsync:      newEnumFlag(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
@@ -70,7 +70,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster")
 		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "path on the broker of the file with a Postgres stream's connection string; reloaded on change")
 		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "name of a Postgres stream in the database (default the stream name without its namespace)")
-		s.routing.register(cmd, "routing", "", "method that maps keys to shards")
+		s.routing.register(cmd, "routing", "", "method that maps keys to shards; murmur2 matches Kafka's Java client, and crc32 matches librdkafka")
 	} else {
 		// An update leaves omitted settings unchanged, so its help must not show defaults.
 		s.whenFull.value, s.onFull.value, s.fsync.value, s.codec.value = "", "", "", ""
