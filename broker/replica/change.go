@@ -148,6 +148,7 @@ func (g *Group) configure(s *shard, spec []byte) {
 	cfg, err := g.cfg.Shard(o)
 	if err == nil {
 		s.SetCompression(cfg.Compress)
+		s.SetStorageCompression(cfg.CompressStorage)
 		s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 		err = s.Configure(cfg.Queue, cfg.TailBytes)
 	}

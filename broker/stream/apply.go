@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -49,6 +50,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		r.stageBypassingRing(g, at)
 		ring = false
 	}
+	if g.stateBatch != nil && r.next > r.log.Next() && slices.ContainsFunc(batches, hasMessageIDs) {
+		s.compressDeduplicated(g.records)
+	}
 	if err := r.appendNew(g.records); err != nil {
 		r.producers.discardPending()
 		if ring {
@@ -76,6 +80,8 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	}
 	return nil
 }
+
+func hasMessageIDs(b Batch) bool { return b.Command.Machine == shardstate.MachinePublishWithIDs }
 
 // prepareRing reports whether the next records enter the ring, and if so makes the ring continue at their offset.
 func (r *replicaShard) prepareRing() bool {

@@ -209,7 +209,10 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	}
 	now = w.appendTime(now)
 	from, before := w.next, w.staging
-	w.stage(g, now, w.stageTo|uncompressed) // the state log may also store the records
+	w.stage(g, now, w.stageTo)
+	if slices.ContainsFunc(g.publishes, (*Publish).hasMessageIDs) {
+		w.shard.compressDeduplicated(g.records)
+	}
 	clear(g.publishes)
 	g.end, g.publishes = w.next, append(g.publishes[:0], &Publish{Done: done})
 	if err := w.store.reserveOffsets(g.end); err != nil {
@@ -241,7 +244,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			results[i].Err = blocked
 			continue
 		}
-		fits := w.shard.Admits(p, int64(p.frameSize())-free, maxBytes) // not Room, because the batch is stored uncompressed
+		fits := w.shard.Admits(p, p.Room()-free, maxBytes)
 		in.Full = !fits || noMemory != nil && (p.Command == nil || p.hasMessageIDs())
 		var stores bool
 		if p.Command == nil {
@@ -259,7 +262,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			results[i].Err = NoRoom(maxBytes)
 		}
 		if stores {
-			free -= int64(p.frameSize())
+			free -= p.Room()
 			in.Next += uint64(p.Records.Count)
 			g.publishes = append(g.publishes, p)
 		}

@@ -40,6 +40,8 @@ type Config struct {
 	MaxAge time.Duration
 	// Compress sends compressed frames to the subscriptions that can read them.
 	Compress bool
+	// CompressStorage makes the shard compress batches with message IDs for its log. Other batches arrive compressed.
+	CompressStorage bool
 	// TombstoneLifetime is 0 unless key compaction is enabled.
 	TombstoneLifetime time.Duration
 	// Expire, if set, removes expired records. It is called between appends when a write would exceed MaxBytes.

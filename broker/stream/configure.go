@@ -2,8 +2,9 @@ package stream
 
 import "time"
 
-// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge, Compress and TombstoneLifetime of cfg to the open shard and its
-// subscriptions. It ignores the other fields, which are not stream settings. After an error nothing has changed.
+// Reconfigure applies Queue, TailBytes, MaxBytes, MaxAge, Compress, CompressStorage and TombstoneLifetime of cfg to the
+// open shard and its subscriptions. It ignores the other fields, which are not stream settings.
+// After an error nothing has changed.
 func (s *Shard) Reconfigure(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -24,6 +25,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	s.tail.configure(cfg.TailBytes, retainFrom, retainFrom != nil && cfg.MaxBytes > 0)
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
+	s.SetStorageCompression(cfg.CompressStorage)
 	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.subs.mu.Unlock()
 	if cfg.Queue.OnFull == Block {
@@ -40,7 +42,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 func (s *Shard) Configure(q Queue, tailBytes int64) error {
 	return s.Reconfigure(Config{
 		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(), TombstoneLifetime: time.Duration(s.cleaning.tombstoneLifetime.Load()),
-		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailMaxAge.Load()),
+		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailMaxAge.Load()), CompressStorage: s.compressLog.Load(),
 	})
 }
 

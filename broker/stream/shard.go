@@ -39,6 +39,7 @@ type Shard struct {
 	retention     retention
 	maxBytes      atomic.Int64  // size at which publishes are rejected, or 0; see Config.MaxBytes and Retain
 	compress      atomic.Bool   // the current Config.Compress
+	compressLog   atomic.Bool   // the current Config.CompressStorage
 	expiredBefore atomic.Uint64 // offset below which records have expired and are not delivered, even from the ring
 
 	watchers         watchers
@@ -84,6 +85,7 @@ func newShard(cfg Config) *Shard {
 	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
+	s.SetStorageCompression(cfg.CompressStorage)
 	s.SetTombstoneLifetime(cfg.TombstoneLifetime)
 	s.queue.idle.L = &s.queue.mu
 	s.blockers.progress = make(chan struct{}, 1)

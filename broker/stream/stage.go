@@ -26,7 +26,6 @@ type destination uint8
 const (
 	toRing destination = 1 << iota
 	toLog
-	uncompressed // the log receives plain frames, even for compressed publishes
 )
 
 // stage encodes the publishes of g as frames for the given destinations. now is the append time in Unix microseconds.
@@ -53,7 +52,7 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 		Kind: seglog.KindEvents, Base: a.next, Count: count, TimeMicros: now,
 		HasProducer: first.HasProducer, Producer: first.Producer, Sequence: first.Sequence,
 	}
-	if first.Compressed != nil && to&(toLog|uncompressed) == toLog {
+	if first.Compressed != nil && to&toLog != 0 {
 		// Copy the batch, because a poisoned log can fail the publish, which frees its bytes, during the append.
 		record.Compressed, record.Frame = true, append(g.alloc(len(first.Compressed)), first.Compressed...)
 		if g.records, to = append(g.records, record), to&^toLog; to == 0 {

@@ -29,6 +29,17 @@ func (p *Publish) frameSize() int {
 	return p.Records.Size() + wire.OffsetFrameOverhead
 }
 
+// SetStorageCompression changes Config.CompressStorage.
+func (s *Shard) SetStorageCompression(on bool) { s.compressLog.Store(on) }
+
+// compressDeduplicated compresses the log records of a write with message IDs, if the stream compresses its storage.
+// Replicas need not agree on the result, because they compare expanded records.
+func (s *Shard) compressDeduplicated(records []seglog.Record) {
+	for i := 0; i < len(records) && s.compressLog.Load(); i++ {
+		records[i] = records[i].Compress()
+	}
+}
+
 // publishExpanded publishes a forwarded batch that has only its compressed form.
 func (w *sequencer) publishExpanded(p *Publish) {
 	records, buf, err := batchzip.Expand(p.Compressed)

@@ -3,6 +3,7 @@ package statelog
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -23,6 +24,18 @@ type entry struct {
 	revision uint64
 	changes  []shardstate.Change
 	records  []seglog.Record
+}
+
+// expanded returns records with plain frames, which readers of entries expect. The result may alias records.
+func expanded(records []seglog.Record) (_ []seglog.Record, err error) {
+	if !slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Compressed }) {
+		return records, nil
+	}
+	plain := make([]seglog.Record, len(records))
+	for i := 0; i < len(records) && err == nil; i++ {
+		plain[i], err = records[i].Expand()
+	}
+	return plain, err
 }
 
 func (e *entry) append(b []byte) []byte {

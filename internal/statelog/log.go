@@ -41,7 +41,11 @@ func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, recor
 	if err := l.prepareCommit(mark); err != nil {
 		return err
 	}
-	if err := l.write(&entry{state.Revision(), changes, records}); err != nil {
+	plain, err := expanded(records)
+	if err != nil {
+		return err
+	}
+	if err := l.write(&entry{state.Revision(), changes, plain}); err != nil {
 		return err
 	}
 	if len(records) > 0 {

@@ -20,6 +20,8 @@ type Config struct {
 	Incarnation [16]byte
 	// Records is the shard's open log.
 	Records *seglog.Log
+	// Compress makes Open compress the records that it restores to Records.
+	Compress bool
 	// Open opens the state log, and may attach a journal. If fresh is set, it must discard the journal's contents.
 	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
 	// SegmentBytes is the segment size, and the minimum bytes logged between snapshots. The default and maximum is 2
@@ -96,6 +98,9 @@ func (l *Log) redo(records []seglog.Record) error {
 	records, err := seglog.RecordsFrom(records, l.cfg.Records.Next())
 	if err != nil {
 		return err
+	}
+	for i := 0; i < len(records) && l.cfg.Compress; i++ {
+		records[i] = records[i].Compress()
 	}
 	if err := l.cfg.Records.AppendLogged(records); err != nil || l.cfg.OnRecover == nil {
 		return err

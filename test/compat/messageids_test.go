@@ -43,3 +43,26 @@ func TestMessageIDsAfterAnUpgrade(t *testing.T) {
 		stop(t, syscall.SIGKILL, d.brokers...)
 	}
 }
+
+// TestReleaseReadsCompressedBatchesWithIDs needs no finalization: only the upgraded brokers compress their copies.
+func TestReleaseReadsCompressedBatchesWithIDs(t *testing.T) {
+	t.Parallel()
+	released, value := releases[3], strings.Repeat("x", 4096)
+	forEachDeployment(t, released, func(t *testing.T, d *deployment, durabilities []string) {
+		d.startAll(t, released)
+		durability := durabilities[len(durabilities)-1]
+		d.felix(t, released, "stream", "create", "s", "--durability", durability, "--storage-compression", "zstd")
+		for _, with := range []*build{current, released} {
+			stop(t, syscall.SIGKILL, d.brokers[0])
+			d.start(t, d.brokers[0], with)
+			d.awaitHealthy(t)
+			d.felix(t, current, "pub", "s", "--idempotent", "--id", "a", value)
+			if got := decodeLines[metadataRecord](t, d.felix(t, with, "sub", "s", "--from", "earliest", "--to-end", "--json")); len(got) != 1 || got[0].Payload != value {
+				t.Fatalf("read the stream: got %+v, want one record with the published value", got)
+			}
+			if d.clustered {
+				d.verifyReplicas(t)
+			}
+		}
+	})
+}

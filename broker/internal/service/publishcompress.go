@@ -17,7 +17,7 @@ type OriginalBatch struct {
 }
 
 // compress sets p.Compressed if that makes the stored batch smaller. The metadata of p must be final.
-// A batch with message IDs stays plain, because its shard removes duplicates from it.
+// A batch with message IDs is left to its shard, which compresses it after removing the duplicates.
 func (s *Service) compress(p *Publish, st *stream.Stream) {
 	if st.Durability != stream.Durable && st.Durability != stream.Quorum || s.RelayID != "" ||
 		p.Records.Meta.HasIDs() || !s.Capabilities.Enabled(capability.CompressedBatches) {

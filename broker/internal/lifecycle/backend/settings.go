@@ -74,6 +74,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	}
 	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
 	cfg.Compress = spec.Compression == catalog.CompressionZstd
+	cfg.CompressStorage = spec.StorageCompression == catalog.CompressionZstd
 	if spec.Compaction.Enabled {
 		cfg.TombstoneLifetime = spec.Compaction.TombstoneLifetime
 	}
