@@ -30,7 +30,7 @@ func (w *shardCopy) copyCache(ctx context.Context) error {
 // advanceCache adds the changes between a cache's snapshot and the end of the copied records to its state.
 func (w *shardCopy) advanceCache(ctx context.Context) error {
 	if w.result.First > w.cache.Next {
-		w.notice(ctx, "ends earlier than the other shards, because its history is too short for the changes during the backup")
+		w.notice(ctx, "ends earlier than the backup's point in time, because its history is too short for the changes during the backup")
 		w.result = w.cache
 		return nil
 	}

@@ -162,11 +162,11 @@ func (w *shardCopy) copyToCut(ctx context.Context) error {
 			return err
 		}
 		if p.oldest > w.result.Next {
-			w.notice(ctx, "may end earlier than the other shards, because its next records were removed during the backup")
+			w.notice(ctx, "may end earlier than the backup's point in time, because its next records were removed during the backup")
 			break
 		}
 		if p.marks.Point > 0 {
-			w.notice(ctx, "ends later than the other shards, because its next records were compacted during the backup")
+			w.notice(ctx, "ends later than the backup's point in time, because its next records were compacted during the backup")
 			return w.copyRecords(ctx)
 		}
 		end = min(end, p.next) // with a wrong clock, the cut can be far in the future

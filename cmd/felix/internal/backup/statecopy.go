@@ -149,7 +149,7 @@ func (w *shardCopy) copyState(ctx context.Context) error {
 	}
 	switch err := w.undoCommits(ctx, u); {
 	case errors.Is(err, errNoUndo):
-		w.notice(ctx, "ends later than the other shards, because a commit during the backup replaced too much state or has expired")
+		w.notice(ctx, "ends later than the backup's point in time, because a commit during the backup replaced too much state or has expired")
 		return w.copyWithSnapshot(ctx)
 	case err != nil:
 		return err

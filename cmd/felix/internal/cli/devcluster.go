@@ -83,6 +83,7 @@ With --prepare, the command only writes the files and prints the commands that s
 			for _, b := range c.Brokers {
 				fmt.Fprintf(a.env.Stdout, "%s serve --config %s\n", a.program(), b.ConfigFile())
 			}
+			fmt.Fprintln(a.env.Stderr, a.style().Dim("# select this cluster with --context "+shortestPath(c.ContextFile)))
 			return nil
 		}
 		return a.runCluster(cmd.Context(), c, asDefault)

@@ -139,6 +139,9 @@ func isMissing(ctx context.Context, c *client.Client, stream client.Stream) bool
 	return err == nil && shards.Count == 0 || errors.Is(err, client.ErrNotFound)
 }
 
+// hasKeys reports whether the published records can have keys.
+func (o *pubOptions) hasKeys() bool { return o.keyed || o.separator != "" || o.json || o.tombstone }
+
 func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) error {
 	c, err := a.dial(ctx)
 	if err != nil {
@@ -150,7 +153,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 	if o.tombstone {
 		a.warnOfUnroutedKeys(ctx, c, stream)
-	} else if !o.keyed && o.separator == "" && !o.json {
+	} else if !o.hasKeys() {
 		a.warnOfKeylessRecords(ctx, c, stream)
 	}
 	var probe *client.Publisher

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"felix.dev/felix/broker/wire"
@@ -55,6 +57,8 @@ func parseJSONRecord(line []byte) (client.Message, error) {
 	switch {
 	case !utf8.Valid(line): // the decoder would replace the invalid bytes
 		return m, errors.New("the line is not UTF-8")
+	case hasLoneSurrogate(line):
+		return m, errors.New(`the line has an unpaired surrogate escape (\ud800 to \udfff), which UTF-8 cannot represent; use the base64 fields for binary data`)
 	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0:
 		return m, errors.New("the line continues after the record")
 	case r.Payload != nil && r.Base64 != nil, r.Key != nil && r.KeyBase64 != nil:
@@ -65,6 +69,30 @@ func parseJSONRecord(line []byte) (client.Message, error) {
 		return m, errors.New(`the record needs "payload", "payload_base64" or "null"`)
 	}
 	return m, nil
+}
+
+// hasLoneSurrogate reports whether JSON text escapes half of a surrogate pair, which the decoder replaces with U+FFFD.
+func hasLoneSurrogate(text []byte) bool {
+	const escapeLen = len(`\u0000`)
+	unitAt := func(i int) rune {
+		if i+escapeLen > len(text) || text[i] != '\\' || text[i+1] != 'u' {
+			return 0
+		}
+		unit, _ := strconv.ParseUint(string(text[i+2:i+escapeLen]), 16, 16) // the decoder reports malformed escapes
+		return rune(unit)
+	}
+	for i := 0; i < len(text); i++ {
+		if text[i] != '\\' {
+			continue
+		}
+		if unit := unitAt(i); utf16.IsSurrogate(unit) {
+			if i += escapeLen; utf16.DecodeRune(unit, unitAt(i)) == utf8.RuneError {
+				return true
+			}
+		}
+		i++ // the escaped character can be a backslash
+	}
+	return false
 }
 
 // headers prefers HeadersBase64, which is complete. The others are sorted by name, because a JSON object has no order.

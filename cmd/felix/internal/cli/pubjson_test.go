@@ -43,3 +43,14 @@ func TestPubRejectsOtherJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestPubRejectsLoneSurrogates(t *testing.T) {
+	for text, want := range map[string]bool{
+		`\ud83d`: true, `\uDE00x`: true, `\ud83d\u0041`: true, `\ude00\ud83d`: true, `\\\ud83d`: true, `\ud83d\ude00\ude00`: true,
+		`\ud83d\ude00`: false, `\\ud83d`: false, `\ufffd`: false,
+	} {
+		if _, err := parseJSONRecord([]byte(`{"payload":"` + text + `"}`)); (err != nil) != want {
+			t.Errorf("parse the payload %s: got error %v, want an error: %t", text, err, want)
+		}
+	}
+}

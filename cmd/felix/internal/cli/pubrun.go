@@ -195,9 +195,9 @@ func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
 		verb = "sent without acknowledgement"
 	}
 	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), formatStream(stream.Namespace, stream.Name), term.Duration(took))
-	switch keyed := o.keyed || o.separator != "" || o.json; {
+	switch {
 	// Print no offsets if they are unknown, or if keyed records may span shards with independent offsets.
-	case !t.hasOffsets || o.publisher.Unacked || keyed:
+	case !t.hasOffsets || o.publisher.Unacked || o.hasKeys():
 	case t.minOffset == t.maxOffset:
 		fmt.Fprintf(&b, ", offset %d", t.minOffset)
 	default:
