@@ -173,7 +173,7 @@ func TestCommandsOfALaterRelease(t *testing.T) {
 	refuse("field", []byte(`{"version":1,"kind":"set_draining","at":"2026-11-30T12:00:00Z","command":{"node":"n1","draining":true,"softly":true}}`), true)
 	refuse("field of a setting", []byte(`{"version":1,"kind":"create_stream","at":"2026-11-30T12:00:00Z","command":{"spec":{"tenant":"t","stream":"s","shards":1,"color":"red"}}}`), true)
 	refuse("type", []byte(`{"version":1,"kind":"set_draining","at":"2026-11-30T12:00:00Z","command":{"node":7}}`), true)
-	refuse("version of one of two", []byte(`{"version":9,"kind":"create_stream","at":"2026-11-30T12:00:00Z","command":{"spec":{"tenant":"t","stream":"s"}}}`), true)
+	refuse("version of one of two", []byte(`{"version":10,"kind":"create_stream","at":"2026-11-30T12:00:00Z","command":{"spec":{"tenant":"t","stream":"s"}}}`), true)
 	refuse("field of a later version", []byte(`{"version":1,"kind":"set_settings","at":"2026-11-30T12:00:00Z","command":{"settings":{"voters":3}}}`), false)
 	refuse("empty", nil, false)
 	refuse("zeros", make([]byte, 64), false)

@@ -168,9 +168,9 @@ func TestInvalidFileContent(t *testing.T) {
 }
 
 func TestVersionOfALaterRelease(t *testing.T) {
-	_, err := decode("c", envelope(10, `{"anything":[]}`))
+	_, err := decode("c", envelope(11, `{"anything":[]}`))
 	var version *VersionError
-	if !errors.As(err, &version) || version.Version != 10 || version.Understood != 9 {
+	if !errors.As(err, &version) || version.Version != 11 || version.Understood != 10 {
 		t.Errorf("got %v", err)
 	}
 }
