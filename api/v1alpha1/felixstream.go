@@ -110,6 +110,15 @@ type FelixStreamSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self >= oldSelf",message="shards cannot be decreased"
 	Shards int32 `json:"shards,omitempty"`
 
+	// Method that maps keys to shards. Modulo and JumpHash use Felix's hash, and JumpHash moves fewer keys when shards are
+	// added. Murmur2 matches Kafka's Java client, and CRC32 matches librdkafka. Those two require format version 9, and
+	// Felix clients and relays that support them. If unset, a new stream uses Modulo and an existing stream keeps its
+	// routing. Immutable. The field can be added or removed, which does not change the stream.
+	// +optional
+	// +kubebuilder:validation:Enum=Modulo;JumpHash;Murmur2;CRC32
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="routing cannot be changed"
+	Routing string `json:"routing,omitempty"`
+
 	// Size and age limits of the stream. By default, records on disk or in PostgreSQL are retained indefinitely. Can be
 	// changed.
 	// +optional

@@ -84,4 +84,11 @@ type KafkaListener struct {
 	// +kubebuilder:validation:MaxLength=7
 	// +kubebuilder:validation:Pattern=`^[1-9][0-9]{0,5}[smh]$`
 	DefaultRetention string `json:"defaultRetention,omitempty"`
+
+	// Routing of a topic that a Kafka client creates without felix.routing: Modulo, JumpHash, Murmur2 or CRC32, as in a
+	// FelixStream. Murmur2 and CRC32 apply once format version 9 is finalized. Existing topics are not changed. Defaults to
+	// Modulo. Changing it restarts the brokers.
+	// +optional
+	// +kubebuilder:validation:Enum=Modulo;JumpHash;Murmur2;CRC32
+	DefaultRouting string `json:"defaultRouting,omitempty"`
 }

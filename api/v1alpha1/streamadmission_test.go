@@ -77,6 +77,8 @@ func streamExamples() []example {
 		{name: "compact", from: least, to: least + "retention: {compact: true}"},
 		{name: "limits without compact", to: least + "retention: {compact: false, maxAge: 1h}"},
 		{name: "compact with an age limit", to: least + "retention: {compact: true, maxAge: 1h}", want: "keeps all records"},
+		{name: "routing added", from: least, to: least + "routing: Murmur2"},
+		{name: "routing changed", from: least + "routing: Murmur2", to: least + "routing: CRC32", want: "routing cannot be changed"},
 		{name: "compact with a size limit", to: least + "retention: {compact: true, maxBytes: 1Gi}", want: "keeps all records"},
 		{name: "compaction", from: least, to: least + "storageCompression: Zstd\ncompaction: {enabled: true, minLag: 0s, maxLag: 1h, tombstoneLifetime: 48h}"},
 		{name: "compaction in memory", to: least + "durability: Memory\ncompaction: {enabled: true}", want: "compaction requires"},

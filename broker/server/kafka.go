@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/protocol/kafka"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport/network"
 )
 
@@ -37,12 +38,21 @@ type Kafka struct {
 	// DefaultRetention is the maximum record age, such as "168h", of a topic that a Kafka client creates without
 	// retention.ms. Defaults to no limit. It does not change existing topics.
 	DefaultRetention string `json:"default_retention,omitempty"`
+	// DefaultRouting is the routing of a topic that a Kafka client creates without felix.routing: "modulo", "jump_hash",
+	// "murmur2" or "crc32". Defaults to "modulo". The last two apply once format version 9 is finalized.
+	DefaultRouting string `json:"default_routing,omitempty"`
 }
 
 // defaultRetention returns 0 if the setting is unset or malformed.
 func (k *Kafka) defaultRetention() time.Duration {
 	d, _ := time.ParseDuration(k.DefaultRetention)
 	return d
+}
+
+// defaultRouting returns modulo if the setting is unset or unknown.
+func (k *Kafka) defaultRouting() (r wire.Routing) {
+	_ = r.UnmarshalText([]byte(k.DefaultRouting)) // validate reports an unknown name
+	return r
 }
 
 func (k *Kafka) validate() error {
@@ -61,6 +71,9 @@ func (k *Kafka) validate() error {
 	}
 	if k.DefaultRetention != "" && k.defaultRetention() < time.Second {
 		errs = append(errs, fmt.Errorf("server: kafka.default_retention %q: must be a duration of at least 1s, such as 168h", k.DefaultRetention))
+	}
+	if k.DefaultRouting != "" && k.defaultRouting().String() != k.DefaultRouting {
+		errs = append(errs, fmt.Errorf("server: kafka.default_routing %q: must be modulo, jump_hash, murmur2 or crc32", k.DefaultRouting))
 	}
 	switch k.FetchCompression {
 	case "", kafka.FetchCompressionAuto, kafka.FetchCompressionAlways, kafka.FetchCompressionNever:
@@ -115,7 +128,7 @@ func (s *Server) listenKafka(ctx context.Context) error {
 		Backend: s.cfg.KafkaBackend, Advertise: s.kafkaAdvertise(socket.Addr()), AutoCreateTopics: k.AutoCreateTopics != nil && *k.AutoCreateTopics,
 		Admit: s.admitTCP, Crowded: s.connLimiter.crowded, WriteTimeout: s.cfg.AnswerTimeout, FetchCompression: k.FetchCompression,
 		FollowerFetching: k.FollowerFetching,
-		DefaultRetention: k.defaultRetention(),
+		DefaultRetention: k.defaultRetention(), DefaultRouting: k.defaultRouting(),
 	}
 	if !k.Plaintext {
 		cfg.TLS = httpTLS(&s.cfg)

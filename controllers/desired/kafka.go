@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/internal/routing"
 )
 
 // KafkaListenerName names the Kafka listener in Service names, ports and the status. While spec.kafka is set, the CRD
@@ -79,6 +80,9 @@ func kafkaArgs(b *v1alpha1.FelixBroker) []string {
 	}
 	if k.DefaultRetention != "" {
 		args = append(args, "--kafka-default-retention="+k.DefaultRetention)
+	}
+	if k.DefaultRouting != "" {
+		args = append(args, "--kafka-default-routing="+routing.Name(k.DefaultRouting))
 	}
 	if k.Compaction != nil {
 		args = append(args, "--kafka-compaction="+strconv.FormatBool(*k.Compaction))

@@ -118,12 +118,12 @@ func TestCertificateCoversKafkaLoadBalancer(t *testing.T) {
 
 // Pods that run an older image read the same ConfigMap, and would not restart if it had a key that they do not know.
 func TestKafkaSettingsAreNotInConfigMap(t *testing.T) {
-	b := broker(withKafka(v1alpha1.KafkaListener{Plaintext: true, AutoCreateTopics: true, Compaction: new(false), FetchCompression: "Never", DefaultRetention: "168h"}))
+	b := broker(withKafka(v1alpha1.KafkaListener{Plaintext: true, AutoCreateTopics: true, Compaction: new(false), FetchCompression: "Never", DefaultRetention: "168h", DefaultRouting: "CRC32"}))
 	if diff := cmp.Diff(configOf(broker(), facts()), configOf(b, facts())); diff != "" {
 		t.Error(diff)
 	}
 	if flags := kafkaFlags(b); !slices.Contains(flags, "--kafka-plaintext") || !slices.Contains(flags, "--kafka-auto-create-topics") ||
-		!slices.Contains(flags, "--kafka-default-retention=168h") ||
+		!slices.Contains(flags, "--kafka-default-retention=168h") || !slices.Contains(flags, "--kafka-default-routing=crc32") ||
 		!slices.Contains(flags, "--kafka-compaction=false") || !slices.Contains(flags, "--kafka-fetch-compression=never") {
 		t.Errorf("got the arguments %q", flags)
 	}

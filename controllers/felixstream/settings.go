@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/controllers/internal/routing"
 )
 
 // Brokers accept these sizes for a tail ring, the in-memory buffer of recent records. Other sizes are clamped.
@@ -30,6 +31,7 @@ func ownerOf(s *v1alpha1.FelixStream) admin.Owner {
 func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 	spec := admin.StreamSpec{
 		Name: wireName(s), Owner: ownerOf(s), Shards: uint32(max(s.Spec.Shards, 1)), Durability: string(durability(s)),
+		Routing: routing.Name(s.Spec.Routing),
 	}
 	if spec.IsCache() {
 		spec.Cache = cacheLimits(s)
@@ -111,7 +113,7 @@ func needsStorage(s *v1alpha1.FelixStream) bool {
 }
 
 // diffSpec returns the change from the current spec (have) to the desired spec (want), and describes each difference.
-// It never reduces the shard count, and ignores settings that a FelixStream does not manage, such as routing and fsync.
+// It never reduces the shard count, and ignores immutable settings and those that a FelixStream does not manage, such as fsync.
 func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []string) {
 	note := func(setting string, want, have any) {
 		diffs = append(diffs, fmt.Sprintf("%s %v instead of %v", setting, have, want))
@@ -160,6 +162,9 @@ func immutableDiff(want, have admin.StreamSpec) string {
 	var diffs []string
 	if want.Durability != have.Durability {
 		diffs = append(diffs, fmt.Sprintf("durability %s instead of %s", have.Durability, want.Durability))
+	}
+	if want.Routing != "" && want.Routing != have.Routing {
+		diffs = append(diffs, fmt.Sprintf("routing %s instead of %s", have.Routing, want.Routing))
 	}
 	if want.Database != have.Database && want.Durability == have.Durability {
 		diffs = append(diffs, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",

@@ -73,7 +73,7 @@ func TestDiffContainsOnlyChangedFields(t *testing.T) {
 		never string
 	}{
 		{name: "nothing", edit: func(*admin.StreamSpec) {}},
-		{name: "routing is not ours", edit: func(s *admin.StreamSpec) { s.Routing = "jump_hash" }},
+		{name: "routing is unset", edit: func(s *admin.StreamSpec) { s.Routing = "jump_hash" }},
 		{
 			name: "shards grow", edit: func(s *admin.StreamSpec) { s.Shards = 2 },
 			want: admin.StreamChange{Shards: new(uint32(4))}, words: []string{"shards 2 instead of 4"},
@@ -134,6 +134,19 @@ func TestUnsupportedSettingsAreReported(t *testing.T) {
 	} {
 		if got := unsupportedSetting(newStream(edit)); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestRoutingMustMatchIfSet(t *testing.T) {
+	for value, want := range map[string]string{
+		"": "", "JumpHash": "", "Modulo": "routing jump_hash instead of modulo", "CRC32": "routing jump_hash instead of crc32",
+	} {
+		s := newStream(full)
+		have := desiredSpec(s)
+		have.Routing, s.Spec.Routing = "jump_hash", value
+		if _, got := targetSpec(s, have); got != want {
+			t.Errorf("conflict of routing %q: got %q, want %q", value, got, want)
 		}
 	}
 }

@@ -371,6 +371,21 @@ spec:
                     - RejectNew
                     type: string
                 type: object
+              routing:
+                description: |-
+                  Method that maps keys to shards. Modulo and JumpHash use Felix's hash, and JumpHash moves fewer keys when shards are
+                  added. Murmur2 matches Kafka's Java client, and CRC32 matches librdkafka. Those two require format version 9, and
+                  Felix clients and relays that support them. If unset, a new stream uses Modulo and an existing stream keeps its
+                  routing. Immutable. The field can be added or removed, which does not change the stream.
+                enum:
+                - Modulo
+                - JumpHash
+                - Murmur2
+                - CRC32
+                type: string
+                x-kubernetes-validations:
+                - message: routing cannot be changed
+                  rule: self == oldSelf
               shards:
                 default: 1
                 description: |-

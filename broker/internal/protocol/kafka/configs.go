@@ -61,6 +61,10 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			} else if r.MaxAge = 0; limit <= math.MaxInt64/int64(time.Millisecond) { // a longer time means no limit
 				r.MaxAge = time.Duration(limit) * time.Millisecond
 			}
+		case name == configRouting:
+			if value != nil && *value != spec.Routing.String() {
+				return r, errorf(kerr.InvalidConfig, "%s %q: the topic uses %s, which cannot be changed", name, *value, spec.Routing)
+			}
 		case name == configDurability:
 			if value != nil && *value != string(spec.Durability) {
 				return r, errorf(kerr.InvalidConfig, "%s %q: only %s is supported for this topic; create other streams with 'felix stream create'", name, *value, spec.Durability)
@@ -152,6 +156,7 @@ func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
 		limit(configRetentionTime, r.MaxAge.Milliseconds(), defaultAge.Milliseconds()),
 		limit(configRetentionBytes, r.MaxBytes/int64(spec.Shards), 0),
 		fixedConfig(configDurability, string(spec.Durability), kmsg.ConfigTypeString),
+		fixedConfig(configRouting, spec.Routing.String(), kmsg.ConfigTypeString),
 	}, storageConfigs(spec), c.describeStored(spec))
 }
 

@@ -50,6 +50,8 @@ type Config struct {
 	FollowerFetching bool
 	// DefaultRetention is the default of retention.ms, or 0 for no limit.
 	DefaultRetention time.Duration
+	// DefaultRouting is the default of felix.routing.
+	DefaultRouting wire.Routing
 	// TLS is nil for plaintext.
 	TLS *tls.Config
 	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.

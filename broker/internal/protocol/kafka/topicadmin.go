@@ -88,7 +88,7 @@ func (c *conn) logChange(message string, name catalog.Name) {
 	c.svc.Log.Info(message, slog.String("stream", name.String()), slog.String("by", p.Tenant+"/"+p.Subject), slog.String("protocol", "kafka"))
 }
 
-// defaultSpec returns the settings of a topic that specifies none. In a cluster, topics are replicated.
+// defaultSpec returns the settings of a topic that specifies none, except its routing. In a cluster, topics are replicated.
 func (c *conn) defaultSpec(name catalog.Name) catalog.StreamSpec {
 	spec := catalog.StreamSpec{Name: name, Shards: 1, Durability: catalog.Durable, Retention: catalog.Retention{MaxAge: c.srv.cfg.DefaultRetention}}
 	if c.srv.cfg.Cluster != nil {
@@ -106,7 +106,9 @@ func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, er
 	if e := c.session.AuthorizeStorage(auth.StreamManage, service.StreamTarget(stream.Name(name))); e != nil {
 		return nil, e
 	}
-	_, created, err := c.srv.cfg.Topics.Create(ctx, c.defaultSpec(name))
+	spec := c.defaultSpec(name)
+	spec.Routing = c.defaultRouting(name)
+	_, created, err := c.srv.cfg.Topics.Create(ctx, spec)
 	if created {
 		c.logChange("stream created", name)
 	} else if err != nil && !errors.Is(err, catalog.ErrExists) {
@@ -152,6 +154,9 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	settings := make(map[string]*string, len(t.Configs))
 	for _, config := range t.Configs {
 		settings[config.Name] = config.Value
+	}
+	if spec.Routing, err = c.requestedRouting(name, settings[configRouting]); err != nil {
+		return spec, err
 	}
 	if spec, err = c.configured(&spec, settings, false); err != nil {
 		return spec, err

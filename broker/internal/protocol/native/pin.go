@@ -66,6 +66,9 @@ func (s *session) pinShards(m *wire.PinShards) error {
 		st = s.awaitPinnedShards(name)
 	}
 	if st != nil && (uint32(len(st.Places())) != m.Shards || st.Routing != m.Routing) {
+		if e := s.checkRouting(name, st.Routing); e != nil {
+			return fatal(e.Code, "%s", e.Message)
+		}
 		s.sendShardsChanged(st)
 	}
 	return nil

@@ -37,6 +37,9 @@ func (s *session) topology(*wire.Topology) error {
 func (s *session) streamShards(m *wire.StreamShards) error {
 	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
 	d, e := s.Describe(name, m.Via)
+	if unsupported := s.checkRouting(name, d.Routing); unsupported != nil {
+		return s.respond(nil, unsupported)
+	}
 	view := &wire.StreamShardsView{RequestID: m.RequestID, Shards: d.Shards, Routing: d.Routing}
 	if m.Details && d.Shards > 0 {
 		view.Details = &d.Details

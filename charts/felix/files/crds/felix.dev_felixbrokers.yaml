@@ -901,6 +901,17 @@ spec:
                     maxLength: 7
                     pattern: ^[1-9][0-9]{0,5}[smh]$
                     type: string
+                  defaultRouting:
+                    description: |-
+                      Routing of a topic that a Kafka client creates without felix.routing: Modulo, JumpHash, Murmur2 or CRC32, as in a
+                      FelixStream. Murmur2 and CRC32 apply once format version 9 is finalized. Existing topics are not changed. Defaults to
+                      Modulo. Changing it restarts the brokers.
+                    enum:
+                    - Modulo
+                    - JumpHash
+                    - Murmur2
+                    - CRC32
+                    type: string
                   externalTrafficPolicy:
                     default: Local
                     description: |-
