@@ -25,9 +25,24 @@ type Selection struct {
 	Idle bool
 }
 
-func (s Selection) matches(key string) bool {
+// Matches reports whether s selects the key. It does not use the product's filter.
+func (s Selection) Matches(key string) bool {
 	return len(s.Keys)+len(s.Prefixes) == 0 || slices.Contains(s.Keys, key) ||
 		slices.ContainsFunc(s.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// StreamConfig returns the settings with which SubscribeAll requests s.
+func (s Selection) StreamConfig() client.StreamConfig {
+	cfg := client.StreamConfig{Since: s.Since}
+	if len(s.Keys)+len(s.Prefixes) > 0 {
+		cfg.Keys = client.KeysAndPrefixes(s.Keys, s.Prefixes)
+	}
+	if s.Last > 0 {
+		cfg.Start = client.Last(uint32(s.Last))
+	} else if !s.Latest {
+		cfg.Start = client.Earliest()
+	}
+	return cfg
 }
 
 // Feed is a subscriber, which can resume any number of times, or an ordered group.
@@ -53,7 +68,7 @@ type bounds struct{ least, most int }
 func (m *Model) NewFeed(name string, s Selection) *Feed {
 	f := &Feed{m: m, name: name, selection: s, next: map[string]bounds{}}
 	for _, key := range m.keys {
-		if s.matches(key) {
+		if s.Matches(key) {
 			f.next[key] = bounds{1, 1}
 		}
 	}
@@ -116,15 +131,8 @@ func (f *Feed) report(ctx context.Context, err error) error {
 
 // Subscribe receives up to limit records with SubscribeAll. After that, or after an error, another call resumes.
 func (f *Feed) Subscribe(ctx context.Context, c *client.Client, stream client.Stream, limit int) error {
-	s, cfg := f.selection, client.StreamConfig{Positions: f.positions, Since: f.selection.Since}
-	if cfg.ResumeTimeout = time.Hour; len(s.Keys)+len(s.Prefixes) > 0 {
-		cfg.Keys = client.KeysAndPrefixes(s.Keys, s.Prefixes)
-	}
-	if s.Last > 0 {
-		cfg.Start = client.Last(uint32(s.Last))
-	} else if !s.Latest {
-		cfg.Start = client.Earliest()
-	}
+	cfg := f.selection.StreamConfig()
+	cfg.Positions, cfg.ResumeTimeout = f.positions, time.Hour
 	cfg.OnGap = func(from, to uint64) {
 		_ = f.report(ctx, fmt.Errorf("%w: gap from offset %d to %d", errDiffers, from, to))
 	}

@@ -51,16 +51,16 @@ func (e Endpoint) dial(ctx context.Context, network, addr string) (net.Conn, err
 
 func transient(err error) error { return fmt.Errorf("%w: %w", client.ErrRetryable, err) }
 
-// brokerError converts an error in the API's JSON form.
-func brokerError(text string) error {
+// BrokerError converts an error in the API's JSON form.
+func BrokerError(text string) error {
 	if strings.Contains(text, `"fatal"`) {
 		return fmt.Errorf("%w: %s", errDiffers, text)
 	}
 	return fmt.Errorf("%w: %s", client.ErrRetryable, text)
 }
 
-// do sends a request with a path below the stream's, and passes the body of a successful response to read.
-func (e Endpoint) do(ctx context.Context, r wstest.Request, read func(io.Reader) error) error {
+// Do sends a request with a path below the stream's, and passes the body of a successful response to read.
+func (e Endpoint) Do(ctx context.Context, r wstest.Request, read func(io.Reader) error) error {
 	if r.Path = "/v1/streams/" + e.Tenant + "/" + e.Stream.Namespace + "/" + e.Stream.Name + r.Path; e.WebSocket {
 		return e.doWebSocket(ctx, r, read)
 	}
@@ -79,7 +79,7 @@ func (e Endpoint) do(ctx context.Context, r wstest.Request, read func(io.Reader)
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(response.Body) // an incomplete error counts as transient
-		return brokerError(string(text))
+		return BrokerError(string(text))
 	}
 	return read(response.Body)
 }
@@ -95,7 +95,7 @@ func (e Endpoint) doWebSocket(ctx context.Context, r wstest.Request, read func(i
 	err = read(call)
 	socket.Close()
 	if _, end := call.Wait(); end.Error.Code != "" && IsTransient(err) {
-		return brokerError(fmt.Sprintf("%q", end.Error))
+		return BrokerError(fmt.Sprintf("%q", end.Error))
 	}
 	return err
 }
@@ -110,7 +110,7 @@ func (e Endpoint) Publish(ctx context.Context, r Record, shards uint32) (client.
 		Offset    uint64 `json:"offset"`
 		Duplicate bool   `json:"duplicate"`
 	}
-	err := e.do(ctx, wstest.Request{
+	err := e.Do(ctx, wstest.Request{
 		Op: http.MethodPost, Path: "/records?" + query.Encode(), Headers: map[string]string{"Idempotency-Key": r.String()}, Body: []byte(r.String()),
 	}, func(body io.Reader) error {
 		if err := json.NewDecoder(body).Decode(&response); err != nil {
@@ -121,9 +121,8 @@ func (e Endpoint) Publish(ctx context.Context, r Record, shards uint32) (client.
 	return client.Receipt{Offset: response.Offset, HasOffset: true, Duplicate: response.Duplicate}, err
 }
 
-// Follow receives up to limit records from an event stream. After that, or after an error, another call resumes.
-func (f *Feed) Follow(ctx context.Context, e Endpoint, limit int) error {
-	s := f.selection
+// EventsPath returns the path, below the stream's, of an event stream that requests s as JSON records.
+func (s Selection) EventsPath() string {
 	query := url.Values{"format": {"json"}, "key": s.Keys, "key_prefix": s.Prefixes}
 	switch {
 	case !s.Since.IsZero():
@@ -133,12 +132,17 @@ func (f *Feed) Follow(ctx context.Context, e Endpoint, limit int) error {
 	case !s.Latest:
 		query.Set("from", "earliest")
 	}
+	return "/events?" + query.Encode()
+}
+
+// Follow receives up to limit records from an event stream. After that, or after an error, another call resumes.
+func (f *Feed) Follow(ctx context.Context, e Endpoint, limit int) error {
 	const credit = 1024 // small, so that a slow WebSocket subscriber falls behind in the broker
-	request, resumed := wstest.Request{Op: http.MethodGet, Path: "/events?" + query.Encode(), Credit: credit}, f.eventID
+	request, resumed := wstest.Request{Op: http.MethodGet, Path: f.selection.EventsPath(), Credit: credit}, f.eventID
 	if resumed != "" {
 		request.Headers = map[string]string{"Last-Event-ID": resumed}
 	}
-	if err := e.do(ctx, request, func(body io.Reader) error { return f.readEvents(ssetest.NewReader(body), limit) }); err != nil {
+	if err := e.Do(ctx, request, func(body io.Reader) error { return f.readEvents(ssetest.NewReader(body), limit) }); err != nil {
 		return f.report(ctx, fmt.Errorf("from %q to %q at %s (WebSocket: %t): %w", resumed, f.eventID, e.Addr, e.WebSocket, err))
 	}
 	return nil
@@ -155,7 +159,7 @@ func (f *Feed) readEvents(events *ssetest.Reader, limit int) error {
 			f.start()
 			continue
 		case "end":
-			return brokerError(event.Data)
+			return BrokerError(event.Data)
 		}
 		var record struct {
 			Shard   uint32 `json:"shard"`

@@ -24,7 +24,7 @@ func (f *Feed) ReadPage(ctx context.Context, e Endpoint, chain []shardplan.Range
 		} `json:"records"`
 		Next uint64 `json:"next"`
 	}
-	err := e.do(ctx, wstest.Request{Op: http.MethodGet, Path: "/records?" + query.Encode()}, func(body io.Reader) error {
+	err := e.Do(ctx, wstest.Request{Op: http.MethodGet, Path: "/records?" + query.Encode()}, func(body io.Reader) error {
 		if err := json.NewDecoder(body).Decode(&page); err != nil {
 			return transient(err)
 		}
