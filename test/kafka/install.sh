@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Installs the peers of the Kafka tests into bin/kafka, from their package registries.
 #
+#   test/kafka/install.sh java       only the Java client, with its programs in test/kafka/clients
 #   test/kafka/install.sh apache     Apache Kafka
 #   test/kafka/install.sh apps       also its command-line tools, and Spring Kafka
 #   test/kafka/install.sh streams    Apache Kafka and Kafka Streams
 #   test/kafka/install.sh clients    also Kafka Connect, and the client libraries with the programs in test/kafka/clients
 set -euo pipefail
 cd "$(dirname "$0")"
-what=${1:?usage: test/kafka/install.sh apache|apps|streams|clients}
+what=${1:?usage: test/kafka/install.sh java|apache|apps|streams|clients}
 root=$(cd ../.. && pwd)
 out=$root/bin/kafka
 
@@ -19,6 +20,12 @@ jars() { # PROFILE
 }
 
 "$root/hack/need.sh" java
+if [[ $what == java || $what == clients ]]; then
+	jars kafka-3
+	javac -cp "$out/kafka-3/*" -d "$out/classes" clients/*.java
+fi
+[ "$what" = java ] && exit
+
 jars kafka-4
 [ "$what" = apache ] && exit
 
@@ -35,9 +42,6 @@ javac -cp "$out/streams/*" -d "$out/classes" clients/streams/*.java
 
 "$root/hack/need.sh" postgres
 jars connect
-
-jars kafka-3
-javac -cp "$out/kafka-3/*" -d "$out/classes" clients/*.java
 
 "$root/hack/need.sh" python
 [ -x "$out/python/bin/pip" ] || python3 -m venv "$out/python"

@@ -126,6 +126,7 @@ func TestDevelopmentBroker(t *testing.T) {
 
 // contextSettings is part of the command line's context file.
 type contextSettings struct {
+	Addr   string `json:"addr"`
 	Admin  string `json:"admin"`
 	Token  string `json:"token"`
 	CAFile string `json:"ca_file"`
@@ -140,6 +141,7 @@ func readContext(t *testing.T, file string) (s contextSettings) {
 // testCluster is three brokers with TLS and SASL.
 type testCluster struct {
 	addrs               []string // of the Kafka listeners
+	urls                []string // of the HTTP data API
 	admins              []string
 	brokers             []brokerProcess
 	caFile, contextFile string
@@ -159,12 +161,13 @@ func startTestCluster(t *testing.T, flags ...string) testCluster {
 	testkit.ReserveClusterPorts(t, dir)
 	configs, err := filepath.Glob(filepath.Join(dir, "*", "broker.yaml"))
 	testkit.Must(t, err)
-	var addrs []string
+	var addrs, urls []string
 	var brokers []brokerProcess
 	for i, config := range configs {
-		listen := testkit.FreeAddr(t)
+		listen, httpAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
 		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
-		args := []string{"--config", config, "--zone", rackOf(i), "--kafka", listen, "--kafka-advertise", addrs[i]}
+		urls = append(urls, strings.Replace(httpAddr, "127.0.0.1", "https://localhost", 1))
+		args := []string{"--config", config, "--zone", rackOf(i), "--kafka", listen, "--kafka-advertise", addrs[i], "--http", httpAddr}
 		brokers = append(brokers, serve(t, append(args, flags...)...))
 	}
 	contextFile := filepath.Join(dir, "context.yaml")
@@ -190,7 +193,7 @@ func startTestCluster(t *testing.T, flags ...string) testCluster {
 	spec := admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "orders"}, Shards: 3, Durability: "Quorum"}
 	_, _, err = api.CreateStream(t.Context(), spec, "")
 	testkit.Must(t, err)
-	return testCluster{addrs, strings.Split(client.Admin, ","), brokers, client.CAFile, contextFile, client.Token, k}
+	return testCluster{addrs, urls, strings.Split(client.Admin, ","), brokers, client.CAFile, contextFile, client.Token, k}
 }
 
 func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {

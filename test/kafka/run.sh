@@ -3,6 +3,7 @@
 # suite: kafka-compare soak 20 The Kafka listener's responses against Apache Kafka's
 # suite: kafka-apps soak 20 Spring Kafka's retry topics and Kafka's tools, on a cluster that loses brokers
 # suite: kafka-clients soak 30 The Java, Python, JavaScript and Go clients, Kafka Connect and Kafka Streams
+# suite: kafka-keys soak 10 kcat, Java, Go and HTTP write the same keys, and every replay ends at the last values
 # suite: kafka-suites soak 30 The suites of kafka-go and franz-go, against Felix and Apache Kafka
 # suite: kafka-faults soak 30 Idempotent librdkafka and Java producers through 50 faults
 set -euo pipefail
@@ -31,6 +32,12 @@ kafka-apps)
 kafka-clients)
 	test/kafka/install.sh clients
 	with_peers -timeout 19m -run 'TestClients|TestConnect|TestStreams' "$@"
+	;;
+kafka-keys)
+	hack/need.sh kcat
+	hack/need.sh nodejs
+	test/kafka/install.sh java
+	with_peers -timeout 5m -run TestMixedClients "$@"
 	;;
 kafka-suites)
 	hack/need.sh netns
