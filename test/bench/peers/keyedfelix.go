@@ -33,7 +33,7 @@ func (s *felixKeys) start(ctx context.Context, o options) error {
 	return err
 }
 
-func (s *felixKeys) connect(ctx context.Context) (*client.Client, error) {
+func (s *sseServer) connect(ctx context.Context) (*client.Client, error) {
 	return client.Dial(ctx, client.Config{
 		Addrs: []string{s.nativeAddr}, Transport: client.TransportTCP, Tenant: "b", Token: s.token,
 		RootCAs: s.tls.RootCAs, ServerName: "127.0.0.1", DialTimeout: timeout,

@@ -60,6 +60,7 @@ type sseLoad struct {
 	options
 	server       sseServer
 	rate         int
+	query        func(subscriber int) string // nil if subscriptions have no parameters
 	published    int64
 	received     []atomic.Int64
 	disconnected atomic.Bool
@@ -74,7 +75,11 @@ func (l *sseLoad) connect(ctx context.Context, n int) ([]net.Conn, error) {
 			if conns[i], err = s.dial(ctx); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(conns[i], "GET %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n", s.subscribePath, s.addr, s.token)
+			path := s.subscribePath
+			if l.query != nil {
+				path += l.query(i)
+			}
+			_, err = fmt.Fprintf(conns[i], "GET %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n", path, s.addr, s.token)
 			for have := 0; err == nil && !bytes.Contains(head[:have], []byte("data: ")); {
 				var read int
 				read, err = conns[i].Read(head[have:])

@@ -24,6 +24,10 @@ type sseServer struct {
 	client                     *http.Client
 	subcommand                 []string // the subcommand and flags that run centrifuge
 	nativeAddr                 string   // address of Felix's native protocol
+
+	// durableShards, if set, replaces Felix's Memory stream with a Durable one, which is also served at kafkaAddr.
+	durableShards int
+	kafkaAddr     string
 }
 
 // start runs the Felix binary at the path felix, or centrifuge if that path is empty. The caller must call stop even
@@ -37,11 +41,11 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	}
 	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // X25519 speeds up the handshakes, which are not measured
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls}, Timeout: timeout}
-	ports, err := freePorts(3)
+	ports, err := freePorts(4)
 	if err != nil {
 		return err
 	}
-	if s.addr, s.nativeAddr = localAddr(ports[0]), localAddr(ports[2]); felix != "" {
+	if s.addr, s.nativeAddr, s.kafkaAddr = localAddr(ports[0]), localAddr(ports[2]), localAddr(ports[3]); felix != "" {
 		return s.startFelix(ctx, felix, localAddr(ports[1]))
 	}
 	self, err := os.Executable()
@@ -61,12 +65,18 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 		return err
 	}
 	s.publishPath, s.subscribePath = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
-	err = s.run(ctx, felix, "serve", "--config", "felix.yaml", "--data", "", "--keys", "b=b.jwks", "--log-level", "error",
-		"--tls-cert", certFile, "--tls-key", keyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr)
-	if err != nil {
+	args := []string{
+		"serve", "--config", "felix.yaml", "--keys", "b=b.jwks", "--log-level", "error",
+		"--tls-cert", certFile, "--tls-key", keyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr,
+	}
+	flags, spec := []string{"--data", ""}, `"durability":"Memory"`
+	if s.durableShards > 0 {
+		flags, spec = []string{"--data", "data", "--kafka", s.kafkaAddr}, fmt.Sprint(`"shards":`, s.durableShards)
+	}
+	if err := s.run(ctx, felix, append(args, flags...)...); err != nil {
 		return err
 	}
-	return s.post(ctx, "http://"+admin+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s","durability":"Memory"}}`))
+	return s.post(ctx, "http://"+admin+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s",`+spec+`}}`))
 }
 
 func (s *sseServer) run(ctx context.Context, path string, args ...string) error {
