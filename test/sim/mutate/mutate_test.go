@@ -54,6 +54,23 @@ func TestBugIsFoundOnlyByASeedThatPassesWithoutIt(t *testing.T) {
 	}
 }
 
+func TestTimeoutDoesNotFindABug(t *testing.T) {
+	for output, want := range map[string]bool{
+		"panic: test timed out after 10m0s\n":                            false,
+		"panic: TestA/1: the simulated clock has stopped. A loop\n":      false,
+		"panic: index out of range\n":                                    true,
+		"    a.go:2: a record is lost\npanic: test timed out after 1s\n": true,
+	} {
+		s := search{out: new(strings.Builder), run: func(finder, string, uint64) (result, error) {
+			return result{failed: true, output: output}, nil
+		}}
+		missed, err := s.tryBugs(explorer("TestA"), []string{"a"}, 0, reachedPrefix+"a\n")
+		if got := len(missed) == 0; err != nil || got != want {
+			t.Errorf("run that prints %q: got found %t and error %v, want found %t", output, got, err, want)
+		}
+	}
+}
+
 func TestBugWithUnknownTestIsRejected(t *testing.T) {
 	b := bugs[0]
 	b.foundBy = scripted("test/sim", "TestExplor/subtest")

@@ -71,9 +71,13 @@ func (s *search) tryBugs(f finder, names []string, seed uint64, control string) 
 				return nil, err
 			}
 		}
-		if r.failed {
-			fmt.Fprintf(s.out, "  found %s after %d seeds: %.240s\n", name, seed-s.first+1, cause(r.output))
-		} else {
+		switch why := cause(r.output); {
+		case r.failed && guardTimeout.MatchString(why):
+			fmt.Fprintf(s.out, "  seed %d timed out with %s before any check failed: %.240s\n", seed, name, why)
+			missed = append(missed, name)
+		case r.failed:
+			fmt.Fprintf(s.out, "  found %s after %d seeds: %.240s\n", name, seed-s.first+1, why)
+		default:
 			missed = append(missed, name)
 		}
 	}
@@ -115,6 +119,9 @@ func (s *search) pass(f finder, seed uint64) (string, error) {
 // failureMessage matches a panic, or a message of the test other than a step of the schedule, a group's status or FELIX_SEED.
 // An error that begins with a time, as steps do, is recognized by its "want".
 var failureMessage = regexp.MustCompile(`(?m)^(panic: .*| +\w+\.go:\d+: (.*\bwant |[^\d{F](.*:\n)?).*)`)
+
+// guardTimeout matches the panics of the real-time limits of go test and testkit.Simulate, which a slow host can cause.
+var guardTimeout = regexp.MustCompile(`^panic: (test timed out|\S+ the simulated clock has stopped)`)
 
 // cause returns the first error in a failed seed's output.
 func cause(failure string) string {
