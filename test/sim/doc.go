@@ -29,6 +29,10 @@
 // It also keeps replicas away beyond the tombstone lifetime.
 // A third of its runs start at format version 7 and finalize during a fault. See tableModel.
 //
+// TestExploreKeyOrder writes and deletes shared keys with Go, HTTP and every Kafka partitioner, through added shards,
+// purges, size limits, trims, kills and restores. Replays with any filter, start and resume must deliver each key's writes
+// in order up to the last, and open only the shards of their keys. A gap excuses only removed records. See orderModel.
+//
 // TestExploreMirror runs two clusters, with mirror processes in both directions on a link that loses and delays requests.
 // Clients write to both. Each copy must be a prefix of one history, with no group beyond its end, and at most one may
 // accept writes. Promotions and resyncs are interrupted at successive requests. Sources are also recreated, restored,

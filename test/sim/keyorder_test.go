@@ -184,7 +184,7 @@ func (k *keyOrder) grow() {
 		result <- err
 	}()
 	producers := slices.DeleteFunc(slices.Clone(k.writers), writerKind.isNative)
-	for i := 0; i < 12 && len(result) == 0; i++ {
+	for i := 0; i*len(producers) < 36 && len(producers) > 0 && len(result) == 0; i++ {
 		for _, kind := range producers {
 			w := k.newWrite(kind, k.keys[i%len(k.keys)], k.drawValue())
 			k.send(w, leaders[w.shard])
@@ -208,7 +208,9 @@ func (k *keyOrder) killLeader() {
 	k.logf("restart %s", victim.Name)
 	victim.Start()
 	k.awaitSync()
-	k.stream()
+	if k.stream(); len(k.servers) > len(k.brokers) {
+		time.Sleep(5 * time.Second) // until the relay has reconnected, its subscribers open every shard
+	}
 }
 
 // purge waits until tombstones have expired. It first appends to every shard, because the newest record always stays.
@@ -225,14 +227,23 @@ func (k *keyOrder) purge() {
 
 // flood exceeds a shard's size limit with updates of one key. Only a stream without compaction may evict records.
 func (k *keyOrder) flood() {
+	if k.model.purges { // without a maximum lag, retention examines the shard before the cleaner does
+		k.setCompaction(admin.Compaction{Enabled: true, TombstoneLifetime: k.spec.Compaction.TombstoneLifetime})
+		defer k.setCompaction(k.spec.Compaction)
+	}
 	template, via := k.newWrite(pick(k.run, k.writers...), pick(k.run, k.keys...), ""), k.anyServer()
 	k.logf("flood shard %d with %s", template.shard, template.key)
-	for range sizeLimit/floodBytes/k.shards() + 8 {
+	for range sizeLimit/floodBytes/k.spec.Shards + 8 {
 		w := *template
 		w.value = fmt.Sprintf("%-*d", floodBytes, len(k.model.writes))
 		k.send(&w, via)
 	}
 	time.Sleep(6 * time.Second) // retention runs every 5 s
+}
+
+func (k *keyOrder) setCompaction(c admin.Compaction) {
+	_, err := k.brokers[0].Admin().UpdateStream(k.t.Context(), k.spec.Name, admin.StreamChange{Compaction: &c})
+	testkit.Must(k.t, err)
 }
 
 func (k *keyOrder) trim() {

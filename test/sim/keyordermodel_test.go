@@ -125,15 +125,16 @@ func (m *orderModel) violation(all, requested, got []*keyWrite, gap bool) (want 
 	return ""
 }
 
-// checkSeals returns an error if a write follows an addition of shards that a later write of its key precedes.
+// checkSeals returns an error if a write follows an addition of shards that a later write precedes. It compares all
+// keys, because a broker cannot know which key is written next.
 func (m *orderModel) checkSeals(history wire.ShardHistory) error {
 	for _, a := range history {
-		passed := map[string]*keyWrite{}
+		var passed *keyWrite
 		for _, w := range m.writes {
 			if w.shard >= a.From || w.offset >= a.Tail(w.shard) {
-				passed[w.key] = w
-			} else if earlier := passed[w.key]; earlier != nil {
-				return fmt.Errorf("addition %+v: got #%d after its seal and #%d before, want the order of the writes%s", a, earlier.number, w.number, m.history(w.key))
+				passed = w
+			} else if passed != nil {
+				return fmt.Errorf("addition %+v: got %v after its seal and %v before, want the order of the writes", a, passed, w)
 			}
 		}
 	}

@@ -216,7 +216,7 @@ func (r *keyReplay) run(ctx context.Context) {
 func (r *keyReplay) read(ctx context.Context, via *server, limit int) error {
 	for {
 		r.locked(func() {
-			r.log = append(r.log, fmt.Sprintf("(at %s from %v %q)", via.Name, r.config.Positions, r.eventID))
+			r.log = append(r.log, fmt.Sprintf("(at %s from %v %v %q)", via.Name, r.config.Positions, r.config.Horizons, r.eventID))
 		})
 		if !r.http {
 			return r.subscribe(ctx, via, limit)
