@@ -216,13 +216,18 @@ func (k *keyOrder) killLeader() {
 // purge waits until tombstones have expired. It first appends to every shard, because the newest record always stays.
 func (k *keyOrder) purge() {
 	k.logf("wait for a purge")
+	k.fillShards("filler/")
+	time.Sleep(purgeTime)
+}
+
+// fillShards writes a key with the prefix to each shard.
+func (k *keyOrder) fillShards(prefix string) {
 	for shard, i := uint32(0), 0; shard < k.shards(); i++ {
-		if w := k.newWrite(k.writers[0], fmt.Sprint("filler/", i), "filler"); w.shard == shard {
+		if w := k.newWrite(k.writers[0], fmt.Sprint(prefix, i), "filler"); w.shard == shard {
 			k.send(w, k.anyServer())
 			shard++
 		}
 	}
-	time.Sleep(purgeTime)
 }
 
 // flood exceeds a shard's size limit with updates of one key. Only a stream without compaction may evict records.
@@ -231,6 +236,7 @@ func (k *keyOrder) flood() {
 		k.setCompaction(admin.Compaction{Enabled: true, TombstoneLifetime: k.spec.Compaction.TombstoneLifetime})
 		defer k.setCompaction(k.spec.Compaction)
 	}
+	k.fillShards("quiet/")
 	template, via := k.newWrite(pick(k.run, k.writers...), pick(k.run, k.keys...), ""), k.anyServer()
 	k.logf("flood shard %d with %s", template.shard, template.key)
 	for range sizeLimit/floodBytes/k.spec.Shards + 8 {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
@@ -219,7 +220,13 @@ func (r *keyReplay) read(ctx context.Context, via *server, limit int) error {
 			r.log = append(r.log, fmt.Sprintf("(at %s from %v %v %q)", via.Name, r.config.Positions, r.config.Horizons, r.eventID))
 		})
 		if !r.http {
-			return r.subscribe(ctx, via, limit)
+			err := r.subscribe(ctx, via, limit)
+			if cursor, ok := errors.AsType[*client.CursorError](err); ok && cursor.Reason == wire.CursorPurged {
+				r.addGap(err.Error()) // SkipLost does not apply to a start position
+				r.config.Horizons = nil
+				return r.subscribe(ctx, via, limit)
+			}
+			return err
 		}
 		request := wstest.Request{Op: http.MethodGet, Path: r.EventsPath(), Headers: map[string]string{"Last-Event-ID": r.eventID}}
 		err := via.http.Do(ctx, request, func(body io.Reader) error { return r.readEvents(ssetest.NewReader(body), limit) })
@@ -237,6 +244,7 @@ func (r *keyReplay) subscribe(ctx context.Context, via *server, limit int) error
 		return err
 	}
 	defer sub.Close()
+	defer func() { r.config.Positions, r.config.Horizons = sub.Positions(), sub.Horizons() }()
 	r.locked(func() { r.active = true })
 	for ; limit != 0; limit-- {
 		e, err := sub.Next(ctx)
@@ -250,7 +258,6 @@ func (r *keyReplay) subscribe(ctx context.Context, via *server, limit int) error
 			return err
 		}
 	}
-	r.config.Positions, r.config.Horizons = sub.Positions(), sub.Horizons()
 	return nil
 }
 
