@@ -196,3 +196,17 @@ func TestMergedReplayDoesNotBlockThePublishersOfAnotherShard(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyReportsAHoleBeforeItsFirstOffset(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		source, key := s.addSource("Durable"), keyVisiting(map[uint32]uint32{2: 1})
+		source.postNumbers(key, 0, 1, 1)
+		source.growTo(2)
+		source.postNumbers(key, 1, 4, 1)
+		_, err := source.core.Client().Trim(t.Context(), streamOf("s"), client.Trim{Shard: 1, Before: 2})
+		testkit.Must(t, err)
+		s.createStandbyOf(source, "Durable")
+		s.copyFrom(source, 0, 1)
+		s.wantKeyReplay(key, 0, "03", 1)
+	})
+}

@@ -50,7 +50,10 @@ func (a *StreamSubscription) openDescribed(ctx context.Context) error {
 		backlogs = append(backlogs, shardplan.Range{Shard: o.Shard, Start: r.sub.StartOffset(), End: r.sub.LiveOffset()})
 	}
 	for _, hole := range a.plan.Holes(backlogs) {
-		a.readers[hole.Shard].gapFrom = hole.Start
+		r := a.readers[hole.Shard]
+		if r.gapFrom = hole.Start; shardplan.IsCopy(a.described.Details) {
+			r.sub.firstOffset = 0
+		}
 	}
 	for _, r := range a.readers {
 		if r != nil {

@@ -30,6 +30,12 @@ func (r *Reader) Holes(backlogs []Range) (holes []Range) {
 	return holes
 }
 
+// IsCopy reports whether a stream was restored or mirrored. Its shards then begin at the oldest records that were copied,
+// so a hole can precede a shard's first offset. d may be nil.
+func IsCopy(d *wire.StreamDetails) bool {
+	return d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation
+}
+
 // firstSuccessor returns the first offset of a shard that can follow a delivered record of its key in another shard, or
 // Open if none can.
 func (r *Reader) firstSuccessor(shard uint32, stored []Range) uint64 {

@@ -81,7 +81,14 @@ func (f *follower) expectHoles(subs []*subscription) {
 			backlogs = append(backlogs, shardplan.Range{Shard: uint32(i), Start: sub.StartOffset(), End: sub.LiveOffset()})
 		}
 	}
-	for _, hole := range f.plan.reader.Holes(backlogs) {
-		f.from[hole.Shard] = f.expectedStart(shardplan.Opening{Shard: hole.Shard, GapFrom: hole.Start}, hole.End)
+	holes := f.plan.reader.Holes(backlogs)
+	if len(holes) == 0 {
+		return
+	}
+	d, _ := f.request.Describe(f.request.name, nil) // without a description, the shards' first offsets apply
+	for _, hole := range holes {
+		if f.from[hole.Shard] = wire.StartAt(hole.Start); !shardplan.IsCopy(&d.Details) {
+			f.from[hole.Shard] = f.expectedStart(shardplan.Opening{Shard: hole.Shard, GapFrom: hole.Start}, hole.End)
+		}
 	}
 }
