@@ -3,9 +3,7 @@ package broker_test
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 const (
@@ -124,13 +123,7 @@ func (k *limitedTable) wantEveryKey() {
 func (k *limitedTable) reportsEviction() bool {
 	k.t.Helper()
 	for _, n := range k.Nodes() {
-		req, err := http.NewRequestWithContext(k.t.Context(), http.MethodGet, fmt.Sprintf("http://%s/metrics", n.Broker().HealthAddr()), nil)
-		testkit.Must(k.t, err)
-		resp, err := k.HTTP().Do(req)
-		testkit.Must(k.t, err)
-		text, err := io.ReadAll(resp.Body)
-		testkit.Must(k.t, errors.Join(err, resp.Body.Close()))
-		if !strings.Contains(string(text), "felix_compaction_evictions_total 0\n") {
+		if !strings.Contains(scrapeNode(k.t, k.Cluster, n), "felix_compaction_evictions_total 0\n") {
 			return true
 		}
 	}
@@ -278,25 +271,69 @@ func TestLoweredSizeLimitWaitsForRecentTombstones(t *testing.T) {
 	})
 }
 
+// stallFollower takes a follower over the size limit, and waits until its cleaner has stalled.
+func (k *limitedTable) stallFollower() (_ *simcluster.Node, group uint32) {
+	t := k.t
+	t.Helper()
+	st, err := k.Node("a").Admin().Stream(bounded(t), named("s"))
+	testkit.Must(t, err)
+	follower := k.Node("z")
+	if cleanedShard(follower.Broker()) == k.leader() {
+		follower = k.Node("b")
+	}
+	testkit.Must(t, follower.Admin().PinLeader(bounded(t), st.Shards[0].Group, st.Shards[0].Leader, ""))
+	follower.Disk().Inject(faultfs.Fault{Op: faultfs.OpOpen, Name: faultfs.HasSuffix("compacted.tmp"), Times: -1})
+	k.write("busy", 1, 2*valuesPerLimit)
+	awaitCleaner(t, cleanedShard(follower.Broker()), "the cleaner stalls", func(s compaction.Status) bool { return s.Stalled })
+	return follower, st.Shards[0].Group
+}
+
 func TestFollowersStallDoesNotEvictOnceItLeads(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		k := startLimitedTable(t, admin.StreamSpec{Durability: "Quorum", Retention: admin.Retention{MaxBytes: tableLimit}})
 		k.write("quiet", 1, 1)
-		st, err := k.Node("a").Admin().Stream(bounded(t), named("s"))
-		testkit.Must(t, err)
-		follower := k.Node("z")
-		if cleanedShard(follower.Broker()) == k.leader() {
-			follower = k.Node("b")
-		}
-		testkit.Must(t, follower.Admin().PinLeader(bounded(t), st.Shards[0].Group, st.Shards[0].Leader, ""))
-		follower.Disk().Inject(faultfs.Fault{Op: faultfs.OpOpen, Name: faultfs.HasSuffix("compacted.tmp"), Times: -1})
-		k.write("busy", 1, 2*valuesPerLimit)
-		awaitCleaner(t, cleanedShard(follower.Broker()), "the cleaner stalls", func(s compaction.Status) bool { return s.Stalled })
+		follower, group := k.stallFollower()
 		follower.Disk().Heal()
-		testkit.Must(t, follower.Admin().PinLeader(bounded(t), st.Shards[0].Group, follower.Name, ""))
+		testkit.Must(t, follower.Admin().PinLeader(bounded(t), group, follower.Name, ""))
 		k.wantEveryKey()
+	})
+}
+
+func TestFollowerWithAFullDiskEvictsNothing(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		k := startLimitedTable(t, admin.StreamSpec{Durability: "Quorum", Retention: admin.Retention{MaxBytes: tableLimit}})
+		k.write("quiet", 1, 1)
+		follower, _ := k.stallFollower()
+		replica := cleanedShard(follower.Broker())
+		follower.Disk().SetFree(0)
+		k.write("busy", 1, valuesPerLimit)
+		time.Sleep(20 * time.Second)
+		if got := replica.Segments.Oldest(); got != 0 {
+			t.Errorf("oldest offset of the follower: got %d, want 0", got)
+		}
+	})
+}
+
+func TestStandbyAboveItsSizeLimitEvictsNothing(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		n := newCluster(t).AddStandalone("a").Start()
+		c := newLogCopy(t, n, admin.StreamSpec{Name: named("s"), Durability: "Durable", Compaction: eagerCompaction(), Retention: admin.Retention{MaxBytes: tableLimit}})
+		_, err := c.api.UpdateStream(bounded(t), named("s"), admin.StreamChange{Retention: &admin.Retention{}})
+		testkit.Must(t, err)
+		c.Write(c.client, tableLimit/8, "a", "a", "b", "c", "d", "e", "f")
+		c.AwaitCompacted(c.api, 0)
+		testkit.Must(t, c.copyAll())
+		time.Sleep(time.Minute)
+		st, err := c.api.Stream(bounded(t), c.dst.Name)
+		testkit.Must(t, err)
+		if got := st.Shards[0]; got.OldestOffset != 0 || got.LogBytes <= tableLimit || got.Compaction.CleanedOffset == 0 {
+			t.Errorf("describe the standby: got %+v, want a compacted log from offset 0 that exceeds %d bytes", got, tableLimit)
+		}
 	})
 }
 
@@ -349,8 +386,8 @@ func TestFullStreamAdmitsSomeTombstones(t *testing.T) {
 				k.withIDs = i%2 == 0
 				err = k.tryWrite(fmt.Sprint(long, i), tombstones)
 			}
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != stream.ReasonStreamFull {
-				t.Fatalf("fill with tombstones %t: got %v, want %s", tombstones, err, stream.ReasonStreamFull)
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != stream.ReasonStreamFull || !strings.Contains(e.Message, "tombstones") {
+				t.Fatalf("fill with tombstones %t: got %v, want %s with tombstones as a remedy", tombstones, err, stream.ReasonStreamFull)
 			}
 		}
 		resume := k.leader().PauseCleaning()

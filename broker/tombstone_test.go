@@ -98,11 +98,13 @@ func publishToShard(t *testing.T, c *client.Client, shard uint32, key string, va
 	testkit.Must(t, <-done)
 }
 
-func TestTombstoneIsRejectedWhileAnotherShardHasItsKey(t *testing.T) {
+func withoutKeptTombstones(cfg *broker.Config) { cfg.Tuning.FormatVersion = 8 }
+
+func TestFormat8RejectsATombstoneWhileAnotherShardHasItsKey(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3, withHTTP)
+		c := simcluster.Start(t, 3, withHTTP, withoutKeptTombstones)
 		core := c.Members()[0]
 		createStream(t, core, admin.StreamSpec{Name: named("s"), Durability: "Quorum", Shards: 2, Compaction: admin.Compaction{Enabled: true}})
 		c.AddRelay("relay", c.Members(), withHTTP).Start()
@@ -145,13 +147,15 @@ func TestTombstoneIsRejectedWhileAnotherShardHasItsKey(t *testing.T) {
 	})
 }
 
-func TestTombstoneIsRejectedWhileAnotherShardIsDown(t *testing.T) {
+func TestFormat8RejectsATombstoneWhileAnotherShardIsDown(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3, withHTTP)
+		c := simcluster.Start(t, 3, withHTTP, withoutKeptTombstones)
 		createStream(t, c.Members()[0], admin.StreamSpec{Name: named("s"), Durability: "Durable", Shards: 2, Compaction: admin.Compaction{Enabled: true}})
 		st, err := c.Members()[0].Admin().Stream(bounded(t), named("s"))
 		testkit.Must(t, err)
+		_, err = c.Members()[0].Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
+		wantNotFinalized(t, err)
 		site := &httpSite{t: t, c: c, at: c.Node(st.Shards[0].Owner)}
 		publishToShard(t, site.at.Client(), 1, "cy", []byte("live")) // the routing selects shard 0
 		c.Node(st.Shards[1].Owner).Kill()

@@ -43,6 +43,9 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 	tasks.Go(func() {
 		cleaner.Run(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes})
 	})
+	tasks.Go(func() {
+		cleaner.KeepTombstones(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval}, b.api)
+	})
 	if b.cfg.Kafka != nil {
 		tasks.Go(func() { cleaner.IndexTimestamps(ctx, cleaner.Config{Env: b.env, Streams: b.streams}) })
 		if b.member != nil {

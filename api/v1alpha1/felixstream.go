@@ -58,7 +58,6 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.retention.compact) || !self.retention.compact || (self.durability != 'Memory' && !has(self.retention.maxBytes) && !has(self.retention.maxAge))",message="retention.compact keeps all records, so it is not allowed with maxBytes, maxAge or durability Memory",fieldPath=.retention.compact
 // +kubebuilder:validation:XValidation:rule="!has(self.compaction) || self.durability in ['Durable', 'Quorum']",message="compaction requires durability Durable or Quorum",fieldPath=.compaction
 // +kubebuilder:validation:XValidation:rule="!has(self.storageCompression) || self.storageCompression == 'None' || self.durability in ['Durable', 'Quorum']",message="storageCompression requires durability Durable or Quorum",fieldPath=.storageCompression
-// +kubebuilder:validation:XValidation:rule="!has(self.compaction) || !self.compaction.enabled || self.shards <= oldSelf.shards",message="shards cannot be added to a compacted stream, because a tombstone would not delete the records in the former shard of its key",fieldPath=.shards
 type FelixStreamSpec struct {
 	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
 	// +required
@@ -148,7 +147,7 @@ type FelixStreamSpec struct {
 	// +kubebuilder:validation:Enum=None;Zstd
 	StorageCompression string `json:"storageCompression,omitempty"`
 
-	// Key compaction, which retains the latest record of each key and prevents adding shards. Requires format version 8
+	// Key compaction, which retains the latest record of each key. Requires format version 8
 	// and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
 	// +optional
 	Compaction *Compaction `json:"compaction,omitempty"`

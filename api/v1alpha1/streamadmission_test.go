@@ -83,7 +83,7 @@ func streamExamples() []example {
 		{name: "compaction", from: least, to: least + "storageCompression: Zstd\ncompaction: {enabled: true, minLag: 0s, maxLag: 1h, tombstoneLifetime: 48h}"},
 		{name: "compaction in memory", to: least + "durability: Memory\ncompaction: {enabled: true}", want: "compaction requires"},
 		{name: "storage compression in memory", to: least + "durability: Memory\nstorageCompression: Zstd", want: "storageCompression requires"},
-		{name: "compaction and added shards", from: least, to: least + "shards: 2\ncompaction: {enabled: true}", want: "former shard"},
+		{name: "compaction and added shards", from: least, to: least + "shards: 2\ncompaction: {enabled: true}"},
 		{name: "reversed lags", to: least + "compaction: {enabled: true, minLag: 2h, maxLag: 1h}", want: "at least minLag"},
 		{name: "negative lag", to: least + "compaction: {enabled: true, minLag: -1h}", want: "not negative"},
 		{name: "no maximum lag", to: least + "compaction: {enabled: true, maxLag: 0s}", want: "positive duration"},

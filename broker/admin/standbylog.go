@@ -32,6 +32,8 @@ type LogBounds struct {
 	Compacted uint64 `json:"compacted,omitempty"`
 	// Offset below which tombstones may be missing.
 	Purged uint64 `json:"purged,omitempty"`
+	// Encoded list of the tombstones that remain below that offset, because they delete values in other shards.
+	Kept []byte `json:"kept,omitempty"`
 }
 
 // These are the reasons of conflict errors after which a standby cannot continue.

@@ -50,12 +50,8 @@ func (s StreamSpec) validateStorage() (errs []error) {
 	return errs
 }
 
-const (
-	formerShardReason = "a tombstone would not delete the records in its key's former shard"
-	copyAdvice        = " ('felix sub OLD --from earliest --to-end --json | felix pub NEW --from-json')"
-)
-
-// checkFormerShards rejects a change after which a compacted stream could have one key in several shards.
+// checkFormerShards rejects a change that combines compaction with added shards without Change.IgnoreFormerShards.
+// Brokers set that field, so this concerns concurrent changes and the replay of commands from earlier releases.
 func (e *Entry) checkFormerShards(ch *Change) error {
 	if ch.Step != nil && ch.Step.Adding != nil {
 		ch = ch.Step.Adding
@@ -67,10 +63,9 @@ func (e *Entry) checkFormerShards(ch *Change) error {
 		return errors.New("cannot enable compaction while shards are being added")
 	case ch.IgnoreFormerShards:
 	case after.Compaction.Enabled && after.Shards > e.Spec.Shards:
-		return errors.New("cannot add shards to a compacted stream: " + formerShardReason + "; copy the records to a stream with more shards" + copyAdvice)
+		return errors.New("cannot add shards: compaction was enabled concurrently; try again")
 	case enables && e.hasShardHistory():
-		return errors.New("cannot enable compaction after shards were added: " + formerShardReason +
-			"; trim the records from before the addition, or copy the records to a new stream" + copyAdvice)
+		return errors.New("cannot enable compaction: shards were added concurrently; try again")
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func TestInvalidStorageSettings(t *testing.T) {
 	}
 }
 
-func TestCompactionExcludesAddedShards(t *testing.T) {
+func TestCompactionWithAddedShardsRequiresIgnoreFormerShards(t *testing.T) {
 	const accepted = "<nil>"
 	on, two, addition := &Compaction{Enabled: true}, new(uint32(2)), &wire.ShardAddition{From: 1, To: 2}
 	enable, grow := Change{Compaction: on}, Change{Shards: two, Addition: addition}
@@ -63,7 +63,7 @@ func TestCompactionExcludesAddedShards(t *testing.T) {
 		"add shards":            {enable, grow, "cannot add shards"},
 		"begin to add shards":   {enable, begin, "cannot add shards"},
 		"both at once":          {Change{}, Change{Shards: two, Compaction: on}, "cannot add shards"},
-		"enable afterwards":     {grow, enable, "after shards were added"},
+		"enable afterwards":     {grow, enable, "shards were added"},
 		"enable meanwhile":      {begin, enable, "while shards are being added"},
 		"disable and add":       {enable, Change{Shards: two, Compaction: &Compaction{}}, accepted},
 		"add as Kafka":          {enable, Change{Shards: two, IgnoreFormerShards: true}, accepted},

@@ -30,7 +30,7 @@ func (s *shard) reserve(p *stream.Publish) pendingPublish {
 	pending := s.reservedBytes.Add(i.reservedBytes)
 	if excess := pending + s.log.Stats().Bytes - set.MaxBytes; !s.Admits(p, excess, set.MaxBytes) {
 		s.reservedBytes.Add(-i.reservedBytes)
-		i.reservedBytes, i.fullErr = 0, stream.NoRoom(set.MaxBytes)
+		i.reservedBytes, i.fullErr = 0, s.FullError(set.MaxBytes)
 	}
 	return i
 }

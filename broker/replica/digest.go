@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // Digest summarizes a range of a shard. It does not depend on how a replica batched the records.
@@ -21,6 +22,9 @@ type Digest struct {
 	HasState bool   `json:"has_state,omitempty"`
 	// Compaction describes which records were missing while the range was read.
 	Compaction seglog.CompactionMarks `json:"compaction,omitzero"`
+	// Kept is a hash of the shard's list of kept tombstones, or 0 if it has none. Sum then omits the other tombstones
+	// below Compaction.Purged, because the marks do not show whether a replica has removed the released ones.
+	Kept uint64 `json:"kept,omitempty"`
 }
 
 // Digest hashes the local records in the offset range [from, to). It stops early after the record that reaches
@@ -36,6 +40,9 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 	}
 	h := digester{Digest: d, to: to, budget: maxBytes, hash: xxhash.New()}
 	marks := s.log.Stats().Compaction
+	if h.kept = s.Tables().Kept(); h.kept.Checked > 0 {
+		h.Kept, h.purged = xxhash.Sum64(h.kept.Encode()), marks.Purged
+	}
 	var buf []byte
 	for !h.done() && ctx.Err() == nil {
 		records, used, err := s.log.Records(h.Next, g.cfg.FetchBytes, buf)
@@ -58,6 +65,9 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 		buf = used
 	}
 	h.Sum, h.Compaction = h.hash.Sum64(), marks.Through(s.log.Stats().Compaction)
+	if s.Tables().Kept().Releases != h.kept.Releases { // a pass may have removed tombstones during the read
+		h.Compaction.Swept = 0
+	}
 	return h.Digest, ctx.Err()
 }
 
@@ -67,6 +77,8 @@ type digester struct {
 	to     uint64
 	budget int
 	hash   *xxhash.Digest
+	kept   shardstate.Kept
+	purged uint64
 }
 
 func (h *digester) done() bool { return h.Next >= h.to || h.budget <= 0 }
@@ -80,6 +92,12 @@ func (h *digester) add(r *seglog.Record) {
 		for i, payload := range records.All() {
 			a := attributes.Next()
 			if r.Base+uint64(i) < h.Next {
+				continue
+			}
+			if a.Keyed && a.Null && h.Next < h.purged && !h.kept.Contains(h.Next) {
+				if h.Next++; h.done() {
+					return
+				}
 				continue
 			}
 			binary.BigEndian.PutUint64(head[:], h.Next)

@@ -112,6 +112,8 @@ func (o *reopenableLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog
 	return o.log().Records(from, maxBytes, buf)
 }
 
+func (o *reopenableLog) Overflowing() bool { return stream.IsOverflowing(o.log()) }
+
 func (o *reopenableLog) CompactionMarks() seglog.CompactionMarks {
 	return stream.CompactionMarksOf(o.log())
 }

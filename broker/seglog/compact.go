@@ -34,8 +34,9 @@ type compactionState struct {
 	marksInDoubt atomic.Bool
 	copyEnd      uint64 // end of the records that AcceptCopy announced; guarded by appendMu
 
-	eviction   atomic.Pointer[Eviction]
-	evictedEnd uint64 // the last argument of Config.Evicting; guarded by trimMu
+	eviction atomic.Pointer[Eviction]
+	// The size limit last proposed to remove the offsets [evictFrom, evictTo). Both are guarded by trimMu.
+	evictFrom, evictTo uint64
 
 	running iolock.Mutex            // held for the duration of Compact; locked only under appendMu
 	cancel  context.CancelCauseFunc // interrupts the latest Compact; guarded by appendMu
@@ -48,6 +49,10 @@ type CompactOptions struct {
 	Point uint64
 	// Tombstones removes the keyed null values below it and below Point.
 	Tombstones uint64
+	// Keep, if set, exempts the tombstone at an offset from Tombstones. A later event with its key still removes it.
+	Keep func(offset uint64) bool
+	// Resweep forces a pass from the start of the log, which removes the tombstones that Keep no longer exempts.
+	Resweep bool
 	// MapBytes limits the memory of the key map, 32 MiB by default. A pass covers one distinct key per 24 bytes.
 	MapBytes int64
 	// MaxPasses makes Compact return after that many passes. Zero means no limit.
@@ -82,7 +87,7 @@ func (l *Log) SealedEnd() uint64 { return l.stateFrom.Load() }
 // Appends, reads and retention continue meanwhile. Close and Reset interrupt Compact and wait for it. After an error
 // or a crash the log is valid and partly compacted, and another call completes the work.
 func (l *Log) Compact(ctx context.Context, o CompactOptions) (CompactProgress, error) {
-	if l.CompactionMarks().Settled(o.Point, o.Tombstones) {
+	if l.CompactionMarks().Settled(o.Point, o.Tombstones) && !o.Resweep {
 		return CompactProgress{}, nil
 	}
 	if err := l.Checkpoint(); err != nil { // lets the journal drop its copies of the events
@@ -103,7 +108,7 @@ func (l *Log) Compact(ctx context.Context, o CompactOptions) (CompactProgress, e
 	}
 	c := &compactor{l: l, opts: o}
 	for o.MaxPasses == 0 || c.progress.Passes < o.MaxPasses {
-		if m := l.CompactionMarks(); m.Cleaned >= o.Point && m.Swept >= o.Tombstones {
+		if m := l.CompactionMarks(); m.Cleaned >= o.Point && m.Swept >= o.Tombstones && !c.opts.Resweep {
 			break
 		}
 		if err := c.runPass(ctx); err != nil {
@@ -193,6 +198,9 @@ func (c *compactor) runPass(ctx context.Context) error {
 	from, to, removed := uint64(0), c.end, c.progress.Removed
 	if c.end <= m.Cleaned { // only tombstones are due
 		from, to = m.Swept, c.purged
+	}
+	if c.opts.Resweep {
+		from, c.opts.Resweep = 0, false
 	}
 	err := c.rewriteSegments(ctx, from, to)
 	if c.progress.Removed > removed {

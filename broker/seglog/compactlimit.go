@@ -102,11 +102,25 @@ func (l *Log) requestCompaction() {
 	}
 }
 
-// noteEviction calls Config.Evicting once for each new trim point of the size limit. The caller holds trimMu.
-func (l *Log) noteEviction(point uint64) {
-	if l.cfg.Evicting != nil && l.retention().Compacted && point > max(l.Oldest(), l.Expired(), l.compaction.evictedEnd) {
-		l.compaction.evictedEnd = point
-		l.cfg.Evicting(point)
+// Overflowing returns Stats.Overflowing without the cost of the other statistics.
+func (l *Log) Overflowing() bool {
+	_, overflowing := l.compactionDemand()
+	return overflowing
+}
+
+// proposeEviction remembers the size limit's trim point, which the owner may never apply. The caller holds trimMu.
+func (l *Log) proposeEviction(point uint64) {
+	if from := max(l.Oldest(), l.Expired()); point > from && l.retention().Compacted {
+		l.compaction.evictFrom, l.compaction.evictTo = from, point
+	}
+}
+
+// noteEviction calls Config.Evicting if a trim has applied the proposal. The caller holds trimMu.
+func (l *Log) noteEviction() {
+	c, oldest := &l.compaction, l.Oldest()
+	if min(oldest, c.evictTo) > max(c.evictFrom, l.Expired()) && l.cfg.Evicting != nil {
+		c.evictFrom = oldest
+		l.cfg.Evicting(oldest)
 	}
 }
 

@@ -21,7 +21,7 @@ type CompactionMarks struct {
 	Point   uint64 // an event may be missing if a later event below Point has its key
 	Cleaned uint64 // no event remains if a later event below Cleaned has its key
 	Purged  uint64 // tombstones below Purged may be missing
-	Swept   uint64 // no tombstone remains below Swept
+	Swept   uint64 // no tombstone remains below Swept, except for CompactOptions.Keep
 }
 
 // Through returns the marks that describe records which were read after m and before later.

@@ -99,7 +99,7 @@ func (c *compactor) selectSurvivors(r *Record) (events wire.Records, removed uin
 	attributes := events.Meta.Reader(0)
 	for offset := r.Base; offset < r.Base+uint64(events.Count); offset++ {
 		switch a, n := attributes.Next(), len(c.kept); {
-		case a.Keyed && (a.Null && offset < c.purged || c.latest.supersedes(a.Key, offset)):
+		case a.Keyed && (a.Null && c.purges(offset) || c.latest.supersedes(a.Key, offset)):
 			removed++
 		case n > 0 && c.kept[n-1].to == offset:
 			c.kept[n-1].to++
@@ -108,6 +108,11 @@ func (c *compactor) selectSurvivors(r *Record) (events wire.Records, removed uin
 		}
 	}
 	return events, removed, err
+}
+
+// purges reports whether the pass removes a tombstone at offset.
+func (c *compactor) purges(offset uint64) bool {
+	return offset < c.purged && (c.opts.Keep == nil || !c.opts.Keep(offset))
 }
 
 // rewriteRecord writes what remains of r.

@@ -75,8 +75,8 @@ type Config struct {
 	// Compacted means that the owner compacts the log. MaxBytes then counts only the records that compaction has reached,
 	// and obeys Log.SetEviction. The owner should delay its appends while Stats.Overflowing is set.
 	Compacted bool
-	// CompactionDue is called when a Compacted log outgrows MaxBytes. Evicting is called if the log exceeds MaxBytes
-	// despite compaction, with the first offset to retain. Both are optional, and must not block or call the log.
+	// CompactionDue is called when a Compacted log outgrows MaxBytes. Evicting is called after MaxBytes has removed
+	// records from such a log, with the oldest offset. Both are optional, and must not block or call the log.
 	CompactionDue func()
 	Evicting      func(oldest uint64)
 

@@ -27,6 +27,7 @@ func (l *Log) Trim() (removed int, err error) {
 // removeBefore removes the segments below offset that are no longer needed, oldest first. It then calls punchOldest for
 // the oldest remaining segment. The caller holds trimMu.
 func (l *Log) removeBefore(offset uint64) (removed int, err error) {
+	defer l.noteEviction()
 	for {
 		// First delete a segment whose deletion failed earlier. The next Open would treat a gap between
 		// segment files as corruption.

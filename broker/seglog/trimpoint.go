@@ -28,7 +28,7 @@ func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (ui
 		storeMax(&l.expiredEnd, point)
 	}
 	bySize, sizeErr := l.pinnedSizeTrimPoint(maxBytes)
-	l.noteEviction(bySize)
+	l.proposeEviction(bySize)
 	return max(point, bySize), cmp.Or(err, sizeErr)
 }
 

@@ -58,6 +58,15 @@ func NoRoom(maxBytes int64) *Error {
 	}
 }
 
+// FullError is like NoRoom, but also names the remedy that only a compacted shard has.
+func (s *Shard) FullError(maxBytes int64) *Error {
+	err := NoRoom(maxBytes)
+	if s.isCompacted() {
+		err.Message += "; to free space, delete keys with batches that contain only tombstones, and wait for compaction"
+	}
+	return err
+}
+
 // freeBytes returns the capacity left below maxBytes. If the publishes do not fit, it first removes expired records.
 func (w *sequencer) freeBytes(publishes []*Publish, maxBytes int64) int64 {
 	if maxBytes == 0 {

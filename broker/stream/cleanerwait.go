@@ -15,7 +15,15 @@ func (s *Shard) delaysPublishes() bool { return s.blockers.active() || s.isOverf
 
 func (s *Shard) isCompacted() bool { return s.cleaning.tombstoneLifetime.Load() > 0 }
 
-func (s *Shard) isOverflowing() bool { return s.isCompacted() && s.store.logStats().Overflowing }
+func (s *Shard) isOverflowing() bool { return s.isCompacted() && s.store.overflowing() }
+
+// IsOverflowing returns log.Stats().Overflowing. It prefers the log's Overflowing method, which is cheaper.
+func IsOverflowing(log Log) bool {
+	if l, ok := log.(interface{ Overflowing() bool }); ok {
+		return l.Overflowing()
+	}
+	return log.Stats().Overflowing
+}
 
 // waitForCleaner delays publishes while the log has too many uncompacted records. Only the shard's writer calls it.
 func (s *Shard) waitForCleaner(publishes []*Publish) {

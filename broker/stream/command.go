@@ -259,7 +259,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 		case fits:
 			results[i].Err = noMemory
 		default:
-			results[i].Err = NoRoom(maxBytes)
+			results[i].Err = w.shard.FullError(maxBytes)
 		}
 		if stores {
 			free -= p.Room()

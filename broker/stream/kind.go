@@ -30,6 +30,8 @@ type store interface {
 	writtenEnd() uint64
 	// logStats returns the statistics of the local log, or the zero value if there is none.
 	logStats() seglog.Stats
+	// overflowing returns logStats().Overflowing.
+	overflowing() bool
 }
 
 // localLog implements the part of store that durable shards and replicas share.
@@ -38,6 +40,7 @@ type localLog struct{ log Log }
 func (l localLog) history() (History, bool) { return l.log, true }
 func (l localLog) isRemote() bool           { return false }
 func (l localLog) logStats() seglog.Stats   { return l.log.Stats() }
+func (l localLog) overflowing() bool        { return IsOverflowing(l.log) }
 
 func (s *Shard) hasHistory() bool {
 	_, ok := s.store.history()

@@ -32,6 +32,7 @@ func (m *memoryShard) history() (History, bool)                    { return nil,
 func (m *memoryShard) isRemote() bool                              { return false }
 func (m *memoryShard) writtenEnd() uint64                          { return m.shard.Mark() }
 func (m *memoryShard) logStats() seglog.Stats                      { return seglog.Stats{} }
+func (m *memoryShard) overflowing() bool                           { return false }
 func (m *memoryShard) acceptsCommands() bool                       { return true }
 func (m *memoryShard) commitState(*shardstate.Batch, uint64) error { return nil }
 func (m *memoryShard) reclaimTrimmed()                             {}

@@ -79,6 +79,7 @@ type mirrorShard struct {
 func (m *mirrorShard) history() (History, bool) { return m.source, true }
 func (m *mirrorShard) isRemote() bool           { return true }
 func (m *mirrorShard) logStats() seglog.Stats   { return seglog.Stats{} }
+func (m *mirrorShard) overflowing() bool        { return false }
 
 func (m *mirrorShard) confirmLeader(ctx context.Context) error {
 	if c, ok := m.proposer.(LeaderConfirmer); ok {

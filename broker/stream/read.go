@@ -56,6 +56,19 @@ func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next
 	return s.read(ctx, o, mark)
 }
 
+// ReadRetained is like Read, but skips the offsets that retention has removed. From must be below End. Unless it fails,
+// the next offset is above From.
+func (s *Shard) ReadRetained(ctx context.Context, o ReadOptions) (records []Record, next uint64, err error) {
+	records, next, err = s.Read(ctx, o)
+	if c, ok := errors.AsType[*CursorError](err); ok && c.Available > o.From {
+		return nil, c.Available, nil
+	}
+	if err == nil && next <= o.From {
+		err = s.readError(o.From, errEmptyPage)
+	}
+	return records, next, err
+}
+
 func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record, uint64, error) {
 	r := pageReader{
 		shard: s, mark: mark, next: o.From, end: min(cmp.Or(o.End, mark), mark),

@@ -195,7 +195,7 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 			continue
 		}
 		if !p.isControl && !w.shard.Admits(p, p.Room()-free, maxBytes) {
-			p.Done(Result{Err: NoRoom(maxBytes)})
+			p.Done(Result{Err: w.shard.FullError(maxBytes)})
 			continue
 		}
 		if noMemory != nil && !p.isControl {

@@ -16,21 +16,20 @@ func TestStorageSettingsChangeOnlyIfTheSpecHasThem(t *testing.T) {
 	optOut := admin.StreamChange{Compaction: &admin.Compaction{OptOut: true}, If: admin.StreamCondition{Compaction: &have.Compaction}}
 	hashes := map[string]string{}
 	for name, tt := range map[string]struct {
-		spec    v1alpha1.FelixStreamSpec
-		want    admin.StreamChange
-		refused bool
+		spec v1alpha1.FelixStreamSpec
+		want admin.StreamChange
 	}{
 		"unset":          {},
 		"equal":          {spec: v1alpha1.FelixStreamSpec{StorageCompression: "Zstd", Compaction: &v1alpha1.Compaction{Enabled: true}}},
 		"no compression": {spec: v1alpha1.FelixStreamSpec{StorageCompression: "None"}, want: admin.StreamChange{StorageCompression: new("none")}},
 		"no compaction":  {spec: v1alpha1.FelixStreamSpec{Compaction: &v1alpha1.Compaction{}}, want: optOut},
-		"more shards":    {spec: v1alpha1.FelixStreamSpec{Shards: 2}, refused: true},
+		"more shards":    {spec: v1alpha1.FelixStreamSpec{Shards: 2}, want: admin.StreamChange{Shards: new(uint32(2))}},
 	} {
 		s := &v1alpha1.FelixStream{Spec: tt.spec}
 		want, unresolvable := targetSpec(s, have)
 		got, _ := diffSpec(want, have)
-		if diff := cmp.Diff(got, tt.want); diff != "" || (unresolvable != "") != tt.refused {
-			t.Errorf("%s: got problem %q, want one: %t; change (-got +want):\n%s", name, unresolvable, tt.refused, diff)
+		if diff := cmp.Diff(got, tt.want); diff != "" || unresolvable != "" {
+			t.Errorf("%s: got problem %q, want none; change (-got +want):\n%s", name, unresolvable, diff)
 		}
 		if other, ok := hashes[appliedHash(s)]; ok {
 			t.Errorf("%s: got the applied hash of %q, want its own", name, other)

@@ -92,10 +92,6 @@ func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.Stre
 	if s.Spec.Compaction == nil {
 		want.Compaction = have.Compaction
 	}
-	if want.Compaction.Enabled && want.Shards > have.Shards { // the brokers would reject the other settings too
-		unresolvable = cmp.Or(unresolvable, fmt.Sprintf("%d shards instead of %d (a compacted stream cannot gain shards)", have.Shards, want.Shards))
-		want.Shards = have.Shards
-	}
 	return want, unresolvable
 }
 

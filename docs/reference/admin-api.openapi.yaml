@@ -2079,6 +2079,10 @@ components:
           description: Offset below which tombstones may be missing.
           type: integer
           format: uint64
+        kept:
+          description: Encoded list of the tombstones that remain below that offset, because they delete values in other shards.
+          type: string
+          format: byte
     ImportResult:
       description: The state of a shard after an import.
       type: object

@@ -32,6 +32,7 @@ const (
 	MachineOnStandby    MachineID = 52
 	MachineFollow       MachineID = 53
 	MachineCopyState    MachineID = 56
+	MachineKeep         MachineID = 57
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

@@ -101,7 +101,8 @@ var onStandbyMachine = Register(MachineOnStandby, func(tx *Tx, data []byte) (any
 	return 0
 })
 
-// IsLocal reports whether c describes the shard's part in a mirror, which backups and mirrors must not copy.
+// IsLocal reports whether c describes the shard's part in a mirror, or depends on the records of other shards. Backups
+// and copies of the state must omit it.
 func (c Change) IsLocal() bool {
-	return c.Table == TableShard && slices.Contains([]string{KeyRole, KeySource, KeyCopyCleaned, KeyRecoveries, KeyCopy, KeyComplete}, c.Key)
+	return c.Table == TableShard && slices.Contains([]string{KeyRole, KeySource, KeyCopyCleaned, KeyRecoveries, KeyCopy, KeyComplete, KeyKept}, c.Key)
 }

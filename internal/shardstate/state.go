@@ -47,6 +47,8 @@ const (
 	KeySeal = "seal"
 	// KeyCompaction stores a Compaction. Its version is Compaction.Before.
 	KeyCompaction = "compaction"
+	// KeyKept stores a Kept. Its version is Kept.Checked.
+	KeyKept = "kept"
 	// KeyPurged's version is the offset below which the backup of a restored shard may have lacked tombstones.
 	KeyPurged = "purged"
 	// KeyRole stores a Role. Its value is one byte, 1 for a standby, and its version is the epoch.

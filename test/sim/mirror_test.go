@@ -196,7 +196,7 @@ func (m *mirrored) changeEitherSite() {
 	what, request := "change the retention", update(admin.StreamChange{Retention: &admin.Retention{MaxBytes: 1<<30 + m.rand.Int64N(1<<30)}})
 	switch shard := m.rand.Uint32N(m.spec.Shards); m.rand.IntN(3) {
 	case 0:
-		if m.spec.Shards < maxMirroredShards && !m.spec.Compaction.Enabled {
+		if m.spec.Shards < maxMirroredShards {
 			m.spec.Shards++
 			what, request = "add a shard", update(admin.StreamChange{Shards: &m.spec.Shards})
 		}

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -18,9 +19,13 @@ const (
 )
 
 // checkTombstones rejects a batch that the routing sends to a shard of a compacted stream, if it deletes a key that has a
-// value in another shard. That value would survive. A relay leaves the check to its upstream.
+// value in another shard. Before format version 9, that value would outlive the tombstone. A relay leaves the check to
+// its upstream.
 func (s *Service) checkTombstones(ctx context.Context, st *stream.Stream, shard uint32, records wire.Records) *stream.Error {
 	if st.TombstoneLifetime == 0 || len(st.Places()) == 1 || st.Routed && len(st.History) == 0 || s.KeyRouting == nil || !records.Meta.HasFields() {
+		return nil
+	}
+	if s.Capabilities.Enabled(capability.KeptTombstones) {
 		return nil
 	}
 	var keys [][]byte

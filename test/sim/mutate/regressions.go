@@ -33,6 +33,36 @@ var regressions = []bug{
 
 	// Replication and compaction.
 	{
+		"needed-tombstone-expires",
+		scripted("broker", "TestTombstoneStaysWhileAnotherShardHasAnOlderValue"), "broker/internal/lifecycle/cleaner/pass.go",
+		"kept.Contains(offset)",
+		"${0} && !BUG",
+	},
+	{
+		"unchecked-tombstone-expires",
+		scripted("broker", "TestUnavailableShardPostponesOnlyThePurge"), "broker/internal/base/compaction/decide.go",
+		"p.Checked == nil",
+		"${0} || BUG",
+	},
+	{
+		"search-misses-value-in-flight",
+		scripted("broker", "TestTombstoneStaysForAValueInFlight"), "broker/internal/ops/adminapi/values.go",
+		"_, err := s.Execute(ctx, shardstate.CompactCommand(0, 0, 0))",
+		"if BUG { return s.Mark(), nil }; ${0}",
+	},
+	{
+		"verify-counts-released-tombstones",
+		scripted("broker", "TestReplicasAgreeOnKeptTombstones"), "broker/replica/digest.go",
+		"h.Next < h.purged",
+		"${0} && !BUG",
+	},
+	{
+		"full-follower-evicts",
+		scripted("broker", "TestFollowerWithAFullDiskEvictsNothing"), "broker/internal/lifecycle/cleaner/sizelimit.go",
+		"case !s.leads",
+		"${0} && !BUG",
+	},
+	{
 		"size-limit-counts-uncompacted-records",
 		scripted("broker", "TestSizeLimitKeepsValuesThatFit"), "broker/seglog/compactlimit.go",
 		"(e.Ceiling == 0 || l.size() <= e.Ceiling)",

@@ -38,6 +38,16 @@ type Policy struct {
 	OverdueMicros int64
 	// ExpiredMicros is the time before which a decision is known to be older than the tombstone lifetime.
 	ExpiredMicros int64
+	// Checked is shardstate.Kept.Checked, or nil if a tombstone cannot delete a value in another shard.
+	Checked *uint64
+}
+
+// CapAtChecked lowers an offset to the one below which tombstones may begin or end their lifetime.
+func (p Policy) CapAtChecked(offset uint64) uint64 {
+	if p.Checked == nil {
+		return offset
+	}
+	return min(offset, *p.Checked)
 }
 
 // nearLimit reports whether a pass should free space before the size limit rejects or deletes records. While more records
@@ -57,6 +67,6 @@ func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstone
 	// The newest event stays even if it is a tombstone, because Kafka clients hang if a fetch below the end returns nothing.
 	// So does the last offset of the decision, at which a copy may end.
 	last := max(min(before, cmp.Or(d.EventsEnd, before)), 1) - 1
-	tombstonesBefore = max(current.TombstonesBefore, min(current.DueBefore(p.ExpiredMicros), last))
-	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < current.Before
+	tombstonesBefore = max(current.TombstonesBefore, min(current.DueBefore(p.ExpiredMicros), p.CapAtChecked(last)))
+	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < p.CapAtChecked(current.Before)
 }

@@ -183,6 +183,8 @@ type monitoredLog struct {
 	onClose func()
 }
 
+func (w monitoredLog) Overflowing() bool { return stream.IsOverflowing(w.Log) }
+
 func (w monitoredLog) CompactionMarks() seglog.CompactionMarks {
 	return stream.CompactionMarksOf(w.Log)
 }

@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -74,6 +75,9 @@ type shard struct {
 	leads     bool // as of the last call of observeRole
 	limit     sizeLimit
 	counted   sizeBasis
+
+	kept          shardstate.Kept // read after status.TombstonesBefore
+	sweptReleases uint64          // kept.Releases at the last pass; a restart repeats that pass
 
 	status                compaction.Status
 	failingSince, retryAt time.Time
@@ -181,10 +185,11 @@ func (s *shard) observe() {
 	}
 	s.status.Before, s.status.TombstonesBefore = decided.Before, decided.TombstonesBefore
 	s.status.Cleaned, s.status.Purged = now.marks.Cleaned, now.marks.Swept
+	s.kept = s.Tables().Kept()
 }
 
 func (s *shard) settled() bool {
-	return s.extent.marks.Settled(s.status.Before, s.tombstonesBefore())
+	return s.extent.marks.Settled(s.status.Before, s.tombstonesBefore()) && s.sweptReleases == s.kept.Releases
 }
 
 // tombstonesBefore returns the offset below which this copy may remove tombstones.

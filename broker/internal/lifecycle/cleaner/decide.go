@@ -45,21 +45,22 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	current := state.Compaction()
 	policy := c.policy(s, settings)
 	before, tombstones, changed := compaction.Decide(current, s.measured.Dirty, policy)
+	cleaned := policy.CapAtChecked(s.extent.marks.Cleaned)
 	if role := state.Role(); role.Standby { // remove only what the source has removed
 		ctx = stream.OnStandby(ctx, role.Epoch)
-		before, tombstones = current.Before, min(tombstones, state.Followed().Purged)
+		before, tombstones, cleaned = current.Before, min(tombstones, state.Followed().Purged), s.extent.marks.Cleaned
 		changed = tombstones > current.TombstonesBefore || current.Cleaned() < before
 	}
 	if !changed {
 		s.limit.decided = policy.LimitBytes
 		return nil
 	}
-	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings {
+	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings || policy.Checked == nil && c.awaitsCheck(s) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
-	_, err = s.Execute(ctx, shardstate.CompactCommand(before, tombstones, s.extent.marks.Cleaned))
+	_, err = s.Execute(ctx, shardstate.CompactCommand(before, tombstones, cleaned))
 	if err != nil && !errors.Is(err, stream.ErrNotLeader) && s.Role() == state.Role() {
 		return fmt.Errorf("commit the compaction offsets: %w", err)
 	}
@@ -70,11 +71,19 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	return nil
 }
 
+// awaitsCheck reports whether the shard's tombstones may delete values in other shards.
+func (c *cleaner) awaitsCheck(s *shard) bool {
+	return s.kept.Checked > 0 || c.checksTombstones(c.Streams.Stored(s.name))
+}
+
 func (c *cleaner) policy(s *shard, settings catalog.Compaction) compaction.Policy {
 	p := compaction.Policy{
 		MinBytes:      min(minDirtyBytes, c.segmentBytes()),
 		Quiet:         time.Since(s.changedAt) >= quietIntervals*c.Interval,
 		ExpiredMicros: s.Cutoff(settings.TombstoneLifetime).UnixMicro(),
+	}
+	if c.awaitsCheck(s) {
+		p.Checked = new(s.kept.Checked)
 	}
 	r := c.retention(s)
 	p.LimitBytes, p.NewLimit = r.MaxBytes, r.MaxBytes != s.limit.decided

@@ -4,5 +4,6 @@
 // One goroutine, which calls [Run], does both for all of a broker's shards, with one pass at a time.
 // A shard without new records or due tombstones costs no I/O. See docs/internals/storage.md.
 //
+// [KeepTombstones] decides which tombstones must stay because they delete values in other shards.
 // [IndexTimestamps] maintains the indexes for searches by time, with the same pacing.
 package cleaner

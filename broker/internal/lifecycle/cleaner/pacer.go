@@ -25,7 +25,7 @@ type traffic struct {
 	compactedBytes int64
 }
 
-func (c *cleaner) measureTraffic() (t traffic) {
+func (c *Config) measureTraffic() (t traffic) {
 	for st := range c.Streams.All() {
 		for _, k := range st.LocalShards() {
 			if t.offsets += k.Mark(); k.Segments != nil && st.Entry.Spec.Compaction.Enabled {

@@ -47,6 +47,11 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 	if !settings.Enabled { // see mustCatchUp
 		o.Point, o.Tombstones = max(s.status.TombstonesBefore, s.extent.marks.Point), 0
 	}
+	kept, decided := s.kept, s.status.TombstonesBefore
+	if c.awaitsCheck(s) { // the marks of a copied log can be ahead of this replica's state
+		o.Keep = func(offset uint64) bool { return offset >= decided || kept.Contains(offset) }
+	}
+	o.Resweep = s.sweptReleases != kept.Releases
 	o.MapBytes = cmp.Or(c.MapBytes, mapBytes(c.Memory, o.Point-min(s.extent.marks.Cleaned, o.Point)))
 	reserved := o.MapBytes + min(logBytes, bufferBytes)
 	if err := c.Memory.Reserve(memory.Replication, reserved); err != nil {
@@ -63,6 +68,7 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 		return err
 	})
 	if err == nil {
+		s.sweptReleases = kept.Releases
 		s.status.Passes++
 		s.status.LastPass = s.Now()
 	} else if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {

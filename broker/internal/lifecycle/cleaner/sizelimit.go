@@ -77,8 +77,10 @@ func (c *cleaner) applySizeLimit(s *shard) {
 	}
 	s.Segments.SetEviction(e)
 	s.CheckSizeSoon()
-	s.counted = basis
-	s.status.CountedBytes, _ = s.Segments.CountedBytes() // retention reports the error
+	s.counted, s.status.CountedBytes = basis, 0
+	if e != (seglog.Eviction{}) { // only a leader with a limit needs the size, which can cost a read
+		s.status.CountedBytes, _ = s.Segments.CountedBytes() // retention reports the error
+	}
 }
 
 // visitUrgent compacts small logs that have outgrown their size limits in the middle of a large log's pass. They would

@@ -67,6 +67,9 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 		return nil, unavailableError("cannot cancel adding shards to stream %s while an attempt is in progress", e.Spec.Name)
 	}
 	requested, err := guardCompaction(e, requested)
+	if err == nil {
+		requested, err = a.admitFormerShards(e, requested)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +83,7 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	if change.Shards != nil && *change.Shards > e.Spec.Shards {
 		return a.addShards(ctx, e, change)
 	}
-	return a.Registry.Update(ctx, e.Spec.Name, a.allowCompaction(ctx, e, change))
+	return a.Registry.Update(ctx, e.Spec.Name, change)
 }
 
 // addShards increases the shard count without seals, and records the addition if the format version allows it.

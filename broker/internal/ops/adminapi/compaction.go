@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/internal/logpage"
 )
@@ -50,24 +51,16 @@ func guardCompaction(e *catalog.Entry, change catalog.Change) (catalog.Change, e
 	return change, nil
 }
 
-// allowCompaction lets a change enable compaction on a stream that has gained shards, if every record from before the
-// last addition has been removed. The change's ShardLimit makes it fail if shards are added meanwhile.
-func (a Streams) allowCompaction(ctx context.Context, e *catalog.Entry, change catalog.Change) catalog.Change {
-	after, s := change.Apply(e.Spec), a.Registry.Get(e.Spec.Name)
-	if e.Spec.Compaction.Enabled || !after.Compaction.Enabled || after.Shards != e.Spec.Shards || len(e.ShardHistory) == 0 || s == nil {
-		return change
-	}
-	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.leadersView(ctx, s)
-	if len(tails) == 0 || len(tails) > len(st.Shards) || st.Incarnation != e.Incarnation {
-		return change
-	}
-	for i, tail := range tails {
-		if st.Shards[i].OldestOffset < tail {
-			return change
-		}
+// admitFormerShards lets a change combine compaction with added shards, if the cleaners keep the tombstones that delete
+// values in a key's former shard.
+func (a Streams) admitFormerShards(e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+	after := change.Apply(e.Spec)
+	combines := after.Compaction.Enabled && (after.Shards > e.Spec.Shards || !e.Spec.Compaction.Enabled && len(e.ShardHistory) > 0)
+	if !combines || change.IgnoreFormerShards {
+		return change, nil
 	}
 	change.IgnoreFormerShards = true
-	return change
+	return change, a.Capabilities.Require(capability.KeptTombstones)
 }
 
 // markCompacted records in the catalog that a restore or mirror imports a compacted page. The restored settings do not show it if

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/base/compaction"
 )
 
 func TestGoldenCompactionCalls(t *testing.T) {
@@ -22,6 +23,13 @@ func TestGoldenCompactionCalls(t *testing.T) {
 		},
 		`{"oldest":0,"next":0,"shards":1,"sealed_epoch":2,"bounds":{"oldest":3}}`: logResponse{
 			Shards: 1, SealedEpoch: 2, Bounds: admin.LogBounds{Oldest: 3},
+		},
+		`"shard.values.v1"`: methodValues,
+		`{"op":"",` + shard + `,"offset":2,"keys":["aw=="],"until":3}`: valuesRequest{
+			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2}, [][]byte{[]byte("k")}, 3,
+		},
+		`{"values":[{"key":1,"offset":2,"time_us":3,"producer_time":true}],"next":4,"end":5}`: valuesResponse{
+			[]compaction.Value{{Key: 1, Offset: 2, TimeMicros: 3, HasProducerTime: true}}, 4, 5,
 		},
 		`"shard.role.v1"`: methodRole,
 		`{"op":"",` + shard + `,"offset":2,"mirror_epoch":3,"step":"open"}`: roleRequest{

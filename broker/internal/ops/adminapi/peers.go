@@ -48,6 +48,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	handleShardCall[markRequest](s, streams, methodMark)
 	handleShardCall[sampleRequest](s, streams, methodSample)
 	handleShardCall[liveKeyRequest](s, streams, methodLiveKey)
+	handleShardCall[valuesRequest](s, streams, methodValues)
 	s.Transport.HandleCall(methodStatus, func(_ context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {

@@ -88,5 +88,8 @@ func readBounds(ctx context.Context, s *backend.Shard) (admin.LogBounds, error) 
 	view, err := s.ReadState(ctx)
 	trim, _ := view.Get(shardstate.TableShard, shardstate.KeyTrim)
 	c := describeCompaction(s, s.Segments.CompactionMarks())
-	return admin.LogBounds{Oldest: max(oldest, trim.Version), Trimmed: trim.Version, TrimHeaders: trim.Value, Compacted: c.Point, Purged: c.Purged}, err
+	return admin.LogBounds{
+		Oldest: max(oldest, trim.Version), Trimmed: trim.Version, TrimHeaders: trim.Value, Compacted: c.Point, Purged: c.Purged,
+		Kept: view.Kept().Below(c.Purged).Encode(), // a promoted standby checks the later tombstones against its own shards
+	}, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -126,10 +127,26 @@ func storeFollowed(ctx context.Context, s *backend.Shard, update shardstate.Foll
 	return err
 }
 
+// followKept stores the source's kept tombstones. A standby cannot search its own shards instead, because they may not
+// have received the deleted values yet.
+func followKept(ctx context.Context, s *backend.Shard, encoded []byte, end uint64) error {
+	kept, err := shardstate.ParseKept(encoded)
+	if err != nil {
+		return fatalError(admin.CodeInvalidRequest, "kept: %v", err)
+	}
+	if kept, stored := kept.Below(end), s.Tables().Kept(); kept.Checked >= max(stored.Checked, 1) && !kept.Equal(stored) {
+		_, err = s.Execute(ctx, kept.Command())
+	}
+	return err
+}
+
 // FollowLog implements admin.StandbyLogs.
 func (a Backups) FollowLog(ctx context.Context, shard admin.ShardRef, source admin.LogBounds) error {
 	if source.Trimmed > source.Oldest || len(source.TrimHeaders) > stream.MaxTrimHeaderBytes {
 		return fatalError(admin.CodeInvalidRequest, "trimmed must not exceed oldest, and trim_headers is limited to %d bytes", stream.MaxTrimHeaderBytes)
+	}
+	if !a.Capabilities.Enabled(capability.KeptTombstones) { // the standby then retains all tombstones
+		source.Kept = nil
 	}
 	req, err := a.newLogRequest(ctx, shard, opFollow)
 	if req.Bounds = source; err == nil {
@@ -143,6 +160,9 @@ func (req *logRequest) followBounds(ctx context.Context, e *catalog.Entry, s *ba
 	update := shardstate.Followed{Oldest: b.Oldest, Trimmed: b.Trimmed, CopyCleaned: shardstate.NoCopy}
 	if b.Compacted <= end { // otherwise the next page has the marks
 		update.Point, update.Purged = b.Compacted, b.Purged
+	}
+	if err := followKept(ctx, s, b.Kept, end); err != nil {
+		return err
 	}
 	if b.Oldest <= end {
 		return storeFollowed(ctx, s, update, b.TrimHeaders)

@@ -18,13 +18,13 @@ func (v *verification) equallyCompacted(name string, from uint64, nodes []string
 	}
 	for _, d := range digests {
 		m := d.Compaction
-		equal := slices.DeleteFunc(slices.Clone(digests), func(other replica.Digest) bool { return other.Compaction != m })
+		equal := slices.DeleteFunc(slices.Clone(digests), func(other replica.Digest) bool { return !sameStage(other, d) })
 		if m.Settled(m.Point, m.Purged) && len(equal) > max(len(sums), 1) {
 			sums = equal
 		}
 	}
 	for i, node := range nodes {
-		if len(sums) > 0 && digests[i].Compaction == sums[0].Compaction {
+		if len(sums) > 0 && sameStage(digests[i], sums[0]) {
 			set = append(set, node)
 		} else {
 			v.skip(fmt.Sprintf("%s on %s: offsets below %d are at another stage of compaction", name, node, resume))
@@ -35,3 +35,5 @@ func (v *verification) equallyCompacted(name string, from uint64, nodes []string
 	}
 	return set, sums, resume
 }
+
+func sameStage(a, b replica.Digest) bool { return a.Compaction == b.Compaction && a.Kept == b.Kept }

@@ -102,7 +102,7 @@ spec:
                   rule: self == oldSelf
               compaction:
                 description: |-
-                  Key compaction, which retains the latest record of each key and prevents adding shards. Requires format version 8
+                  Key compaction, which retains the latest record of each key. Requires format version 8
                   and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
                 properties:
                   enabled:
@@ -522,11 +522,6 @@ spec:
               message: storageCompression requires durability Durable or Quorum
               rule: '!has(self.storageCompression) || self.storageCompression == ''None''
                 || self.durability in [''Durable'', ''Quorum'']'
-            - fieldPath: .shards
-              message: shards cannot be added to a compacted stream, because a tombstone
-                would not delete the records in the former shard of its key
-              rule: '!has(self.compaction) || !self.compaction.enabled || self.shards
-                <= oldSelf.shards'
           status:
             default:
               observedGeneration: 0

@@ -146,3 +146,34 @@ func TestRestoreWarnsOfExpandedRecordsAboveTheSizeLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoredShardKeepsATombstoneForAnotherShard(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, source, target *deployment, r *testRepository) {
+		table := source.createTable(time.Second)
+		var moved []string
+		for i := 0; len(moved) < 3; i++ {
+			if wire.ShardOf(fmt.Append(nil, i), true, 2, wire.RoutingModulo) == 1 {
+				moved = append(moved, fmt.Sprint(i))
+			}
+		}
+		table.Write(source.records, 10, moved[0])
+		_, err := source.UpdateStream(t.Context(), table.Name, admin.StreamChange{Shards: new(uint32(2))})
+		testkit.Must(t, err)
+		table.Write(source.records, 10, "-"+moved[0], moved[2])
+		time.Sleep(30 * time.Second)
+		table.Write(source.records, 10, "-"+moved[1], moved[2])
+		r.create(source)
+		r.restore(target, RestoreOptions{})
+		time.Sleep(90 * time.Second)
+		orders := client.Stream{Namespace: "default", Name: "orders"}
+		sub, err := target.records.Subscribe(t.Context(), orders, client.SubscribeConfig{Shard: 1, Start: client.Earliest(), Metadata: true})
+		testkit.Must(t, err)
+		defer sub.Close()
+		for _, want := range []string{moved[0], moved[2]} {
+			if e, err := sub.Next(t.Context()); err != nil || string(e.Metadata.Key) != want {
+				t.Fatalf("read the restored shard 1: got %+v, %v; want key %s", e, err, want)
+			}
+		}
+	})
+}

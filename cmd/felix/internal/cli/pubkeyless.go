@@ -20,13 +20,3 @@ func (a *app) warnOfKeylessRecords(ctx context.Context, c *client.Client, stream
 	fmt.Fprintf(a.env.Stderr, "warning: records without a key all go to shard 0, which retains at most %s; use --key-separator to fill all %d shards\n",
 		term.Bytes(uint64(d.Details.ShardMaxBytes)), d.Count)
 }
-
-// warnOfUnroutedKeys prints a warning if a tombstone may reach another shard than its key's records.
-func (a *app) warnOfUnroutedKeys(ctx context.Context, c *client.Client, stream client.Stream) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	d, err := c.Describe(ctx, stream, nil) // the publish reports any error
-	if err == nil && d.Count > 1 && d.Details != nil && !d.Details.Compacted && (!d.Details.Routed || d.Details.ShardHistory != nil) {
-		fmt.Fprintln(a.env.Stderr, "warning: a tombstone affects only its own shard; brokers check the other shards for its key only if compaction is enabled")
-	}
-}

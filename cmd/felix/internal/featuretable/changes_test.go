@@ -95,10 +95,6 @@ func (w *world) limitSize() {
 func (w *world) addShards() {
 	for _, s := range w.sets {
 		s.shards = append(s.shards, nil)
-		if w.compacted {
-			w.refused("former shard", "stream", "update", s.stream.Name, "--shards", fmt.Sprint(len(s.shards)))
-			w.administer("stream", "update", s.stream.Name, "--compaction=false")
-		}
 		w.administer("stream", "update", s.stream.Name, "--shards", fmt.Sprint(len(s.shards)))
 		w.refused("commit state", "stream", "update", s.ledger.Name, "--shards", fmt.Sprint(len(s.shards)))
 		w.awaitShards(s)

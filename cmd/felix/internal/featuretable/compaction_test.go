@@ -84,7 +84,7 @@ func storageSettings(v *view) []cell {
 	}
 	return []cell{
 		on(figures, restore, failover, drain),
-		on(settings, trim, ageLimit, trimInGap),
-		notApplicable("the change replaces the settings", sizeLimit, addShards, recreate, recreateMore, recreateFewer),
+		on(settings, trim, ageLimit, trimInGap, addShards),
+		notApplicable("the change replaces the settings", sizeLimit, recreate, recreateMore, recreateFewer),
 	}
 }

@@ -241,7 +241,7 @@ func (c *shardCopy) copyBounds(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return c.Target.FollowLog(ctx, c.dst, bounds)
+		return sendBounds(bounds, func(b admin.LogBounds) error { return c.Target.FollowLog(ctx, c.dst, b) })
 	}))
 }
 

@@ -179,6 +179,8 @@ type spaceCheckedLog struct {
 	memory *statemem.Pool
 }
 
+func (l spaceCheckedLog) Overflowing() bool { return stream.IsOverflowing(l.Log) }
+
 func (l spaceCheckedLog) CompactionMarks() seglog.CompactionMarks {
 	return stream.CompactionMarksOf(l.Log)
 }

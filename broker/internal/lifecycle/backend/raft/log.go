@@ -155,6 +155,8 @@ func (l replicaLog) RawRecords(from uint64, maxBytes int, buf []byte) ([]seglog.
 	return l.segments.RawRecords(from, maxBytes, buf)
 }
 
+func (l replicaLog) Overflowing() bool { return l.segments.Overflowing() }
+
 func (l replicaLog) CompactionMarks() seglog.CompactionMarks { return l.segments.CompactionMarks() }
 
 func (l replicaLog) AcceptCopy(source seglog.CompactionMarks, pageEnd uint64) (restart bool, err error) {

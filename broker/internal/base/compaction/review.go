@@ -1,0 +1,97 @@
+package compaction
+
+import (
+	"cmp"
+	"slices"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+// Review computes a shard's next shardstate.Kept. Call Add for each tombstone in Spans, in order, and then Finish.
+//
+// A new tombstone is kept if it is needed. A kept tombstone is released one lifetime after it was last needed, so that
+// subscribers and backups that have read the deleted value still find it. Neighbours with the same result share a range.
+type Review struct {
+	// Spans are the kept ranges, followed by the range that was never checked.
+	Spans []shardstate.KeptRange
+
+	nowMicros, expiredMicros int64
+
+	next    shardstate.Kept
+	span    int                    // index of the current span
+	pieces  []shardstate.KeptRange // the kept parts of the current span
+	end     uint64                 // the offset after the previous tombstone
+	dropped bool                   // whether the current span has a tombstone that is not kept
+}
+
+// NewReview begins a review that also covers the unchecked tombstones in [purged, cleaned). A lifetime that began before
+// expiredMicros has ended.
+func NewReview(old shardstate.Kept, purged, cleaned uint64, nowMicros, expiredMicros int64) *Review {
+	from := max(old.Checked, purged)
+	unchecked := shardstate.KeptRange{From: from, To: max(from, cleaned)}
+	return &Review{
+		Spans: append(slices.Clip(old.Ranges), unchecked), nowMicros: nowMicros, expiredMicros: expiredMicros,
+		next: shardstate.Kept{Checked: unchecked.To, Releases: old.Releases},
+	}
+}
+
+func (r *Review) inUnchecked() bool { return r.span == len(r.Spans)-1 }
+
+// capacity returns the number of ranges that the current span may become. Each later kept range needs one.
+func (r *Review) capacity() int {
+	return shardstate.MaxKeptRanges - len(r.next.Ranges) - max(len(r.Spans)-r.span-2, 0)
+}
+
+// Full reports whether the list has overflowed. The remaining tombstones then stay unchecked, and need no Add.
+func (r *Review) Full() bool { return r.inUnchecked() && len(r.pieces) > r.capacity() }
+
+// Add records whether another shard has an older value for the tombstone at offset.
+func (r *Review) Add(offset uint64, needed bool) {
+	for offset >= r.Spans[r.span].To {
+		r.finishSpan()
+	}
+	span := r.Spans[r.span]
+	piece := shardstate.KeptRange{From: max(r.end, span.From), To: offset + 1}
+	if r.end = piece.To; !needed {
+		piece.UnneededMicros = cmp.Or(span.UnneededMicros, r.nowMicros)
+	}
+	if !needed && (r.inUnchecked() || piece.UnneededMicros < r.expiredMicros) {
+		r.dropped = true
+	} else if len(r.pieces) <= r.capacity() {
+		r.pieces = appendRange(r.pieces, piece)
+	}
+}
+
+func (r *Review) finishSpan() {
+	switch span, n := r.Spans[r.span], len(r.pieces); {
+	case r.Full():
+		r.next.Checked, r.pieces = r.pieces[n-1].From, r.pieces[:n-1]
+	case n > r.capacity():
+		r.pieces, r.dropped = []shardstate.KeptRange{{From: span.From, To: span.To}}, false
+	case n > 0 && r.pieces[n-1].To == r.end: // lets the range merge with the next span
+		r.pieces[n-1].To = span.To
+	}
+	for _, piece := range r.pieces {
+		r.next.Ranges = appendRange(r.next.Ranges, piece)
+	}
+	if r.dropped && !r.inUnchecked() {
+		r.next.Releases++
+	}
+	r.span, r.pieces, r.dropped = r.span+1, r.pieces[:0], false
+}
+
+// Finish returns the result.
+func (r *Review) Finish() shardstate.Kept {
+	for r.span < len(r.Spans) {
+		r.finishSpan()
+	}
+	return r.next
+}
+
+func appendRange(ranges []shardstate.KeptRange, r shardstate.KeptRange) []shardstate.KeptRange {
+	if n := len(ranges); n > 0 && ranges[n-1].To == r.From && ranges[n-1].UnneededMicros == r.UnneededMicros {
+		ranges[n-1].To = r.To
+		return ranges
+	}
+	return append(ranges, r)
+}

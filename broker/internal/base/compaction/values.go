@@ -1,0 +1,10 @@
+package compaction
+
+// Value locates a record that is not a tombstone, with the fields that determine its rank. Brokers exchange it as JSON.
+type Value struct {
+	// Key is an index into the keys that were searched for.
+	Key             int    `json:"key"`
+	Offset          uint64 `json:"offset"`
+	TimeMicros      int64  `json:"time_us"`
+	HasProducerTime bool   `json:"producer_time,omitempty"`
+}

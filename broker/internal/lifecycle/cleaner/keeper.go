@@ -1,0 +1,167 @@
+package cleaner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/sleep"
+)
+
+// searchesPerLifetime limits how often a shard searches the others, which can read their whole logs.
+const searchesPerLifetime = 8
+
+var errTooManyKept = fmt.Errorf("the shard keeps %d separate runs of tombstones for values in other shards, so later tombstones do not expire; "+
+	"delete those values with 'felix pub --tombstone --shard', or copy the stream", shardstate.MaxKeptRanges)
+
+// ValueFinder searches a shard on any broker.
+type ValueFinder interface {
+	// FindValues visits stored values of the keys, which must be distinct. They include each key's lowest rank.
+	FindValues(ctx context.Context, e *catalog.Entry, shard uint32, keys [][]byte, visit func(compaction.Value)) error
+}
+
+type keeper struct {
+	Config
+
+	finder ValueFinder
+	shards map[*backend.Shard]*keptShard
+}
+
+// keptShard is what the keeper remembers of a shard that this broker leads.
+type keptShard struct {
+	*backend.Shard
+
+	index                             uint32
+	subject                           string
+	searchedAt, failingSince, retryAt time.Time
+}
+
+func layoutOf(e *catalog.Entry) shardplan.Layout {
+	return shardplan.Layout{
+		Shards: e.Spec.Shards, Routing: e.Spec.Routing, History: e.ShardHistory, Routed: e.Epochs.Routed, Placements: e.Epochs.Placements,
+	}
+}
+
+// checksTombstones reports whether a stream's tombstones may be removed only as shardstate.Kept permits. A standby's
+// source can have a later format version.
+func (c *Config) checksTombstones(e *catalog.Entry) bool {
+	return e != nil && layoutOf(e).KeysSpanShards() && (e.Mirror.Standby || c.Capabilities.Enabled(capability.KeptTombstones))
+}
+
+// KeepTombstones commits which tombstones delete values in other shards, until ctx ends. It is separate from Run, so
+// that an unavailable shard delays no compaction and never counts as a stall, which would let size limits evict keys.
+func KeepTombstones(ctx context.Context, cfg Config, finder ValueFinder) {
+	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
+	k := &keeper{Config: cfg, finder: finder}
+	for sleep.For(ctx, k.Interval) == nil {
+		k.visitAll(ctx)
+	}
+}
+
+func (k *keeper) visitAll(ctx context.Context) {
+	led := map[*backend.Shard]*keptShard{}
+	for st := range k.Streams.All() {
+		e := st.Entry
+		if !e.Spec.Compaction.Enabled || e.Deleting || e.Restore.Pending || e.Mirror.Standby || !k.checksTombstones(e) {
+			continue
+		}
+		for i, s := range st.LocalShards() {
+			if s.Segments == nil || !s.Leads() {
+				continue
+			}
+			if led[s] = k.shards[s]; led[s] == nil {
+				led[s] = &keptShard{Shard: s, index: uint32(i), subject: fmt.Sprintf("tombstones of %s shard %d", e.Spec.Name, i)}
+			}
+			k.visit(ctx, e, led[s])
+		}
+	}
+	for s, old := range k.shards {
+		if led[s] == nil {
+			background.Forget(k.Log, old.subject)
+		}
+	}
+	k.shards = led
+}
+
+// visit reviews a shard's tombstones if that is due.
+func (k *keeper) visit(ctx context.Context, e *catalog.Entry, s *keptShard) {
+	if ctx.Err() != nil || time.Now().Before(s.retryAt) || time.Since(s.searchedAt) < e.Spec.Compaction.TombstoneLifetime/searchesPerLifetime {
+		return
+	}
+	start := time.Now()
+	err := k.review(ctx, e, s)
+	if s.retryAt = time.Now().Add(time.Since(start)); err == nil || ctx.Err() != nil {
+		s.failingSince, err = time.Time{}, nil
+	} else if s.failingSince.IsZero() {
+		s.failingSince = start
+		s.Health.Log.Warn("the removal of tombstones is postponed", slog.Any("error", err))
+	} else {
+		s.retryAt = s.retryAt.Add(min(start.Sub(s.failingSince)/2, maxRetryIntervals*k.Interval))
+	}
+	background.Report(k.Log, background.Compaction, s.subject, err)
+}
+
+// review searches the other shards for the keys of kept and newly compacted tombstones, and commits the result.
+func (k *keeper) review(ctx context.Context, e *catalog.Entry, s *keptShard) error {
+	state := s.Tables()
+	old, decided := state.Kept(), state.Compaction()
+	cleaned := min(s.Segments.CompactionMarks().Cleaned, decided.Before, s.Mark())
+	if len(old.Ranges) == 0 && old.Checked >= cleaned {
+		return nil
+	}
+	// The catalog describes a write before it is stored, so this layout covers all values that precede the tombstones.
+	e, err := k.currentEntry(ctx, e)
+	if err != nil || e == nil || expectsLateValues(layoutOf(e), s.Now()) {
+		return err
+	}
+	expired := s.Cutoff(e.Spec.Compaction.TombstoneLifetime)
+	review := compaction.NewReview(old, decided.TombstonesBefore, cleaned, s.Now().UnixMicro(), expired.UnixMicro())
+	search := tombstoneSearch{keeper: k, entry: e, shard: s, review: review}
+	if err := search.run(ctx); err != nil {
+		return err
+	}
+	next := review.Finish()
+	if !next.Equal(old) && s.Tables().Kept().Equal(old) {
+		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+		defer cancel()
+		if _, err := s.Execute(ctx, next.Command()); err != nil {
+			return fmt.Errorf("commit the kept tombstones: %w", err)
+		}
+	}
+	if search.asked {
+		s.searchedAt = time.Now()
+	}
+	if next.Checked < cleaned {
+		return errTooManyKept
+	}
+	return nil
+}
+
+// currentEntry returns the newest version of e, or nil if the stream was deleted.
+func (k *keeper) currentEntry(ctx context.Context, e *catalog.Entry) (*catalog.Entry, error) {
+	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
+	defer cancel()
+	if err := k.Streams.SyncCatalog(ctx); err != nil {
+		return nil, fmt.Errorf("confirm the stream's shards: %w", err)
+	}
+	if now := k.Streams.Stored(e.Spec.Name); now != nil && now.Incarnation == e.Incarnation {
+		return now, nil
+	}
+	return nil, nil
+}
+
+// expectsLateValues reports whether a future write can rank below a stored tombstone. See shardplan.Layout.Rank.
+func expectsLateValues(l shardplan.Layout, now time.Time) bool {
+	return len(l.History) > 0 && l.Placement()&(shardplan.Pinned|shardplan.Unknown) != 0 &&
+		now.Sub(time.UnixMicro(l.History[len(l.History)-1].TimeMicros)).Abs() < wire.AdditionMargin
+}

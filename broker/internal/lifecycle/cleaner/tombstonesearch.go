@@ -1,0 +1,126 @@
+package cleaner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// A batch ends at searchBatchBytes, so that a request and its response fit a call between brokers. A tombstone
+	// counts as its key plus tombstoneOverhead.
+	searchBatchBytes, tombstoneOverhead = 1 << 20, 96
+	// These limit each read of the shard's own log.
+	searchReadRecords, searchReadBytes = 1024, 256 << 10
+)
+
+// tombstoneSearch tells a review which of a shard's tombstones have an older value in another shard.
+type tombstoneSearch struct {
+	keeper *keeper
+	entry  *catalog.Entry
+	shard  *keptShard
+	review *compaction.Review
+
+	batch []tombstone
+	bytes int64
+	asked bool // whether another shard was searched
+}
+
+type tombstone struct {
+	key    []byte
+	offset uint64
+	rank   wire.Rank
+	shards []uint32 // the shards that can have the key, or nil for all
+	needed bool
+}
+
+func (t *tombstoneSearch) run(ctx context.Context) error {
+	defer t.clearBatch()
+	p := newPacer(t.keeper.measureTraffic)
+	for _, span := range t.review.Spans {
+		o := stream.ReadOptions{From: span.From, End: span.To, MaxRecords: searchReadRecords, MaxBytes: searchReadBytes}
+		for o.From < o.End && !t.review.Full() {
+			records, next, err := t.shard.ReadRetained(ctx, o)
+			if err != nil {
+				return fmt.Errorf("read the shard's tombstones: %w", err)
+			}
+			o.From = next
+			if err = p.wait(ctx, t.collect(records)); err == nil && t.bytes >= searchBatchBytes {
+				err = t.flush(ctx)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return t.flush(ctx)
+}
+
+// collect adds the tombstones among records to the batch, and returns the size of all records.
+func (t *tombstoneSearch) collect(records []stream.Record) (size int) {
+	layout, before := layoutOf(t.entry), t.bytes
+	for i := range records {
+		r := &records[i]
+		if size += r.Size(); !r.Keyed || !r.Null {
+			continue
+		}
+		found := tombstone{key: slices.Clone(r.Key), offset: r.Offset, rank: layout.Rank(t.shard.index, r.Offset, &r.Attributes)}
+		if !layout.Placement().Unbounded() {
+			found.shards = layout.ShardsOf(r.Key)
+		}
+		t.batch, t.bytes = append(t.batch, found), t.bytes+int64(len(r.Key)+4*cap(found.shards)+tombstoneOverhead)
+	}
+	t.keeper.Memory.Charge(memory.Replication, t.bytes-before)
+	return size
+}
+
+func (t *tombstoneSearch) clearBatch() {
+	t.keeper.Memory.Charge(memory.Replication, -t.bytes)
+	t.batch, t.bytes = nil, 0
+}
+
+// flush searches for the keys of the batch, and adds the results to the review.
+func (t *tombstoneSearch) flush(ctx context.Context) error {
+	for other := range t.entry.Spec.Shards {
+		if err := t.ask(ctx, other); err != nil {
+			return fmt.Errorf("search shard %d for deleted keys: %w", other, err)
+		}
+	}
+	for _, found := range t.batch {
+		t.review.Add(found.offset, found.needed)
+	}
+	t.clearBatch()
+	return nil
+}
+
+// ask marks the tombstones of the batch that have an older value in the given shard.
+func (t *tombstoneSearch) ask(ctx context.Context, other uint32) error {
+	var keys [][]byte
+	open := map[string][]*tombstone{} // a key repeats if this replica has missed a pass
+	for i := range t.batch {
+		if found := &t.batch[i]; other != t.shard.index && !found.needed && (found.shards == nil || slices.Contains(found.shards, other)) {
+			same := open[string(found.key)]
+			if open[string(found.key)] = append(same, found); same == nil {
+				keys = append(keys, found.key)
+			}
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	t.asked = true
+	layout := layoutOf(t.entry)
+	return t.keeper.finder.FindValues(ctx, t.entry, other, keys, func(v compaction.Value) {
+		value := wire.Attributes{Keyed: true, Key: keys[v.Key], TimeMicros: v.TimeMicros, HasProducerTime: v.HasProducerTime}
+		rank := layout.Rank(other, v.Offset, &value)
+		for _, found := range open[string(value.Key)] {
+			found.needed = found.needed || rank < found.rank || rank == found.rank && other < t.shard.index
+		}
+	})
+}

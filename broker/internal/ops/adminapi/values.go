@@ -1,0 +1,107 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/sleep"
+)
+
+const (
+	methodValues = "shard.values.v1"
+	// valuesPageTime is the time after which a search returns its partial result.
+	valuesPageTime = shardCallTimeout / 8
+	// These limit each read of a search.
+	valuesReadRecords, valuesReadBytes = 1024, 256 << 10
+)
+
+// FindValues implements cleaner.ValueFinder. It occupies the shard's broker for at most half of the time.
+func (a Streams) FindValues(ctx context.Context, e *catalog.Entry, shard uint32, keys [][]byte, visit func(compaction.Value)) error {
+	req := valuesRequest{logRequest: logRequest{Name: admin.SpecOf(e.Spec).Name, Incarnation: e.Incarnation, Shard: shard}, Keys: keys}
+	for a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, shard) {
+		start := time.Now()
+		resp, err := callShardOnce(ctx, a, methodValues, req)
+		if err != nil {
+			return err
+		}
+		for _, v := range resp.Values {
+			if v.Key < 0 || v.Key >= len(keys) {
+				return errors.New("the response has a key that was not requested")
+			}
+			visit(v)
+		}
+		if err := sleep.For(ctx, time.Since(start)); err != nil || resp.Next >= resp.End {
+			return err
+		}
+		req.Offset, req.Until = resp.Next, resp.End
+	}
+	return nil
+}
+
+// valuesRequest searches the offsets [Offset, Until). Both are 0 in the first request.
+type valuesRequest struct {
+	logRequest
+
+	Keys  [][]byte `json:"keys"`
+	Until uint64   `json:"until,omitempty"`
+}
+
+type valuesResponse struct {
+	Values []compaction.Value `json:"values,omitempty"`
+	Next   uint64             `json:"next"`
+	End    uint64             `json:"end"`
+}
+
+func (req valuesRequest) target() *logRequest { return &req.logRequest }
+
+// serve returns each key's first value with a producer time, and its first without. Later ones cannot rank lower.
+// A superseded value counts until compaction removes it, because a replay can end before its successor.
+func (req valuesRequest) serve(ctx context.Context, s *stream.Shard) (resp valuesResponse, err error) {
+	if resp.Next, resp.End = req.Offset, req.Until; resp.End == 0 {
+		if resp.End, err = markAfterPendingWrites(ctx, s); err != nil {
+			return resp, err
+		}
+	}
+	indexes, seen := make(map[string]int, len(req.Keys)), map[compaction.Value]bool{}
+	for i, key := range req.Keys {
+		indexes[string(key)] = i
+	}
+	o := stream.ReadOptions{End: resp.End, MaxRecords: valuesReadRecords, MaxBytes: valuesReadBytes}
+	if filter, err := wire.NewKeyFilter(req.Keys, nil); err == nil { // few enough for the key index
+		o.Keys = filter
+	}
+	for start := time.Now(); resp.Next < resp.End && time.Since(start) < valuesPageTime; {
+		var records []stream.Record
+		o.From = resp.Next
+		if records, resp.Next, err = s.ReadRetained(ctx, o); err != nil {
+			return resp, err
+		}
+		for i := range records {
+			r := &records[i]
+			index, wanted := indexes[string(r.Key)]
+			if v := (compaction.Value{Key: index, HasProducerTime: r.HasProducerTime}); wanted && r.Keyed && !r.Null && !seen[v] {
+				seen[v] = true
+				v.Offset, v.TimeMicros = r.Offset, r.TimeMicros
+				resp.Values = append(resp.Values, v)
+			}
+		}
+	}
+	return resp, nil
+}
+
+// markAfterPendingWrites returns a committed mark that covers every write that already has an append time. It queues a
+// command without effect behind them.
+func markAfterPendingWrites(ctx context.Context, s *stream.Shard) (uint64, error) {
+	_, err := s.Execute(ctx, shardstate.CompactCommand(0, 0, 0))
+	if err == nil {
+		err = s.ConfirmMark(ctx)
+	}
+	return s.Mark(), err
+}

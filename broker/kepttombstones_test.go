@@ -1,0 +1,240 @@
+package broker_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+const (
+	keptLifetime = 4 * time.Second
+	// untilPurged covers a pass, a search, the lifetime and another pass.
+	untilPurged = 2 * keptLifetime
+)
+
+// spreadTable is the compacted stream s, whose keys can be in several shards.
+type spreadTable struct {
+	*simcluster.Cluster
+
+	t     *testing.T
+	entry *simcluster.Node
+}
+
+func briefTombstones() admin.Compaction {
+	c := eagerCompaction()
+	c.TombstoneLifetime = admin.Duration(keptLifetime)
+	return c
+}
+
+func simulateSpreadTable(t *testing.T, brokers int, spec admin.StreamSpec, test func(*testing.T, *spreadTable)) {
+	t.Helper()
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, brokers, withHTTP, func(cfg *broker.Config) { cfg.Tuning.CompactionInterval = 250 * time.Millisecond })
+		spec.Name, spec.Compaction = named("s"), briefTombstones()
+		createStream(t, c.Members()[0], spec)
+		test(t, &spreadTable{c, t, c.Members()[0]})
+	})
+}
+
+// write publishes records such as "a=1" to a shard. A key alone is a tombstone.
+func (s *spreadTable) write(shard uint32, records string) {
+	s.t.Helper()
+	c := s.entry.Client()
+	for record := range strings.FieldsSeq(records) {
+		var payload []byte
+		key, value, hasValue := strings.Cut(record, "=")
+		if hasValue {
+			payload = []byte(value)
+		}
+		publishToShard(s.t, c, shard, key, payload)
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// wantAfter checks every running replica of a shard after some simulated time.
+func (s *spreadTable) wantAfter(delay time.Duration, name string, shard int, want string) {
+	s.t.Helper()
+	time.Sleep(delay)
+	replicas := 0
+	for _, n := range s.Members() {
+		if n.Broker() == nil {
+			continue
+		}
+		if k := n.Broker().Streams().Get(named(name).CatalogName()).Status(shard).Shard; k != nil {
+			records, _, err := k.Read(s.t.Context(), stream.ReadOptions{From: k.Oldest()})
+			var got []string
+			for _, r := range records {
+				got = append(got, strings.TrimSuffix(fmt.Sprintf("%s=%s", r.Key, r.Payload), "="))
+			}
+			if replicas++; err != nil || strings.Join(got, " ") != want || k.Cleaning().Status().Stalled {
+				s.t.Fatalf("read %s shard %d on %s: got %v, %v with %+v and %+v; want [%s]", name, shard, n.Name, got, err, k.Tables().Kept(), k.Cleaning().Status(), want)
+			}
+		}
+	}
+	if replicas == 0 {
+		s.t.Fatalf("read %s shard %d: got no replica, want at least one", name, shard)
+	}
+}
+
+func (s *spreadTable) describe() admin.Stream {
+	s.t.Helper()
+	st, err := s.entry.Admin().Stream(bounded(s.t), named("s"))
+	testkit.Must(s.t, err)
+	return st
+}
+
+func TestTombstoneStaysWhileAnotherShardHasAnOlderValue(t *testing.T) {
+	testkit.Raced(t)
+	simulateSpreadTable(t, 1, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		s.write(1, "cy=1 gone=1 gone")
+		site := &httpSite{t: t, c: s.Cluster, at: s.entry}
+		site.check("POST "+streamURL+"records?key=cy&tombstone=true", "", http.StatusOK, `"shard":0`)
+		s.write(0, "own=1 own gone newer end=1")
+		s.write(1, "newer=1")
+		s.wantAfter(2*untilPurged, "s", 0, "cy end=1")
+		s.entry.PowerOff()
+		s.entry.Start()
+		s.wantAfter(untilPurged, "s", 0, "cy end=1")
+		s.write(0, "end=2")
+		s.wantAfter(untilPurged, "s", 0, "cy end=2")
+
+		s.write(1, "cy=2")
+		s.wantAfter(keptLifetime, "s", 0, "cy end=2") // a subscriber may have read the older value
+		s.wantAfter(keptLifetime, "s", 0, "end=2")
+	})
+}
+
+func TestCompactedStreamGainsShards(t *testing.T) {
+	simulateSpreadTable(t, 1, admin.StreamSpec{Durability: "Durable"}, func(t *testing.T, s *spreadTable) {
+		publish := func(m client.Message) {
+			_, err := s.entry.Client().Publish(bounded(t), streamOf("s"), m)
+			testkit.Must(t, err)
+		}
+		publish(client.Message{Key: []byte("cy"), Payload: []byte("1")})
+		_, err := s.entry.Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(4))})
+		testkit.Must(t, err)
+		replaceCompaction(t, s.entry.Admin(), admin.Compaction{})
+		replaceCompaction(t, s.entry.Admin(), briefTombstones())
+		var others []string
+		for i := 0; len(others) < 2; i++ {
+			if (client.Shards{Count: 4}).ShardOf(fmt.Append(nil, i)) == 2 {
+				others = append(others, fmt.Sprint(i))
+			}
+		}
+		publish(client.Message{Key: []byte("cy"), Tombstone: true})
+		publish(client.Message{Key: []byte(others[0]), Tombstone: true})
+		publish(client.Message{Key: []byte(others[1]), Payload: []byte("1")})
+		s.wantAfter(untilPurged, "s", 2, "cy "+others[1]+"=1")
+	})
+}
+
+func TestReplicasAgreeOnKeptTombstones(t *testing.T) {
+	testkit.Long(t)
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Quorum", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		group, absent := s.describe().Shards[0].Group, s.Members()[2]
+		testkit.Must(t, s.entry.Admin().PinLeader(bounded(t), group, s.entry.Name, ""))
+		s.write(1, "a=1 c=1")
+		s.write(0, "a b c end=1")
+		absent.Stop()
+		s.wantAfter(2*untilPurged, "s", 0, "a c end=1")
+		absent.Start()
+		s.AwaitInSync()
+		s.wantAfter(untilPurged, "s", 0, "a c end=1")
+
+		absent.Disk().Inject(faultfs.Fault{Op: faultfs.OpOpen, Name: faultfs.HasSuffix("/0/compacted.tmp"), Times: -1})
+		s.write(1, "a=2")
+		time.Sleep(untilPurged)
+		v, err := s.entry.Broker().Consistency().VerifyGroup(bounded(t), group, "")
+		if err != nil || len(v.Differences)+len(v.Skipped) > 0 || v.Records == 0 {
+			t.Errorf("verify while one replica has a released tombstone: got %+v, %v; want equal records", v, err)
+		}
+		absent.Stop()
+		absent.Disk().Heal()
+		absent.Start()
+		s.AwaitInSync()
+		s.wantAfter(untilPurged, "s", 0, "c end=1")
+	})
+}
+
+func TestUnavailableShardPostponesOnlyThePurge(t *testing.T) {
+	testkit.Long(t)
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(_ *testing.T, s *spreadTable) {
+		shards := s.describe().Shards
+		other := s.Node(shards[1].Owner)
+		s.entry = s.Node(shards[0].Owner)
+		s.write(1, "cy=1")
+		s.write(0, "cy=2 b=1 end=1")
+		other.Kill()
+		s.write(0, "cy b end=2")
+		s.wantAfter(80*time.Second, "s", 0, "cy b end=2")
+		other.Start()
+		s.wantAfter(2*untilPurged, "s", 0, "cy end=2")
+	})
+}
+
+func TestTombstoneStaysForAValueInFlight(t *testing.T) {
+	testkit.Long(t)
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		shards := s.describe().Shards
+		s.entry = s.Node(shards[0].Owner)
+		s.write(1, "cy")
+		time.Sleep(time.Second)
+		other := s.Node(shards[1].Owner)
+		_, release := other.Disk().Hold(faultfs.OpWrite, func(name string) bool { return inStream("s")(name) || strings.Contains(name, "/wal/") })
+		defer release()
+		done := make(chan error, 1)
+		p := &stream.Publish{Records: wire.RecordsOf([]byte("1")), Done: func(r stream.Result) { done <- r.Err }}
+		p.Records.Meta = p.Records.Meta.Append(1, wire.Attributes{Keyed: true, Key: []byte("cy")})
+		go other.Broker().Streams().Get(named("s").CatalogName()).Status(1).Shard.Publish(p)
+		time.Sleep(10 * time.Millisecond)
+		s.write(0, "cy b end=1")
+		if time.Sleep(time.Second); len(done) > 0 {
+			t.Fatal("publish to the held disk: got a result, want none yet")
+		}
+		release()
+		testkit.Must(t, <-done)
+		s.wantAfter(untilPurged, "s", 0, "cy end=1")
+	})
+}
+
+// The standby never receives the deleted value, so only its source can know that the tombstone is needed.
+func TestStandbyKeepsTheTombstonesThatItsSourceKeeps(t *testing.T) {
+	simulateSpreadTable(t, 1, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		s.write(1, "cy=1")
+		s.write(0, "cy b end=1")
+		source, api := s.describe(), s.entry.Admin()
+		source.Spec.Name = named("standby")
+		standby, err := api.CreateStandby(bounded(t), admin.StandbyRequest{Spec: source.Spec, Source: source.Incarnation, FirstOffsets: []uint64{0, 0}})
+		testkit.Must(t, err)
+		c := &logCopy{
+			t: t, api: api,
+			src: admin.ShardRef{Name: named("s"), Incarnation: source.Incarnation, PageVersion: admin.StoredPages},
+			dst: admin.ShardRef{Name: named("standby"), Incarnation: standby.Incarnation, Epoch: standby.Mirror.Epoch},
+		}
+		testkit.Must(t, c.copyAll())
+		s.wantAfter(untilPurged, "s", 0, "cy end=1")
+		withoutList := c.bounds(c.src) // as an earlier release of the mirror sends them
+		withoutList.Kept = nil
+		testkit.Must(t, api.FollowLog(bounded(t), c.dst, withoutList))
+		s.wantAfter(untilPurged, "standby", 0, "cy b end=1")
+		testkit.Must(t, c.copyAll())
+		s.wantAfter(untilPurged, "standby", 0, "cy end=1")
+
+		s.write(1, "cy=2")
+		time.Sleep(untilPurged)
+		testkit.Must(t, c.copyAll())
+		s.wantAfter(time.Second, "standby", 0, "end=1")
+	})
+}
