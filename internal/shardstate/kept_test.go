@@ -26,6 +26,13 @@ func TestGoldenKept(t *testing.T) {
 	}
 }
 
+func TestGoldenBarrier(t *testing.T) {
+	b, command := new(State).Begin(), BarrierCommand()
+	if out := b.Run(command, Input{Next: 7}); out.Result != uint64(7) || command.Machine != 58 || len(command.Data)+len(b.Changes()) > 0 {
+		t.Errorf("run %+v: got %+v and changes %v, want offset 7 from machine 58 and no data or change", command, out, b.Changes())
+	}
+}
+
 func FuzzKeptStaysValid(f *testing.F) {
 	f.Add(sampleKept().Below(3).Encode())
 	f.Add([]byte{0x40, 0, 1, 1, 0})

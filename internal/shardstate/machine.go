@@ -33,6 +33,7 @@ const (
 	MachineFollow       MachineID = 53
 	MachineCopyState    MachineID = 56
 	MachineKeep         MachineID = 57
+	MachineBarrier      MachineID = 58
 )
 
 // Machine is a state machine function that executes one command. Every replica runs it, including during log replay, so

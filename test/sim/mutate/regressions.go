@@ -47,7 +47,7 @@ var regressions = []bug{
 	{
 		"search-misses-value-in-flight",
 		scripted("broker", "TestTombstoneStaysForAValueInFlight"), "broker/internal/ops/adminapi/values.go",
-		"_, err := s.Execute(ctx, shardstate.CompactCommand(0, 0, 0))",
+		"result, err := s.Execute(ctx, shardstate.BarrierCommand())",
 		"if BUG { return s.Mark(), nil }; ${0}",
 	},
 	{

@@ -65,7 +65,7 @@ func (req valuesRequest) target() *logRequest { return &req.logRequest }
 // A superseded value counts until compaction removes it, because a replay can end before its successor.
 func (req valuesRequest) serve(ctx context.Context, s *stream.Shard) (resp valuesResponse, err error) {
 	if resp.Next, resp.End = req.Offset, req.Until; resp.End == 0 {
-		if resp.End, err = markAfterPendingWrites(ctx, s); err != nil {
+		if resp.End, err = endOfPendingWrites(ctx, s); err != nil {
 			return resp, err
 		}
 	}
@@ -96,12 +96,12 @@ func (req valuesRequest) serve(ctx context.Context, s *stream.Shard) (resp value
 	return resp, nil
 }
 
-// markAfterPendingWrites returns a committed mark that covers every write that already has an append time. It queues a
-// command without effect behind them.
-func markAfterPendingWrites(ctx context.Context, s *stream.Shard) (uint64, error) {
-	_, err := s.Execute(ctx, shardstate.CompactCommand(0, 0, 0))
-	if err == nil {
-		err = s.ConfirmMark(ctx)
+// endOfPendingWrites returns the offset that follows every write that already has an append time.
+func endOfPendingWrites(ctx context.Context, s *stream.Shard) (uint64, error) {
+	result, err := s.Execute(ctx, shardstate.BarrierCommand())
+	if err != nil {
+		return 0, err
 	}
-	return s.Mark(), err
+	end, _ := result.(uint64)
+	return end, s.ConfirmMark(ctx)
 }

@@ -1,7 +1,6 @@
 package featuretable
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -36,7 +35,7 @@ func TestExampleOfTheCompactionPage(t *testing.T) {
 			for line := range strings.Lines(out) {
 				var r map[string]json.RawMessage
 				testkit.Must(t, json.Unmarshal([]byte(line), &r))
-				fmt.Fprintf(&got, `{"offset":%s,"key":%s,"payload":%s}`+"\n", r["offset"], r["key"], cmp.Or(string(r["payload"]), "null"))
+				fmt.Fprintf(&got, `{"offset":%s,"key":%s,"payload":%s}`+"\n", r["offset"], r["key"], r["payload"])
 			}
 			if got.String() != step[2] {
 				t.Errorf("run\n%sgot\n%swant\n%s", step[1], &got, step[2])
