@@ -52,6 +52,9 @@ func (r *routedPublish) route(ctx context.Context, st *stream.Stream) (e *stream
 	case !r.plan.outdated:
 		e = r.gate.admitKeys(ctx, st, keyedWrite{r.plan.shard, r.p.Records.Meta, r.plan.placement})
 	}
+	if e == nil && r.p.Shard == nil && !r.plan.outdated {
+		e = r.gate.svc.checkTombstones(ctx, st, r.plan.shard, r.p.Records)
+	}
 	if e == nil && r.p.Shard == nil && len(st.History) > 0 && !r.p.HasProducer && r.p.Records.Meta.HasIDs() {
 		r.earlier, e = r.gate.findEarlierDuplicates(ctx, st, r.plan.shard, r.p.Records)
 	}

@@ -46,16 +46,10 @@ type keptShard struct {
 	searchedAt, failingSince, retryAt time.Time
 }
 
-func layoutOf(e *catalog.Entry) shardplan.Layout {
-	return shardplan.Layout{
-		Shards: e.Spec.Shards, Routing: e.Spec.Routing, History: e.ShardHistory, Routed: e.Epochs.Routed, Placements: e.Epochs.Placements,
-	}
-}
-
 // checksTombstones reports whether a stream's tombstones may be removed only as shardstate.Kept permits. A standby's
 // source can have a later format version.
 func (c *Config) checksTombstones(e *catalog.Entry) bool {
-	return e != nil && layoutOf(e).KeysSpanShards() && (e.Mirror.Standby || c.Capabilities.Enabled(capability.KeptTombstones))
+	return e != nil && e.Layout().KeysSpanShards() && (e.Mirror.Standby || c.Capabilities.Enabled(capability.KeptTombstones))
 }
 
 // KeepTombstones commits which tombstones delete values in other shards, until ctx ends. It is separate from Run, so
@@ -121,7 +115,7 @@ func (k *keeper) review(ctx context.Context, e *catalog.Entry, s *keptShard) err
 	}
 	// The catalog describes a write before it is stored, so this layout covers all values that precede the tombstones.
 	e, err := k.currentEntry(ctx, e)
-	if err != nil || e == nil || expectsLateValues(layoutOf(e), s.Now()) {
+	if err != nil || e == nil || expectsLateValues(e.Layout(), s.Now()) {
 		return err
 	}
 	expired := s.Cutoff(e.Spec.Compaction.TombstoneLifetime)

@@ -64,7 +64,7 @@ func (t *tombstoneSearch) run(ctx context.Context) error {
 
 // collect adds the tombstones among records to the batch, and returns the size of all records.
 func (t *tombstoneSearch) collect(records []stream.Record) (size int) {
-	layout, before := layoutOf(t.entry), t.bytes
+	layout, before := t.entry.Layout(), t.bytes
 	for i := range records {
 		r := &records[i]
 		if size += r.Size(); !r.Keyed || !r.Null {
@@ -115,7 +115,7 @@ func (t *tombstoneSearch) ask(ctx context.Context, other uint32) error {
 		return nil
 	}
 	t.asked = true
-	layout := layoutOf(t.entry)
+	layout := t.entry.Layout()
 	return t.keeper.finder.FindValues(ctx, t.entry, other, keys, func(v compaction.Value) {
 		value := wire.Attributes{Keyed: true, Key: keys[v.Key], TimeMicros: v.TimeMicros, HasProducerTime: v.HasProducerTime}
 		rank := layout.Rank(other, v.Offset, &value)

@@ -151,7 +151,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if o.id != "" && isMissing(ctx, c, stream) { // the publisher would retry until its timeout
 		return fmt.Errorf("publish to %s: %w", stream, &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "the stream does not exist"})
 	}
-	if !o.tombstone && !o.hasKeys() {
+	if !o.hasKeys() {
 		a.warnOfKeylessRecords(ctx, c, stream)
 	}
 	var probe *client.Publisher
