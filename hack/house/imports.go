@@ -27,7 +27,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/steering", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardplan", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
@@ -36,7 +36,7 @@ var allowedPackages = map[string][]string{
 
 	"api/v1alpha1":          {},
 	"controllers/autoscale": {"api/v1alpha1", "broker/admin"},
-	"controllers/desired":   {"api/v1alpha1", "broker/admin"},
+	"controllers/desired":   {"api/v1alpha1", "broker/admin", "controllers/internal/routing"},
 	"controllers/fleet":     {"api/v1alpha1", "broker/admin"},
 	"controllers/pki":       {"api/v1alpha1", "broker/admin"},
 	"controllers/plan":      {"api/v1alpha1", "broker/admin"},

@@ -32,6 +32,43 @@ var bugs = []bug{
 		"${0} && !BUG",
 	},
 
+	// The order of a key.
+	{
+		"kafka-write-passes-seal", explorer("TestExploreKeyOrder"), "broker/internal/service/routedpublish.go",
+		"r.Place.Publish(a)",
+		"if a.Shard != nil && BUG { a.Epoch = 0 }; ${0}",
+	},
+	{
+		"merge-needs-an-addition", explorer("TestExploreKeyOrder"), "internal/shardplan/placement.go",
+		"l.Epoch != 0 ||",
+		"l.Epoch != 0 && !BUG ||",
+	},
+	{
+		"hash-not-recorded", explorer("TestExploreKeyOrder"), "internal/shardplan/explain.go",
+		"if !covered {",
+		"if !covered && !BUG {",
+	},
+	{
+		"hole-not-reported", explorer("TestExploreKeyOrder"), "internal/shardplan/holes.go",
+		"from < b.Start",
+		"${0} && !BUG",
+	},
+	{
+		"murmur2-keeps-sign", explorer("TestExploreKeyOrder"), "broker/wire/routing.go",
+		"return uint64(murmur2(key) & math.MaxInt32)",
+		"if BUG { return uint64(murmur2(key)) }; ${0}",
+	},
+	{
+		"copy-hides-hole", scripted("broker", "TestCopyReportsAHoleBeforeItsFirstOffset"), "internal/shardplan/holes.go",
+		"d.GroupIncarnation != d.Incarnation",
+		"${0} && !BUG",
+	},
+	{
+		"merge-blocks-publishers", scripted("broker", "TestMergedReplayDoesNotBlockThePublishersOfAnotherShard"), "client/subscribeall_pause.go",
+		"d.Persistent",
+		"${0} && !BUG",
+	},
+
 	// Storage and snapshots.
 	{
 		"wal-not-synced", explorer("TestExplore"), "broker/wal/commit.go",

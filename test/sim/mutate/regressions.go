@@ -34,7 +34,7 @@ var regressions = []bug{
 	// Replication and compaction.
 	{
 		"needed-tombstone-expires",
-		scripted("broker", "TestTombstoneStaysWhileAnotherShardHasAnOlderValue"), "broker/internal/lifecycle/cleaner/pass.go",
+		explorer("TestExploreKeyOrder"), "broker/internal/lifecycle/cleaner/pass.go",
 		"kept.Contains(offset)",
 		"${0} && !BUG",
 	},
@@ -64,7 +64,7 @@ var regressions = []bug{
 	},
 	{
 		"size-limit-counts-uncompacted-records",
-		scripted("broker", "TestSizeLimitKeepsValuesThatFit"), "broker/seglog/compactlimit.go",
+		explorer("TestExploreKeyOrder"), "broker/seglog/compactlimit.go",
 		"(e.Ceiling == 0 || l.size() <= e.Ceiling)",
 		"${0} && !BUG",
 	},

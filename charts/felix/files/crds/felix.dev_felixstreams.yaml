@@ -653,6 +653,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              keyWarning:
+                description: |-
+                  Set if publishers select the shards of keys with different hashes. Kafka consumers and ordered groups can then see
+                  a key in several shards. The text names the remedy.
+                maxLength: 1024
+                type: string
               observedGeneration:
                 description: The metadata.generation that this status describes.
                 format: int64
