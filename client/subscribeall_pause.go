@@ -19,8 +19,8 @@ func (a *StreamSubscription) mayBlockPublishers() bool {
 }
 
 // awaitDrained waits until the reader's batch is no longer in use. With mayPause, it closes the event stream if the merge
-// takes long to select the shard. The next read resumes it.
-func (r *shardReader) awaitDrained(mayPause bool) error {
+// takes none of the unread events for a while. The next read resumes it.
+func (r *shardReader) awaitDrained(mayPause bool, unread int) error {
 	for {
 		var slow <-chan time.Time
 		if mayPause && r.sub.current != nil {
@@ -37,7 +37,7 @@ func (r *shardReader) awaitDrained(mayPause bool) error {
 		r.update(func() {
 			if mayPause = r.all.merge != nil; mayPause {
 				selected, _, ok := r.all.merge.next()
-				waits = ok && selected != r.shard
+				waits, unread = ok && selected != r.shard && len(r.pending) == unread, len(r.pending)
 			}
 			r.held = r.held || waits
 		})

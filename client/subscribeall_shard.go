@@ -173,7 +173,7 @@ func (r *shardReader) read() error {
 				r.sub.dec.includeMetadata = false
 			}
 		})
-		if err := r.awaitDrained(mayPause); err != nil {
+		if err := r.awaitDrained(mayPause, len(events)); err != nil {
 			return err
 		}
 	}
