@@ -68,7 +68,7 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	}
 	requested, err := guardCompaction(e, requested)
 	if err == nil {
-		requested, err = a.admitFormerShards(e, requested)
+		requested, err = a.admitFormerShards(ctx, e, requested)
 	}
 	if err != nil {
 		return nil, err

@@ -52,15 +52,37 @@ func guardCompaction(e *catalog.Entry, change catalog.Change) (catalog.Change, e
 }
 
 // admitFormerShards lets a change combine compaction with added shards, if the cleaners keep the tombstones that delete
-// values in a key's former shard.
-func (a Streams) admitFormerShards(e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+// values in a key's former shard, or if no such value remains.
+func (a Streams) admitFormerShards(ctx context.Context, e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
 	after := change.Apply(e.Spec)
 	combines := after.Compaction.Enabled && (after.Shards > e.Spec.Shards || !e.Spec.Compaction.Enabled && len(e.ShardHistory) > 0)
 	if !combines || change.IgnoreFormerShards {
 		return change, nil
 	}
 	change.IgnoreFormerShards = true
-	return change, a.Capabilities.Require(capability.KeptTombstones)
+	err := a.Capabilities.Require(capability.KeptTombstones)
+	if err != nil && after.Shards == e.Spec.Shards && a.hasOnlyLastEpoch(ctx, e) { // ShardLimit fails the change if shards are added
+		return change, nil
+	}
+	return change, err
+}
+
+// hasOnlyLastEpoch reports whether every record from before the last addition of shards has been removed.
+func (a Streams) hasOnlyLastEpoch(ctx context.Context, e *catalog.Entry) bool {
+	s := a.Registry.Get(e.Spec.Name)
+	if s == nil {
+		return false
+	}
+	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.leadersView(ctx, s)
+	if len(tails) == 0 || len(tails) > len(st.Shards) || st.Incarnation != e.Incarnation {
+		return false
+	}
+	for i, tail := range tails {
+		if st.Shards[i].OldestOffset < tail {
+			return false
+		}
+	}
+	return true
 }
 
 // markCompacted records in the catalog that a restore or mirror imports a compacted page. The restored settings do not show it if
