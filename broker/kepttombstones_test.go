@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
@@ -236,5 +237,44 @@ func TestStandbyKeepsTheTombstonesThatItsSourceKeeps(t *testing.T) {
 		time.Sleep(untilPurged)
 		testkit.Must(t, c.copyAll())
 		s.wantAfter(time.Second, "standby", 0, "end=1")
+	})
+}
+
+func TestSurveyExcludesTheKeysOfOtherPartitionsUntilOneIsMisplaced(t *testing.T) {
+	simulateSpreadTable(t, 1, admin.StreamSpec{Durability: "Durable", Shards: 4}, func(t *testing.T, s *spreadTable) {
+		var foreign []byte
+		for i := range 40 {
+			if key := fmt.Append(nil, "k", i); wire.ShardOf(key, true, 4, wire.RoutingMurmur2) == 1 {
+				s.write(1, string(key)+"=1")
+			} else {
+				foreign = key
+			}
+		}
+		var survey compaction.Survey
+		for _, want := range []bool{false, true} {
+			e := s.entry.Broker().Streams().Stored(named("s").CatalogName())
+			testkit.Must(t, s.entry.Broker().API().SurveyValues(bounded(t), e, 1, &survey))
+			if got := e.Layout().MayHold(1, survey.Facts, foreign); got != want {
+				t.Fatalf("survey up to offset %d: got that shard 1 may have %s %t, want %t", survey.Next, foreign, got, want)
+			}
+			s.write(1, string(foreign)+"=1")
+		}
+	})
+}
+
+func TestTrimmedStreamWithAddedShardsIsCompactedInFormatVersion8(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 1, withHTTP, func(cfg *broker.Config) { cfg.Tuning.FormatVersion = 8 })
+		s := &httpSite{t: t, c: c, core: c.Members()[0]}
+		s.create("Durable", 1)
+		s.postNumbers("k", 0, 1, 1)
+		s.growTo(2)
+		for _, want := range []bool{false, true} {
+			if _, err := s.core.Admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Compaction: new(briefTombstones())}); (err == nil) != want {
+				t.Fatalf("enable compaction: got %v, want success %t", err, want)
+			}
+			s.trimFirstShard(1)
+		}
 	})
 }

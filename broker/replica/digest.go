@@ -22,7 +22,7 @@ type Digest struct {
 	HasState bool   `json:"has_state,omitempty"`
 	// Compaction describes which records were missing while the range was read.
 	Compaction seglog.CompactionMarks `json:"compaction,omitzero"`
-	// Kept is a hash of the shard's list of kept tombstones, or 0 if it has none. Sum then omits the other tombstones
+	// Kept is a hash of the shard's list of kept tombstones, or 0 if it has none. Sum then omits the tombstones
 	// below Compaction.Purged, because the marks do not show whether a replica has removed the released ones.
 	Kept uint64 `json:"kept,omitempty"`
 }
@@ -94,7 +94,7 @@ func (h *digester) add(r *seglog.Record) {
 			if r.Base+uint64(i) < h.Next {
 				continue
 			}
-			if a.Keyed && a.Null && h.Next < h.purged && !h.kept.Contains(h.Next) {
+			if a.Keyed && a.Null && h.Next < h.purged {
 				if h.Next++; h.done() {
 					return
 				}

@@ -90,7 +90,7 @@ func sealedAfter(sealed uint32, c *shardstate.Command, r *Result) uint32 {
 
 // addsRecords reports whether p may append records, and so must wait for blocking subscribers.
 func (p *Publish) addsRecords() bool {
-	return p.Command == nil || p.Command.Appends && !p.Command.Machine.IgnoresRole()
+	return p.Command == nil || p.Command.Appends && !p.Command.Machine.IgnoresRole() && p.Command.Machine != shardstate.MachineBarrier
 }
 
 // checkEpoch rejects a write that was routed in a sealed epoch.

@@ -67,3 +67,13 @@ func (l Layout) ExplainStored(shard uint32, offset uint64, r *wire.Attributes) (
 	}
 	return p
 }
+
+// MayHold reports whether a shard can have a key, given the results of ExplainStored for all of its records.
+func (l Layout) MayHold(shard uint32, stored Placement, key []byte) bool {
+	for i := range keyHashes {
+		if h := &keyHashes[i]; stored&h.refuted == 0 && l.mismatch(h, shard, key)&h.refuted != 0 {
+			return false
+		}
+	}
+	return true
+}

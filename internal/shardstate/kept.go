@@ -12,7 +12,7 @@ import (
 const MaxKeptRanges = 8192
 
 // Kept lists the tombstones that outlive Compaction.TombstonesBefore, because they delete values in other shards.
-// The ranges below Checked only shrink, so an outdated Kept never permits a wrong removal there.
+// No tombstone below Checked becomes needed later, so an outdated Kept never permits a wrong removal there.
 type Kept struct {
 	// Checked is the offset below which the other shards have been searched for the keys of tombstones.
 	Checked uint64

@@ -35,6 +35,23 @@ func NewReview(old shardstate.Kept, purged, cleaned uint64, nowMicros, expiredMi
 	}
 }
 
+// Coalesce joins the needed ranges of a list that is more than half full, where only removed tombstones separate them.
+// A replica that has not removed those yet then keeps them, which deletes nothing.
+func Coalesce(k shardstate.Kept, swept uint64) shardstate.Kept {
+	if len(k.Ranges) <= shardstate.MaxKeptRanges/2 {
+		return k
+	}
+	var joined []shardstate.KeptRange
+	for _, r := range k.Ranges {
+		if n := len(joined); n > 0 && r.From <= swept && r.UnneededMicros == 0 && joined[n-1].UnneededMicros == 0 {
+			r.From = joined[n-1].To
+		}
+		joined = appendRange(joined, r)
+	}
+	k.Ranges = joined
+	return k
+}
+
 func (r *Review) inUnchecked() bool { return r.span == len(r.Spans)-1 }
 
 // capacity returns the number of ranges that the current span may become. Each later kept range needs one.

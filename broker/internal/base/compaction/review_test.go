@@ -65,3 +65,22 @@ func TestReviewPostponesTombstonesThatOverflowTheList(t *testing.T) {
 		t.Errorf("remove the values: got %d ranges up to %d, want none up to %d", len(got.Ranges), got.Checked, end)
 	}
 }
+
+func TestFullListHasCapacityAgainAfterASweep(t *testing.T) {
+	const end = 10 * shardstate.MaxKeptRanges
+	var kept shardstate.Kept
+	for now := range int64(3) {
+		r := NewReview(Coalesce(kept, kept.Checked), kept.Checked, end, now+1, 0)
+		for offset := uint64(0); offset < end; offset += 2 {
+			if offset >= kept.Checked || kept.Contains(offset) {
+				r.Add(offset, offset%4 == 0)
+			}
+		}
+		kept = r.Finish()
+	}
+	for offset := uint64(0); offset < end; offset += 4 {
+		if kept.Checked != end || !kept.Contains(offset) {
+			t.Fatalf("review three times: got checked %d and offset %d kept %t, want %d and true", kept.Checked, offset, kept.Contains(offset), end)
+		}
+	}
+}

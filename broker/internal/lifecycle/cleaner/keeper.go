@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -21,13 +22,15 @@ import (
 // searchesPerLifetime limits how often a shard searches the others, which can read their whole logs.
 const searchesPerLifetime = 8
 
-var errTooManyKept = fmt.Errorf("the shard keeps %d separate runs of tombstones for values in other shards, so later tombstones do not expire; "+
+var errTooManyKept = fmt.Errorf("the shard keeps %d separate runs of tombstones for values in other shards, so later tombstones expire late; "+
 	"delete those values with 'felix pub --tombstone --shard', or copy the stream", shardstate.MaxKeptRanges)
 
 // ValueFinder searches a shard on any broker.
 type ValueFinder interface {
 	// FindValues visits stored values of the keys, which must be distinct. They include each key's lowest rank.
 	FindValues(ctx context.Context, e *catalog.Entry, shard uint32, keys [][]byte, visit func(compaction.Value)) error
+	// SurveyValues extends a survey to the shard's end, or until it excludes no key. It keeps its progress if it fails.
+	SurveyValues(ctx context.Context, e *catalog.Entry, shard uint32, survey *compaction.Survey) error
 }
 
 type keeper struct {
@@ -35,6 +38,8 @@ type keeper struct {
 
 	finder ValueFinder
 	shards map[*backend.Shard]*keptShard
+	// surveys has, by incarnation and shard, what is known of the streams in shards.
+	surveys map[string]map[uint32]compaction.Survey
 }
 
 // keptShard is what the keeper remembers of a shard that this broker leads.
@@ -64,6 +69,8 @@ func KeepTombstones(ctx context.Context, cfg Config, finder ValueFinder) {
 
 func (k *keeper) visitAll(ctx context.Context) {
 	led := map[*backend.Shard]*keptShard{}
+	known := k.surveys
+	k.surveys = map[string]map[uint32]compaction.Survey{}
 	for st := range k.Streams.All() {
 		e := st.Entry
 		if !e.Spec.Compaction.Enabled || e.Deleting || e.Restore.Pending || e.Mirror.Standby || !k.checksTombstones(e) {
@@ -75,6 +82,10 @@ func (k *keeper) visitAll(ctx context.Context) {
 			}
 			if led[s] = k.shards[s]; led[s] == nil {
 				led[s] = &keptShard{Shard: s, index: uint32(i), subject: fmt.Sprintf("tombstones of %s shard %d", e.Spec.Name, i)}
+			}
+			if k.surveys[e.Incarnation] == nil {
+				k.surveys[e.Incarnation] = map[uint32]compaction.Survey{}
+				maps.Copy(k.surveys[e.Incarnation], known[e.Incarnation])
 			}
 			k.visit(ctx, e, led[s])
 		}
@@ -119,8 +130,8 @@ func (k *keeper) review(ctx context.Context, e *catalog.Entry, s *keptShard) err
 		return err
 	}
 	expired := s.Cutoff(e.Spec.Compaction.TombstoneLifetime)
-	review := compaction.NewReview(old, decided.TombstonesBefore, cleaned, s.Now().UnixMicro(), expired.UnixMicro())
-	search := tombstoneSearch{keeper: k, entry: e, shard: s, review: review}
+	review := compaction.NewReview(compaction.Coalesce(old, s.Segments.CompactionMarks().Swept), decided.TombstonesBefore, cleaned, s.Now().UnixMicro(), expired.UnixMicro())
+	search := tombstoneSearch{keeper: k, entry: e, shard: s, review: review, surveyed: map[uint32]bool{}}
 	if err := search.run(ctx); err != nil {
 		return err
 	}

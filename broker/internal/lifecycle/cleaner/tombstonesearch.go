@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 const (
@@ -27,9 +28,10 @@ type tombstoneSearch struct {
 	shard  *keptShard
 	review *compaction.Review
 
-	batch []tombstone
-	bytes int64
-	asked bool // whether another shard was searched
+	batch    []tombstone
+	bytes    int64
+	asked    bool            // whether another shard was searched
+	surveyed map[uint32]bool // the shards whose surveys cover all values that precede the tombstones
 }
 
 type tombstone struct {
@@ -99,6 +101,17 @@ func (t *tombstoneSearch) flush(ctx context.Context) error {
 	return nil
 }
 
+// survey returns what another shard's values show about their hashes.
+func (t *tombstoneSearch) survey(ctx context.Context, other uint32) (_ shardplan.Placement, err error) {
+	surveys := t.keeper.surveys[t.entry.Incarnation]
+	s := surveys[other]
+	if !t.surveyed[other] {
+		err = t.keeper.finder.SurveyValues(ctx, t.entry, other, &s)
+		surveys[other], t.surveyed[other] = s, err == nil
+	}
+	return s.Facts, err
+}
+
 // ask marks the tombstones of the batch that have an older value in the given shard.
 func (t *tombstoneSearch) ask(ctx context.Context, other uint32) error {
 	var keys [][]byte
@@ -116,6 +129,13 @@ func (t *tombstoneSearch) ask(ctx context.Context, other uint32) error {
 	}
 	t.asked = true
 	layout := t.entry.Layout()
+	if !layout.Routed {
+		facts, err := t.survey(ctx, other)
+		keys = slices.DeleteFunc(keys, func(key []byte) bool { return !layout.MayHold(other, facts, key) })
+		if err != nil || len(keys) == 0 {
+			return err
+		}
+	}
 	return t.keeper.finder.FindValues(ctx, t.entry, other, keys, func(v compaction.Value) {
 		value := wire.Attributes{Keyed: true, Key: keys[v.Key], TimeMicros: v.TimeMicros, HasProducerTime: v.HasProducerTime}
 		rank := layout.Rank(other, v.Offset, &value)

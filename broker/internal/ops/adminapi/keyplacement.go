@@ -58,7 +58,7 @@ func (a Streams) survey(ctx context.Context, e *catalog.Entry, sample bool) (mar
 	var sampled atomic.Uint32
 	_ = a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error { // an error must not cancel the other calls
 		if marks[shard.Shard], _ = callShardOnce(ctx, a, methodMark, markRequest{shard}); sample && marks[shard.Shard] > 0 {
-			found, _ := callShardOnce(ctx, a, methodSample, sampleRequest{shard, e.Spec.Shards, e.Spec.Routing, e.ShardHistory})
+			found, _ := callShardOnce(ctx, a, methodSample, sampleRequest{shard, hashLayoutOf(e)})
 			sampled.Or(uint32(found))
 		}
 		return nil
@@ -70,24 +70,36 @@ type markRequest struct{ logRequest }
 
 func (markRequest) serve(_ context.Context, s *stream.Shard) (uint64, error) { return s.Mark(), nil }
 
-type sampleRequest struct {
-	logRequest
-
+// hashLayout is what a shard needs to compare its keys with the hashes.
+type hashLayout struct {
 	Shards  uint32            `json:"shards"`
 	Routing wire.Routing      `json:"routing"`
 	History wire.ShardHistory `json:"history,omitempty"`
 }
 
+func hashLayoutOf(e *catalog.Entry) hashLayout {
+	return hashLayout{e.Spec.Shards, e.Spec.Routing, e.ShardHistory}
+}
+
+func (h hashLayout) explain(shard uint32, records []stream.Record) (facts shardplan.Placement) {
+	layout := shardplan.Of(max(h.Shards, 1), h.Routing, &wire.StreamDetails{ShardHistory: &h.History})
+	for i := range records {
+		facts |= layout.ExplainStored(shard, records[i].Offset, &records[i].Attributes)
+	}
+	return facts
+}
+
+type sampleRequest struct {
+	logRequest
+	hashLayout
+}
+
 func (req sampleRequest) target() *logRequest { return &req.logRequest }
 
-func (req sampleRequest) serve(ctx context.Context, s *stream.Shard) (facts shardplan.Placement, _ error) {
-	layout := shardplan.Of(max(req.Shards, 1), req.Routing, &wire.StreamDetails{ShardHistory: &req.History})
+func (req sampleRequest) serve(ctx context.Context, s *stream.Shard) (shardplan.Placement, error) {
 	from := max(s.Oldest(), max(s.Mark(), sampleRecords)-sampleRecords)
 	records, _, err := s.Read(ctx, stream.ReadOptions{From: from, MaxRecords: sampleRecords, MaxBytes: sampleBytes})
-	for i := range records {
-		facts |= layout.ExplainStored(req.Shard, records[i].Offset, &records[i].Attributes)
-	}
-	return facts, err
+	return req.explain(req.Shard, records), err
 }
 
 func describePlacement(out *admin.Stream, e *catalog.Entry) {

@@ -3,6 +3,8 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"iter"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -10,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/sleep"
 )
@@ -18,16 +21,15 @@ const (
 	methodValues = "shard.values.v1"
 	// valuesPageTime is the time after which a search returns its partial result.
 	valuesPageTime = shardCallTimeout / 8
+	// valuesRetryTime outlasts an election.
+	valuesRetryTime = 10 * time.Second
 	// These limit each read of a search.
 	valuesReadRecords, valuesReadBytes = 1024, 256 << 10
 )
 
-// FindValues implements cleaner.ValueFinder. It occupies the shard's broker for at most half of the time.
+// FindValues implements cleaner.ValueFinder.
 func (a Streams) FindValues(ctx context.Context, e *catalog.Entry, shard uint32, keys [][]byte, visit func(compaction.Value)) error {
-	req := valuesRequest{logRequest: logRequest{Name: admin.SpecOf(e.Spec).Name, Incarnation: e.Incarnation, Shard: shard}, Keys: keys}
-	for a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, shard) {
-		start := time.Now()
-		resp, err := callShardOnce(ctx, a, methodValues, req)
+	for resp, err := range a.valuePages(ctx, e, valuesRequest{logRequest: logRequest{Shard: shard}, Keys: keys}) {
 		if err != nil {
 			return err
 		}
@@ -37,26 +39,68 @@ func (a Streams) FindValues(ctx context.Context, e *catalog.Entry, shard uint32,
 			}
 			visit(v)
 		}
-		if err := sleep.For(ctx, time.Since(start)); err != nil || resp.Next >= resp.End {
-			return err
-		}
-		req.Offset, req.Until = resp.Next, resp.End
 	}
 	return nil
 }
 
-// valuesRequest searches the offsets [Offset, Until). Both are 0 in the first request.
+// SurveyValues implements cleaner.ValueFinder.
+func (a Streams) SurveyValues(ctx context.Context, e *catalog.Entry, shard uint32, s *compaction.Survey) error {
+	if s.Facts.Mixed() {
+		return nil
+	}
+	for resp, err := range a.valuePages(ctx, e, valuesRequest{logRequest: logRequest{Shard: shard, Offset: s.Next}, Survey: new(hashLayoutOf(e))}) {
+		if err != nil {
+			return err
+		}
+		if resp.End < s.Next {
+			s.Next = 0
+			return errors.New("the shard has lost records since the last search")
+		}
+		if s.Next, s.Facts = min(resp.Next, resp.End), s.Facts|resp.Facts; s.Facts.Mixed() {
+			break
+		}
+	}
+	return nil
+}
+
+// valuePages yields the responses to a search. It occupies the shard's broker for at most half of the time.
+func (a Streams) valuePages(ctx context.Context, e *catalog.Entry, req valuesRequest) iter.Seq2[valuesResponse, error] {
+	req.Name, req.Incarnation = admin.SpecOf(e.Spec).Name, e.Incarnation
+	return func(yield func(valuesResponse, error) bool) {
+		for a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, req.Shard) {
+			start := time.Now()
+			resp, err := callShardOnce(ctx, a, methodValues, req)
+			if err != nil && req.Until != 0 { // a failure would waste the earlier pages
+				retrying, cancel := context.WithTimeout(ctx, valuesRetryTime)
+				resp, err = callShard(retrying, a, methodValues, req)
+				cancel()
+			}
+			if err == nil {
+				err = sleep.For(ctx, time.Since(start))
+			}
+			if !yield(resp, err) || err != nil || resp.Next >= resp.End {
+				return
+			}
+			req.Offset, req.Until = resp.Next, resp.End
+		}
+	}
+}
+
+// valuesRequest searches the offsets [Offset, Until). Until is 0 in the first request.
 type valuesRequest struct {
 	logRequest
 
 	Keys  [][]byte `json:"keys"`
 	Until uint64   `json:"until,omitempty"`
+	// Survey requests Facts instead of the values of keys.
+	Survey *hashLayout `json:"survey,omitempty"`
 }
 
 type valuesResponse struct {
-	Values []compaction.Value `json:"values,omitempty"`
-	Next   uint64             `json:"next"`
-	End    uint64             `json:"end"`
+	Values []compaction.Value  `json:"values,omitempty"`
+	Next   uint64              `json:"next"`
+	End    uint64              `json:"end"`
+	Facts  shardplan.Placement `json:"facts,omitempty"`
 }
 
 func (req valuesRequest) target() *logRequest { return &req.logRequest }
@@ -82,6 +126,10 @@ func (req valuesRequest) serve(ctx context.Context, s *stream.Shard) (resp value
 		o.From = resp.Next
 		if records, resp.Next, err = s.ReadRetained(ctx, o); err != nil {
 			return resp, err
+		}
+		if req.Survey != nil {
+			resp.Facts |= req.Survey.explain(req.Shard, slices.DeleteFunc(records, func(r stream.Record) bool { return r.Null }))
+			continue
 		}
 		for i := range records {
 			r := &records[i]

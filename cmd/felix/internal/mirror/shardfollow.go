@@ -182,18 +182,22 @@ func (f *shardFollower) noteListing(p pair, at time.Time) {
 	}
 }
 
+// keptInterval is how often unchanged bounds are copied, because no page shows that kept tombstones were released.
+const keptInterval = 5 * time.Minute
+
 // followState copies groups and bounds, while the records are known to match the source's.
 func (f *shardFollower) followState(ctx context.Context) {
 	var followed *page
+	var followedAt time.Time
 	for pause := time.Second; sleep.For(ctx, sleep.Jitter(pause)) == nil; {
 		last := f.imported.Load()
 		if pause = time.Second; last == nil || f.records.Load() != nil {
 			continue
 		}
 		var err error
-		if followed == nil || !followed.isLast() || !sameBounds(followed, last) {
+		if followed == nil || !followed.isLast() || !sameBounds(followed, last) || last.Compaction.Purged > 0 && time.Since(followedAt) > keptInterval {
 			if err = f.copyBounds(ctx); err == nil {
-				followed = last
+				followed, followedAt = last, time.Now()
 			}
 		}
 		err = errors.Join(err, f.copyGroups(ctx))
