@@ -141,7 +141,7 @@ func TestAddingShardsWarnsOfKafkaProducers(t *testing.T) {
 		s.create("Durable", 1)
 		s.produceLike(wire.RoutingCRC32, 1, "k", 1)
 		st, err := s.core.Admin().UpdateStream(t.Context(), named("s"), admin.StreamChange{Shards: new(uint32(4))})
-		if got := strings.Join(st.Warnings, ";"); err != nil || !strings.Contains(got, "murmur2 or crc32") {
+		if got := strings.Join(st.Warnings, ";"); err != nil || !strings.Contains(got, "crc32 for librdkafka") {
 			t.Errorf("add shards: got the warnings %q and error %v, want one that names the routings", got, err)
 		}
 	})
@@ -208,5 +208,17 @@ func TestCopyReportsAHoleBeforeItsFirstOffset(t *testing.T) {
 		s.createStandbyOf(source, "Durable")
 		s.copyFrom(source, 0, 1)
 		s.wantKeyReplay(key, 0, "03", 1)
+	})
+}
+
+func TestShardAddedAfterARestoreHasNoHole(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
+		key := keyVisiting(map[uint32]uint32{2: 1})
+		s.create("Durable", 1)
+		s.postNumbers(key, 0, 1, 1)
+		s.restoreUpTo(1)
+		s.growTo(2)
+		s.postNumbers(key, 1, 2, 1)
+		s.wantKeyReplay(key, 0, "01", 0)
 	})
 }

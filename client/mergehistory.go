@@ -40,9 +40,9 @@ func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscriptio
 
 func mergeHistory(ctx context.Context, l shardplan.Layout, subs []*Subscription) iter.Seq2[ShardBatch, error] {
 	return func(yield func(ShardBatch, error) bool) {
-		m := wire.NewMerge(nil, l.Routing, uint32(len(subs)))
+		m := l.NewMerge(uint32(len(subs)))
 		for i, ok := m.Next(); ok; i, ok = m.Next() {
-			events, err := subs[i].nextMerged(ctx, m, &l)
+			events, err := subs[i].nextMerged(ctx, m)
 			if err == nil && len(events) == 0 {
 				continue
 			}
@@ -57,7 +57,7 @@ func mergeHistory(ctx context.Context, l shardplan.Layout, subs []*Subscription)
 var errHistoryEnded = errors.New("felix: the subscription has read its stored records")
 
 // nextMerged returns the next stored events that m admits, or finishes the shard if it has no more.
-func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge, l *shardplan.Layout) ([]Event, error) {
+func (s *Subscription) nextMerged(ctx context.Context, m *shardplan.Merge) ([]Event, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
 	}
@@ -73,7 +73,7 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge, l *shardpl
 	if len(stored) == 0 {
 		m.Finish()
 	}
-	events := admittedEvents(m, l, stored)
+	events := admittedEvents(m, stored)
 	if s.cursor += len(events); len(events) > 0 {
 		s.advancePosition(&events[len(events)-1])
 	}
@@ -81,14 +81,13 @@ func (s *Subscription) nextMerged(ctx context.Context, m *wire.Merge, l *shardpl
 }
 
 // admittedEvents returns the leading events of m's selected shard that are due.
-func admittedEvents(m *wire.Merge, l *shardplan.Layout, events []Event) []Event {
-	if !l.NeedsRanks() {
+func admittedEvents(m *shardplan.Merge, events []Event) []Event {
+	if !m.NeedsRanks() {
 		return events
 	}
-	shard, _ := m.Next()
 	for i := range events {
 		a := rankedAttributes(events[i].Metadata)
-		if !m.Admit(l.Rank(shard, events[i].Offset, &a)) {
+		if !m.Admit(m.Ticket(events[i].Offset, &a)) {
 			return events[:i]
 		}
 	}

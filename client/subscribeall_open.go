@@ -51,9 +51,7 @@ func (a *StreamSubscription) openDescribed(ctx context.Context) error {
 	}
 	for _, hole := range a.plan.Holes(backlogs) {
 		r := a.readers[hole.Shard]
-		if r.gapFrom = hole.Start; shardplan.IsCopy(a.described.Details) {
-			r.sub.firstOffset = 0
-		}
+		r.gapFrom, r.sub.firstOffset = hole.Start, shardplan.FirstRemoved(a.described.Details, r.sub.firstOffset)
 	}
 	for _, r := range a.readers {
 		if r != nil {

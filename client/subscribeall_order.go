@@ -5,7 +5,6 @@ import (
 	"io"
 	"sort"
 
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardplan"
 )
 
@@ -140,9 +139,8 @@ func (a *StreamSubscription) endIfFinished() {
 // storedMerge orders stored records within each epoch: by rank if publishers can have chosen their own
 // shards, and otherwise by shard.
 type storedMerge struct {
-	layout shardplan.Layout
 	rounds [][]uint64
-	order  *wire.Merge // of rounds[0]; nil until that round begins
+	order  *shardplan.Merge // of rounds[0]
 }
 
 // ranksStored reports whether the subscription needs ranks to order a key's stored records.
@@ -155,18 +153,17 @@ func (a *StreamSubscription) newStoredMerge() *storedMerge {
 	if a.plan.Shards() < 2 || a.cfg.Keys.IsZero() && !a.ranksStored() {
 		return nil
 	}
-	return &storedMerge{layout: a.plan.Layout(), rounds: a.plan.Rounds()}
+	l := a.plan.Layout()
+	return &storedMerge{order: l.NewMerge(l.Shards), rounds: a.plan.Rounds()}
 }
 
 // next returns the shard to read and the end of its round, or false after the last round.
 func (m *storedMerge) next() (shard uint32, end uint64, ok bool) {
-	for ; len(m.rounds) > 0; m.rounds, m.order = m.rounds[1:], nil {
-		if m.order == nil {
-			m.order = m.layout.NewMerge()
-		}
+	for ; len(m.rounds) > 0; m.rounds = m.rounds[1:] {
 		if shard, ok := m.order.Next(); ok {
 			return shard, m.rounds[0][shard], true
 		}
+		m.order.Restart()
 	}
 	return 0, 0, false
 }
@@ -191,7 +188,7 @@ func (a *StreamSubscription) nextStored(n int) (*shardReader, []Event) {
 		if len(events) == 0 {
 			break
 		}
-		if events = admittedEvents(a.merge.order, &a.merge.layout, events); len(events) > 0 {
+		if events = admittedEvents(a.merge.order, events); len(events) > 0 {
 			return r, events
 		}
 	}

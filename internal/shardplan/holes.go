@@ -30,10 +30,19 @@ func (r *Reader) Holes(backlogs []Range) (holes []Range) {
 	return holes
 }
 
-// IsCopy reports whether a stream was restored or mirrored. Its shards then begin at the oldest records that were copied,
-// so a hole can precede a shard's first offset. d may be nil.
-func IsCopy(d *wire.StreamDetails) bool {
-	return d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation
+// A shard that is added after a restore begins at a multiple of resumeUnit from minResume on; see seglog.ResumeOffset.
+const resumeUnit, minResume = 1e6, 1e15
+
+// FirstRemoved returns the lowest offset that a hole can have in a shard with the given first offset. d may be nil.
+// A restored or mirrored shard begins at the oldest record that was copied, so its hole can begin earlier.
+func FirstRemoved(d *wire.StreamDetails, first uint64) uint64 {
+	switch copied := d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation; {
+	case !copied:
+		return first
+	case first >= minResume:
+		return first - first%resumeUnit
+	}
+	return 0
 }
 
 // firstSuccessor returns the first offset of a shard that can follow a delivered record of its key in another shard, or

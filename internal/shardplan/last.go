@@ -30,9 +30,6 @@ type Match struct {
 func (r *Reader) Match(shard uint32, offset uint64, a *wire.Attributes) Match {
 	l := r.layout
 	m := Match{shard: shard, offset: offset, micros: a.TimeMicros, rank: l.Rank(shard, offset, a)}
-	if m.rank&maxTime == unmovedTime { // only a merge needs that rank
-		m.rank = m.rank&^maxTime | timeRank(a)
-	}
 	if len(r.keys) != 1 && !l.Placement().Unbounded() {
 		m.later = l.ShardsOf(a.Key)
 	}

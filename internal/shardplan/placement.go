@@ -115,7 +115,7 @@ func (l Layout) KeysSpanShards() bool { return l.Shards > 1 && (!l.Routed || len
 
 // MixedAdvice tells users what follows from a Mixed placement, and how to avoid it.
 const MixedAdvice = "Kafka consumers and ordered groups can see a key in several shards and out of order; " +
-	"to prevent that, use a stream whose routing (murmur2 or crc32) matches all Kafka producers"
+	"to prevent that, use a stream with the routing of your Kafka producers (murmur2 for Java, crc32 for librdkafka)"
 
 // NeedsRanks reports whether only a merge by Rank puts a key's stored records in order. Otherwise barriers suffice, or
 // the broker is too old to tell.

@@ -6,8 +6,7 @@ import "felix.dev/felix/broker/wire"
 const (
 	timeBits = 52
 	maxTime  = 1<<timeBits - 1
-	// unmovedTime replaces the time of a record that must not delay the late records behind it. A lower value is the
-	// count that moved a late record's key.
+	// unmovedTime separates append times from the ranks of late records, which have the count that moved their key.
 	unmovedTime = 1 << 16
 )
 
@@ -17,25 +16,29 @@ const (
 // The rank is the number of additions before the record, and then its append time. There is one exception. A Pinned
 // publisher can send a key to its new shard while older records are in flight to the previous one, so those come first.
 func (l Layout) Rank(shard uint32, offset uint64, r *wire.Attributes) wire.Rank {
+	return ticketOf(&l, shard, offset, r).rank
+}
+
+// Ticket is what a Merge needs to know of a record. The zero value is always due.
+type Ticket struct {
+	rank wire.Rank
+	// unmoved is set if the addition did not move the record's key, and late records can follow it in its shard.
+	unmoved bool
+}
+
+func ticketOf(l *Layout, shard uint32, offset uint64, r *wire.Attributes) Ticket {
 	before := l.History.Before(shard, offset, r.TimeMicros)
 	epoch := wire.Rank(len(before)) << timeBits
-	if p := l.Placement(); len(before) > 0 && !r.HasProducerTime && p&(Pinned|Unknown) != 0 {
-		if last := &before[len(before)-1]; shard < last.From && r.TimeMicros < last.TimeMicros+wire.AdditionMargin.Microseconds() {
-			rank, _ := l.History.Rank(l.Routing, shard, offset, r)
-			switch tier := wire.Rank(uint32(rank)); {
-			case p&Chosen == 0 && (tier == unmovedTime || len(r.Key) == 0):
-				return epoch | unmovedTime
-			case tier < unmovedTime:
-				return epoch | tier
-			}
+	t := Ticket{rank: epoch | wire.Rank(min(max(r.TimeMicros, unmovedTime+1), maxTime))}
+	if len(before) == 0 || r.HasProducerTime || l.Placement()&(Pinned|Unknown) == 0 {
+		return t
+	}
+	if last := &before[len(before)-1]; shard < last.From && r.TimeMicros < last.TimeMicros+wire.AdditionMargin.Microseconds() {
+		rank, _ := l.History.Rank(l.Routing, shard, offset, r)
+		tier := wire.Rank(uint32(rank))
+		if t.unmoved = tier == unmovedTime || len(r.Key) == 0; tier < unmovedTime {
+			t.rank = epoch | tier
 		}
 	}
-	return epoch | timeRank(r)
+	return t
 }
-
-func timeRank(r *wire.Attributes) wire.Rank {
-	return wire.Rank(min(max(r.TimeMicros, unmovedTime+1), maxTime))
-}
-
-// NewMerge returns a merge of the layout's shards, whose Admit takes the results of Rank.
-func (l Layout) NewMerge() *wire.Merge { return wire.NewMerge(nil, l.Routing, l.Shards) }

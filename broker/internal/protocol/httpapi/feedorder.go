@@ -8,10 +8,9 @@ import (
 	"felix.dev/felix/internal/shardplan"
 )
 
-// storedMerge orders the stored records of a response by their ranks in a layout.
+// storedMerge orders the stored records of a response.
 type storedMerge struct {
-	*wire.Merge
-	layout shardplan.Layout
+	*shardplan.Merge
 	// keepsBlocking applies the Block policy to new records during the merge. An unfiltered replay of a log takes too long.
 	keepsBlocking bool
 }
@@ -57,7 +56,7 @@ func (f *follower) orderStored(st *stream.Stream, l shardplan.Layout, subs []*su
 	}
 	// After a merge, even an empty one, the response can leave its mirrors for local followers.
 	if slices.ContainsFunc(subs, (*subscription).hasBacklog) || f.svc.Cluster && f.readsPages.Load() {
-		f.merge = &storedMerge{l.NewMerge(), l, filtered || inMemory}
+		f.merge = &storedMerge{l.NewMerge(l.Shards), filtered || inMemory}
 	}
 	return nil
 }
@@ -87,8 +86,8 @@ func (f *follower) expectHoles(subs []*subscription) {
 	}
 	d, _ := f.request.Describe(f.request.name, nil) // without a description, the shards' first offsets apply
 	for _, hole := range holes {
-		if f.from[hole.Shard] = wire.StartAt(hole.Start); !shardplan.IsCopy(&d.Details) {
-			f.from[hole.Shard] = f.expectedStart(shardplan.Opening{Shard: hole.Shard, GapFrom: hole.Start}, hole.End)
+		if first := f.firstRecord(int(hole.Shard)); first != earliest {
+			f.from[hole.Shard] = wire.StartAt(min(max(hole.Start, shardplan.FirstRemoved(&d.Details, first.Offset)), hole.End))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 
@@ -93,9 +94,9 @@ func (b *backlog) rewind(budget *memory.Budget) {
 }
 
 type rankedEvent struct {
-	rank wire.Rank
-	from uint64 // the offset at which to read the event again
-	size int
+	ticket shardplan.Ticket
+	from   uint64 // the offset at which to read the event again
+	size   int
 }
 
 // startMerge sends the stored records of a response in the order of f.merge, and then follows the shards. It
@@ -194,9 +195,9 @@ func (f *follower) retain(filled *backlog, backlogs []backlog, buffer *service.P
 	return buffer.Await(f.out.ctx, max(size, mergeBytes))
 }
 
-func (b *backlog) sendAdmitted(m *wire.Merge) (err error) {
+func (b *backlog) sendAdmitted(m *shardplan.Merge) (err error) {
 	size := 0
-	for ; len(b.events) > 0 && m.Admit(b.events[0].rank); b.events = b.events[1:] {
+	for ; len(b.events) > 0 && m.Admit(b.events[0].ticket); b.events = b.events[1:] {
 		size += b.events[0].size
 	}
 	if size > 0 {
@@ -256,7 +257,7 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 		} else if b.encoded, err = (jsonShape{uint32(b.index), f.tag}).appendEvent(b.encoded, r); err != nil {
 			return err
 		}
-		b.events = append(b.events, rankedEvent{f.merge.layout.Rank(uint32(b.index), r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
+		b.events = append(b.events, rankedEvent{f.merge.Ticket(r.Offset, &r.Attributes), r.Offset, len(b.encoded) - size})
 		reported = r.Offset + 1
 	}
 	p.CountSent(len(b.events))

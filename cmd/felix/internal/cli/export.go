@@ -110,19 +110,19 @@ type exportedShard struct {
 // printRecords merges the shards, and yields each when it is finished. Without the stream's history, append times decide.
 func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
 	last := &shards[len(shards)-1]
-	merge := wire.NewMerge(nil, wire.RoutingModulo, last.Index+1)
 	layout, ranked := shardplan.Layout{}, true
 	if e := dir.Entry(last); e != nil {
 		layout = e.Layout()
 		ranked = layout.KeysSpanShards()
 	}
+	merge := layout.NewMerge(last.Index + 1)
 	return func(yield func(exportedShard) bool) {
 		var finished exportedShard
 		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
 		for i := range shards {
 			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
 				n, err := o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
-					for ranked && !merge.Admit(layout.Rank(shards[i].Index, offset, a)) {
+					for ranked && !merge.Admit(merge.Ticket(offset, a)) {
 						if !pause(struct{}{}) {
 							return context.Canceled
 						}
