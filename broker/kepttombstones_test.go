@@ -278,3 +278,19 @@ func TestTrimmedStreamWithAddedShardsIsCompactedInFormatVersion8(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactedStreamGainsShardsOnlyIfItsValuesFitTwice(t *testing.T) {
+	spec := admin.StreamSpec{Durability: "Durable", Retention: admin.Retention{MaxBytes: 1 << 20}}
+	simulateSpreadTable(t, 1, spec, func(t *testing.T, s *spreadTable) {
+		s.write(0, "a="+strings.Repeat("x", 600<<10)+" end=1")
+		time.Sleep(keptLifetime)
+		change := admin.StreamChange{Shards: new(uint32(4))}
+		if _, err := s.entry.Admin().UpdateStream(bounded(t), named("s"), change); !strings.Contains(fmt.Sprint(err), "raise the retention size") {
+			t.Fatalf("add shards: got %v, want a request for a larger limit", err)
+		}
+		change.Retention = &admin.Retention{MaxBytes: 2 << 20}
+		if st, err := s.entry.Admin().UpdateStream(bounded(t), named("s"), change); err != nil || !strings.Contains(fmt.Sprint(st.Warnings), "another copy") {
+			t.Errorf("add shards and raise the limit: got %v and the warnings %q, want only a warning about the limit", err, st.Warnings)
+		}
+	})
+}

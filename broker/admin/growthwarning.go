@@ -5,11 +5,20 @@ import (
 	"felix.dev/felix/internal/shardplan"
 )
 
-// growthWarnings warns if an update adds shards to a stream whose publishers choose shards themselves. With one shard, the
-// broker cannot tell whether they agree.
-func growthWarnings(before, updated *Stream) []string {
-	placement := shardplan.Layout{Placements: &updated.Placements}.Placement()
-	if before.Spec.Shards == 0 || updated.Spec.Shards <= before.Spec.Shards || placement&shardplan.Chosen == 0 {
+// growthWarnings returns the warnings of an update that adds shards.
+func growthWarnings(before, updated *Stream) (warnings []string) {
+	if before.Spec.Shards == 0 || updated.Spec.Shards <= before.Spec.Shards {
+		return nil
+	}
+	if updated.Spec.Compaction.Enabled && updated.Spec.Retention.MaxBytes > 0 {
+		warnings = append(warnings, "each moved key leaves a value in its former shard, so the size limit must fit another copy of all current values")
+	}
+	return append(warnings, hashWarnings(updated)...)
+}
+
+// hashWarnings warns if publishers choose shards themselves. With one shard, the broker cannot tell whether they agree.
+func hashWarnings(updated *Stream) []string {
+	if (shardplan.Layout{Placements: &updated.Placements}).Placement()&shardplan.Chosen == 0 {
 		return nil
 	}
 	if updated.KeyWarning != "" {

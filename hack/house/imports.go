@@ -36,7 +36,7 @@ var allowedPackages = map[string][]string{
 
 	"api/v1alpha1":          {},
 	"controllers/autoscale": {"api/v1alpha1", "broker/admin"},
-	"controllers/desired":   {"api/v1alpha1", "broker/admin", "controllers/internal/routing"},
+	"controllers/desired":   {"api/v1alpha1", "broker/admin", "controllers/internal"},
 	"controllers/fleet":     {"api/v1alpha1", "broker/admin"},
 	"controllers/pki":       {"api/v1alpha1", "broker/admin"},
 	"controllers/plan":      {"api/v1alpha1", "broker/admin"},

@@ -5,7 +5,9 @@ const { Client } = await import(`data:text/javascript,${encodeURIComponent(sourc
 
 const orders = new Client({ url, tenant: "dev", token }).stream("orders");
 for await (const event of orders.subscribe({ from: "earliest" })) {
-  if (event.type === "gap") throw new Error(`gap from ${event.from} to ${event.to} in shard ${event.shard}`);
+  if (event.type === "gap") {
+    throw new Error(`gap from ${event.from} to ${event.to} in shard ${event.shard}`);
+  }
   const { key, payload, tombstone } = event;
   console.log(JSON.stringify({ key, payload: payload.text(), null: tombstone }));
 }

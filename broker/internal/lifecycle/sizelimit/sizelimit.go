@@ -105,6 +105,20 @@ func CheckEqualShares(before, after *catalog.StreamSpec, sizes []int64) error {
 		after.Shards, equalShare(after), min(limit, math.MaxInt64/catalog.MaxShards)*int64(after.Shards))
 }
 
+// CheckMovedValues returns an error if adding shards to a compacted stream could evict current values, because each moved
+// key leaves a value in its former shard. sizes has the compacted size of each shard.
+func CheckMovedValues(after *catalog.StreamSpec, sizes []int64) error {
+	var needed int64
+	for _, size := range sizes {
+		needed += 2 * max(size, 0)
+	}
+	if !discardsBySize(after) || needed <= after.Retention.MaxBytes {
+		return nil
+	}
+	return fmt.Errorf("each moved key leaves a value in its former shard, so the size limit would evict current values: "+
+		"raise the retention size to at least %d bytes in the same update", needed)
+}
+
 // CheckRemoval returns an error if removing the size limit of a Memory stream could discard records, because its tail
 // rings would shrink to the broker's default size.
 func CheckRemoval(before, after *catalog.StreamSpec, sizes []int64, defaultTail int64) error {

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/compaction"
+	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 	"felix.dev/felix/internal/logpage"
 )
 
@@ -63,6 +64,11 @@ func (a Streams) admitFormerShards(ctx context.Context, e *catalog.Entry, change
 	err := a.Capabilities.Require(capability.KeptTombstones)
 	if err != nil && after.Shards == e.Spec.Shards && a.hasOnlyLastEpoch(ctx, e) { // ShardLimit fails the change if shards are added
 		return change, nil
+	}
+	if s := a.Registry.Get(e.Spec.Name); err == nil && s != nil && after.Shards > e.Spec.Shards && after.Retention.MaxBytes > 0 {
+		if err := sizelimit.CheckMovedValues(&after, countedSizes(e, new(a.leadersView(ctx, s)))); err != nil {
+			return change, fatalError(admin.CodeRefused, "cannot add shards to the compacted stream %s: %v", e.Spec.Name, err)
+		}
 	}
 	return change, err
 }

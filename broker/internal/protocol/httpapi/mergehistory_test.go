@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/shardplan"
 )
 
 func TestMergeReleasesTheWriteLockAfterADisconnectInsideAnEvent(t *testing.T) {
@@ -14,7 +14,7 @@ func TestMergeReleasesTheWriteLockAfterADisconnectInsideAnEvent(t *testing.T) {
 	out.ctx, out.abort = context.WithCancel(t.Context())
 	event := textShape{}.appendEvent(nil, &stream.Record{Payload: bytes.Repeat([]byte("x"), spliceBytes)})
 	b := backlog{shardWriter: shardWriter{out: out}, encoded: event, events: []rankedEvent{{size: len(event)}}}
-	if err := b.sendAdmitted(wire.NewMerge(nil, wire.RoutingModulo, 2)); err == nil {
+	if err := b.sendAdmitted(shardplan.Layout{}.NewMerge(2)); err == nil {
 		t.Fatal("the write succeeded")
 	}
 	if !out.tryLock() {

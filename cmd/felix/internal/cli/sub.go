@@ -36,7 +36,7 @@ type subOptions struct {
 }
 
 const keyOrderHelp = `Records are ordered within a shard. A key's stored records are also ordered across shards. If its publishers disagree
-about its shard, as Kafka and other clients do, append times decide, and new records can arrive in either order.`
+about its shard, as Kafka and other clients do, append times decide.`
 
 func (a *app) subCommand() *cobra.Command {
 	o := &subOptions{}

@@ -47,6 +47,7 @@ type subRun struct {
 	end     context.CancelCauseFunc // stops reading; set by run
 	retries retryNotices
 	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
+	started atomic.Bool   // whether the first shards are open; earlier gaps are printed even with --quiet
 	gaps    atomic.Uint64 // number of missing records
 
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
@@ -251,7 +252,11 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		},
 		OnGap: func(from, to uint64) {
 			r.gaps.Add(to - from)
-			r.notice("offsets %d to %d%s are missing", from, to-1, of())
+			notice := r.notice
+			if !r.started.Load() && r.opts.positions() == nil { // no record may follow to show that a key's last write is missing
+				notice = r.app.notice
+			}
+			notice("offsets %d to %d%s are missing", from, to-1, of())
 		},
 		OnRecreated: func() { // printed even with --quiet, because the output now mixes two streams
 			fmt.Fprintf(r.app.env.Stderr, "# warning: %s; continuing with the new stream%s\n", oneLine(client.ErrStreamRecreated), of())
@@ -282,6 +287,7 @@ func (r *subRun) shardOpened(shard uint32, start, live uint64) bool {
 // subscribed sets up the progress line for reading history. It is disabled if records are printed to a terminal.
 func (r *subRun) subscribed() {
 	r.retries.recovered("subscribed")
+	r.started.Store(true)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	total := int64(-1)
