@@ -176,7 +176,7 @@ func TestMergedReplayDoesNotBlockThePublishersOfAnotherShard(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const stored, live, width = 100, 150, 128 << 10
-		s := &httpSite{t: t, c: newCluster(t)}
+		s := &httpSite{c: newCluster(t)}
 		s.core = s.c.AddStandalone("core", withHTTP).Start()
 		createStream(t, s.core, admin.StreamSpec{Name: named("s"), Durability: "Durable", Shards: 2, Queue: admin.Queue{Entries: 8, OnFull: "Block"}})
 		c := s.core.Client()

@@ -26,10 +26,17 @@ func TestGoldenCompactionCalls(t *testing.T) {
 		},
 		`"shard.values.v1"`: methodValues,
 		`{"op":"",` + shard + `,"offset":2,"keys":["aw=="],"until":3}`: valuesRequest{
-			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2}, [][]byte{[]byte("k")}, 3,
+			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2}, [][]byte{[]byte("k")}, 3, nil,
 		},
-		`{"values":[{"key":1,"offset":2,"time_us":3,"producer_time":true}],"next":4,"end":5}`: valuesResponse{
-			[]compaction.Value{{Key: 1, Offset: 2, TimeMicros: 3, HasProducerTime: true}}, 4, 5,
+		`{"op":"",` + shard + `,"keys":null,"survey":{"shards":2,"routing":"modulo"}}`: valuesRequest{
+			logRequest: logRequest{Name: name, Incarnation: "i", Shard: 1}, Survey: &hashLayout{Shards: 2},
+		},
+		`"shard.sample.v1"`: methodSample,
+		`{"op":"",` + shard + `,"shards":2,"routing":"modulo"}`: sampleRequest{
+			logRequest{Name: name, Incarnation: "i", Shard: 1}, hashLayout{Shards: 2},
+		},
+		`{"values":[{"key":1,"offset":2,"time_us":3,"producer_time":true}],"next":4,"end":5,"facts":1024}`: valuesResponse{
+			[]compaction.Value{{Key: 1, Offset: 2, TimeMicros: 3, HasProducerTime: true}}, 4, 5, 1024,
 		},
 		`"shard.role.v1"`: methodRole,
 		`{"op":"",` + shard + `,"offset":2,"mirror_epoch":3,"step":"open"}`: roleRequest{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardplan"
 )
 
