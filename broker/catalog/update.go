@@ -30,7 +30,7 @@ type Change struct {
 	StorageCompression *Compression `json:"storage_compression,omitempty"`
 	Compaction         *Compaction  `json:"compaction,omitempty"`
 	// IgnoreFormerShards permits compaction together with added shards. Before format version 9, only Kafka requests
-	// set it, because a tombstone could expire before the value in its key's former shard.
+	// and trimmed streams get it, because a tombstone could expire before the value in its key's former shard.
 	IgnoreFormerShards bool `json:"ignore_former_shards,omitempty"`
 	// MarkCompacted makes Entry.EverCompacted true, for the restore of a compacted log.
 	MarkCompacted bool `json:"mark_compacted,omitempty"`

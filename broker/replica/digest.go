@@ -9,7 +9,6 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
 )
 
 // Digest summarizes a range of a shard. It does not depend on how a replica batched the records.
@@ -40,8 +39,9 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 	}
 	h := digester{Digest: d, to: to, budget: maxBytes, hash: xxhash.New()}
 	marks := s.log.Stats().Compaction
-	if h.kept = s.Tables().Kept(); h.kept.Checked > 0 {
-		h.Kept, h.purged = xxhash.Sum64(h.kept.Encode()), marks.Purged
+	kept := s.Tables().Kept()
+	if kept.Checked > 0 {
+		h.Kept, h.purged = xxhash.Sum64(kept.Encode()), marks.Purged
 	}
 	var buf []byte
 	for !h.done() && ctx.Err() == nil {
@@ -65,7 +65,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 		buf = used
 	}
 	h.Sum, h.Compaction = h.hash.Sum64(), marks.Through(s.log.Stats().Compaction)
-	if s.Tables().Kept().Releases != h.kept.Releases { // a pass may have removed tombstones during the read
+	if s.Tables().Kept().Releases != kept.Releases { // a pass may have removed tombstones during the read
 		h.Compaction.Swept = 0
 	}
 	return h.Digest, ctx.Err()
@@ -77,7 +77,6 @@ type digester struct {
 	to     uint64
 	budget int
 	hash   *xxhash.Digest
-	kept   shardstate.Kept
 	purged uint64
 }
 

@@ -5,7 +5,7 @@ import "felix.dev/felix/broker/wire"
 // Explain returns the facts that the layout lacks for records with the given metadata in a shard.
 func (l Layout) Explain(shard uint32, meta wire.Metadata) Placement {
 	known := l.Placement()
-	if known.Unbounded() && known.Mixed() || max(l.Shards, l.History.Latest()) == 1 {
+	if known.Unbounded() && known.Mixed() || l.LatestShards() == 1 {
 		return 0
 	}
 	// Refute hashes with the whole batch first, so that one key's chance match does not record the wrong hash.

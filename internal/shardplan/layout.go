@@ -33,6 +33,9 @@ func Of(shards uint32, routing wire.Routing, d *wire.StreamDetails) Layout {
 	return Layout{Shards: shards, Routing: routing, History: d.History(), Epoch: d.Epoch, Routed: d.Routed, RoutedTails: d.RoutedTails, Placements: d.Placements}
 }
 
+// LatestShards returns the shard count, including added shards that have failed to open.
+func (l Layout) LatestShards() uint32 { return max(l.Shards, l.History.Latest()) }
+
 // Outdated reports whether a shard that has sealed the given epoch can have records that l does not explain.
 func (l Layout) Outdated(sealed uint32) bool { return l.Epoch != 0 && sealed >= l.Epoch }
 

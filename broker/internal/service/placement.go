@@ -24,7 +24,7 @@ type keyedWrite struct {
 // missingFacts returns what the catalog lacks for the write, and whether subscribers could miss the write without that.
 func (w keyedWrite) missingFacts(l shardplan.Layout) (facts shardplan.Placement, required bool) {
 	known := l.Placement()
-	if l.Routed && w.placement == shardplan.Chosen && l.Routing.IsKafka() && !hasForeignKey(l.Routing, latestCount(l), w.shard, w.meta) {
+	if l.Routed && w.placement == shardplan.Chosen && l.Routing.IsKafka() && !hasForeignKey(l.Routing, l.LatestShards(), w.shard, w.meta) {
 		return 0, false
 	}
 	if (known|w.placement)&shardplan.Chosen == 0 && (w.placement == 0 || known.Unbounded()) || w.placement == 0 && known.Mixed() {
@@ -119,7 +119,7 @@ func (c *Call) admitKeys(ctx context.Context, key []byte, meta wire.Metadata) *s
 	if len(meta) == 0 && key != nil {
 		w.meta = wire.Metadata(nil).Append(1, wire.Attributes{Keyed: true, Key: key})
 	}
-	if hasForeignKey(l.Routing, latestCount(l), w.shard, w.meta) {
+	if hasForeignKey(l.Routing, l.LatestShards(), w.shard, w.meta) {
 		w.placement = shardplan.Chosen
 	}
 	if facts, _ := w.missingFacts(l); facts == 0 { // finding the gate needs a lock that all streams share

@@ -59,9 +59,6 @@ func planPublish(l shardplan.Layout, p *Publish) publishPlan {
 	return plan
 }
 
-// latestCount includes added shards that have failed to open.
-func latestCount(l shardplan.Layout) uint32 { return max(l.Shards, l.History.Latest()) }
-
 func hasKeys(m wire.Metadata) bool {
 	for range m.Keys() {
 		return true

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -61,7 +60,7 @@ func (c *Config) checksTombstones(e *catalog.Entry) bool {
 // that an unavailable shard delays no compaction and never counts as a stall, which would let size limits evict keys.
 func KeepTombstones(ctx context.Context, cfg Config, finder ValueFinder) {
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
-	k := &keeper{Config: cfg, finder: finder}
+	k := &keeper{Config: cfg, finder: finder, surveys: map[string]map[uint32]compaction.Survey{}}
 	for sleep.For(ctx, k.Interval) == nil {
 		k.visitAll(ctx)
 	}
@@ -83,10 +82,10 @@ func (k *keeper) visitAll(ctx context.Context) {
 			if led[s] = k.shards[s]; led[s] == nil {
 				led[s] = &keptShard{Shard: s, index: uint32(i), subject: fmt.Sprintf("tombstones of %s shard %d", e.Spec.Name, i)}
 			}
-			if k.surveys[e.Incarnation] == nil {
-				k.surveys[e.Incarnation] = map[uint32]compaction.Survey{}
-				maps.Copy(k.surveys[e.Incarnation], known[e.Incarnation])
+			if known[e.Incarnation] == nil {
+				known[e.Incarnation] = map[uint32]compaction.Survey{}
 			}
+			k.surveys[e.Incarnation] = known[e.Incarnation]
 			k.visit(ctx, e, led[s])
 		}
 	}

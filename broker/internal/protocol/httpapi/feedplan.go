@@ -35,7 +35,7 @@ type gatedWriter struct {
 // layoutOf returns a stream's layout. It includes added shards that this broker has failed to open.
 func layoutOf(st *stream.Stream) shardplan.Layout {
 	l := st.Layout()
-	l.Shards = max(l.Shards, l.History.Latest())
+	l.Shards = l.LatestShards()
 	return l
 }
 
