@@ -60,8 +60,11 @@ const (
 	// Postgres.
 	ConditionDatabaseReachable = "DatabaseReachable"
 	// ConditionGroupsApplied is True when the brokers have confirmed every entry of spec.groups. It is set only if
-	// spec.groups has entries.
+	// spec.groups has entries, or a removed entry has not been reset yet.
 	ConditionGroupsApplied = "GroupsApplied"
+	// ConditionMatchesSpec is True when the stream has the settings that the spec would give a new stream. Otherwise its
+	// message names the differences.
+	ConditionMatchesSpec = "MatchesSpec"
 )
 
 // BrokerConditions returns the condition types of a FelixBroker in status order.
@@ -79,7 +82,7 @@ func BrokerConditions() []string {
 func StreamConditions() []string {
 	return []string{
 		ConditionReady, ConditionInSync, ConditionConfigApplied, ConditionPlaced, ConditionDatabaseReachable, ConditionSupported,
-		ConditionGroupsApplied, ConditionReconciling, ConditionStalled,
+		ConditionGroupsApplied, ConditionReconciling, ConditionStalled, ConditionMatchesSpec,
 	}
 }
 
@@ -226,6 +229,8 @@ const (
 	ReasonNeedsStorage   = "NeedsStorage"   // the stream needs a disk, but the brokers have no volumes
 	ReasonAwaitingMirror = "AwaitingMirror" // the mirror has not created the stream yet
 	ReasonStandby        = "Standby"        // the stream is a read-only copy of another cluster's stream
+	ReasonExtraShards    = "ExtraShards"    // the stream has more shards than the spec
+	ReasonSettingsKept   = "SettingsKept"   // the stream keeps settings that the spec omits
 
 	ReasonDatabaseUnreachable = "DatabaseUnreachable" // the database is unreachable or unusable
 )
@@ -249,7 +254,7 @@ func Reasons() []string {
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,
-		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby,
+		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby, ReasonExtraShards, ReasonSettingsKept,
 		ReasonMirrorStarting, ReasonMirrorDown, ReasonMirrorStopped, ReasonSourceUnreachable, ReasonLagging, ReasonPromoting,
 	}
 }

@@ -14,11 +14,12 @@ import (
 // +kubebuilder:printcolumn:name=Broker,type=string,JSONPath=`.spec.brokerRef.name`
 // +kubebuilder:printcolumn:name=Durability,type=string,JSONPath=`.spec.durability`
 // +kubebuilder:printcolumn:name=RF,type=integer,JSONPath=`.status.replicationFactor`,description="Replication factor"
-// +kubebuilder:printcolumn:name=Shards,type=integer,JSONPath=`.spec.shards`
-// +kubebuilder:printcolumn:name=Limit,type=string,JSONPath=`.spec.maxBytes`
+// +kubebuilder:printcolumn:name=Shards,type=integer,JSONPath=`.status.shardSummary.total`
+// +kubebuilder:printcolumn:name=Limit,type=string,JSONPath=`.status.maxBytes`
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name=Cache,type=string,priority=1,JSONPath=`.status.wireName`,description="Full name that clients use"
 // +kubebuilder:printcolumn:name=Reason,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
+// +kubebuilder:printcolumn:name=State,type=string,JSONPath=`.status.state`
 // +kubebuilder:validation:XValidation:rule="has(self.spec.cacheName) || size(self.metadata.name) <= 128",message="metadata.name is longer than the cache name limit of 128 characters; set spec.cacheName"
 type FelixCache struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -153,6 +154,15 @@ type FelixCacheStatus struct {
 	// +optional
 	LogBytes *resource.Quantity `json:"logBytes,omitempty"`
 
+	// Size limit that is in effect, in bytes.
+	// +optional
+	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
+
+	// Summary of the conditions for kubectl get: Applied, Differs, Reconciling, Rejected, Stalled or Hibernated.
+	// +optional
+	// +kubebuilder:validation:MaxLength=32
+	State string `json:"state,omitempty"`
+
 	// Observed state of the first 64 shards.
 	// +optional
 	// +listType=map
@@ -169,7 +179,7 @@ type FelixCacheStatus struct {
 	// +kubebuilder:validation:MaxLength=128
 	Applied string `json:"applied,omitempty"`
 
-	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling and Stalled.
+	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling, Stalled and MatchesSpec.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -14,11 +14,12 @@ import (
 // +kubebuilder:printcolumn:name=Broker,type=string,JSONPath=`.spec.brokerRef.name`
 // +kubebuilder:printcolumn:name=Durability,type=string,JSONPath=`.spec.durability`
 // +kubebuilder:printcolumn:name=RF,type=integer,JSONPath=`.status.replicationFactor`,description="Replication factor"
-// +kubebuilder:printcolumn:name=Shards,type=integer,JSONPath=`.spec.shards`
+// +kubebuilder:printcolumn:name=Shards,type=integer,JSONPath=`.status.shardSummary.total`
 // +kubebuilder:printcolumn:name=Bytes,type=string,JSONPath=`.status.bytes`
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name=Stream,type=string,priority=1,JSONPath=`.status.wireName`,description="Full name that clients use"
 // +kubebuilder:printcolumn:name=Reason,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
+// +kubebuilder:printcolumn:name=State,type=string,JSONPath=`.status.state`
 // +kubebuilder:validation:XValidation:rule="has(self.spec.streamName) || size(self.metadata.name) <= 128",message="metadata.name is longer than the stream name limit of 128 characters; set spec.streamName"
 type FelixStream struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -101,12 +102,11 @@ type FelixStreamSpec struct {
 	Postgres *Postgres `json:"postgres,omitempty"`
 
 	// Number of shards (partitions). Records are ordered within a shard. Must be 1 with durability Postgres. Defaults to
-	// 1. Can only be increased.
+	// 1. Can be changed, but added shards remain: a lower count only withdraws an addition that has not completed.
 	// +optional
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=256
-	// +kubebuilder:validation:XValidation:rule="self >= oldSelf",message="shards cannot be decreased"
 	Shards int32 `json:"shards,omitempty"`
 
 	// Method that maps keys to shards. Modulo and JumpHash use Felix's hash, and JumpHash moves fewer keys when shards are
@@ -141,19 +141,19 @@ type FelixStreamSpec struct {
 	Compression string `json:"compression,omitempty"`
 
 	// Compression of stored records. With Zstd, brokers compress new batches before replicating and storing them. That
-	// requires format version 8 and durability Durable or Quorum. If unset, the stream keeps its setting, which is
-	// initially None. Can be changed.
+	// requires format version 8 and durability Durable or Quorum. It is initially None. If unset, unsetPolicy applies.
+	// Can be changed.
 	// +optional
 	// +kubebuilder:validation:Enum=None;Zstd
 	StorageCompression string `json:"storageCompression,omitempty"`
 
 	// Key compaction, which retains the latest record of each key. Requires format version 8
-	// and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
+	// and durability Durable or Quorum. It is initially disabled. If unset, unsetPolicy applies. Can be changed.
 	// +optional
 	Compaction *Compaction `json:"compaction,omitempty"`
 
 	// List of up to 64 consumer groups that the operator creates and configures, keyed by name. Removing an entry
-	// leaves the group, its settings and its position on the brokers. Groups that are not listed are not changed.
+	// leaves the group and its position, and unsetPolicy applies to its settings. Other groups are not changed.
 	// Requires format version 7 and is not allowed with durability Memory. The GroupsApplied condition reports the
 	// result. Can be changed.
 	// +optional
@@ -182,6 +182,12 @@ type FelixStreamSpec struct {
 	// +optional
 	// +kubebuilder:default=Correct
 	DriftPolicy DriftPolicy `json:"driftPolicy,omitempty"`
+
+	// Effect of omitting compaction, storageCompression or retention.compact, and of removing an entry from groups. Keep
+	// leaves the setting on the brokers, and the MatchesSpec condition names it. Reset restores its initial value, so
+	// that applying an earlier manifest undoes a change. Defaults to Keep. Can be changed.
+	// +optional
+	UnsetPolicy UnsetPolicy `json:"unsetPolicy,omitempty"`
 }
 
 // Durability specifies where a record is stored before it is acknowledged.
@@ -244,8 +250,8 @@ type Retention struct {
 	OnFull RetentionPolicy `json:"onFull,omitempty"`
 
 	// Whether the stream reports cleanup.policy=compact to Kafka clients. Without spec.compaction, such a stream keeps
-	// all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
-	// unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
+	// all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. It is
+	// initially false. If unset, unsetPolicy applies, and limits are not applied to a stream that stays compact. Can be
 	// changed.
 	// +optional
 	Compact *bool `json:"compact,omitempty"`
@@ -316,4 +322,15 @@ type DriftPolicy string
 const (
 	DriftCorrect DriftPolicy = "Correct"
 	DriftReport  DriftPolicy = "Report"
+)
+
+// UnsetPolicy specifies whether a stream keeps a setting that its FelixStream omits.
+//
+// +kubebuilder:validation:Enum=Keep;Reset
+type UnsetPolicy string
+
+// Unset policies.
+const (
+	UnsetKeep  UnsetPolicy = "Keep"
+	UnsetReset UnsetPolicy = "Reset"
 )

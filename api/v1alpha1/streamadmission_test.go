@@ -61,8 +61,8 @@ func streamExamples() []example {
 		{name: "a Secret for nothing", to: least + "postgres: {secretRef: {name: db}}", want: "postgres is required with durability Postgres"},
 
 		{name: "more shards", from: shard, to: least + "shards: 8"},
-		{name: "fewer shards", from: shard, to: least + "shards: 3", want: "shards cannot be decreased"},
-		{name: "fewer shards by leaving them out", from: shard, to: least, want: "shards cannot be decreased"},
+		{name: "fewer shards", from: shard, to: least + "shards: 3"},
+		{name: "fewer shards by leaving them out", from: shard, to: least},
 		{name: "too many shards", to: least + "shards: 257", want: "shards"},
 
 		{name: "retention", to: least + "retention: {maxBytes: 1Gi, maxAge: 24h, onFull: RejectNew}"},

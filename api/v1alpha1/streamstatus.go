@@ -38,6 +38,15 @@ type FelixStreamStatus struct {
 	// +optional
 	Bytes *resource.Quantity `json:"bytes,omitempty"`
 
+	// Size limit that is in effect, in bytes.
+	// +optional
+	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
+
+	// Summary of the conditions for kubectl get: Applied, Differs, Standby, Reconciling, Rejected, Stalled or Hibernated.
+	// +optional
+	// +kubebuilder:validation:MaxLength=32
+	State string `json:"state,omitempty"`
+
 	// Observed state of the first 64 shards.
 	// +optional
 	// +listType=map
@@ -61,7 +70,14 @@ type FelixStreamStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	Groups []ConsumerGroupStatus `json:"groups,omitempty"`
 
-	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling and Stalled. Also
+	// Up to 128 groups that were removed from spec.groups and may still have the settings of their entries.
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=128
+	// +kubebuilder:validation:items:MaxLength=255
+	RemovedGroups []string `json:"removedGroups,omitempty"`
+
+	// Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling, Stalled and MatchesSpec. Also
 	// DatabaseReachable with durability Postgres, and GroupsApplied if spec.groups has entries.
 	// +optional
 	// +listType=map

@@ -680,6 +680,11 @@ func (in *FelixCacheStatus) DeepCopyInto(out *FelixCacheStatus) {
 		x := (*in).DeepCopy()
 		*out = &x
 	}
+	if in.MaxBytes != nil {
+		in, out := &in.MaxBytes, &out.MaxBytes
+		x := (*in).DeepCopy()
+		*out = &x
+	}
 	if in.Shards != nil {
 		in, out := &in.Shards, &out.Shards
 		*out = make([]ShardStatus, len(*in))
@@ -826,6 +831,11 @@ func (in *FelixStreamStatus) DeepCopyInto(out *FelixStreamStatus) {
 		x := (*in).DeepCopy()
 		*out = &x
 	}
+	if in.MaxBytes != nil {
+		in, out := &in.MaxBytes, &out.MaxBytes
+		x := (*in).DeepCopy()
+		*out = &x
+	}
 	if in.Shards != nil {
 		in, out := &in.Shards, &out.Shards
 		*out = make([]ShardStatus, len(*in))
@@ -841,6 +851,11 @@ func (in *FelixStreamStatus) DeepCopyInto(out *FelixStreamStatus) {
 	if in.Groups != nil {
 		in, out := &in.Groups, &out.Groups
 		*out = make([]ConsumerGroupStatus, len(*in))
+		copy(*out, *in)
+	}
+	if in.RemovedGroups != nil {
+		in, out := &in.RemovedGroups, &out.RemovedGroups
+		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
 	if in.Conditions != nil {

@@ -16,5 +16,6 @@ spec:
   postgres:
     secretRef:
       name: shop-db # key defaults to "uri"
+  unsetPolicy: Reset # removing a field undoes it
   retention:
     maxAge: 168h

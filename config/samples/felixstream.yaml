@@ -7,6 +7,7 @@ spec:
     name: felix
   durability: Quorum
   shards: 4
+  unsetPolicy: Reset # removing a field undoes it
   retention:
     maxAge: 24h
     maxBytes: 1Gi

@@ -2,7 +2,6 @@ package felixstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -12,7 +11,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
 )
@@ -34,10 +32,8 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 		if err = updateErr; err == nil {
 			s.actual = &changed
 			d.event.addWarnings(changed.Warnings)
-		} else if rest, ok := withoutRefusedShards(d.change, s.actual, err); ok {
-			if changed, restErr := cluster.UpdateStream(ctx, wireName(s.stream), rest); restErr == nil {
-				s.actual = &changed
-			}
+		} else if d.change.Owner == nil && isRejection(s, err) {
+			r.applyEachSetting(ctx, s, d, cluster)
 		}
 	case callDelete:
 		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.condition)
@@ -56,16 +52,6 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 	d.event = nil
 	d.needsFinalizer = d.needsFinalizer && d.call != callDelete
 	return d
-}
-
-// withoutRefusedShards returns the rest of a change, if brokers before format version 9 have refused it for adding shards
-// to a compacted stream. The count cannot be reverted, so it would otherwise block all later settings.
-func withoutRefusedShards(change admin.StreamChange, have *admin.Stream, err error) (rest admin.StreamChange, ok bool) {
-	e, responded := errors.AsType[*admin.Error](err)
-	refused := responded && (e.Detail != nil && e.Detail.Reason == "not_finalized" || strings.Contains(e.Message, "former shard"))
-	rest = change
-	rest.Shards = nil
-	return rest, refused && change.Shards != nil && have != nil && have.Spec.Compaction.Enabled && rest != admin.StreamChange{If: change.If}
 }
 
 // handleCallError returns the decision that replaces d after its call has failed.

@@ -1,6 +1,7 @@
 package felixstream
 
 import (
+	"cmp"
 	"fmt"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -19,6 +20,11 @@ func decideAdoption(s *snapshot, d decision) decision {
 		return d
 	}
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
+	change, diffs := diffSpec(want, s.actual.Spec)
+	// A reverted manifest has fewer shards than its stream. In other cases, a lower count suggests the wrong stream.
+	if reverted := recreated && len(diffs) == 0 || isNewlyPromoted(s); !reverted {
+		unresolvable = cmp.Or(unresolvable, extraShards(want, s.actual.Spec))
+	}
 	if unresolvable != "" {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, unresolvable)
 		return d
@@ -27,7 +33,6 @@ func decideAdoption(s *snapshot, d decision) decision {
 		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 		return d
 	}
-	change, _ := diffSpec(want, s.actual.Spec)
 	if isNewlyPromoted(s) || hasCopiedLimits(s) {
 		change = admin.StreamChange{} // the next reconcile treats differences as drift
 	}

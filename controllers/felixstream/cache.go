@@ -58,6 +58,7 @@ func (cacheKind) object(s *v1alpha1.FelixStream) client.Object {
 		ObservedGeneration: s.Status.ObservedGeneration, CacheID: s.Status.StreamID, WireName: s.Status.WireName,
 		ReplicationFactor: s.Status.ReplicationFactor, LogBytes: s.Status.Bytes, Shards: s.Status.Shards,
 		ShardSummary: s.Status.ShardSummary, Applied: s.Status.Applied, Conditions: s.Status.Conditions,
+		MaxBytes: s.Status.MaxBytes, State: s.Status.State,
 	}}
 	return c.DeepCopy()
 }
@@ -79,6 +80,7 @@ func cacheView(c *v1alpha1.FelixCache) *v1alpha1.FelixStream {
 			ObservedGeneration: c.Status.ObservedGeneration, StreamID: c.Status.CacheID, WireName: c.Status.WireName,
 			ReplicationFactor: c.Status.ReplicationFactor, Bytes: c.Status.LogBytes, Shards: c.Status.Shards,
 			ShardSummary: c.Status.ShardSummary, Applied: c.Status.Applied, Conditions: c.Status.Conditions,
+			MaxBytes: c.Status.MaxBytes, State: c.Status.State,
 		},
 	}
 }

@@ -42,7 +42,7 @@ func TestCompactPolicyChangesOnlyWhenSpecified(t *testing.T) {
 			if !cmp.Equal(d.change.Retention, tc.change) || (d.blockingProblem != nil || d.settingsProblem != nil) != tc.refused {
 				t.Errorf("%s, adopting=%v: got the change %+v and %+v", name, adopting, d.change.Retention, summarize(d))
 			}
-			if applied := observation(s, d).Applied != ""; applied != (tc.change == nil && !tc.refused) {
+			if applied := observation(s, d).Applied == appliedHash(s.stream); applied != (tc.change == nil && !tc.refused) {
 				t.Errorf("%s, adopting=%v: the status reports applied=%v", name, adopting, applied)
 			}
 		}

@@ -31,3 +31,10 @@ func formatCompaction(c admin.Compaction) string {
 	return fmt.Sprintf("{enabled %t, minLag %s, maxLag %s, tombstoneLifetime %s}",
 		c.Enabled, time.Duration(c.MinLag), time.Duration(c.MaxLag), time.Duration(c.TombstoneLifetime))
 }
+
+func describeCompaction(c admin.Compaction) string {
+	if c == (admin.Compaction{}) {
+		return "unset"
+	}
+	return formatCompaction(c)
+}

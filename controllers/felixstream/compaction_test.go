@@ -55,17 +55,3 @@ func TestDisabledCompactionOptsOutAlthoughCompactionIsOff(t *testing.T) {
 		t.Errorf("update: got %+v if %+v, want a conditional opt-out", got.Compaction, got.If.Compaction)
 	}
 }
-
-func TestRefusedShardsOfACompactedStreamDoNotBlockOtherSettings(t *testing.T) {
-	have := &admin.Stream{Spec: admin.StreamSpec{Compaction: admin.Compaction{Enabled: true}}}
-	change := admin.StreamChange{Shards: new(uint32(2)), StorageCompression: new("zstd")}
-	for err, want := range map[*admin.Error]bool{
-		{Detail: &admin.Detail{Reason: "not_finalized"}}:                                true,
-		{Message: "a tombstone would not delete the records in its key's former shard"}: true,
-		{Message: "shard 1 is unavailable"}:                                             false,
-	} {
-		if rest, got := withoutRefusedShards(change, have, err); got != want || rest.Shards != nil || rest.StorageCompression == nil {
-			t.Errorf("update fails with %+v: got %+v and a retry %t, want only the compression and %t", err, rest, got, want)
-		}
-	}
-}

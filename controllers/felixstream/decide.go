@@ -40,7 +40,7 @@ const (
 type decision struct {
 	needsFinalizer bool // whether the object needs Finalizer
 	call           call
-	spec           admin.StreamSpec      // argument of callCreate
+	spec           admin.StreamSpec      // argument of callCreate, or the goal of callUpdate
 	change         admin.StreamChange    // argument of callUpdate
 	condition      admin.StreamCondition // precondition of callDelete
 	event          *pendingEvent         // event to record after the call succeeds
@@ -50,7 +50,8 @@ type decision struct {
 	settingsProblem *status.StreamProblem
 	retry           bool // whether to requeue after RetryInterval
 
-	groups *status.GroupsObservation // result of reconcileGroups, or nil
+	groups     *status.GroupsObservation // result of reconcileGroups, or nil
+	keptGroups []string                  // describes the removed groups that keep their settings
 }
 
 type pendingEvent struct {
@@ -161,31 +162,58 @@ func decideCreate(s *snapshot, d decision) decision {
 // decideUpdate returns the decision for an existing stream that this FelixStream owns.
 func decideUpdate(s *snapshot, d decision) decision {
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
-	if setting := unsupportedSetting(s.stream); setting != "" {
-		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
-		return d
-	}
 	want, d.settingsProblem = protectCopiedRecords(s, want)
-	change, diffs := diffSpec(want, s.actual.Spec)
 	if unresolvable != "" {
 		d.settingsProblem = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", unresolvable)
+	}
+	if setting := unsupportedSetting(s.stream); setting != "" {
+		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
+		want.Retention.MaxBytes, want.Retention.OnFull = s.actual.Spec.Retention.MaxBytes, s.actual.Spec.Retention.OnFull
+		want = reversiblePart(want, s.actual.Spec)
+	}
+	change, diffs := diffSpec(want, s.actual.Spec)
+	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
+	drifted := isConfirmed(s.stream)
+	if pending := pendingAddition(s); pending != "" { // a request for only the current count cancels it
+		change, diffs = admin.StreamChange{Shards: new(s.actual.Spec.Shards)}, []string{pending}
 	}
 	if len(diffs) == 0 {
 		return d
 	}
-	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
-	drifted := s.stream.Status.Applied == appliedHash(s.stream) || s.stream.Status.Applied == standbyHash(s.stream)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
 		d.settingsProblem = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d
 	}
-	change.If.Incarnation, change.If.Owner = s.actual.Incarnation, new(ownerOf(s.stream))
-	d.call, d.change = callUpdate, change
-	d.event = &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(diffs, "; ")}
-	if drifted {
-		d.event.warning, d.event.reason = true, "DriftCorrected"
-	}
+	d.call, d.spec, d.change, d.event = callUpdate, want, ifOwned(s, change), changeEvent(s, diffs)
 	return d
+}
+
+// isConfirmed reports whether the brokers have confirmed the current spec, and no other spec was sent since.
+func isConfirmed(s *v1alpha1.FelixStream) bool {
+	return s.Status.Applied == appliedHash(s) || s.Status.Applied == standbyHash(s)
+}
+
+// pendingAddition describes an incomplete addition of shards that the operator must cancel, or returns "". The brokers
+// would complete it with the other settings of its request, which may come from an earlier spec.
+func pendingAddition(s *snapshot) string {
+	if s.actual.PendingShards == 0 || isConfirmed(s.stream) {
+		return ""
+	}
+	return fmt.Sprintf("a pending increase to %d shards", s.actual.PendingShards)
+}
+
+// ifOwned makes a change conditional on the observed stream and its owner.
+func ifOwned(s *snapshot, change admin.StreamChange) admin.StreamChange {
+	change.If.Incarnation, change.If.Owner = s.actual.Incarnation, new(ownerOf(s.stream))
+	return change
+}
+
+func changeEvent(s *snapshot, diffs []string) *pendingEvent {
+	event := &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(diffs, "; ")}
+	if isConfirmed(s.stream) {
+		event.warning, event.reason = true, "DriftCorrected"
+	}
+	return event
 }
 
 func newProblem(reason, format string, args ...any) *status.StreamProblem {

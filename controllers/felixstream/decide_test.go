@@ -79,8 +79,8 @@ func TestDecide(t *testing.T) {
 		{name: "the spec has changed, and drift is reported", stream: edits{full, report}, actual: []func(*admin.Stream){unbounded}, want: decisionSummary{call: callUpdate, event: "StreamChanged"}},
 		{name: "it was changed by hand", stream: edits{applied}, actual: []func(*admin.Stream){bounded}, want: decisionSummary{call: callUpdate, event: "DriftCorrected"}},
 		{name: "it was changed by hand, which is reported", stream: edits{applied, report}, actual: []func(*admin.Stream){bounded}, want: decisionSummary{settings: v1alpha1.ReasonDrifted}},
-		{name: "it has too many shards", actual: []func(*admin.Stream){sharded}, want: decisionSummary{settings: v1alpha1.ReasonInvalid}},
-		{name: "it has too many shards and too few bytes", actual: []func(*admin.Stream){sharded, bounded}, want: decisionSummary{call: callUpdate, settings: v1alpha1.ReasonInvalid, event: "StreamChanged"}},
+		{name: "it has too many shards", actual: []func(*admin.Stream){sharded}, want: decisionSummary{}},
+		{name: "it has too many shards and too few bytes", actual: []func(*admin.Stream){sharded, bounded}, want: decisionSummary{call: callUpdate, event: "StreamChanged"}},
 		// Ownership.
 		{name: "it was there before", actual: []func(*admin.Stream){nobodys}, want: decisionSummary{stopped: v1alpha1.ReasonAlreadyExists}},
 		{name: "it was there before, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){nobodys}, want: decisionSummary{call: callUpdate, event: "StreamAdopted"}},

@@ -1,8 +1,8 @@
 // Package felixstream implements the FelixStream controller. It keeps a stream in the brokers' catalog consistent with
 // the FelixStream's spec, and reports the stream's state in the status.
 //
-// A reconcile reads the Kubernetes objects and the cluster's streams, decides with a pure function, makes at most one
-// change to the stream through the admin API, and writes the status if it changed. The operator can be killed between
+// A reconcile reads the Kubernetes objects and the cluster's streams, decides with a pure function, changes the
+// stream through the admin API, and writes the status if it changed. The operator can be killed between
 // any two steps: the catalog records the owning FelixStream's namespace, name and UID, and updates and deletions are
 // conditional on that owner.
 //
@@ -16,7 +16,8 @@
 //     deletionPolicy Retain left behind.
 //   - Its adoptionPolicy is Adopt.
 //
-// The last two cases require that the existing stream has the spec's durability and database, and no extra shards.
+// The last two cases require that the existing stream has the spec's durability and database. It can have extra shards
+// only in the second case, and only if its other settings match.
 //
 // Settings are applied if the spec has changed since the brokers last confirmed it (status.applied). Any other
 // difference is drift, which is handled according to driftPolicy.
@@ -25,7 +26,7 @@
 //
 // After the stream, a reconcile reads each group in spec.groups and replaces its settings if necessary. The brokers
 // choose the defaults, so a group is compared with the settings that they last confirmed (status.groups). A failure
-// affects only the GroupsApplied condition. Groups are never deleted or moved.
+// does not affect Ready or ConfigApplied. Groups are never deleted or moved.
 //
 // # Invariants
 //
@@ -34,6 +35,7 @@
 //   - The finalizer is present only with deletionPolicy Delete. It is released immediately if the FelixBroker is
 //     missing, hibernated, a relay pool, or both terminating and unreachable. Otherwise deletion is retried for ten
 //     minutes.
+//   - A stream has the settings that its spec would give a new stream, or MatchesSpec names the differences.
 //   - Every unsupported setting is reported in a condition.
 //   - A condition message does not change while its cause stays the same.
 //   - One request lists all streams of a FelixBroker. The response or error is cached for a few seconds, so an

@@ -22,7 +22,12 @@ import (
 
 // reconcileGroups applies spec.groups to a stream that the FelixStream owns, and returns d with the result.
 func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
-	if len(s.stream.ConsumerGroups()) == 0 || d.blockingProblem != nil || s.actual == nil || s.actual.Mirror.Standby {
+	groups := slices.Clone(s.stream.ConsumerGroups())
+	listed := len(groups)
+	for _, name := range status.RemovedGroups(s.stream, nil) {
+		groups = append(groups, v1alpha1.ConsumerGroup{Name: name})
+	}
+	if len(groups) == 0 || d.blockingProblem != nil || s.actual == nil || s.actual.Mirror.Standby {
 		return d
 	}
 	d.groups = &status.GroupsObservation{Confirmed: map[string]v1alpha1.ConsumerGroupStatus{}}
@@ -31,8 +36,16 @@ func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decisio
 		d.groups.Problem = newProblem(v1alpha1.ReasonNotSupported, "the operator's dialer does not support consumer groups")
 		return d
 	}
-	for _, g := range s.stream.ConsumerGroups() {
-		problem, err := r.reconcileGroup(ctx, s, api, g, d.groups.Confirmed)
+	for i, g := range groups {
+		var problem *status.StreamProblem
+		actual, err := readGroup(ctx, s, api, g.Name)
+		switch {
+		case err != nil:
+		case i < listed:
+			problem, err = r.reconcileGroup(ctx, s, api, g, actual, d.groups.Confirmed)
+		default:
+			err = r.releaseGroup(ctx, s, api, g, actual, &d)
+		}
 		var failure groupError
 		if err != nil {
 			ctrl.LoggerFrom(ctx).V(1).Info("consumer group request failed", "group", g.Name, "error", err.Error())
@@ -52,18 +65,45 @@ func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decisio
 	return d
 }
 
-// reconcileGroup adds g to confirmed if the brokers have its settings. Otherwise it returns the drift that it left, or
-// the error of a request.
-func (r *Reconciler) reconcileGroup(ctx context.Context, s *snapshot, api fleet.ConsumerGroups, g v1alpha1.ConsumerGroup,
-	confirmed map[string]v1alpha1.ConsumerGroupStatus,
-) (*status.StreamProblem, error) {
-	var actual *admin.GroupSettings
-	switch settings, err := api.GroupSettings(ctx, wireName(s.stream), g.Name); {
+// readGroup returns a group's settings, or nil if it does not exist.
+func readGroup(ctx context.Context, s *snapshot, api fleet.ConsumerGroups, name string) (actual *admin.GroupSettings, err error) {
+	switch settings, err := api.GroupSettings(ctx, wireName(s.stream), name); {
 	case err == nil:
 		actual = &settings
 	case admin.IsUnknownPath(err) || !errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
 		return nil, err
 	}
+	return actual, nil
+}
+
+// releaseGroup applies unsetPolicy to a group that has left the spec, and adds the result to d. g has only a name. The
+// group is not deleted, because its consumers would then process every record again.
+func (r *Reconciler) releaseGroup(ctx context.Context, s *snapshot, api fleet.ConsumerGroups, g v1alpha1.ConsumerGroup,
+	actual *admin.GroupSettings, d *decision,
+) error {
+	switch {
+	case actual == nil:
+	case s.stream.Spec.UnsetPolicy == v1alpha1.UnsetReset:
+		if _, err := api.ApplyGroup(ctx, wireName(s.stream), g.Name, groupConfig(g)); err != nil {
+			return err
+		}
+		r.recordEvent(s.stream, &pendingEvent{
+			reason: "GroupChanged", action: "Update",
+			text: fmt.Sprintf("reset consumer group %q, which had %s; it keeps its position", g.Name, formatGroup(*actual)),
+		})
+	case !matchesSpec(s.broker, g, *actual):
+		d.keptGroups = append(d.keptGroups, fmt.Sprintf("group %q with %s", g.Name, formatGroup(*actual)))
+		return nil
+	}
+	d.groups.Released = append(d.groups.Released, g.Name)
+	return nil
+}
+
+// reconcileGroup adds g to confirmed if the brokers have its settings. Otherwise it returns the drift that it left, or
+// the error of a request.
+func (r *Reconciler) reconcileGroup(ctx context.Context, s *snapshot, api fleet.ConsumerGroups, g v1alpha1.ConsumerGroup,
+	actual *admin.GroupSettings, confirmed map[string]v1alpha1.ConsumerGroupStatus,
+) (*status.StreamProblem, error) {
 	event, drift := decideGroup(s, g, actual)
 	if event == nil {
 		return drift, nil

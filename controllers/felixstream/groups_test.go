@@ -93,7 +93,7 @@ func TestGroupLifecycle(t *testing.T) {
 	// An entry that matches an existing group causes no event.
 	w.edit("orders", withGroups(billing))
 	w.reconcile("orders")
-	if got := w.heard.all(); got != "StreamCreated GroupCreated GroupCreated GroupChanged GroupChanged" {
+	if got := w.heard.all(); got != "StreamCreated GroupCreated GroupCreated GroupChanged GroupChanged SettingsKept" {
 		t.Errorf("got events %q", got)
 	}
 }

@@ -28,7 +28,7 @@ func awaitsMirror(s *snapshot) bool {
 func decideStandby(s *snapshot, d decision) decision {
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	_, diffs := diffSpec(want, s.actual.Spec)
-	if difference := cmp.Or(unresolvable, strings.Join(diffs, "; ")); difference != "" {
+	if difference := cmp.Or(unresolvable, extraShards(want, s.actual.Spec), strings.Join(diffs, "; ")); difference != "" {
 		d.settingsProblem = newProblem(v1alpha1.ReasonStandby, "a standby keeps its source's settings until it is promoted: it has %s", difference)
 	}
 	d.groups = &status.GroupsObservation{Problem: newProblem(v1alpha1.ReasonStandby, "a standby keeps its source's consumer groups until it is promoted")}

@@ -29,7 +29,8 @@ func TestStreamLifecycle(t *testing.T) {
 			continue // the stream is not in a database and has no groups
 		}
 		w.wantReason("orders", kind, map[string]string{
-			v1alpha1.ConditionReady: v1alpha1.ReasonServing, v1alpha1.ConditionInSync: v1alpha1.ReasonAsExpected,
+			v1alpha1.ConditionMatchesSpec: v1alpha1.ReasonAsExpected,
+			v1alpha1.ConditionReady:       v1alpha1.ReasonServing, v1alpha1.ConditionInSync: v1alpha1.ReasonAsExpected,
 			v1alpha1.ConditionConfigApplied: v1alpha1.ReasonApplied, v1alpha1.ConditionPlaced: v1alpha1.ReasonPlaced,
 			v1alpha1.ConditionSupported: v1alpha1.ReasonAsExpected, v1alpha1.ConditionReconciling: v1alpha1.ReasonComplete,
 			v1alpha1.ConditionStalled: v1alpha1.ReasonAsExpected,

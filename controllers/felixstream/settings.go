@@ -74,12 +74,15 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 	return spec
 }
 
-// targetSpec returns the settings for an existing stream, and describes the differences that no update can resolve. A
-// compact stream keeps its policy unless the FelixStream sets retention.compact. It then also stays without limits,
-// which would delete records that Kafka clients rely on.
+// targetSpec returns the settings for an existing stream, and describes the differences that make the spec invalid for
+// it. A stream that keeps its compact policy also stays without limits, which would delete records that Kafka clients
+// rely on.
 func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.StreamSpec, unresolvable string) {
 	want = desiredSpec(s)
 	unresolvable = immutableDiff(want, have)
+	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset {
+		return want, unresolvable
+	}
 	if s.Spec.Retention.Compact == nil && have.Retention.Compact {
 		if want.Retention != (admin.Retention{}) {
 			unresolvable = cmp.Or(unresolvable, "the compact policy, which keeps all records (set retention.compact to false to apply the limits)")
@@ -144,16 +147,12 @@ func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []s
 	}
 	if want.Compaction != have.Compaction {
 		change.Compaction, change.If.Compaction = new(want.Compaction), new(have.Compaction)
-		current := formatCompaction(have.Compaction)
-		if !have.Compaction.Enabled && !have.Compaction.OptOut {
-			current = "unset"
-		}
-		note("compaction", formatCompaction(want.Compaction), current)
+		note("compaction", describeCompaction(want.Compaction), describeCompaction(have.Compaction))
 	}
 	return change, diffs
 }
 
-// immutableDiff describes the differences that no update can resolve, or returns "".
+// immutableDiff describes the differences in settings that are fixed at creation, or returns "".
 func immutableDiff(want, have admin.StreamSpec) string {
 	var diffs []string
 	if want.Durability != have.Durability {
@@ -166,13 +165,18 @@ func immutableDiff(want, have admin.StreamSpec) string {
 		diffs = append(diffs, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",
 			have.Database.Stream, have.Database.DSNFile, want.Database.Stream, want.Database.DSNFile))
 	}
-	if want.Shards > have.Shards && want.IsCache() {
+	if want.Shards != have.Shards && want.IsCache() {
 		diffs = append(diffs, fmt.Sprintf("%d shards instead of %d (the shard count cannot change)", have.Shards, want.Shards))
 	}
-	if want.Shards < have.Shards {
-		diffs = append(diffs, fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards))
-	}
 	return strings.Join(diffs, "; ")
+}
+
+// extraShards describes the shards that were added to a stream beyond the spec's count, or returns "".
+func extraShards(want, have admin.StreamSpec) string {
+	if want.Shards >= have.Shards || want.IsCache() {
+		return ""
+	}
+	return fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards)
 }
 
 func formatRetention(r admin.Retention) string {
@@ -196,6 +200,9 @@ func appliedHash(s *v1alpha1.FelixStream) string {
 	hash := specHash(desiredSpec(s))
 	if c := s.Spec.Retention.Compact; c != nil && !*c {
 		hash += "-delete"
+	}
+	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset {
+		hash += "-reset"
 	}
 	storage := s.Spec.StorageCompression
 	if c := s.Spec.Compaction; c != nil {

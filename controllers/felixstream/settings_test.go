@@ -114,7 +114,7 @@ func TestDiffContainsOnlyChangedFields(t *testing.T) {
 			if diff := cmp.Diff(tc.words, words); diff != "" {
 				t.Errorf("words (-want +got)\n%s", diff)
 			}
-			if got := immutableDiff(base, have); got != tc.never {
+			if got := immutableDiff(base, have) + extraShards(base, have); got != tc.never {
 				t.Errorf("impossible: got %q, want %q", got, tc.never)
 			}
 			if changed := len(words) > 0; changed != (specHash(base) != specHash(have)) && tc.never == "" {

@@ -3,6 +3,7 @@ package felixstream
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +19,10 @@ import (
 
 const fieldManager = desired.FieldManager
 
+// supersededPrefix marks status.applied once part of another spec may be in effect. A return to the confirmed spec is
+// then a change, not drift.
+const supersededPrefix = "superseded-"
+
 func observation(s *snapshot, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem, Groups: d.groups}
 	if setting := unsupportedSetting(s.stream); setting != "" {
@@ -25,6 +30,9 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	}
 	if d.blockingProblem != nil && d.blockingProblem.Reason == v1alpha1.ReasonAwaitingMirror {
 		o.Applied = standbyHash(s.stream) // the standby can be created and promoted between two reconciles
+	}
+	if d.call == callUpdate && d.change.Owner == nil && !isConfirmed(s.stream) {
+		o.Applied = supersededPrefix + strings.TrimPrefix(s.stream.Status.Applied, supersededPrefix)
 	}
 	if d.blockingProblem != nil || s.actual == nil {
 		return o
@@ -38,12 +46,18 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	switch _, diffs := diffSpec(want, s.actual.Spec); {
 	case s.actual.Mirror.Standby:
 		o.Applied = standbyHash(s.stream)
+	case o.Settings != nil && len(diffs) > 0 && d.call == callUpdate:
+		o.Settings = newProblem(o.Settings.Reason, "%s; the stream still has %s", o.Settings.Message, strings.Join(diffs, "; "))
 	case o.Settings != nil:
 	case len(diffs) > 0:
 		o.Settings = newProblem(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", diffs[0])
 	default:
 		o.Applied = appliedHash(s.stream)
+		if extra := extraShards(want, s.actual.Spec); extra != "" {
+			o.Settings = newProblem(v1alpha1.ReasonExtraShards, "all other settings are applied, but the stream has %s", extra)
+		}
 	}
+	o.Differences = differences(s, d, o.Settings)
 	return o
 }
 
@@ -64,12 +78,13 @@ func (r *Reconciler) writeStatus(ctx context.Context, s *snapshot, d decision) (
 	if status.SameButNumbers(old, &next) && !r.throttle.isDue(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
 		return settled, nil
 	}
-	before := r.kind.object(s.stream)
+	before, event := r.kind.object(s.stream), differenceEvent(old.Conditions, next.Conditions)
 	s.stream.Status = next
 	err = r.cfg.Client.Status().Patch(ctx, r.kind.object(s.stream), client.MergeFrom(before), client.FieldOwner(fieldManager))
 	if client.IgnoreNotFound(err) != nil {
 		return settled, fmt.Errorf("felixstream: write the status of %s: %w", s.stream.Name, err)
 	}
+	r.recordEvent(s.stream, event)
 	r.throttle.recordWrite(client.ObjectKeyFromObject(s.stream), s.now)
 	return settled, nil
 }

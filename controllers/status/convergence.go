@@ -88,7 +88,7 @@ func blocked(b *v1alpha1.FelixBroker, o *Observation, cause conditionState) conv
 // FelixBroker or Secret is not a stall, because deployment tools create objects in any order.
 func streamConvergence(s *v1alpha1.FelixStream, o StreamObservation) convergence {
 	kinds := []string{v1alpha1.ConditionReady, v1alpha1.ConditionConfigApplied}
-	if len(s.ConsumerGroups()) > 0 {
+	if managesGroups(s, o.Groups) {
 		kinds = append(kinds, v1alpha1.ConditionGroupsApplied)
 	}
 	result := converged(v1alpha1.ReasonComplete, "the spec is in effect")
@@ -100,7 +100,7 @@ func streamConvergence(s *v1alpha1.FelixStream, o StreamObservation) convergence
 		switch c.Reason {
 		case v1alpha1.ReasonHibernated:
 			return converged(c.Reason, c.Message)
-		case v1alpha1.ReasonStandby:
+		case v1alpha1.ReasonStandby, v1alpha1.ReasonExtraShards:
 			result = converged(c.Reason, c.Message)
 		case v1alpha1.ReasonDrifted:
 			if kind == v1alpha1.ConditionReady {
@@ -115,6 +115,24 @@ func streamConvergence(s *v1alpha1.FelixStream, o StreamObservation) convergence
 		}
 	}
 	return result
+}
+
+// streamState summarizes the conditions of a FelixStream or FelixCache in one word.
+func streamState(conditions []metav1.Condition) string {
+	ready, reconciling := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady), meta.FindStatusCondition(conditions, v1alpha1.ConditionReconciling)
+	switch {
+	case meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionStalled):
+		return "Stalled"
+	case reconciling.Reason == v1alpha1.ReasonFailed:
+		return "Rejected"
+	case reconciling.Status == metav1.ConditionTrue:
+		return "Reconciling"
+	case ready.Reason == v1alpha1.ReasonStandby, ready.Reason == v1alpha1.ReasonHibernated:
+		return ready.Reason
+	case meta.IsStatusConditionFalse(conditions, v1alpha1.ConditionMatchesSpec):
+		return "Differs"
+	}
+	return "Applied"
 }
 
 func (s conditionState) condition() metav1.Condition {

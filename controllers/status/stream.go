@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -37,14 +36,8 @@ type StreamObservation struct {
 	Applied string
 	// Groups is the result of reconciling spec.groups, or nil if the groups were not observed.
 	Groups *GroupsObservation
-}
-
-// GroupsObservation is the observed state of the consumer groups in a FelixStream's spec.
-type GroupsObservation struct {
-	// Confirmed has the settings that the brokers confirmed in this reconcile, by group name.
-	Confirmed map[string]v1alpha1.ConsumerGroupStatus
-	// Problem explains why a group differs from its entry, or is nil.
-	Problem *StreamProblem
+	// Differences describes how the settings differ from those of a new stream with this spec, or is nil.
+	Differences *StreamProblem
 }
 
 // Stream computes the status of a FelixStream. Fields that were not observed keep their previous values.
@@ -59,25 +52,9 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 		out.StreamID, out.KeyWarning = o.Actual.Incarnation, o.Actual.KeyWarning
 		setShardStatus(&out, o.Actual)
 	}
-	out.Groups = groupStatuses(s, o.Groups)
+	out.Groups, out.RemovedGroups = groupStatuses(s, o.Groups), RemovedGroups(s, o.Groups)
 	out.Conditions = StreamConditions(s, o)
-	return out
-}
-
-// groupStatuses returns the last confirmed settings of each group that is still in the spec. o may be nil.
-func groupStatuses(s *v1alpha1.FelixStream, o *GroupsObservation) (out []v1alpha1.ConsumerGroupStatus) {
-	latest := map[string]v1alpha1.ConsumerGroupStatus{}
-	for _, g := range s.Status.Groups {
-		latest[g.Name] = g
-	}
-	if o != nil {
-		maps.Copy(latest, o.Confirmed)
-	}
-	for _, g := range s.ConsumerGroups() {
-		if confirmed, ok := latest[g.Name]; ok {
-			out = append(out, confirmed)
-		}
-	}
+	out.State = streamState(out.Conditions)
 	return out
 }
 
@@ -85,7 +62,7 @@ func groupStatuses(s *v1alpha1.FelixStream, o *GroupsObservation) (out []v1alpha
 func StreamConditions(s *v1alpha1.FelixStream, o StreamObservation) []metav1.Condition {
 	conditions := make([]metav1.Condition, 0, len(v1alpha1.StreamConditions()))
 	for _, kind := range v1alpha1.StreamConditions() {
-		if kind == v1alpha1.ConditionDatabaseReachable && !s.InDatabase() || kind == v1alpha1.ConditionGroupsApplied && len(s.ConsumerGroups()) == 0 {
+		if kind == v1alpha1.ConditionDatabaseReachable && !s.InDatabase() || kind == v1alpha1.ConditionGroupsApplied && !managesGroups(s, o.Groups) {
 			continue
 		}
 		c := streamCondition(s, kind, o)
@@ -124,6 +101,11 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 			return falseCondition(o.Settings)
 		}
 		return trueCondition(v1alpha1.ReasonApplied, "the brokers have confirmed all settings")
+	case v1alpha1.ConditionMatchesSpec:
+		if o.Differences != nil {
+			return falseCondition(o.Differences)
+		}
+		return trueCondition(v1alpha1.ReasonAsExpected, "")
 	case v1alpha1.ConditionGroupsApplied:
 		switch {
 		case o.Groups == nil:

@@ -110,7 +110,7 @@ func TestStreamConditions(t *testing.T) {
 		tc.o.Now = streamNow
 		var got, types []string
 		for _, c := range StreamConditions(newStream(), tc.o) {
-			if !isConvergence(c.Type) {
+			if !isConvergence(c.Type) && c.Type != v1alpha1.ConditionMatchesSpec {
 				got = append(got, string(c.Status)+"/"+c.Reason)
 			}
 			types = append(types, c.Type)

@@ -51,7 +51,7 @@ func TestPostgresStreamConditions(t *testing.T) {
 		s.Spec.Durability = v1alpha1.DurabilityPostgres
 		var got, types []string
 		for _, c := range StreamConditions(s, tc.o) {
-			if !isConvergence(c.Type) {
+			if !isConvergence(c.Type) && c.Type != v1alpha1.ConditionMatchesSpec {
 				got = append(got, string(c.Status)+"/"+c.Reason)
 			}
 			types = append(types, c.Type)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -13,7 +14,10 @@ import (
 
 // setShardStatus sets the shard fields of a status. It lists the first MaxShardStatuses shards and summarizes all.
 func setShardStatus(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
-	out.Shards, out.ReplicationFactor = nil, 0
+	out.Shards, out.ReplicationFactor, out.MaxBytes = nil, 0, nil
+	if limit := cmp.Or(s.Spec.Cache.MaxBytes, s.Spec.Retention.MaxBytes); limit > 0 {
+		out.MaxBytes = resource.NewQuantity(limit, resource.BinarySI)
+	}
 	summary := v1alpha1.ShardSummary{Total: int32(min(len(s.Shards), math.MaxInt32))}
 	var bytes int64
 	for i := range s.Shards {

@@ -232,7 +232,6 @@ func TestStreamChangeIsAppliedOrRejected(t *testing.T) {
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
 	l.served(s)
 	for name, change := range map[string]func(*v1alpha1.FelixStream){
-		"fewer shards":       func(s *v1alpha1.FelixStream) { s.Spec.Shards = 2 },
 		"another durability": func(s *v1alpha1.FelixStream) { s.Spec.Durability = v1alpha1.DurabilityMemory },
 	} {
 		is := l.readStream(s)

@@ -32,7 +32,7 @@ spec:
       jsonPath: .status.replicationFactor
       name: RF
       type: integer
-    - jsonPath: .spec.shards
+    - jsonPath: .status.shardSummary.total
       name: Shards
       type: integer
     - jsonPath: .status.bytes
@@ -49,6 +49,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
+      type: string
+    - jsonPath: .status.state
+      name: State
       type: string
     name: v1alpha1
     schema:
@@ -103,7 +106,7 @@ spec:
               compaction:
                 description: |-
                   Key compaction, which retains the latest record of each key. Requires format version 8
-                  and durability Durable or Quorum. If unset, the stream keeps its setting, which is initially disabled. Can be changed.
+                  and durability Durable or Quorum. It is initially disabled. If unset, unsetPolicy applies. Can be changed.
                 properties:
                   enabled:
                     description: Whether brokers remove superseded records, which
@@ -191,7 +194,7 @@ spec:
               groups:
                 description: |-
                   List of up to 64 consumer groups that the operator creates and configures, keyed by name. Removing an entry
-                  leaves the group, its settings and its position on the brokers. Groups that are not listed are not changed.
+                  leaves the group and its position, and unsetPolicy applies to its settings. Other groups are not changed.
                   Requires format version 7 and is not allowed with durability Memory. The GroupsApplied condition reports the
                   result. Can be changed.
                 items:
@@ -332,8 +335,8 @@ spec:
                   compact:
                     description: |-
                       Whether the stream reports cleanup.policy=compact to Kafka clients. Without spec.compaction, such a stream keeps
-                      all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. If
-                      unset, the stream keeps its policy, which is initially false, and limits are not applied to a compact stream. Can be
+                      all its records. True requires format version 7, and is not allowed with maxBytes, maxAge or durability Memory. It is
+                      initially false. If unset, unsetPolicy applies, and limits are not applied to a stream that stays compact. Can be
                       changed.
                     type: boolean
                   maxAge:
@@ -390,19 +393,16 @@ spec:
                 default: 1
                 description: |-
                   Number of shards (partitions). Records are ordered within a shard. Must be 1 with durability Postgres. Defaults to
-                  1. Can only be increased.
+                  1. Can be changed, but added shards remain: a lower count only withdraws an addition that has not completed.
                 format: int32
                 maximum: 256
                 minimum: 1
                 type: integer
-                x-kubernetes-validations:
-                - message: shards cannot be decreased
-                  rule: self >= oldSelf
               storageCompression:
                 description: |-
                   Compression of stored records. With Zstd, brokers compress new batches before replicating and storing them. That
-                  requires format version 8 and durability Durable or Quorum. If unset, the stream keeps its setting, which is
-                  initially None. Can be changed.
+                  requires format version 8 and durability Durable or Quorum. It is initially None. If unset, unsetPolicy applies.
+                  Can be changed.
                 enum:
                 - None
                 - Zstd
@@ -472,6 +472,15 @@ spec:
                 x-kubernetes-validations:
                 - message: tenant cannot be changed
                   rule: self == oldSelf
+              unsetPolicy:
+                description: |-
+                  Effect of omitting compaction, storageCompression or retention.compact, and of removing an entry from groups. Keep
+                  leaves the setting on the brokers, and the MatchesSpec condition names it. Reset restores its initial value, so
+                  that applying an earlier manifest undoes a change. Defaults to Keep. Can be changed.
+                enum:
+                - Keep
+                - Reset
+                type: string
             required:
             - brokerRef
             type: object
@@ -544,7 +553,7 @@ spec:
                 x-kubernetes-int-or-string: true
               conditions:
                 description: |-
-                  Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling and Stalled. Also
+                  Current conditions: Ready, InSync, ConfigApplied, Placed, Supported, Reconciling, Stalled and MatchesSpec. Also
                   DatabaseReachable with durability Postgres, and GroupsApplied if spec.groups has entries.
                 items:
                   description: Condition contains details for one aspect of the current
@@ -659,10 +668,26 @@ spec:
                   a key in several shards. The text names the remedy.
                 maxLength: 1024
                 type: string
+              maxBytes:
+                anyOf:
+                - type: integer
+                - type: string
+                description: Size limit that is in effect, in bytes.
+                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                x-kubernetes-int-or-string: true
               observedGeneration:
                 description: The metadata.generation that this status describes.
                 format: int64
                 type: integer
+              removedGroups:
+                description: Up to 128 groups that were removed from spec.groups and
+                  may still have the settings of their entries.
+                items:
+                  maxLength: 255
+                  type: string
+                maxItems: 128
+                type: array
+                x-kubernetes-list-type: set
               replicationFactor:
                 description: Highest number of replicas of any shard of the stream.
                 format: int32
@@ -731,6 +756,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - shard
                 x-kubernetes-list-type: map
+              state:
+                description: 'Summary of the conditions for kubectl get: Applied,
+                  Differs, Standby, Reconciling, Rejected, Stalled or Hibernated.'
+                maxLength: 32
+                type: string
               streamID:
                 description: ID of this incarnation of the stream. It changes if the
                   stream is deleted from the brokers and recreated.

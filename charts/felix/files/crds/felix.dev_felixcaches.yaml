@@ -32,10 +32,10 @@ spec:
       jsonPath: .status.replicationFactor
       name: RF
       type: integer
-    - jsonPath: .spec.shards
+    - jsonPath: .status.shardSummary.total
       name: Shards
       type: integer
-    - jsonPath: .spec.maxBytes
+    - jsonPath: .status.maxBytes
       name: Limit
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -49,6 +49,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
+      type: string
+    - jsonPath: .status.state
+      name: State
       type: string
     name: v1alpha1
     schema:
@@ -229,7 +232,7 @@ spec:
                 type: string
               conditions:
                 description: 'Current conditions: Ready, InSync, ConfigApplied, Placed,
-                  Supported, Reconciling and Stalled.'
+                  Supported, Reconciling, Stalled and MatchesSpec.'
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -295,6 +298,13 @@ spec:
                 - type: string
                 description: Total log size of all shards in bytes, counting one replica
                   of each.
+                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                x-kubernetes-int-or-string: true
+              maxBytes:
+                anyOf:
+                - type: integer
+                - type: string
+                description: Size limit that is in effect, in bytes.
                 pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
               observedGeneration:
@@ -369,6 +379,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - shard
                 x-kubernetes-list-type: map
+              state:
+                description: 'Summary of the conditions for kubectl get: Applied,
+                  Differs, Reconciling, Rejected, Stalled or Hibernated.'
+                maxLength: 32
+                type: string
               wireName:
                 description: Full name that clients use, as TENANT/NAMESPACE/CACHE.
                 maxLength: 400

@@ -1,0 +1,135 @@
+package felixstream
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/controllers/status"
+	"felix.dev/felix/internal/testkit"
+)
+
+// rejecting is a cluster that rejects some updates.
+type rejecting struct {
+	fleet.Cluster
+
+	rejects func(admin.StreamChange) bool
+}
+
+func (c rejecting) Dial(context.Context, fleet.Target) (fleet.Cluster, error) { return c, nil }
+
+func (c rejecting) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
+	if c.rejects(change) {
+		return admin.Stream{}, &admin.Error{Code: admin.CodeRefused, Message: "no"}
+	}
+	return c.Cluster.UpdateStream(ctx, name, change)
+}
+
+func TestRejectedSettingDelaysOnlyIrreversibleChanges(t *testing.T) {
+	for name, rejects := range map[string]func(admin.StreamChange) bool{
+		"shards":     func(c admin.StreamChange) bool { return c.Shards != nil },
+		"compaction": func(c admin.StreamChange) bool { return c.Compaction != nil },
+		"maxBytes":   func(c admin.StreamChange) bool { return c.Retention != nil && c.Retention.MaxBytes != 1<<30 },
+	} {
+		for _, age := range []time.Duration{time.Minute, 720 * time.Hour} {
+			first := newStream(func(s *v1alpha1.FelixStream) {
+				s.Spec.DriftPolicy = v1alpha1.DriftReport
+				s.Spec.Retention.MaxAge, s.Spec.Retention.MaxBytes = &metav1.Duration{Duration: time.Hour}, new(resource.MustParse("1Gi"))
+			})
+			w := newTestEnv(t, newBroker(), first)
+			sim := w.brokers(3)
+			w.r.cfg.Dialer = rejecting{sim, rejects}
+			reconciled := func() admin.StreamSpec {
+				w.reconcile("orders")
+				s, err := sim.Stream(t.Context(), wireName(first))
+				testkit.Must(t, err)
+				return s.Spec
+			}
+			before := reconciled()
+			w.edit("orders", func(s *v1alpha1.FelixStream) {
+				s.Spec.Shards, s.Spec.Compression, s.Spec.Compaction = 4, "Zstd", &v1alpha1.Compaction{Enabled: true}
+				s.Spec.Retention.MaxAge.Duration, s.Spec.Retention.MaxBytes = age, new(resource.MustParse("2Gi"))
+			})
+			want := before
+			want.Compression, want.Retention.MaxAge = "zstd", admin.Duration(max(age, time.Hour))
+			if name != "maxBytes" {
+				want.Retention.MaxBytes = 2 << 30
+			}
+			if got := reconciled(); got != want {
+				t.Errorf("apply maxAge %v with rejected %s: got %+v, want %+v", age, name, got, want)
+			}
+			w.wantState("Rejected", "shards 1 instead of 4")
+			w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec = first.Spec })
+			if got := reconciled(); got != before {
+				t.Errorf("revert maxAge %v with rejected %s: got %+v, want %+v", age, name, got, before)
+			}
+			w.wantState("Applied", "")
+		}
+	}
+}
+
+func (w *testEnv) wantState(state, difference string) {
+	w.t.Helper()
+	got := w.stream("orders").Status
+	if c := meta.FindStatusCondition(got.Conditions, v1alpha1.ConditionMatchesSpec); got.State != state || !strings.Contains(c.Message, difference) {
+		w.t.Errorf("status: got %s and %+v, want %s and the difference %q", got.State, c, state, difference)
+	}
+}
+
+func TestKeptSettingsCauseOneWarning(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(func(s *v1alpha1.FelixStream) { s.Spec.Compaction = &v1alpha1.Compaction{Enabled: true} }))
+	w.brokers(3)
+	w.reconcile("orders")
+	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.Compaction, s.Spec.DriftPolicy = nil, v1alpha1.DriftReport })
+	w.reconcile("orders")
+	w.restart()
+	w.reconcile("orders")
+	w.wantState("Differs", "compaction {enabled true")
+	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.UnsetPolicy = v1alpha1.UnsetReset })
+	w.reconcile("orders")
+	w.wantState("Applied", "")
+	if got, want := w.heard.all(), "StreamCreated SettingsKept StreamChanged"; got != want {
+		t.Errorf("events: got %q, want %q", got, want)
+	}
+}
+
+func TestRevertedStreamIsAdoptedAfterAReinstall(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
+	w.brokers(3)
+	w.reconcile("orders")
+	w.remove(w.stream("orders"))
+	w.create(newStream(func(s *v1alpha1.FelixStream) { s.UID = "second" }))
+	w.reconcile("orders")
+	w.wantState("Differs", "4 shards instead of 1")
+}
+
+func TestOnlyTheOperatorsPendingAdditionIsCancelled(t *testing.T) {
+	for _, prefix := range []string{"", supersededPrefix} {
+		s := &snapshot{broker: newBroker(), stream: newStream(func(s *v1alpha1.FelixStream) { s.Status.Applied = prefix + appliedHash(s) })}
+		s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.PendingShards = 4 })
+		change := decideUpdate(s, decision{}).change
+		if got, want := change.Shards != nil && *change.Shards == 1, prefix != ""; got != want {
+			t.Errorf("cancel with status.applied %q: got %t, want %t", s.stream.Status.Applied, got, want)
+		}
+	}
+}
+
+func TestStateShowsStandbysAndStalls(t *testing.T) {
+	for want, edit := range map[string]func(*admin.Stream){
+		"Standby": func(a *admin.Stream) { a.Mirror.Standby = true },
+		"Stalled": ownedBy(admin.Owner{}),
+	} {
+		s := &snapshot{broker: newBroker(), stream: newStream(), actual: clusterStream(newStream(), edit)}
+		if got := status.Stream(s.stream, observation(s, decide(s))).State; got != want {
+			t.Errorf("status.state: got %s, want %s", got, want)
+		}
+	}
+}
