@@ -9,6 +9,7 @@ export KUBEBUILDER_ASSETS
 mkdir -p dist
 profile=dist/controllers.cover
 hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" "$@" ./test/controllers/...
+RACE=0 hack/test.sh -tags controllers -count=1 "$@" ./test/revert # its brokers are too slow with the race detector
 # Coverage counters are very slow under the race detector, so the unit tests alone must reach the floor.
 FELIX_DEFERRED_TESTS='' RACE=0 hack/test.sh -short -count=1 -coverpkg=./controllers/... -coverprofile="$profile" ./controllers/...
 
