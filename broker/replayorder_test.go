@@ -169,3 +169,29 @@ func TestReplayOnAStandbyReportsRecordsThatWereRemovedBelowATail(t *testing.T) {
 		})
 	}
 }
+
+func TestReplayOnALaggingStandbyMergesTheRecordsThatItAwaits(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: newCluster(t)}
+		s.core = s.c.AddStandalone("core", withHTTP).Start()
+		s.at = s.core
+		source := s.addSource("Durable")
+		source.growTo(2)
+		s.createStandbyOf(source, "Durable")
+		source.produceInTurn(0, 0, 1, 0)
+		s.copyFrom(source, 0)
+		source.produceInTurn(3, 0, 1)
+		source.growTo(3)
+		source.produceInTurn(5, 2, 1, 2)
+		s.copyFrom(source, 1, 2)
+
+		feed := s.openFeed("from=earliest")
+		ids := feed.expect(t, 0, 3)
+		resumed := s.openFeed("from=" + ids[2])
+		time.Sleep(time.Second)
+		s.copyFrom(source, 0)
+		feed.expect(t, 3, 8)
+		resumed.expect(t, 3, 8)
+	})
+}

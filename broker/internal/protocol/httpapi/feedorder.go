@@ -13,6 +13,8 @@ type storedMerge struct {
 	*shardplan.Merge
 	// keepsBlocking applies the Block policy to new records during the merge. An unfiltered replay of a log takes too long.
 	keepsBlocking bool
+	// awaited has, by shard, the sealed tail that a standby has yet to copy, or 0. The merge waits for those records.
+	awaited []uint64
 }
 
 // rankedLayout returns the plan's layout, with the given history if that is longer.
@@ -44,19 +46,21 @@ func (f *follower) orderStored(st *stream.Stream, l shardplan.Layout, subs []*su
 		}
 		return nil
 	}
-	spread := l.Placement().Spread()
+	spread, awaited := l.Placement().Spread(), make([]uint64, len(subs))
 	for i, sub := range subs {
 		lags := sub != nil && sub.LagsBehind(l.LastTail(uint32(i)))
-		if lags && spread && f.readsStored() && !st.Standby {
+		switch needed := lags && spread && f.readsStored(); {
+		case needed && !st.Standby:
 			return errOutdatedLayout
-		}
-		if lags || sub != nil && !spread && !filtered && inMemory && sub.Info().OnFull == stream.Block {
+		case needed && !inMemory: // the source may be down, so deliver the records that precede the missing ones
+			awaited[i] = l.LastTail(uint32(i))
+		case lags, sub != nil && !spread && !filtered && inMemory && sub.Info().OnFull == stream.Block:
 			return nil
 		}
 	}
 	// After a merge, even an empty one, the response can leave its mirrors for local followers.
-	if slices.ContainsFunc(subs, (*subscription).hasBacklog) || f.svc.Cluster && f.readsPages.Load() {
-		f.merge = &storedMerge{l.NewMerge(l.Shards), filtered || inMemory}
+	if slices.ContainsFunc(subs, (*subscription).hasBacklog) || slices.Max(awaited) > 0 || f.svc.Cluster && f.readsPages.Load() {
+		f.merge = &storedMerge{l.NewMerge(l.Shards), filtered || inMemory, awaited}
 	}
 	return nil
 }

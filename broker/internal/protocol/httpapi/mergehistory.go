@@ -105,7 +105,8 @@ func (f *follower) startMerge(subs []*subscription) {
 	backlogs, blocks := make([]backlog, len(subs)), make([]bool, len(subs))
 	for i, sub := range subs {
 		if sub != nil {
-			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: sub.LiveOffset(), limit: defaultLimit}
+			live := max(sub.LiveOffset(), f.merge.awaited[i])
+			backlogs[i] = backlog{shardWriter: shardWriter{out: &f.out, index: i}, next: sub.StartOffset(), live: live, limit: defaultLimit}
 			blocks[i] = f.merge.keepsBlocking && sub.Info().OnFull == stream.Block
 			sub.Cancel()
 			f.reportGap(i, f.from[i], backlogs[i].next)
