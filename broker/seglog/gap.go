@@ -5,15 +5,17 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"felix.dev/felix/internal/offsetgap"
 )
 
 const (
 	// gapUnit is the unit of a gap record's Count. A gap ends at a multiple of it.
-	gapUnit = 1_000_000
+	gapUnit = offsetgap.Unit
 	// MinGap is the minimum number of offsets in a gap.
 	MinGap = 10 * gapUnit
 	// MinGapEnd is the lowest offset at which a gap ends. A log that ends below it has no gaps.
-	MinGapEnd = 1_000_000_000 * gapUnit
+	MinGapEnd = offsetgap.MinEnd
 	// fastShardGap is the number of extra offsets that ResumeOffset skips if a shard's offsets are ahead of the time in
 	// Unix microseconds, because the clock then cannot limit how many offsets were lost.
 	fastShardGap = 1_000_000 * gapUnit

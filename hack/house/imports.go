@@ -11,7 +11,7 @@ import (
 var leafPackages = []string{
 	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
 	"internal/kernelmem", "internal/logvalue", "internal/mirrorstatus", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
-	"internal/reload", "internal/sleep", "internal/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
+	"internal/offsetgap", "internal/reload", "internal/sleep", "internal/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
 }
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/offsetgap"
 )
 
 // Holes returns the removed ranges that a new request must report as gaps. Retention applies to each shard separately, so
@@ -30,17 +31,14 @@ func (r *Reader) Holes(backlogs []Range) (holes []Range) {
 	return holes
 }
 
-// A shard that is added after a restore begins at a multiple of resumeUnit from minResume on; see seglog.ResumeOffset.
-const resumeUnit, minResume = 1e6, 1e15
-
 // FirstRemoved returns the lowest offset that a hole can have in a shard with the given first offset. d may be nil.
 // A restored or mirrored shard begins at the oldest record that was copied, so its hole can begin earlier.
 func FirstRemoved(d *wire.StreamDetails, first uint64) uint64 {
 	switch copied := d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation; {
 	case !copied:
 		return first
-	case first >= minResume:
-		return first - first%resumeUnit
+	case first >= offsetgap.MinEnd: // a shard that is added after a restore begins at the end of a gap
+		return first - first%offsetgap.Unit
 	}
 	return 0
 }
