@@ -110,8 +110,18 @@ func (l Layout) WithPlacementsOf(other Layout) Layout {
 	return l
 }
 
+// NeedsConfirmation reports whether newer facts could add shards or gaps to a replay. It is false for a stream that is
+// not Routed and has no recorded facts.
+func (l Layout) NeedsConfirmation() bool {
+	p := l.Placement()
+	return !p.Unbounded() || l.Placements != nil && !p.Spread()
+}
+
 // KeysSpanShards reports whether a key can have records in several shards.
 func (l Layout) KeysSpanShards() bool { return l.Shards > 1 && (!l.Routed || len(l.History) > 0) }
+
+// MixedWarning describes a Mixed placement to users.
+const MixedWarning = "publishers hash keys differently, so " + MixedAdvice
 
 // MixedAdvice tells users what follows from a Mixed placement, and how to avoid it.
 const MixedAdvice = "Kafka consumers and ordered groups can see a key in several shards and out of order; " +

@@ -8,7 +8,7 @@ import (
 )
 
 // A reader of exact keys waits through an election for a confirmation, because it would otherwise open every shard.
-// Any other reader only saves a merge.
+// Any other reader only learns whether to merge, and which removed records are a gap.
 const confirmWait, briefConfirmWait = 10 * time.Second, time.Second
 
 // Reader plans one subscription to a whole stream, so that each key's records are delivered in order. The caller opens
@@ -90,13 +90,17 @@ func (r *Reader) Update(l Layout) bool {
 // can predate an acknowledged publish. The function returns Unknown if it fails or takes longer than wait.
 func (r *Reader) Confirm(current func(wait time.Duration) Placement) {
 	l, wait := r.layout, confirmWait
-	if l.Shards == 1 || l.Placement().Unbounded() || r.keys == nil && !l.Routed {
+	if l.Shards == 1 || !l.NeedsConfirmation() {
 		return
 	}
-	if r.keys == nil {
+	ignored := l.Placement()
+	if r.keys == nil || l.Placement().Unbounded() {
 		wait = briefConfirmWait
+		if !l.Routed { // the plan already merges every shard, and a failure must not change the ranks
+			ignored |= Unknown
+		}
 	}
-	switch missing := current(wait) &^ l.Placement(); {
+	switch missing := current(wait) &^ ignored; {
 	case missing == 0:
 	case !r.request.Resumed: // the request's start applies to every shard
 		*r = *NewReader(l.WithPlacement(missing, nil), r.request)
