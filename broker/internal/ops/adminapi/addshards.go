@@ -66,14 +66,15 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	if e.Epochs.Sealing && onlyCount && *requested.Shards == e.Spec.Shards {
 		return nil, unavailableError("cannot cancel adding shards to stream %s while an attempt is in progress", e.Spec.Name)
 	}
+	view := a.lazyLeadersView(ctx, e.Spec.Name)
 	requested, err := guardCompaction(e, requested)
 	if err == nil {
-		requested, err = a.admitFormerShards(ctx, e, requested)
+		requested, err = a.admitFormerShards(e, requested, view)
 	}
 	if err != nil {
 		return nil, err
 	}
-	change, err := a.protectRecords(ctx, e, requested)
+	change, err := a.protectRecords(e, requested, view)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func guardCompaction(e *catalog.Entry, change catalog.Change) (catalog.Change, e
 
 // admitFormerShards lets a change combine compaction with added shards, if the cleaners keep the tombstones that delete
 // values in a key's former shard, or if no such value remains.
-func (a Streams) admitFormerShards(ctx context.Context, e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+func (a Streams) admitFormerShards(e *catalog.Entry, change catalog.Change, view func() *admin.Stream) (catalog.Change, error) {
 	after := change.Apply(e.Spec)
 	combines := after.Compaction.Enabled && (after.Shards > e.Spec.Shards || !e.Spec.Compaction.Enabled && len(e.ShardHistory) > 0)
 	if !combines || change.IgnoreFormerShards {
@@ -62,11 +62,11 @@ func (a Streams) admitFormerShards(ctx context.Context, e *catalog.Entry, change
 	}
 	change.IgnoreFormerShards = true
 	err := a.Capabilities.Require(capability.KeptTombstones)
-	if err != nil && after.Shards == e.Spec.Shards && a.hasOnlyLastEpoch(ctx, e) { // ShardLimit fails the change if shards are added
+	if err != nil && after.Shards == e.Spec.Shards && hasOnlyLastEpoch(e, view()) { // ShardLimit fails the change if shards are added
 		return change, nil
 	}
-	if s := a.Registry.Get(e.Spec.Name); err == nil && s != nil && after.Shards > e.Spec.Shards && after.Retention.MaxBytes > 0 {
-		if err := sizelimit.CheckMovedValues(&after, countedSizes(e, new(a.leadersView(ctx, s)))); err != nil {
+	if err == nil && after.Shards > e.Spec.Shards && after.Retention.MaxBytes > 0 {
+		if err := sizelimit.CheckMovedValues(&after, countedSizes(e, view())); err != nil {
 			return change, fatalError(admin.CodeRefused, "cannot add shards to the compacted stream %s: %v", e.Spec.Name, err)
 		}
 	}
@@ -74,12 +74,8 @@ func (a Streams) admitFormerShards(ctx context.Context, e *catalog.Entry, change
 }
 
 // hasOnlyLastEpoch reports whether every record from before the last addition of shards has been removed.
-func (a Streams) hasOnlyLastEpoch(ctx context.Context, e *catalog.Entry) bool {
-	s := a.Registry.Get(e.Spec.Name)
-	if s == nil {
-		return false
-	}
-	tails, st := e.ShardHistory[len(e.ShardHistory)-1].Tails, a.leadersView(ctx, s)
+func hasOnlyLastEpoch(e *catalog.Entry, st *admin.Stream) bool {
+	tails := e.ShardHistory[len(e.ShardHistory)-1].Tails
 	if len(tails) == 0 || len(tails) > len(st.Shards) || st.Incarnation != e.Incarnation {
 		return false
 	}

@@ -111,6 +111,6 @@ func describePlacement(out *admin.Stream, e *catalog.Entry) {
 		out.KeyHashes = append([]string{routing}, slices.DeleteFunc(p.HashNames(), func(name string) bool { return name == routing })...)
 	}
 	if p.Mixed() {
-		out.KeyWarning = "publishers hash keys differently, so " + shardplan.MixedAdvice
+		out.KeyWarning = shardplan.MixedWarning
 	}
 }

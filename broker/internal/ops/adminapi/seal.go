@@ -62,7 +62,7 @@ func (a Streams) endEpoch(ctx context.Context, e *catalog.Entry, how catalog.Epo
 
 // resumeAddition continues the addition in e.Epochs.Adding, for which sealing has begun.
 func (a Streams) resumeAddition(ctx context.Context, e *catalog.Entry) error {
-	change, err := a.protectRecords(ctx, e, *e.Epochs.Adding)
+	change, err := a.protectRecords(e, *e.Epochs.Adding, a.lazyLeadersView(ctx, e.Spec.Name))
 	if err != nil {
 		return a.abandon(ctx, e, catalog.EndEpoch, err)
 	}

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -10,16 +11,26 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 )
 
+// lazyLeadersView returns a function that calls leadersView at most once. The view is empty if the stream is not open.
+func (a Streams) lazyLeadersView(ctx context.Context, name catalog.Name) func() *admin.Stream {
+	return sync.OnceValue(func() *admin.Stream {
+		if s := a.Registry.Get(name); s != nil {
+			return new(a.leadersView(ctx, s))
+		}
+		return &admin.Stream{}
+	})
+}
+
 // protectRecords completes a change so that the stream keeps the records that fit its size limit. It returns an error if
 // that is impossible.
-func (a Streams) protectRecords(ctx context.Context, e *catalog.Entry, change catalog.Change) (catalog.Change, error) {
+func (a Streams) protectRecords(e *catalog.Entry, change catalog.Change, view func() *admin.Stream) (catalog.Change, error) {
 	after := change.Apply(e.Spec)
 	if after.Shards < e.Spec.Shards || after.Validate() != nil {
 		return change, nil //nolint:nilerr // the catalog rejects the change with its own error
 	}
 	var st admin.Stream
-	if s := a.Registry.Get(e.Spec.Name); s != nil && max(e.Spec.Retention.MaxBytes, after.Retention.MaxBytes) > 0 {
-		st = a.leadersView(ctx, s)
+	if max(e.Spec.Retention.MaxBytes, after.Retention.MaxBytes) > 0 {
+		st = *view()
 	}
 	sizes := shardSizes(e, &st, wholeRing)
 	err := sizelimit.CheckRemoval(&e.Spec, &after, sizes, a.DefaultTailBytes)
