@@ -54,7 +54,7 @@ func NoRoom(maxBytes int64) *Error {
 	return &Error{
 		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: fullRetryAfter, Reason: ReasonStreamFull,
 		Message: fmt.Sprintf("the shard is full: it reached its retention limit of %d bytes (RejectNew); "+
-			"nothing was written; increase the retention size, set a retention time, or delete the stream", maxBytes),
+			"nothing was written; increase the retention size", maxBytes),
 	}
 }
 
@@ -62,7 +62,7 @@ func NoRoom(maxBytes int64) *Error {
 func (s *Shard) FullError(maxBytes int64) *Error {
 	err := NoRoom(maxBytes)
 	if s.isCompacted() {
-		err.Message += "; to free space, delete keys with batches that contain only tombstones, and wait for compaction"
+		err.Message += ", or publish only tombstones and wait for compaction"
 	}
 	return err
 }

@@ -156,7 +156,7 @@ func (a *app) checkSurvivor(cfg *broker.Config, node string) (found survivorLoss
 			continue // broker.CheckSurvivor has read the shard
 		}
 		name := fmt.Sprintf("%s shard %d", s.Name, s.Index)
-		switch err := dir.Scan(s, func(seglog.Record) error { return nil }); {
+		switch _, err := dir.Scan(s, func(seglog.Record) error { return nil }); {
 		case !s.Replicated && err != nil:
 			found.corrupt = append(found.corrupt, name)
 		case errors.Is(err, offline.ErrIncompleteCopy):

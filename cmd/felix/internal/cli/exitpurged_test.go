@@ -20,6 +20,14 @@ func TestExpiredTombstonesRestartEveryShard(t *testing.T) {
 	}
 }
 
+func TestPurgedErrorNamesItsShard(t *testing.T) {
+	r := &subRun{opts: &subOptions{shard: -1}}
+	r.sharded.Store(true)
+	if got, want := oneLine(r.explainReadError(&client.CursorError{Reason: wire.CursorPurged}, 2)), "shard 2: compaction"; !strings.HasPrefix(got, want) {
+		t.Errorf("error: got %q, want the prefix %q", got, want)
+	}
+}
+
 func TestSubRefusesAnOffsetBeforeExpiredTombstones(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)

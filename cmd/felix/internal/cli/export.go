@@ -85,6 +85,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	if o.includeState {
 		printShards, unit = printStates, "key"
 	}
+	var stored []shardplan.Range
 	for s := range printShards(ctx, out, dir, shards) {
 		if err := errors.Join(out.Flush(), context.Cause(ctx)); err != nil {
 			return err
@@ -93,6 +94,13 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 			errs = append(errs, fmt.Errorf("shard %d: %w", s.index, s.err))
 		}
 		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.index, term.Plural(s.printed, unit))
+		stored = append(stored, s.stored)
+	}
+	if !o.includeState {
+		for _, hole := range exportHoles(dir.Entry(&shards[len(shards)-1]), o.from, stored) {
+			fmt.Fprintf(a.env.Stderr, "warning: offsets %d to %d on shard %d are missing, so a key's last printed record may be outdated\n",
+				hole.Start, hole.End-1, hole.Shard)
+		}
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("the export may be incomplete: %w", errors.Join(errs...))
@@ -104,6 +112,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 type exportedShard struct {
 	index   uint32
 	printed int
+	stored  shardplan.Range // the retained offsets from --from on; unset with --state
 	err     error
 }
 
@@ -121,7 +130,7 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
 		for i := range shards {
 			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
-				n, err := o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
+				finished = o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
 					for ranked && !merge.Admit(merge.Ticket(offset, a)) {
 						if !pause(struct{}{}) {
 							return context.Canceled
@@ -129,7 +138,6 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 					}
 					return nil
 				})
-				finished = exportedShard{shards[i].Index, n, err}
 			})
 			defer stop()
 			scans[shards[i].Index] = resume
@@ -151,10 +159,10 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 // printShard calls awaitTurn before it prints each record.
 func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard,
 	awaitTurn func(offset uint64, a *wire.Attributes) error,
-) (n int, err error) {
-	printer := newPrinter(o.output.value)
+) exportedShard {
+	printer, n := newPrinter(o.output.value), 0
 	var next, gap, skipped uint64
-	err = dir.Scan(s, func(r seglog.Record) error {
+	stored, err := dir.Scan(s, func(r seglog.Record) error {
 		events, err := logpage.Events(&r)
 		if err != nil {
 			return err
@@ -181,7 +189,8 @@ func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offl
 		}
 		return ctx.Err()
 	})
-	return n, err
+	stored.Start = max(stored.Start, o.from)
+	return exportedShard{s.Index, n, stored, err}
 }
 
 // selectShards returns the requested shards of exactly one incarnation.

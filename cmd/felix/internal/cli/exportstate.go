@@ -33,7 +33,7 @@ func stateField(b []byte) (text *string, raw []byte) {
 func printStates(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
 	return func(yield func(exportedShard) bool) {
 		for i := range shards {
-			if n, err := printState(ctx, out, dir, &shards[i]); !yield(exportedShard{shards[i].Index, n, err}) {
+			if n, err := printState(ctx, out, dir, &shards[i]); !yield(exportedShard{index: shards[i].Index, printed: n, err: err}) {
 				return
 			}
 		}

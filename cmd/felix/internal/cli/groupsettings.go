@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/term"
 )
 
@@ -135,7 +136,18 @@ func (g selectedGroup) createWithSettings(ctx context.Context, start client.Star
 	default:
 		err = fmt.Errorf("group %q already exists with other settings (%s); change them with 'felix group update'", g.name, formatGroupSettings(settings))
 	}
+	if err == nil && flags.ordered {
+		g.warnOfMixedHashes(ctx)
+	}
 	return err
+}
+
+// warnOfMixedHashes warns if an ordered group cannot order the stream's keys.
+func (g selectedGroup) warnOfMixedHashes(ctx context.Context) {
+	d, err := g.client.Describe(ctx, g.stream, nil) // the command has succeeded, so an error only omits the warning
+	if err == nil && shardplan.Of(d.Count, d.Routing, d.Details).Placement().Mixed() {
+		fmt.Fprintf(g.app.env.Stderr, "warning: %s\n", shardplan.MixedWarning)
+	}
 }
 
 func (a *app) groupUpdate() *cobra.Command {
@@ -163,6 +175,9 @@ func (a *app) groupUpdate() *cobra.Command {
 		}
 		if err == nil {
 			_, err = fmt.Fprintf(a.env.Stdout, "updated group %q: %s\n", g.name, formatGroupSettings(settings))
+		}
+		if err == nil && flags.ordered {
+			g.warnOfMixedHashes(ctx)
 		}
 		return err
 	})

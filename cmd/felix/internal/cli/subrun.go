@@ -345,11 +345,14 @@ func (r *subRun) readShard(ctx context.Context, c *client.Client, s *client.Subs
 	return nil
 }
 
-// explainReadError adds the flags that continue after a position that the shard no longer has.
+// explainReadError adds the shard, and the flags that continue after a position that the shard no longer has.
 func (r *subRun) explainReadError(err error, shard uint32) error {
 	cursor, ok := errors.AsType[*client.CursorError](err)
 	if !ok || cursor.Recreated {
 		return err
+	}
+	if r.sharded.Load() {
+		err = &client.ShardError{Shard: shard, Err: err}
 	}
 	e := resumeCursorError{error: err, cursor: cursor, shard: shard}
 	if r.opts.shard >= 0 {

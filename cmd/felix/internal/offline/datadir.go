@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/statelog"
 )
@@ -228,8 +229,8 @@ func (d *DataDir) addShard(path string, state *catalog.State, logs map[string]in
 }
 
 // Scan calls the visit callback for every readable record of a shard, including those that are only in the write-ahead
-// log or the state log. It omits trimmed records. It returns an error if records are corrupt or missing.
-func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
+// log or the state log. It omits trimmed records. It returns the retained offsets, and an error if records are corrupt or missing.
+func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) (shardplan.Range, error) {
 	state, _ := d.State(s) // scanState below reports any error, after the records are visited
 	trimmed := state.Trimmed()
 	var next uint64
@@ -241,11 +242,12 @@ func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
 		}
 		return visit(retained[0])
 	}
-	end, err := d.scanLog(s, track)
+	report, err := d.scanLog(s, track)
+	next = max(next, report.Next)
+	stored := shardplan.Range{Shard: s.Index, Start: max(report.Oldest, trimmed), End: next}
 	if err != nil {
-		return err
+		return stored, err
 	}
-	next = max(next, end)
 	_, err = d.scanState(s, func(records []seglog.Record) error {
 		records, err := seglog.RecordsFrom(records, next)
 		for i := 0; err == nil && i < len(records); i++ {
@@ -253,7 +255,8 @@ func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
 		}
 		return err
 	})
-	return err
+	stored.End = next
+	return stored, err
 }
 
 // State returns a shard's state, or nil if it has none. For a Quorum shard it returns the last checkpoint.
@@ -278,11 +281,11 @@ func (d *DataDir) journal(s *Shard, suffix string) (j seglog.Journal, err error)
 	return j, err
 }
 
-// scanLog visits the records in a shard's segments and journal, and returns the offset after the last one.
-func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (uint64, error) {
+// scanLog visits the records in a shard's segments and journal.
+func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (seglog.Report, error) {
 	journal, err := d.journal(s, "")
 	if err != nil {
-		return 0, err
+		return seglog.Report{}, err
 	}
 	report, err := seglog.Scan(vfs.OS, s.Dir, journal, visit)
 	switch {
@@ -293,5 +296,5 @@ func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (uint64, er
 	case err == nil && !report.Compaction.Complete(report.Next):
 		err = fmt.Errorf("%w: it ends at offset %d, but is compacted up to offset %d", ErrIncompleteCopy, report.Next, report.Compaction.Point)
 	}
-	return report.Next, err
+	return report, err
 }

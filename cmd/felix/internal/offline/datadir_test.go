@@ -39,7 +39,7 @@ func TestScanReadsWriteAheadLogWithoutModifyingIt(t *testing.T) {
 	d, err := Open(crashed)
 	testkit.Must(t, err)
 	var offsets []uint64
-	err = d.Scan(&d.Shards[0], func(r seglog.Record) error {
+	_, err = d.Scan(&d.Shards[0], func(r seglog.Record) error {
 		offsets = append(offsets, r.Base)
 		return nil
 	})
@@ -88,10 +88,11 @@ func TestScanReadsRecordsThatOnlyTheStateLogHas(t *testing.T) {
 	testkit.Must(t, err)
 	defer d.Close()
 	var offsets []uint64
-	testkit.Must(t, d.Scan(&d.Shards[0], func(r seglog.Record) error {
+	_, err = d.Scan(&d.Shards[0], func(r seglog.Record) error {
 		offsets = append(offsets, r.Base)
 		return nil
-	}))
+	})
+	testkit.Must(t, err)
 	state, err := d.State(&d.Shards[0])
 	if e, _ := state.Get(shardstate.TableShard, "k"); err != nil || e.Version != 1 || !slices.Equal(offsets, []uint64{0, 1}) {
 		t.Errorf("offsets %v, version %d: %v", offsets, e.Version, err)
