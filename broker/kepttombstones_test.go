@@ -294,3 +294,23 @@ func TestCompactedStreamGainsShardsOnlyIfItsValuesFitTwice(t *testing.T) {
 		}
 	})
 }
+
+func TestMovedShardKeepsAndReleasesItsTombstones(t *testing.T) {
+	testkit.Long(t)
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		shards := s.describe().Shards
+		s.entry = s.Node(shards[1].Owner)
+		s.write(1, "cy=1")
+		s.write(0, "cy b end=1")
+		s.wantAfter(untilPurged, "s", 0, "cy end=1")
+		testkit.Must(t, s.entry.Admin().DrainBroker(bounded(t), shards[0].Owner, ""))
+		testkit.Eventually(t, "the move", func() bool {
+			time.Sleep(100 * time.Millisecond)
+			return s.describe().Shards[0].Owner != shards[0].Owner
+		})
+		s.write(0, "c end=2")
+		s.wantAfter(2*untilPurged, "s", 0, "cy end=2")
+		s.write(1, "cy=2")
+		s.wantAfter(2*untilPurged, "s", 0, "end=2")
+	})
+}

@@ -79,7 +79,7 @@ func exploreStorage(t *testing.T, seed uint64) {
 	}
 	s.settle()
 	s.clocks.correct()
-	s.aimAtCompaction(s.inspectReplacement)
+	s.inspectReplacement()
 	s.stopWriters()
 	s.replayReplicas()
 	s.awaitFollowers()

@@ -29,9 +29,11 @@ var replacementSteps = []struct {
 	{"sync the marks", faultfs.OpSyncDir, "/0"},
 }
 
+func (s *storage) compacts() bool { return s.model.compacts && s.finalized.Load() }
+
 // aimAtCompaction applies a fault that a random schedule would rarely produce. The brokers must be in sync.
 func (s *storage) aimAtCompaction(fault func(*simcluster.Node)) {
-	if !s.model.compacts || !s.finalized.Load() {
+	if !s.compacts() {
 		return
 	}
 	var replicas []string
@@ -79,12 +81,21 @@ func (s *storage) checkCrashImage(n *simcluster.Node, step int) {
 	}
 }
 
-// inspectReplacement checks the crash image before every replacement step.
-func (s *storage) inspectReplacement(n *simcluster.Node) {
-	s.stepReplacement(n, func(step int) bool {
-		s.checkCrashImage(n, step)
-		return true
-	})
+// inspectReplacement checks the crash image before every replacement step. It waits for a pass that merges segments.
+func (s *storage) inspectReplacement() {
+	deadline := time.Now().Add(syncLimit)
+	for checked := 0; s.compacts() && checked < len(replacementSteps); {
+		if time.Now().After(deadline) {
+			s.t.Fatalf("inspect a replacement: got no attempt to %s in %v, want one", replacementSteps[checked].what, syncLimit)
+		}
+		s.aimAtCompaction(func(n *simcluster.Node) {
+			s.stepReplacement(n, func(step int) bool {
+				s.checkCrashImage(n, step)
+				checked = max(checked, step+1)
+				return true
+			})
+		})
+	}
 }
 
 // strikeReplacement is like inspectReplacement, but cuts the replica's power before one of the steps.
