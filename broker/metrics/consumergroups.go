@@ -28,7 +28,7 @@ var consumerGroupDescs = [...]*prometheus.Desc{
 var consumerGroupLostDesc = newDesc("felix_consumer_group_lost_records_total",
 	"Records that retention or a trim removed before a consumer group finished them.", "stream", "group", "shard")
 
-// CollectConsumerGroups exports the states that the callback returns at each scrape. The callback must not block.
+// CollectConsumerGroups exports the states that the callback returns at each scrape. The callback must limit its waits.
 func (m *Metrics) CollectConsumerGroups(read func() []ConsumerGroupState) error {
 	return register(m.reg, &consumerGroupCollector{read})
 }

@@ -37,7 +37,7 @@ kind: ScaledObject
 metadata: {name: billing, namespace: shop}
 spec:
   scaleTargetRef: {name: billing}
-  minReplicaCount: 1 # the metric appears after a worker has polled a shard
+  minReplicaCount: 1 # 0 requires that the group exists already
   maxReplicaCount: 20
   triggers:
     - type: prometheus

@@ -13,10 +13,9 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/state/groups"
-	"felix.dev/felix/broker/internal/state/kafkagroups"
-	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 const (
@@ -36,12 +35,17 @@ type shardGroups struct {
 }
 
 func (s *Peers) registerGroups(streams *registry.Registry) {
-	s.Transport.HandleCall(methodGroups, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
+	s.handleKeys(methodGroups, func(ctx context.Context, keys []route.Key) any { return reportGroups(ctx, streams, s.Node, keys) })
+	s.handleKeys(methodGroupNames, func(_ context.Context, keys []route.Key) any { return reportGroupNames(streams, keys) })
+}
+
+func (s *Peers) handleKeys(method string, report func(context.Context, []route.Key) any) {
+	s.Transport.HandleCall(method, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 		var keys []route.Key
 		if err := json.Unmarshal(body, &keys); err != nil {
-			return nil, fmt.Errorf("broker: decode %s request: %w", methodGroups, err)
+			return nil, fmt.Errorf("broker: decode %s request: %w", method, err)
 		}
-		return reportGroups(ctx, streams, s.Node, keys), nil
+		return report(ctx, keys), nil
 	})
 }
 
@@ -66,6 +70,10 @@ func reportShard(ctx context.Context, shard *stream.Shard, row admin.ConsumerGro
 	if err != nil {
 		return nil
 	}
+	return newShardGroups(shard, infos, row)
+}
+
+func newShardGroups(shard *stream.Shard, infos map[string]*wire.GroupInfo, row admin.ConsumerGroupShard) *shardGroups {
 	row.Committed, row.Tail = shard.Oldest(), shard.Mark()
 	row.Lag = groups.CountRecords(shard, row.Committed, row.Tail)
 	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: row, Kafka: reportKafkaGroups(shard, row)}
@@ -104,7 +112,7 @@ func (a Streams) ConsumerGroups(ctx context.Context, allowed admin.StreamFilter)
 	self := ""
 	if a.Peers != nil {
 		self = a.Peers.Node
-		reports, list.Unreachable = a.Peers.collectGroups(ctx, byNode)
+		reports, list.Unreachable = collectGroups[shardGroups](ctx, a.Peers, methodGroups, byNode)
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -124,17 +132,17 @@ func (a Streams) ConsumerGroups(ctx context.Context, allowed admin.StreamFilter)
 	return list, nil
 }
 
-func (s *Peers) collectGroups(ctx context.Context, byNode map[string][]route.Key) (reports map[route.Key]*shardGroups, unreachable []string) {
+func collectGroups[R any](ctx context.Context, s *Peers, method string, byNode map[string][]route.Key) (reports map[route.Key]*R, unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	nodes := slices.Sorted(maps.Keys(byNode))
-	responses := make([][]*shardGroups, len(nodes))
+	responses := make([][]*R, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
-		wg.Go(func() { responses[i] = s.queryGroups(ctx, node, byNode[node]) })
+		wg.Go(func() { responses[i] = queryGroups[R](ctx, s, method, node, byNode[node]) })
 	}
 	wg.Wait()
-	reports = make(map[route.Key]*shardGroups)
+	reports = make(map[route.Key]*R)
 	for i, node := range nodes {
 		for j, key := range byNode[node] {
 			if j == len(responses[i]) {
@@ -148,11 +156,11 @@ func (s *Peers) collectGroups(ctx context.Context, byNode map[string][]route.Key
 }
 
 // queryGroups fetches a report for each key from one broker. It returns fewer reports if a call fails.
-func (s *Peers) queryGroups(ctx context.Context, node string, keys []route.Key) (all []*shardGroups) {
+func queryGroups[R any](ctx context.Context, s *Peers, method, node string, keys []route.Key) (all []*R) {
 	for len(all) < len(keys) {
 		rest := keys[len(all):min(len(keys), len(all)+maxGroupRows)]
-		var page []*shardGroups
-		if s.Transport.Call(ctx, node, methodGroups, rest, &page) != nil || len(page) == 0 {
+		var page []*R
+		if s.Transport.Call(ctx, node, method, rest, &page) != nil || len(page) == 0 {
 			break
 		}
 		all = append(all, page...)
@@ -176,28 +184,6 @@ func mergeGroups(streamName admin.Name, shards []*shardGroups) (out []admin.Cons
 			g.Shards = append(g.Shards, row)
 		}
 		out = append(out, g)
-	}
-	return out
-}
-
-// GroupMetrics returns the consumer groups of the shards that this broker serves.
-func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
-	for _, s := range a.Registry.List() {
-		for shard, k := range s.LocalShards() {
-			infos, _ := groups.ListRecent(k.Shard) // an error means that this is a follower or relay, which has no groups to report
-			if infos == nil {
-				continue
-			}
-			kafka := kafkagroups.ListProgress(k.Shard)
-			for name, listed := range listedKafkaNames(kafka, infos) {
-				out = append(out, metrics.ConsumerGroupState{Stream: s.Entry.Spec.Name.String(), Group: listed, Shard: shard, Lag: kafka[name].Lag})
-			}
-			for name, i := range infos {
-				out = append(out, metrics.ConsumerGroupState{
-					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters, Lost: i.Lost,
-				})
-			}
-		}
 	}
 	return out
 }

@@ -51,3 +51,11 @@ func TestGoldenCompactionCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestGoldenGroupNames(t *testing.T) {
+	const want = `{"groups.v1.names":[{"groups":["a"],"kafka":["b"]},{},null]}`
+	got, err := json.Marshal(map[string][]*groupNames{methodGroupNames: {{Groups: []string{"a"}, Kafka: []string{"b"}}, {}, nil}})
+	if err != nil || string(got) != want {
+		t.Errorf("encode the reports: got %s and %v, want %s", got, err, want)
+	}
+}

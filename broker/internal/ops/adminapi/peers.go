@@ -30,6 +30,8 @@ type Peers struct {
 	Cluster   *cluster.Cluster
 
 	logWaits atomic.Int32 // forwarded requests that wait for records
+
+	groupNames atomic.Pointer[map[string]groupNames] // by incarnation, from the last query that all shards responded to
 }
 
 type shardStatus struct {

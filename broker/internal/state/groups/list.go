@@ -43,5 +43,8 @@ func ListRecent(shard *stream.Shard) (infos map[string]*wire.GroupInfo, err erro
 
 // CountRecords returns the lag that a range of offsets causes for a group that has not polled the shard.
 func CountRecords(shard *stream.Shard, from, to uint64) uint64 {
-	return countOutside(shard, newestControlRun(shardstate.View{State: shard.Tables(), Next: to}), from, to)
+	var g group
+	g.at, g.next = newShardView(shard, shardstate.View{State: shard.Tables(), Next: to}, shard.Now()), from
+	g.noteGenerationStarts()
+	return g.recordsBetween(from, to)
 }

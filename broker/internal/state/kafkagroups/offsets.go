@@ -169,5 +169,15 @@ func progressAt(shard *stream.Shard, view shardstate.View, committed uint64) Pro
 	from := min(max(committed, shard.Oldest()), tail)
 	run, _ := view.Get(shardstate.TableShard, shardstate.KeyControlRun)
 	before, after := min(max(view.RewindControl(run.Version), from), tail), min(max(run.Version, from), tail)
-	return Progress{Committed: committed, Tail: tail, Lag: shard.Between(from, before) + shard.Between(after, tail)}
+	return Progress{Committed: committed, Tail: tail, Lag: countRecords(shard, from, before) + countRecords(shard, after, tail)}
+}
+
+// countRecords is like shard.Between, but excludes the generation-start records that the replica knows.
+func countRecords(shard *stream.Shard, from, to uint64) (records uint64) {
+	for _, start := range shard.GenerationStarts() {
+		if from <= start && start < to {
+			records, from = records+shard.Between(from, start), start+1
+		}
+	}
+	return records + shard.Between(from, to)
 }
