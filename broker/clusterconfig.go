@@ -37,6 +37,9 @@ type Cluster struct {
 	// AlwaysProxy serves all shards through this broker to clients that cannot request proxying, such as the Python and
 	// Rust clients, instead of redirecting them.
 	AlwaysProxy bool `json:"always_proxy,omitempty"`
+	// DefaultDurability applies to a stream or cache that is created through this broker's admin API without a
+	// durability: "Durable" (the default) or "Quorum".
+	DefaultDurability string `json:"default_durability,omitempty"`
 	// Zone is the broker's failure domain. Replicas are spread across zones.
 	Zone string `json:"zone,omitempty"`
 	// CAFile, CertFile and KeyFile configure mutual TLS between brokers. The certificate must name the node. Required.
@@ -82,6 +85,7 @@ var nodeIDPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (c *Cluster) setDefaults(advertise string) {
 	c.Listen = cmp.Or(c.Listen, ":5002")
+	c.DefaultDurability = cmp.Or(c.DefaultDurability, string(catalog.Durable))
 	c.Groups = cmp.Or(c.Groups, defaultGroups)
 	c.Replicas = cmp.Or(c.Replicas, defaultReplicas)
 	c.Voters = cmp.Or(c.Voters, defaultVoters)
@@ -154,6 +158,9 @@ func (c *Cluster) validate(parent *Config) error {
 	}
 	if !slices.Contains([]int{1, 3, 5}, c.Voters) {
 		fail("voters: %d: must be 1, 3 or 5", c.Voters)
+	}
+	if d := catalog.Durability(c.DefaultDurability); d != catalog.Durable && d != catalog.Quorum {
+		fail("default_durability %q: must be %s or %s", d, catalog.Durable, catalog.Quorum)
 	}
 	if c.CAFile == "" || c.CertFile == "" || c.KeyFile == "" {
 		fail("ca_file, cert_file and key_file are required (generate them with 'felix cluster certs')")

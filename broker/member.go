@@ -131,6 +131,7 @@ func (m *member) open(ctx context.Context) error {
 		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
 		DeleteQuarantined: m.deleteQuarantined,
 	})
+	b.api.DefaultDurability = catalog.Durability(b.cfg.Cluster.DefaultDurability)
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
 	b.api.Peers.Register(b.streams)
 	m.followers = followers.New(followers.Config{

@@ -98,6 +98,13 @@ type FelixBrokerSpec struct {
 	// +optional
 	Quorum *Quorum `json:"quorum,omitempty"`
 
+	// Durability of a stream or cache that is created with the CLI or the admin API and specifies none. Durable stores
+	// each shard on one broker, and Quorum replicates it. A FelixStream or FelixCache always uses its own spec.durability.
+	// Defaults to Durable. Has no effect on relay pools. Changing it restarts the brokers.
+	// +optional
+	// +kubebuilder:validation:Enum=Durable;Quorum
+	DefaultDurability string `json:"defaultDurability,omitempty"`
+
 	// Number of brokers that vote in the metadata Raft group: 1, 3 or 5. Defaults to 3. Can only be increased, but you
 	// can withdraw an increase until enough brokers have joined. Scaling does not change it. Not allowed for relay pools.
 	// +optional

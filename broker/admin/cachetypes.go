@@ -47,7 +47,7 @@ type CacheSpec struct {
 
 	// Number of shards, up to 256. Defaults to 1. Immutable.
 	Shards uint32 `json:"shards,omitempty"`
-	// Storage mode, Durable or Quorum. Defaults to Durable. Immutable.
+	// Storage mode, Durable or Quorum. Defaults to cluster.default_durability, or else Durable. Immutable.
 	Durability string `json:"durability,omitempty"`
 	// Size limits.
 	Limits CacheLimits `json:"limits,omitzero"`
@@ -92,16 +92,18 @@ type Cache struct {
 	Shards []Shard `json:"shards"`
 	// Restore that created the cache, if any.
 	Restore Restore `json:"restore,omitzero"`
+	// Warnings about a new cache, such as that it is not replicated. Set only in the response to its creation.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Entry returns the cache as a catalog entry.
 func (c Cache) Entry() Stream {
-	return Stream{Spec: c.Spec.Entry(), Incarnation: c.Incarnation, CreatedAt: c.CreatedAt, Shards: c.Shards, Restore: c.Restore}
+	return Stream{Spec: c.Spec.Entry(), Incarnation: c.Incarnation, CreatedAt: c.CreatedAt, Shards: c.Shards, Restore: c.Restore, Warnings: c.Warnings}
 }
 
 // CacheOf is the inverse of Cache.Entry.
 func CacheOf(s Stream) Cache {
-	return Cache{Spec: s.Spec.CacheSpec(), Incarnation: s.Incarnation, CreatedAt: s.CreatedAt, Shards: s.Shards, Restore: s.Restore}
+	return Cache{Spec: s.Spec.CacheSpec(), Incarnation: s.Incarnation, CreatedAt: s.CreatedAt, Shards: s.Shards, Restore: s.Restore, Warnings: s.Warnings}
 }
 
 // CreateCacheRequest is a request to create a cache.

@@ -108,7 +108,7 @@ type StreamSpec struct {
 
 	// Number of shards, up to 256. Defaults to 1.
 	Shards uint32 `json:"shards,omitempty"`
-	// Storage mode. Defaults to Durable. Quorum requires a cluster. Immutable.
+	// Storage mode. Defaults to cluster.default_durability, or else Durable. Quorum requires a cluster. Immutable.
 	// One of Memory, Durable, Quorum, Postgres.
 	Durability string `json:"durability,omitempty"`
 	// Mapping from key to shard. Defaults to modulo. Immutable.
@@ -216,7 +216,7 @@ type Stream struct {
 	KeyHashes []string `json:"key_hashes,omitempty"`
 	// Why a key can be in several shards at once, and the remedy. The wording may change between releases.
 	KeyWarning string `json:"key_warning,omitempty"`
-	// Warnings about records that an update discards or a new stream shares. Set only in the responses to those requests.
+	// Warnings about records that an update discards or a new stream shares or does not replicate. Set only in the responses to those requests.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

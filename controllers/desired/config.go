@@ -111,7 +111,8 @@ type (
 		Replicas int32    `json:"replicas,omitempty"`
 		Voters   int32    `json:"voters,omitempty"`
 
-		AlwaysProxy bool `json:"always_proxy,omitempty"`
+		AlwaysProxy       bool   `json:"always_proxy,omitempty"`
+		DefaultDurability string `json:"default_durability,omitempty"`
 
 		Recover configRecover `json:"recover,omitzero"`
 	}
@@ -165,7 +166,8 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 			Replicas: b.ReplicationFactor(),
 			Voters:   b.Voters(),
 
-			AlwaysProxy: b.Spec.AlwaysProxy,
+			AlwaysProxy:       b.Spec.AlwaysProxy,
+			DefaultDurability: b.Spec.DefaultDurability,
 		},
 	}
 	c.RecordPublishers = b.Spec.RecordPublishers

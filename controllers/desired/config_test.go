@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -174,5 +175,16 @@ func TestConfigHash(t *testing.T) {
 				t.Errorf("hash is %s, was %s; want the same: %v", got, was, c.same)
 			}
 		})
+	}
+}
+
+func TestDefaultDurabilityIsRenderedOnlyIfSet(t *testing.T) {
+	for _, durability := range []string{"", "Quorum"} {
+		b := broker()
+		b.Spec.DefaultDurability = durability
+		text, err := configOf(b, facts()).marshal()
+		if got, want := strings.Contains(string(text), "\n  default_durability: "+durability), durability != ""; err != nil || got != want {
+			t.Errorf("render %q: got the key %t and %v, want %t", durability, got, err, want)
+		}
 	}
 }

@@ -1382,7 +1382,7 @@ components:
           type: integer
           format: uint32
         durability:
-          description: Storage mode. Defaults to Durable. Quorum requires a cluster. Immutable.
+          description: Storage mode. Defaults to cluster.default_durability, or else Durable. Quorum requires a cluster. Immutable.
           type: string
           enum: [Memory, Durable, Quorum, Postgres]
         routing:
@@ -1578,7 +1578,7 @@ components:
           type: integer
           format: uint32
         durability:
-          description: Storage mode, Durable or Quorum. Defaults to Durable. Immutable.
+          description: Storage mode, Durable or Quorum. Defaults to cluster.default_durability, or else Durable. Immutable.
           type: string
         limits:
           description: Size limits.
@@ -1606,6 +1606,10 @@ components:
         spec:
           description: Current settings.
           $ref: '#/components/schemas/CacheSpec'
+        warnings:
+          description: Warnings about a new cache, such as that it is not replicated. Only in the response to its creation.
+          type: array
+          items: {type: string}
         incarnation:
           description: Random id that changes when the cache is recreated.
           type: string
@@ -1749,7 +1753,7 @@ components:
           type: [array, 'null']
           items: {type: integer, format: uint64}
         warnings:
-          description: Records that an update discards or a new stream shares. Only in the responses to those requests.
+          description: Records that an update discards or a new stream shares or does not replicate. Only in the responses to those requests.
           type: array
           items: {type: string}
         pending_shards:

@@ -32,6 +32,8 @@ type Streams struct {
 	Now func() time.Time
 	// DefaultTailBytes is the size of a tail ring whose stream sets none.
 	DefaultTailBytes int64
+	// DefaultDurability applies to a new stream or cache that specifies none. If it is empty, the catalog's default applies.
+	DefaultDurability catalog.Durability
 	// Peers is nil outside a cluster.
 	Peers *Peers
 	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
@@ -106,6 +108,10 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 
 // CreateStream creates a stream. Repeating a request succeeds, but the boolean result is then false.
 func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (admin.Stream, bool, error) {
+	defaulted := spec.Durability == ""
+	if defaulted {
+		spec.Durability = string(a.defaultDurability(spec.CatalogName()))
+	}
 	s, err := spec.CatalogSpec()
 	if err != nil {
 		return admin.Stream{}, false, err
@@ -116,7 +122,7 @@ func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, reques
 	}
 	if created {
 		out := streamView(v)
-		out.Warnings = a.sharedRecordsWarnings(&v.Entry.Spec)
+		out.Warnings = append(a.sharedRecordsWarnings(&v.Entry.Spec), a.replicationWarnings(&v.Entry.Spec, defaulted)...)
 		return out, true, nil
 	}
 	return a.view(ctx, v), false, nil

@@ -69,7 +69,8 @@ the durability cannot be changed later.`,
 	}
 	shards := cmd.Flags().Uint32("shards", 1, "number of shards")
 	durability := newEnumFlag(string(catalog.Durable), string(catalog.Quorum))
-	durability.register(cmd, "durability", "", "store writes on one broker's disk, or replicate them in a cluster")
+	durability.value = ""
+	durability.register(cmd, "durability", "", "store writes on one broker's disk, or replicate them in a cluster"+durabilityDefaultHelp)
 	limits, output := cacheLimitFlags(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *shards == 0 {
@@ -81,6 +82,7 @@ the durability cannot be changed later.`,
 			if err != nil {
 				return err
 			}
+			a.printWarnings(cache.Warnings)
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, cache, nil)
 			}

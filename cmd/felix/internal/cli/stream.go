@@ -61,9 +61,7 @@ with --durability:
 			if err != nil {
 				return fmt.Errorf("create %s: %w", formatStream(name.Namespace, name.Stream), err)
 			}
-			for _, warning := range append(s.storage.warnings(&st.Spec), st.Warnings...) {
-				_, _ = fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
-			}
+			a.printWarnings(append(s.storage.warnings(&st.Spec), st.Warnings...))
 			if st.Spec.Database.DSNFile != "" && len(st.Shards) > 0 && st.Shards[0].Error != "" {
 				_, _ = fmt.Fprintf(a.env.Stderr, "warning: the stream is not usable yet: %q\n", problemOf(&st.Shards[0]))
 			}
@@ -160,9 +158,7 @@ increase. The name, durability and routing are immutable.`,
 			if err != nil {
 				return err
 			}
-			for _, warning := range after.Warnings {
-				_, _ = fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
-			}
+			a.printWarnings(after.Warnings)
 			if output.value != "table" {
 				return printAs(a.env.Stdout, output.value, after, nil)
 			}
@@ -233,4 +229,10 @@ stream created later with the same name is a new stream and rejects the old offs
 		})
 	}
 	return cmd
+}
+
+func (a *app) printWarnings(warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(a.env.Stderr, "warning: %s\n", usertext.Escape(warning))
+	}
 }

@@ -50,6 +50,8 @@ const (
 	flagCodec      = "compression"
 )
 
+const durabilityDefaultHelp = " (default Durable, or the broker's cluster.default_durability)"
+
 var settableFlags = []string{
 	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
 	flagCompact, flagStorageCodec, flagCompaction, flagMinLag, flagMaxLag, flagTombstoneLifetime,
@@ -66,8 +68,8 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		fsync:      newEnumFlag(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
 	}
 	if create {
-		s.shards = 1
-		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster")
+		s.shards, s.durability.value = 1, ""
+		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster"+durabilityDefaultHelp)
 		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "path on the broker of the file with a Postgres stream's connection string; reloaded on change")
 		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "name of a Postgres stream in the database (default the stream name without its namespace)")
 		s.routing.register(cmd, "routing", "", "method that maps keys to shards; murmur2 matches Kafka's Java client, and crc32 matches librdkafka")

@@ -19,7 +19,7 @@ func TestStreamSpec(t *testing.T) {
 	}{
 		{
 			name: "what nobody gave is left to the broker",
-			want: admin.StreamSpec{Name: name, Shards: 1, Durability: "Durable", Routing: "modulo"},
+			want: admin.StreamSpec{Name: name, Shards: 1, Routing: "modulo"},
 		},
 		{
 			name: "on several brokers", args: []string{"--durability=quorum"},
