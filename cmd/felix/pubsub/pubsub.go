@@ -23,6 +23,9 @@ func Run(ctx context.Context, env Env, c *client.Client, args []string) (int, er
 
 // HasConnectionFlag reports whether args has a flag such as --token, which Run would ignore.
 func HasConnectionFlag(args []string) bool {
+	if at := slices.Index(args, "--"); at >= 0 {
+		args = args[:at]
+	}
 	var connection pflag.FlagSet
 	new(settings.Flags).Register(&connection)
 	return slices.ContainsFunc(args, func(arg string) bool {

@@ -16,6 +16,7 @@ import (
 
 type subOptions struct {
 	group    string
+	command  []string // program and arguments to run for each record of the group
 	from     client.Start
 	keys     client.KeyFilter
 	last     uint32     // if not 0, the from field is the start of the last records
@@ -41,7 +42,7 @@ about its shard, as Kafka and other clients do, append times decide.`
 func (a *app) subCommand() *cobra.Command {
 	o := &subOptions{}
 	cmd := &cobra.Command{
-		Use:   "sub STREAM",
+		Use:   "sub STREAM [-- COMMAND [ARG...]]",
 		Short: "Subscribe to a stream and print its records",
 		Long: `Subscribe to a stream and print its records. STREAM is NAME or NAMESPACE/NAME. By default the command reads all
 shards, including any that are added while it runs. With --key or --key-prefix, the broker sends only the
@@ -53,6 +54,11 @@ After a lost connection or a slow-subscriber disconnect, the subscription resume
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device only a
 permanent error ends it.
 
+With --group, a record is acknowledged once it is printed, even if the next program in a pipe never reads it. To process
+records safely, give a COMMAND. It runs once for each record, without a shell, with the payload on standard input and
+the metadata in FELIX_RECORD_* variables. Exit status 0 acknowledges the record, and any other status retries it
+according to the group's policy.
+
 Output formats:
 
   text   each payload followed by a newline
@@ -62,12 +68,18 @@ Output formats:
 		Example: `  felix sub orders                                    # new records only
   felix sub orders --from earliest
   felix sub orders --group billing                    # continue where the group stopped
+  felix sub orders --group billing -- ./bill.sh       # acknowledge only if the script succeeds
   felix sub orders --since 10m
   felix sub inbox --key ann --last 20                 # one key's last records, then new ones
   felix sub orders --device                           # outlast network outages
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
-		Args: checkArgs(cobra.ExactArgs(1)),
+		Args: checkArgs(func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() == 1 {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		}),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -76,7 +88,7 @@ Output formats:
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
 	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key across its shards, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
-	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
+	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it or after COMMAND succeeds")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newEnumFlag("text", "json", "raw")
 	output.register(cmd, "output", "o", "output format")
@@ -119,6 +131,10 @@ Output formats:
 			o.from = client.Last(o.last)
 		}
 		if err := checkGroupFlags(f, o.group); err != nil {
+			return err
+		}
+		o.command = args[1:]
+		if err := checkRecordCommand(f, o); err != nil {
 			return err
 		}
 		if o.resumeTimeout != 0 && o.noResume {

@@ -37,7 +37,8 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 	return nil
 }
 
-// consume prints a group's records, and acknowledges each after it has reached standard output.
+// consume prints a group's records, and acknowledges each after it has reached standard output. With a command, it
+// runs the command instead, and acknowledges the record if the command succeeds.
 func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
 	began := time.Now()
 	ctx, end := r.withIdleTimeout(ctx)
@@ -48,6 +49,9 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 		r.lastRetried = err
 		r.retries.failed(err)
 	}}
+	if len(r.opts.command) > 0 {
+		cfg.Metadata, cfg.GracePeriod = true, commandGracePeriod
+	}
 	cfg.OnResumed = func(uint32) { r.retries.recovered("resumed") }
 	cfg.OnLost = func(shard uint32, records uint64) {
 		r.mu.Lock()
@@ -56,10 +60,9 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek to the start", term.Plural(records, "record"), shard)
 	}
 	var ready atomic.Int64 // number of shards that have been polled successfully
+	var delivered atomic.Bool
 	cfg.OnReady = func(uint32) {
-		r.mu.Lock()
-		expired := r.opts.timeout > 0 && r.received == 0 && time.Since(began) >= r.opts.timeout
-		r.mu.Unlock()
+		expired := r.opts.timeout > 0 && !delivered.Load() && time.Since(began) >= r.opts.timeout
 		if expired { // the timer's callback may not have run yet
 			end(errIdle)
 			return
@@ -77,10 +80,19 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 			}
 		}()
 	}
-	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
+	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(claim context.Context, d client.Delivery) error {
+		delivered.Store(true)
 		r.reportRemoved(ctx, c, &d)
-		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
-		if stopped = r.printBatch(d.Shard, []client.Event{event}); stopped != nil {
+		var err error
+		if len(r.opts.command) > 0 {
+			err = r.runCommand(ctx, claim, &d)
+		} else {
+			err = r.printBatch(d.Shard, []client.Event{{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}})
+		}
+		if errors.As(err, new(attemptError)) {
+			return err
+		}
+		if stopped = err; stopped != nil {
 			end(stopped)
 		}
 		if errors.Is(stopped, errCountReached) {

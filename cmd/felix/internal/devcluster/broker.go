@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/procgroup"
 )
 
 // Broker is one member of a cluster. Its process may or may not be running.
@@ -75,7 +76,7 @@ func (b *Broker) Start() error {
 	}
 	cmd := exec.Command(b.binary, "serve", "--config", b.ConfigFile(), "--log-format", "text") //nolint:gosec,noctx // the caller chooses the binary; Kill and Terminate end the process
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = ownGroup()
+	cmd.SysProcAttr = procgroup.Attr()
 	if err := cmd.Start(); err != nil {
 		return errors.Join(fmt.Errorf("broker %s: %w", b.Name, err), log.Close())
 	}

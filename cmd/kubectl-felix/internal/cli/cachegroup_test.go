@@ -43,9 +43,23 @@ func TestSubPassesGroupAndTimeFlags(t *testing.T) {
 		{[]string{"--count", "1", "--", "--group", "g"}, "one\n"},
 		{[]string{"--count", "1", "--group", "g"}, "two\n"},
 		{[]string{"--to-end", "--", "--since", "1h"}, "one\ntwo\n"},
+		{[]string{"--count", "1", "--group", "h", "--", "sh", "-c", "cat; echo $0", "--addr"}, "one--addr\n"},
+		{[]string{"--count", "1", "--", "--group", "h", "--", "cat"}, "two"},
 	} {
 		if r := w.run(onDemo("sub", c.args...)...); r.status != 0 || r.stdout != c.want {
 			t.Errorf("sub %v: %+v, want %q", c.args, r, c.want)
+		}
+	}
+}
+
+func TestSubRejectsUnusableCommand(t *testing.T) {
+	w := newTestEnv(t)
+	for want, args := range map[string][]string{
+		"--via pod":          {"sub", "orders", "--via=pod", "--group", "g", "--", "cat"},
+		"expected a command": {"sub", "orders", "--group", "g", "--"},
+	} {
+		if r := w.run(args...); r.status != 2 || !strings.Contains(r.stderr, want) {
+			t.Errorf("%v: got %+v, want status 2 and %q", args, r, want)
 		}
 	}
 }

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package devcluster
-
-import "syscall"
-
-// ownGroup returns nil on platforms without process groups.
-func ownGroup() *syscall.SysProcAttr { return nil }
