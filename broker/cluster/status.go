@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/placement"
+	"felix.dev/felix/internal/sleep"
 )
 
 // Status is the cluster as one broker sees it.
@@ -119,9 +120,10 @@ func (c *Cluster) exchangeAll(ctx context.Context) {
 	c.exchangeWithEach(ctx, brokers, c.cfg.Timings.Call, func(i int, err error) { c.peers.recordFailure(brokers[i].NodeID, err) })
 }
 
-// exchangeWithEach exchanges status reports with the given brokers, except this one. It calls failed concurrently.
+// exchangeWithEach exchanges status reports with the given brokers, except this one. It calls failed concurrently,
+// but not after ctx has ended, because the caller's cancellation or deadline is no failure of a peer.
 func (c *Cluster) exchangeWithEach(ctx context.Context, brokers []catalog.Broker, timeout time.Duration, failed func(i int, err error)) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, b := range brokers {
@@ -129,7 +131,7 @@ func (c *Cluster) exchangeWithEach(ctx context.Context, brokers []catalog.Broker
 			continue
 		}
 		wg.Go(func() {
-			if err := c.exchangeReports(ctx, b.NodeID); err != nil {
+			if err := c.exchangeReports(call, b.NodeID); err != nil && !sleep.Abandoned(ctx) {
 				failed(i, err)
 			}
 		})

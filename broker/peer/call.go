@@ -74,7 +74,9 @@ func (t *Transport) roundTrip(
 			t.calls.putIdle(c, t.cfg.IdleTimeout)
 			return reply, nil
 		case errors.Is(err, ErrTooLarge), sent:
-			t.calls.closeIdle(pool)
+			if !errors.Is(ctx.Err(), context.Canceled) { // the deadline counts, because a call has no other timeout
+				t.calls.closeIdle(pool)
+			}
 			return nil, fmt.Errorf("%w: %w", ErrUnanswered, err)
 		case ctx.Err() != nil || fresh:
 			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)

@@ -25,7 +25,8 @@ type upstream struct {
 	closed   bool
 }
 
-// client returns the tenant's upstream client, and dials if necessary.
+// client returns the tenant's upstream client, and dials if necessary. The dial does not use ctx, because its error is
+// returned to other callers too.
 func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, error) {
 	u := r.upstream(tenant)
 	if u == nil {
@@ -33,19 +34,43 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	}
 	select {
 	case u.sem <- struct{}{}:
-		defer func() { <-u.sem }()
 	case <-ctx.Done():
 		return nil, r.unreachableError(context.Cause(ctx))
 	}
+	if c := u.client; c != nil && !u.closed {
+		<-u.sem
+		return c, nil
+	}
+	var c *client.Client
+	done := make(chan error, 1)
+	if !r.spawn(func() {
+		var err error
+		c, err = r.dial(u)
+		<-u.sem
+		done <- err
+	}) {
+		<-u.sem
+		return nil, r.closingError()
+	}
+	select {
+	case err := <-done:
+		return c, err
+	case <-ctx.Done():
+		return nil, r.unreachableError(context.Cause(ctx))
+	}
+}
+
+// dial creates u's client, unless a dial has just failed. The caller holds u.sem.
+func (r *Relay) dial(u *upstream) (*client.Client, error) {
 	switch {
 	case u.closed:
 		return nil, r.unreachableError(errClientEvicted)
-	case u.client != nil:
-		return u.client, nil
 	case time.Since(u.failedAt) < redialDelay:
 		return nil, u.err
 	}
-	cfg, err := r.cfg.Client(tenant)
+	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
+	defer cancel()
+	cfg, err := r.cfg.Client(u.tenant)
 	if err != nil {
 		err = &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: wire.ReasonUpstreamForbidden,
@@ -56,7 +81,7 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	}
 	if err != nil {
 		u.failedAt, u.err = time.Now(), err
-		r.cfg.Log.Warn(r.source()+" cannot be reached", slog.String("tenant", tenant), slog.Any("error", err))
+		r.cfg.Log.Warn(r.source()+" cannot be reached", slog.String("tenant", u.tenant), slog.Any("error", err))
 		return nil, err
 	}
 	u.err = nil

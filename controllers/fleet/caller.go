@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/sleep"
 )
 
 // clusterClient implements Cluster by calling the pods of one Target.
@@ -40,7 +41,7 @@ func (c *clusterClient) read(ctx context.Context, request call) error {
 		}
 	}
 	// A cancelled call does not count towards the backoff, because the brokers did not fail.
-	if ctx.Err() == nil {
+	if !sleep.Abandoned(ctx) {
 		c.recordResult(readCall, began, time.Now(), err)
 	}
 	return err
@@ -57,7 +58,7 @@ func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	}
 	defer c.releaseSlot(changeCall)
 	err := c.tryEach(ctx, change, c.cfg.ChangeTimeout, c.cfg.ChangeTimeout+c.cfg.AttemptTimeout)
-	if ctx.Err() == nil {
+	if !sleep.Abandoned(ctx) {
 		c.recordResult(changeCall, began, time.Now(), err)
 	}
 	return err
@@ -66,13 +67,13 @@ func (c *clusterClient) mutate(ctx context.Context, change call) error {
 // tryEach tries the pods in turn until one responds or totalTimeout expires. It also continues after an error response
 // that may be specific to one broker. That error is returned only if no later pod gives a conclusive response.
 func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
+	round, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 	unreachable := &UnreachableError{Broker: c.target.Broker}
 	var brokerErr error
 	pods := c.orderedPods()
 	for i, pod := range pods {
-		err := c.callPod(ctx, pod, call, attemptTimeout)
+		err := c.callPod(round, pod, call, attemptTimeout)
 		response, responded := errors.AsType[*admin.Error](err)
 		switch {
 		case err == nil, responded && !isBrokerSpecific(response):
@@ -84,7 +85,10 @@ func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, 
 			unreachable.Attempts = append(unreachable.Attempts, Attempt{Pod: pod, Err: err})
 		default: // keep only the first broker error
 		}
-		if ctx.Err() != nil {
+		if sleep.Abandoned(ctx) {
+			break
+		}
+		if round.Err() != nil {
 			// The remaining pods were not tried and may be healthy, so the next call starts with them.
 			c.pool.setPreferredPod(pods[(i+1)%len(pods)])
 			break

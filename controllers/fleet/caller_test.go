@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -49,6 +50,22 @@ func TestCallFailsOverToNextBroker(t *testing.T) {
 				t.Errorf("asked the next time (-want +got)\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestCancelledCallKeepsThePreferredBroker(t *testing.T) {
+	w := newTestCluster(t)
+	for _, pod := range PodNames("metrics", 2) {
+		w.start(pod, answerOf("ok"))
+	}
+	c := w.cluster(w.fleet(), w.ca.operator(), 2)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if cancelled, next := c.BalanceLeaders(ctx, "r"), c.BalanceLeaders(t.Context(), "r"); cancelled == nil || next != nil {
+		t.Fatalf("BalanceLeaders: got %v and then %v, want only the cancelled call to fail", cancelled, next)
+	}
+	if diff := cmp.Diff([]string{"metrics-0"}, w.order()); diff != "" {
+		t.Errorf("pods called after a cancellation (-want +got)\n%s", diff)
 	}
 }
 
