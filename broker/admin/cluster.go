@@ -24,6 +24,11 @@ type Cluster interface {
 	SetCluster(ctx context.Context, change ClusterChange) error
 }
 
+// cordoner is a Cluster that can cordon a broker. SetDraining ends the cordon.
+type cordoner interface {
+	Cordon(ctx context.Context, node string) error
+}
+
 // ClusterChange is an update to cluster settings. Zero leaves a setting unchanged.
 type ClusterChange struct {
 	// Replication factor (1, 3, 5 or 7). A smaller cluster uses its broker count instead, rounded down to an odd number
@@ -91,6 +96,8 @@ type ClusterBroker struct {
 	Joined time.Time `json:"joined"`
 	// Whether the broker is marked for draining.
 	Draining bool `json:"draining,omitempty"`
+	// Whether the broker is cordoned, which moves its sole durable copies to other brokers.
+	Cordoned bool `json:"cordoned,omitempty"`
 	// Whether the broker is reachable.
 	Up bool `json:"up"`
 	// Why the broker is unreachable.

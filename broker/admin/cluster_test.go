@@ -27,6 +27,10 @@ func (f *fakeCluster) record(format string, args ...any) error {
 func (f *fakeCluster) ClusterStatus(context.Context) (ClusterStatus, error) { return f.status, f.err }
 
 // SetDraining implements Cluster.
+func (f *fakeCluster) Cordon(_ context.Context, node string) error {
+	return f.record("cordon %s", node)
+}
+
 func (f *fakeCluster) SetDraining(_ context.Context, node string, draining bool) error {
 	return f.record("draining %s %v", node, draining)
 }
@@ -83,6 +87,7 @@ func TestClusterCalls(t *testing.T) {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 	for _, err := range []error{
+		c.CordonBroker(ctx, "a", ""),
 		c.DrainBroker(ctx, "a", "r1"), c.UndrainBroker(ctx, "a", ""), c.RemoveBroker(ctx, "a", false, "r2"), c.RemoveBroker(ctx, "a", true, ""),
 		c.MoveReplica(ctx, 3, "a", "b", "r3"), c.TransferLeader(ctx, 4, "b", ""), c.TransferLeader(ctx, 4, "", ""), c.BalanceLeaders(ctx, ""),
 		c.SetCluster(ctx, ClusterChange{Replicas: 5}, "r4"), c.SetCluster(ctx, ClusterChange{Voters: 3}, ""),
@@ -92,7 +97,7 @@ func TestClusterCalls(t *testing.T) {
 		}
 	}
 	want := []string{
-		"draining a true", "draining a false", "remove a false", "remove a true", "move 3 a b", "transfer 4 b", "transfer 4 ", "balance",
+		"cordon a", "draining a true", "draining a false", "remove a false", "remove a true", "move 3 a b", "transfer 4 b", "transfer 4 ", "balance",
 		"set 5 0", "set 0 3",
 	}
 	if diff := cmp.Diff(f.calls, want); diff != "" {

@@ -20,7 +20,13 @@ func (c *Client) DrainBroker(ctx context.Context, node, requestID string) error 
 	return c.changeCluster(ctx, brokerPath(node)+"/drain", ClusterRequest{RequestID: requestID})
 }
 
-// UndrainBroker cancels a drain, so that replicas and shards can be placed on the broker again.
+// CordonBroker starts moving a broker's sole durable copies to other brokers. Its Memory shards and its replicas of
+// replicated Raft groups stay. It requires format version 9.
+func (c *Client) CordonBroker(ctx context.Context, node, requestID string) error {
+	return c.changeCluster(ctx, brokerPath(node)+"/cordon", ClusterRequest{RequestID: requestID})
+}
+
+// UndrainBroker cancels a drain or cordon, so that replicas and shards can be placed on the broker again.
 func (c *Client) UndrainBroker(ctx context.Context, node, requestID string) error {
 	return c.changeCluster(ctx, brokerPath(node)+"/undrain", ClusterRequest{RequestID: requestID})
 }

@@ -69,6 +69,12 @@ func (s *Server) clusterRoutes(mux router) {
 	mux.Handle("/v1/cluster/brokers/{node}/drain", post(func(r *http.Request, _ *ClusterRequest) error {
 		return c.SetDraining(r.Context(), r.PathValue("node"), true)
 	}))
+	mux.Handle("/v1/cluster/brokers/{node}/cordon", post(func(r *http.Request, _ *ClusterRequest) error {
+		if c, ok := c.(cordoner); ok {
+			return c.Cordon(r.Context(), r.PathValue("node"))
+		}
+		return notFound("only a member of a cluster can cordon a broker")
+	}))
 	mux.Handle("/v1/cluster/brokers/{node}/undrain", post(func(r *http.Request, _ *ClusterRequest) error {
 		return c.SetDraining(r.Context(), r.PathValue("node"), false)
 	}))

@@ -15,7 +15,7 @@ func (c RegisterBroker) apply(t *transition) error {
 	if t.old.WasRemoved(b.NodeID, b.Instance) {
 		return &BrokerError{Node: b.NodeID, Err: ErrRemoved}
 	}
-	b.Draining, b.Joined = false, t.at
+	b.Draining, b.Cordoned, b.Joined = false, false, t.at
 	existing := t.old.brokers[b.NodeID]
 	switch {
 	case existing == nil:
@@ -26,14 +26,14 @@ func (c RegisterBroker) apply(t *transition) error {
 			return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%d)", ErrFull, MaxBrokers)}
 		}
 	case existing.Instance == b.Instance:
-		b.Draining, b.Joined = existing.Draining, existing.Joined
+		b.Draining, b.Cordoned, b.Joined = existing.Draining, existing.Cordoned, existing.Joined
 		if b == *existing {
 			return nil
 		}
 	case existing.Instance != c.Replaces:
 		return &BrokerError{Node: b.NodeID, Err: fmt.Errorf("%w (%s)", ErrNodeTaken, existing.Instance)}
 	default: // a new instance replaces the registered one
-		b.Draining = existing.Draining
+		b.Draining, b.Cordoned = existing.Draining, existing.Cordoned
 		t.markRemoved(existing.NodeID, existing.Instance)
 		t.replaceInstance(existing, b.Instance)
 	}
@@ -69,14 +69,16 @@ func (t *transition) replaceInstance(old *Broker, instance string) {
 
 func (SetDraining) kind() Kind { return "set_draining" }
 
-func (c SetDraining) apply(t *transition) error {
-	b, err := t.knownBroker(c.Node)
+func (c SetDraining) apply(t *transition) error { return t.setMaintenance(c.Node, c.Draining, false) }
+
+func (t *transition) setMaintenance(node string, draining, cordoned bool) error {
+	b, err := t.knownBroker(node)
 	if err != nil {
 		return err
 	}
-	if b.Draining != c.Draining {
+	if b.Draining != draining || b.Cordoned != cordoned {
 		changed := *b
-		changed.Draining = c.Draining
+		changed.Draining, changed.Cordoned = draining, cordoned
 		t.setBroker(changed)
 	}
 	return nil

@@ -23,7 +23,7 @@ func (c FoundCluster) apply(t *transition) error {
 	}
 	t.next.cluster, t.next.settings, t.next.importing = c.Cluster, c.Settings.withDefaults(), c.Importing
 	b := c.Founder
-	b.Draining, b.Joined = false, t.at
+	b.Draining, b.Cordoned, b.Joined = false, false, t.at
 	t.setBroker(b)
 	for id := range t.next.settings.Groups + 1 {
 		t.setGroup(Group{ID: id, Target: []string{b.NodeID}})

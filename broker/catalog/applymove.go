@@ -21,6 +21,8 @@ func (c BeginMove) apply(t *transition) error {
 		return &InvalidError{Name: c.Name, Err: errors.New("a shard stored in PostgreSQL has no owner and cannot be moved")}
 	case b.Draining:
 		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: the broker is being drained", ErrPlacement)}
+	case b.Cordoned:
+		return &BrokerError{Node: c.To, Err: fmt.Errorf("%w: the broker is cordoned", ErrPlacement)}
 	case p.Epoch != c.Epoch:
 		return c.staleError(p)
 	case !slices.Contains([]MoveCause{CauseDrain, CauseRebalance, CauseManual}, c.Cause):

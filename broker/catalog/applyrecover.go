@@ -41,7 +41,7 @@ func (c RecoverCluster) apply(t *transition) error {
 		}
 	}
 	survivor := *known
-	survivor.Draining = false
+	survivor.Draining, survivor.Cordoned = false, false
 	t.setBroker(survivor)
 	for id := range t.old.groups {
 		t.setGroup(Group{ID: id, Target: []string{c.Survivor}})

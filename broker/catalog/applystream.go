@@ -94,7 +94,7 @@ func (t *transition) assignShards(spec *StreamSpec, places []ShardPlace, n uint3
 			if p != (ShardPlace{}) {
 				return nil, fmt.Errorf("catalog: stream %s: %w: a shard stored in PostgreSQL cannot have an owner or group", spec.Name, ErrPlacement)
 			}
-		case p.Group != 0 || b == nil || b.Draining && t.old.anyNonDraining():
+		case p.Group != 0 || b == nil || !b.AcceptsShards() && t.old.anyAcceptsShards():
 			return nil, fmt.Errorf("catalog: stream %s: %w: group %d, owner %q", spec.Name, ErrPlacement, p.Group, p.Owner)
 		default:
 			out[i] = ShardPlace{Owner: p.Owner, Instance: b.Instance, Epoch: 1}
@@ -103,9 +103,9 @@ func (t *transition) assignShards(spec *StreamSpec, places []ShardPlace, n uint3
 	return out, nil
 }
 
-func (s *State) anyNonDraining() bool {
+func (s *State) anyAcceptsShards() bool {
 	for _, b := range s.brokers {
-		if !b.Draining {
+		if b.AcceptsShards() {
 			return true
 		}
 	}

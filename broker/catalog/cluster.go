@@ -78,6 +78,7 @@ type Broker struct {
 	Version  string    `json:"version,omitempty"`
 	Draining bool      `json:"draining,omitempty"` // whether a drain was requested; RegisterBroker preserves the stored value
 	Joined   time.Time `json:"joined"`             // time of the instance's first registration; set by RegisterBroker
+	Cordoned bool      `json:"cordoned,omitempty"` // see CordonBroker; RegisterBroker preserves the stored value
 }
 
 var (

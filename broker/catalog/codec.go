@@ -74,6 +74,7 @@ var commandDecoders = indexDecoders(
 	decodeAs[ReserveOffsets],
 	decodeAs[RegisterBroker],
 	decodeAs[SetDraining],
+	decodeAs[CordonBroker],
 	decodeAs[RemoveBroker],
 	decodeAs[SetTargets],
 	decodeAs[ReportGroup],

@@ -111,7 +111,7 @@ type RegisterBroker struct {
 	Replaces string `json:"replaces,omitempty"`
 }
 
-// SetDraining starts or stops draining a broker.
+// SetDraining starts or stops draining a broker. Either ends a cordon.
 type SetDraining struct {
 	Node     string `json:"node"`
 	Draining bool   `json:"draining"`

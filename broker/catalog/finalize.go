@@ -84,6 +84,8 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesCordon(cmd):
+		return capability.Cordons
 	case usesKafkaRouting(cmd):
 		return capability.KafkaRouting
 	case usesPlacements(cmd):

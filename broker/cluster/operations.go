@@ -22,10 +22,26 @@ func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) e
 	if _, ok := st.Broker(node); !ok {
 		return noBrokerError(node)
 	}
-	if draining && !slices.ContainsFunc(st.Brokers(), func(b catalog.Broker) bool { return b.NodeID != node && !b.Draining }) {
-		return permanentError(CodeRefused, "broker %s cannot be drained: there is no other non-draining broker to receive its replicas and shards", node)
+	if draining && !othersAcceptShards(st, node) {
+		return permanentError(CodeRefused, "broker %s cannot be drained: there is no other non-draining broker without a cordon to receive its replicas and shards", node)
 	}
 	return resultError(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
+}
+
+// Cordon starts moving a broker's sole durable copies to other brokers; see catalog.CordonBroker.
+func (c *Cluster) Cordon(ctx context.Context, node string) error {
+	st := c.State()
+	if _, ok := st.Broker(node); !ok {
+		return noBrokerError(node)
+	}
+	if !othersAcceptShards(st, node) {
+		return permanentError(CodeRefused, "broker %s cannot be cordoned: no other broker can receive its shards; add or undrain a broker first", node)
+	}
+	return resultError(c.Propose(ctx, catalog.CordonBroker{Node: node}))
+}
+
+func othersAcceptShards(st *catalog.State, node string) bool {
+	return slices.ContainsFunc(st.Brokers(), func(b catalog.Broker) bool { return b.NodeID != node && b.AcceptsShards() })
 }
 
 // SetSettings changes the cluster's settings. Zero fields are left unchanged, and the replica count must be odd. It

@@ -144,6 +144,8 @@ func pinnableBroker(st *catalog.State, node string) (catalog.Broker, error) {
 		return b, noBrokerError(node)
 	case b.Draining:
 		return b, permanentError(CodeRefused, "broker %s is being drained: undrain it first, or choose another broker", node)
+	case b.Cordoned:
+		return b, permanentError(CodeRefused, "broker %s is cordoned: choose another broker", node)
 	default:
 		return b, nil
 	}

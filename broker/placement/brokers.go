@@ -8,19 +8,29 @@ import (
 )
 
 // brokers is the set of brokers that can receive assignments. It excludes draining brokers, unless all are draining.
+// It excludes cordoned brokers only if Raft groups have a single voter, whose replica is a sole copy.
 type brokers struct {
 	nodes []string // node ids, sorted with compareByOrdinal
 	zone  map[string]string
 	down  map[string]bool
+	// cordoned contains the cordoned brokers, whether or not they are in nodes.
+	cordoned map[string]bool
 }
 
 func brokersOf(v *View) brokers {
 	all := v.State.Brokers()
-	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining })
+	settings := v.State.Settings()
+	soleVoters := settings.Replicas == 1 || settings.Voters == 1
+	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining || b.Cordoned && soleVoters })
 	if len(eligible) == 0 {
 		eligible = all
 	}
-	out := brokers{zone: make(map[string]string, len(eligible)), down: v.Down}
+	out := brokers{zone: make(map[string]string, len(eligible)), down: v.Down, cordoned: make(map[string]bool)}
+	for _, b := range all {
+		if b.Cordoned {
+			out.cordoned[b.NodeID] = true
+		}
+	}
 	for _, b := range eligible {
 		out.nodes = append(out.nodes, b.NodeID)
 		out.zone[b.NodeID] = b.Zone
@@ -38,6 +48,9 @@ func (b *brokers) has(node string) bool {
 	_, ok := b.zone[node]
 	return ok
 }
+
+// acceptsShards reports whether a broker can receive unreplicated shards.
+func (b *brokers) acceptsShards(node string) bool { return b.has(node) && !b.cordoned[node] }
 
 func (b *brokers) upNodes() []string {
 	return slices.DeleteFunc(slices.Clone(b.nodes), func(n string) bool { return b.down[n] })

@@ -99,6 +99,20 @@ func TestUndrainCancelsTheDrainsMoves(t *testing.T) {
 	}
 }
 
+func TestDrainMovesMemoryShardsLast(t *testing.T) {
+	w := newLoadedEnv(t, 1, catalog.Settings{Groups: 1}, "", "", "")
+	durable, memory := w.addShard(catalog.Durable, 0, Usage{Bytes: 20 * gib}), w.addShard(catalog.Memory, 0, Usage{})
+	w.drain(0)
+	for w.step() && w.place(durable).Owner == "n1" {
+		if got := w.place(memory); got.Owner != "n1" || got.Moving != "" {
+			t.Fatalf("Memory shard during a copy: got %+v, want it to stay on n1", got)
+		}
+	}
+	if w.converge(); w.place(memory).Owner == "n1" {
+		t.Error("Memory shard after the drain: got owner n1, want another broker")
+	}
+}
+
 func TestMovesAreCancelledWhenTheDestinationFills(t *testing.T) {
 	w, e := startSlowDrain(t)
 	w.other["n4"] = 97 * gib

@@ -36,7 +36,7 @@ func preferring[T any](items []T, good func(T) bool) []T {
 }
 
 func (p *planner) chooseOwners(n uint32) []catalog.ShardPlace {
-	nodes := preferring(preferring(p.nodes, func(n string) bool { return !p.down[n] }), p.capacity.hasSpace)
+	nodes := preferring(preferring(preferring(p.nodes, p.acceptsShards), func(n string) bool { return !p.down[n] }), p.capacity.hasSpace)
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -46,8 +46,12 @@ func (p *planner) chooseOwners(n uint32) []catalog.ShardPlace {
 	// Each shard is assumed to be a sizeable part of a broker's load, so that a stream is spread over several brokers.
 	expected := Usage{In: int64(scores.meanTraffic / 2), Bytes: int64(scores.meanBytes / 2)}
 	out := make([]catalog.ShardPlace, n)
+	// Rebalancing does not even out idle shards. By their counts alone, a broker that was once drained or cordoned
+	// would receive the whole stream.
+	idle, own := expected == Usage{}, make(map[string]int)
 	for i := range out {
-		out[i].Owner = minBy(nodes, scores.of)
+		out[i].Owner = minBy(preferring(nodes, func(n string) bool { return !idle || own[n] <= i/len(nodes) }), scores.of)
+		own[out[i].Owner]++
 		scores.add(out[i].Owner, expected)
 	}
 	return out

@@ -19,7 +19,8 @@
 //   - A group's replicas are on different brokers and are spread across zones as evenly as
 //     possible. No move weakens the spread.
 //   - A draining broker receives no new assignments and loses its existing ones if another
-//     broker has capacity for them.
+//     broker has capacity for them. Its Memory shards leave last.
+//   - A cordoned broker receives no unreplicated shards, and loses its sole durable copies.
 //   - No copy starts unless its destination has capacity for it and for all other copies to
 //     that broker.
 //   - Valid, balanced assignments do not change. A broker that is down retains its

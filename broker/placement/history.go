@@ -83,9 +83,10 @@ func (h *History) Observe(v View) *History {
 	return next
 }
 
+// draining reports whether a broker is draining or cordoned.
 func draining(st *catalog.State, node string) bool {
 	b, _ := st.Broker(node)
-	return b.Draining
+	return !b.AcceptsShards()
 }
 
 // record adds a departure, unless it was part of a drain.

@@ -54,11 +54,13 @@ func ownerLoad(s *catalog.State) map[string]int {
 }
 
 // moveCandidates yields the streams that may need a migration started or cancelled. It scans all streams only while a
-// draining or removed broker still owns shards.
+// draining, cordoned or removed broker still owns shards.
 func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 	staying := 0
 	for _, node := range b.nodes {
-		staying += s.ShardsOwnedBy(node)
+		if b.acceptsShards(node) {
+			staying += s.ShardsOwnedBy(node)
+		}
 	}
 	if staying == s.OwnedShards() {
 		return s.Unsettled()
@@ -70,7 +72,7 @@ func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 func (p *planner) listShards() {
 	for e := range moveCandidates(p.v.State, &p.brokers) {
 		for i, place := range e.Places {
-			if place.Moving != "" || !p.has(place.Owner) {
+			if place.Moving != "" || !p.acceptsShards(place.Owner) {
 				p.addShard(e, uint32(i))
 			}
 		}
@@ -110,7 +112,7 @@ func (p *planner) cancelShardMoves() {
 			continue
 		}
 		switch {
-		case !p.has(to), p.v.History.cancelsShard(s.unit, s.place.Epoch):
+		case !p.acceptsShards(to), p.v.History.cancelsShard(s.unit, s.place.Epoch):
 		case s.place.Cause == catalog.CauseRebalance && p.down[to]: // the owner may have stopped its writes for the handover
 		case !s.volatile() && p.capacity.exhausted(to, p.capacity.pending[to].Bytes):
 		// Without the shard's size, a new plan would choose the same destination again.
@@ -125,7 +127,7 @@ func (p *planner) cancelShardMoves() {
 	}
 }
 
-// drainShards plans the moves of the shards whose owner is draining or removed.
+// drainShards plans the moves of the shards whose owner is draining, cordoned or removed.
 func (p *planner) drainShards() {
 	leaving := slices.DeleteFunc(slices.Clone(p.shards), func(s *shardPlan) bool { return s.place.Moving != "" || !p.mustLeave(s) })
 	if len(leaving) == 0 {
@@ -133,7 +135,8 @@ func (p *planner) drainShards() {
 	}
 	// Large shards go first, because they are the hardest to fit.
 	slices.SortStableFunc(leaving, func(a, b *shardPlan) int { return cmp.Compare(b.most.Bytes, a.most.Bytes) })
-	up, scores := p.upNodes(), p.ownerScores()
+	up := slices.DeleteFunc(p.upNodes(), func(n string) bool { return p.cordoned[n] })
+	scores, unfinished := p.ownerScores(), p.unfinishedDrains()
 	for _, s := range leaving {
 		fitting := slices.DeleteFunc(slices.Clone(up), func(n string) bool { return !s.volatile() && !p.capacity.fits(n, s.unit, s.most, false) })
 		blocked, owner := s.move("", ReasonDrain, MoveBlocked), s.place.Owner
@@ -142,6 +145,8 @@ func (p *planner) drainShards() {
 		case p.load.unloadedCause(s.unit, owner) != "":
 			blocked.Cause = p.load.unloadedCause(s.unit, owner)
 			p.measure(owner)
+		case len(up) > 0 && s.volatile() && unfinished[owner]:
+			blocked.State, blocked.Cause = MoveWaiting, "Memory shards move last, so that a cancelled drain keeps their records"
 		case len(up) == 0:
 			blocked.Cause = "every broker that could receive the shard is down"
 		case !s.volatile() && !p.load.measured(owner):
@@ -164,11 +169,27 @@ func (p *planner) drainShards() {
 	}
 }
 
-// mustLeave reports whether a shard's owner is draining or removed and the shard can be moved. A durable shard whose
+// unfinishedDrains returns the running, draining brokers that still have a replica or a movable Durable shard. It
+// returns none without a Load, where one plan must be enough.
+func (p *planner) unfinishedDrains() map[string]bool {
+	out := make(map[string]bool)
+	for _, b := range p.v.State.Brokers() {
+		if node := b.NodeID; b.Draining && !p.down[node] && p.v.Load != nil {
+			out[node] = len(p.v.State.Holdings(node).Groups) > 0 ||
+				slices.ContainsFunc(p.shards, func(s *shardPlan) bool { return s.place.Owner == node && !s.volatile() && p.mustLeave(s) })
+		}
+	}
+	return out
+}
+
+// mustLeave reports whether a shard's owner accepts no shards and the shard can be moved. A durable shard whose
 // data is lost cannot be moved, and is left for an administrator to resolve.
 func (p *planner) mustLeave(s *shardPlan) bool {
-	if p.has(s.place.Owner) {
+	if p.acceptsShards(s.place.Owner) {
 		return false
+	}
+	if s.volatile() && p.cordoned[s.place.Owner] {
+		return p.down[s.place.Owner] // an evicted broker has lost the records, and cannot restart on its cordoned node
 	}
 	owner, known := p.v.State.Broker(s.place.Owner)
 	return s.volatile() || known && owner.Instance == s.place.Instance

@@ -80,3 +80,18 @@ func TestDeletingIsNotMoved(t *testing.T) {
 		t.Errorf("moved %+v", c)
 	}
 }
+
+func TestCordonMovesOnlySoleDurableCopies(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		w := newTestEnv(t, catalog.Settings{Groups: 3, Replicas: replicas}, "", "", "")
+		w.settle()
+		w.create(catalog.Durable, 6)
+		w.create(catalog.Memory, 3)
+		w.do(catalog.CordonBroker{Node: "n2"})
+		w.settle()
+		w.create(catalog.Durable, 3)
+		if got, groups := w.state.Holdings("n2"), map[int]int{1: 0, 3: 4}[replicas]; got.Shards != 1 || len(got.Groups) != groups {
+			t.Errorf("cordon with %d replicas: got %d shards and groups %v, want the Memory shard and %d groups", replicas, got.Shards, got.Groups, groups)
+		}
+	}
+}

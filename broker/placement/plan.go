@@ -152,6 +152,8 @@ func (p *planner) pauseReason() *Limit {
 		switch l, reports := p.load.Brokers[b.NodeID]; {
 		case p.down[b.NodeID]:
 			cause = "is down"
+		case b.Cordoned:
+			cause = "is cordoned"
 		case !reports:
 			cause = "runs a release that does not report its load"
 		case !l.Measured:

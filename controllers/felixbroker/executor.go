@@ -78,6 +78,11 @@ func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 			e.recordEvent(e.broker, corev1.EventTypeWarning, eventDiscardingRecords, "draining broker "+a.Node+" discards "+a.Discards)
 		}
 		return e.cluster.DrainBroker(ctx, a.Node, request)
+	case plan.Cordon:
+		if c, ok := e.cluster.(fleet.Cordoner); ok {
+			return c.CordonBroker(ctx, a.Node, request)
+		}
+		return e.cluster.DrainBroker(ctx, a.Node, request) // a custom Dialer's client may lack the method
 	case plan.Undrain:
 		return e.cluster.UndrainBroker(ctx, a.Node, request)
 	case plan.RemoveBroker:

@@ -82,7 +82,10 @@ type Drain struct {
 	Discards string
 }
 
-// Undrain returns a draining or drained broker to service.
+// Cordon moves a broker's sole durable copies to other brokers. Its Memory records and redundant replicas stay.
+type Cordon struct{ Node, Pod string }
+
+// Undrain returns a cordoned, draining or drained broker to service.
 type Undrain struct{ Node, Pod string }
 
 // RemoveBroker removes a drained broker from the cluster after its pod is deleted. Removal is never forced.
@@ -133,6 +136,7 @@ func (SetReplicas) action()         {}
 func (DeletePod) action()           {}
 func (TransferLeaders) action()     {}
 func (Drain) action()               {}
+func (Cordon) action()              {}
 func (Undrain) action()             {}
 func (RemoveBroker) action()        {}
 func (SetQuorum) action()           {}
@@ -152,6 +156,7 @@ func (a TransferLeaders) String() string {
 	return fmt.Sprintf("transfer leadership of %d groups from broker %s", len(a.Transfers), a.Node)
 }
 func (a Drain) String() string        { return "drain broker " + a.Node }
+func (a Cordon) String() string       { return "cordon broker " + a.Node }
 func (a Undrain) String() string      { return "undrain broker " + a.Node }
 func (a RemoveBroker) String() string { return "remove broker " + a.Node + " from the cluster" }
 func (a SetQuorum) String() string {

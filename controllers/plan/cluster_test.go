@@ -11,13 +11,14 @@ import (
 
 // simCluster models the cluster's metadata: its members and the replicas of each group.
 type simCluster struct {
-	now      time.Time
-	id       string
-	rf       int
-	voters   int
-	brokers  map[string]*simBroker // members
-	groups   []*simGroup           // the first is the metadata group
-	lopsided bool                  // leaders are not rebalanced
+	now         time.Time
+	id          string
+	rf          int
+	voters      int
+	brokers     map[string]*simBroker // members
+	groups      []*simGroup           // the first is the metadata group
+	unfinalized bool                  // the format version has no cordons
+	lopsided    bool                  // leaders are not rebalanced
 }
 
 type simProcess struct {
@@ -29,6 +30,7 @@ type simBroker struct {
 	node, instance string
 	ordinal        int32
 	up, draining   bool
+	cordoned       bool
 	joined         time.Time
 }
 
@@ -160,14 +162,14 @@ func (c *simCluster) admit(node string, p simProcess) {
 	if b != nil && b.instance == p.instance {
 		return
 	}
-	c.brokers[node] = &simBroker{node: node, instance: p.instance, ordinal: p.ordinal, up: true, joined: c.now, draining: b != nil && b.draining}
+	c.brokers[node] = &simBroker{node: node, instance: p.instance, ordinal: p.ordinal, up: true, joined: c.now, draining: b != nil && b.draining, cordoned: b != nil && b.cordoned}
 }
 
 // place assigns replicas to brokers with as few moves as possible.
 func (c *simCluster) place() {
 	var nodes []string
 	for _, b := range c.brokers {
-		if !b.draining {
+		if !b.draining && (!b.cordoned || c.rf > 1 && c.voters > 1) {
 			nodes = append(nodes, b.node)
 		}
 	}
@@ -280,7 +282,7 @@ func (c *simCluster) status() *admin.ClusterStatus {
 func (c *simCluster) brokerStatus(b *simBroker) admin.ClusterBroker {
 	out := admin.ClusterBroker{
 		Node: b.node, Instance: b.instance, Peer: fmt.Sprintf("%s-%d.felix-brokers.shop.svc:5002", simName, b.ordinal),
-		Joined: b.joined, Up: b.up, Draining: b.draining, InSync: b.up && c.caughtUp(b.node), CanStop: true,
+		Joined: b.joined, Up: b.up, Draining: b.draining, Cordoned: b.cordoned, InSync: b.up && c.caughtUp(b.node), CanStop: true,
 	}
 	if b.up {
 		out.Facts = &admin.BrokerFacts{Ready: true}

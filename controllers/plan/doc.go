@@ -12,7 +12,7 @@
 //   - revertScaleUp removes a surplus pod that cannot run and never joined the cluster.
 //   - postponeScaleUp removes a pod that cannot be created, for as long as brokers have to restart.
 //   - finishScaleDown removes scaled-down brokers from the cluster and, if configured, deletes their PVCs.
-//   - evacuate empties a volume whose node is cordoned or whose replacement was requested, and replaces it.
+//   - evacuate moves the data off a volume whose node is cordoned or whose replacement was requested, and replaces it.
 //   - roll replaces outdated pods one at a time.
 //   - changeQuorum changes the replication factor and the number of metadata voters.
 //   - scaleDown drains and removes one pod at a time.

@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// evacuate moves all data off a volume whose node is cordoned or whose replacement was requested, one broker at a time.
-// It drains the broker and sets AnnotationDrained on the PVC. The pod may then be evicted and the PVC replaced. undrain
+// evacuate moves data off a volume whose node is cordoned or whose replacement was requested, one broker at a time.
+// It cordons or drains the broker and sets AnnotationDrained on the PVC. The pod may then be evicted and the PVC replaced. undrain
 // ends the evacuation once its cause has disappeared and the broker runs.
 func (v *view) evacuate() decision {
 	if _, ok := v.checkMetadataGroup(); !ok {
@@ -32,10 +32,7 @@ func (v *view) evacuate() decision {
 			r.addWaits(evacuationWait(c, w))
 			continue
 		}
-		b := v.brokers[c.Ordinal]
-		r = blockedOn(evacuationWait(c, waitFor(v1alpha1.ReasonDraining, "draining broker %s", b.Node)))
-		r.addActions(Drain{Node: b.Node, Pod: v.podName(c.Ordinal), Discards: v.discardedByDrain(b)})
-		break
+		return v.startEvacuation(c)
 	}
 	return r
 }
@@ -54,18 +51,18 @@ func (v *view) claimsToEvacuate() (claims []*Claim) {
 // currentEvacuation returns the PVC whose evacuation has started, or nil.
 func (v *view) currentEvacuation() *Claim {
 	for _, c := range v.claimsToEvacuate() {
-		if v.brokers[c.Ordinal].Draining {
+		if !inService(v.brokers[c.Ordinal]) {
 			return c
 		}
 	}
 	return nil
 }
 
-// isEvacuated reports whether c is proven to store nothing that the cluster needs. The annotation records that the
+// isEvacuated reports whether c is proven to store no sole copy. The annotation records that the
 // broker had no old copies of shards left, which the broker cannot report once it has stopped.
 func (v *view) isEvacuated(c *Claim) bool {
 	b := v.brokers[c.Ordinal]
-	return c.Drained && b != nil && b.Draining && v.drainRemainder(b) == "" && oldCopies(b) == 0
+	return c.Drained && b != nil && !inService(b) && !v.hasSoleCopies(b)
 }
 
 // isAbandoned reports whether c is evacuated and its broker cannot be expected to start on it again.
@@ -86,15 +83,19 @@ func (v *view) isRunning(ordinal int32) bool {
 	return p != nil && p.Ready && p.Terminating.IsZero() && v.brokers[ordinal].Up
 }
 
-// staysDrained reports whether undrain must skip a draining broker. An empty broker that has stopped may return with
+// staysDrained reports whether undrain must skip a broker. An evacuated broker that has stopped may return with
 // another volume, and a shard that was assigned to it in between would count as lost.
 func (v *view) staysDrained(ordinal int32) bool {
 	b := v.brokers[ordinal]
-	if b == nil || !b.Draining || v.want.StorageSize == nil {
+	if b == nil || inService(b) || v.want.StorageSize == nil {
 		return false
 	}
-	c := v.currentEvacuation()
-	return c != nil && c.Ordinal == ordinal || ordinal < v.replicas() && !b.Holds() && !v.isRunning(ordinal)
+	if c := v.currentEvacuation(); c != nil && c.Ordinal == ordinal {
+		return true
+	}
+	c := v.claim(ordinal)
+	evacuated := !b.Holds() || b.Cordoned && !v.hasSoleCopies(b) || c != nil && v.isEvacuated(c)
+	return ordinal < v.replicas() && evacuated && !v.isRunning(ordinal)
 }
 
 // checkEvacuation reports whether the evacuation of c may start.
@@ -135,7 +136,7 @@ func (v *view) checkScheduled(c *Claim) (Wait, bool) {
 // checkReplicasRestored reports whether the cluster has recovered from the previous evacuation. Being in sync is not
 // enough, because a broker that has just returned to service has no replicas assigned yet.
 func (v *view) checkReplicasRestored() (Wait, bool) {
-	if i := slices.IndexFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Draining }); i >= 0 {
+	if i := slices.IndexFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return !inService(&b) }); i >= 0 {
 		return waitFor(v1alpha1.ReasonWaitingForSync, "waiting for broker %s to return to service", v.Cluster.Brokers[i].Node), false
 	}
 	for i := range v.Cluster.Groups {
@@ -191,7 +192,7 @@ func (v *view) continueEvacuation(c *Claim) decision {
 		if w, ok := v.checkEmptied(c); !ok {
 			return report(w)
 		}
-		return report(waitFor(v1alpha1.ReasonDraining, "all data has left pod %s", pod), MarkClaim{Claim: c.Name, UID: c.UID, Drained: true})
+		return report(waitFor(v1alpha1.ReasonDraining, "other brokers have all durable data of pod %s", pod), MarkClaim{Claim: c.Name, UID: c.UID, Drained: true})
 	}
 	// The next evacuation needs this broker back in service. Waiting for the node's deletion could deadlock, because the
 	// other pod may be on the same node, or on a node that is drained first.
@@ -200,12 +201,19 @@ func (v *view) continueEvacuation(c *Claim) decision {
 	case c.Replace, v.isAbandoned(c), othersWait && v.SpareNode:
 	case othersWait:
 		return report(stalledWait(v1alpha1.ReasonDrainBlocked,
-			"pod %s is empty, but has no free node to move to, and other pods wait for it; add a node, uncordon this one, or run 'kubectl felix replace-volume %s'", pod, pod))
+			"pod %s is evacuated, but has no free node to move to, and other pods wait for it; add a node, uncordon this one, or run 'kubectl felix replace-volume %s'", pod, pod))
 	default:
 		return report(v.releasedWait(c))
 	}
 	if w, ok := v.checkNewVolume(c); !ok && !c.Terminating {
 		return report(w)
+	}
+	// The replicas on a volume that still exists move before the operator deletes it.
+	if b := v.brokers[c.Ordinal]; !v.isAbandoned(c) && v.drainRemainder(b) != "" {
+		if w, ok := v.checkMovesFinished(c); !ok {
+			return report(w)
+		}
+		return v.startDrain(c)
 	}
 	if w, ok := v.checkStop(stopDiscard, c.Ordinal); !ok {
 		return report(w)
@@ -223,7 +231,10 @@ func (v *view) continueEvacuation(c *Claim) decision {
 
 // releasedWait describes an evacuated pod that waits for its node. That is a stall if a change or a failed pod waits too.
 func (v *view) releasedWait(c *Claim) Wait {
-	w := waitFor(v1alpha1.ReasonDraining, "pod %s is empty and may be evicted; it returns to service when the node is deleted or uncordoned", v.podName(c.Ordinal))
+	if obstacle, ok := v.checkReplicasRedundant(c.Ordinal); !ok {
+		return obstacle
+	}
+	w := waitFor(v1alpha1.ReasonDraining, "pod %s is evacuated and may be evicted; it returns to service when the node is deleted or uncordoned", v.podName(c.Ordinal))
 	if problem, _ := v.worstPodProblem([]int32{c.Ordinal}); problem.Stopped {
 		return stalledWait(problem.Reason, "%s; %s", w.Message, problem.Message)
 	}
@@ -233,7 +244,7 @@ func (v *view) releasedWait(c *Claim) Wait {
 	return w
 }
 
-// checkEmptied reports whether the draining broker of c has proven that other brokers have all its data.
+// checkEmptied reports whether the broker of c has proven that other brokers have all its durable data.
 func (v *view) checkEmptied(c *Claim) (Wait, bool) {
 	b := v.brokers[c.Ordinal]
 	if w, ok := v.checkScheduled(c); !ok {
@@ -245,7 +256,7 @@ func (v *view) checkEmptied(c *Claim) (Wait, bool) {
 	if w, bad := v.podProblem(c.Ordinal); bad && !v.isRunning(c.Ordinal) {
 		return w, false
 	}
-	if w, ok := v.checkStop(stopRemove, c.Ordinal); !ok {
+	if w, ok := v.checkMovesFinished(c); !ok {
 		return w, false
 	}
 	switch reason := reasonToRetainClaim(b); {

@@ -67,7 +67,7 @@ func TestUncordonWithdrawsEvacuation(t *testing.T) {
 	c := s.w.claims[1]
 	c.cordoned = true
 	p, _ := s.settle(50)
-	check(t, p, nil, "Draining", "felix-1 is empty and may be evicted")
+	check(t, p, nil, "Draining", "felix-1 is evacuated and may be evicted")
 	if !slices.Equal(p.Drained, []string{"felix-1"}) {
 		t.Errorf("released pods %v, want felix-1", p.Drained)
 	}

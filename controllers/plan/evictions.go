@@ -30,13 +30,13 @@ func (v *view) allowEvictions(p *Plan) {
 	}
 }
 
-// isReleased reports whether a broker is empty and stays so, because it is evacuated or was drained during a pause.
+// isReleased reports whether a broker has no sole copies and receives none, because it is evacuated or was drained during a pause.
 func (v *view) isReleased(ordinal int32) bool {
 	b, c := v.brokers[ordinal], v.claim(ordinal)
 	switch {
-	case b == nil || !b.Draining || b.Holds():
+	case b == nil || inService(b):
 		return false
-	case v.want.State == v1alpha1.StatePaused:
+	case v.want.State == v1alpha1.StatePaused && b.Draining && !b.Holds():
 		return !v.guardsNodes || !v.hasSoleCopies(b)
 	}
 	return c != nil && v.isEvacuated(c) && v.staysDrained(ordinal)

@@ -29,7 +29,7 @@ func (v *view) replaceLostVolume() decision {
 func (v *view) replaceClaim(c *Claim, p *Pod) decision {
 	blocked := func(w Wait, cause string) decision {
 		if v.isEvacuated(c) {
-			cause = "all its data had moved to other brokers; " + cause
+			cause = "other brokers have all its data; " + cause
 		}
 		w.Message = "PVC " + c.Name + " is lost (" + c.Lost + "); " + cause + w.Message
 		lost := w.forCondition(v1alpha1.ConditionStorageReady)

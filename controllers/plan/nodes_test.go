@@ -35,7 +35,10 @@ func (w *testEnv) stepVolumes() {
 		b := w.cluster.brokers[w.node(ordinal)]
 		return b == nil || !b.up || !w.runs(ordinal)
 	})
-	draining := func(ordinal int32) bool { return w.cluster.brokers[w.node(ordinal)].draining }
+	draining := func(ordinal int32) bool {
+		b := w.cluster.brokers[w.node(ordinal)]
+		return b.draining || b.cordoned
+	}
 	for _, source := range serving {
 		from := w.claims[source]
 		from.unverified = max(0, from.unverified-1)
@@ -50,6 +53,9 @@ func (w *testEnv) stepVolumes() {
 
 func (w *testEnv) observeVolumes(o *Observed) {
 	o.SpareNode = w.spare
+	if o.Cluster != nil && w.local && !w.cluster.unfinalized {
+		o.Cluster.Format = &admin.FormatVersions{Finalized: formatCordons}
+	}
 	for i := range o.Claims {
 		seen := &o.Claims[i]
 		c := w.claims[seen.Ordinal]
@@ -58,7 +64,10 @@ func (w *testEnv) observeVolumes(o *Observed) {
 			seen.Cordoned = "node-" + c.uid
 		}
 		if b := BrokerOf(o.Cluster, plainNode(seen.Ordinal)); b != nil {
-			b.Shards = c.shards
+			if w.local && !b.Draining {
+				b.MemoryShards = 1
+			}
+			b.Shards = c.shards + b.MemoryShards
 			if c.unverified > 0 { // the last report of a broker outlives the broker
 				b.Facts = &admin.BrokerFacts{Ready: true, UnconfirmedCopies: 1}
 			}

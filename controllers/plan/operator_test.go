@@ -82,9 +82,14 @@ func (s *simOperator) act(a Action) {
 			g.leader = t.To
 		}
 	case Drain:
-		c.brokers[a.Node].draining = true
+		c.brokers[a.Node].draining, c.brokers[a.Node].cordoned = true, false
+	case Cordon:
+		if c.unfinalized {
+			s.violation("%v: the cluster does not support cordons", a)
+		}
+		c.brokers[a.Node].draining, c.brokers[a.Node].cordoned = false, true
 	case Undrain:
-		c.brokers[a.Node].draining = false
+		c.brokers[a.Node].draining, c.brokers[a.Node].cordoned = false, false
 	case RemoveBroker:
 		b := c.brokers[a.Node]
 		if c.hasReplica(a.Node) || w.pods[b.ordinal] != nil || !b.draining {

@@ -52,6 +52,7 @@ func checkSafetyAndConvergence(t *rapid.T) {
 	possible := events
 	if !w.memory && rapid.Bool().Draw(t, "local volumes") {
 		w.useLocalVolumes(rapid.IntRange(1, 3).Draw(t, "shards"))
+		w.cluster.unfinalized = rapid.Bool().Draw(t, "unfinalized")
 		possible = slices.Concat(nodeEvents, events)
 		settle(t, s)
 	}
@@ -97,8 +98,8 @@ func converged(t *rapid.T, s *simOperator) {
 		}
 	}
 	for _, b := range w.cluster.brokers {
-		if b.draining || !w.cluster.caughtUp(b.node) {
-			t.Fatalf("broker %s: draining %t", b.node, b.draining)
+		if b.draining || b.cordoned || !w.cluster.caughtUp(b.node) {
+			t.Fatalf("broker %s: draining %t, cordoned %t", b.node, b.draining, b.cordoned)
 		}
 	}
 	for _, g := range w.cluster.groups[1:] {

@@ -19,7 +19,7 @@ const (
 	stopRemove                       // a scale-down removes the pod, or an evacuation releases it
 	stopEvict                        // Kubernetes evicts any one pod
 	stopEvictUnready                 // Kubernetes evicts the only unready pod
-	stopEvictDrained                 // Kubernetes evicts the pod of a drained broker
+	stopEvictDrained                 // Kubernetes evicts the pod of a drained or evacuated broker
 	stopAll                          // all pods stop for hibernation or deletion
 )
 
@@ -117,7 +117,9 @@ func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 			return v.checkDataSurvives(ordinal)
 		}
 		return v.checkDispensable(ordinal)
-	case stopEvictDrained, stopAll:
+	case stopEvictDrained:
+		return v.checkReplicasRedundant(ordinal)
+	case stopAll:
 	}
 	return Wait{}, true
 }

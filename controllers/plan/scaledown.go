@@ -144,10 +144,14 @@ func (v *view) drainRemainder(b *admin.ClusterBroker) string {
 			continue
 		}
 		if m.Problem != "" {
-			remaining = append(remaining, fmt.Sprintf("shard %d of %s cannot be moved: %s", m.Shard, m.CatalogName().Display(), m.Problem))
+			remaining = append(remaining, describeFailedMove(&m))
 		} else if !b.Holds() {
 			remaining = append(remaining, fmt.Sprintf("shard %d of %s is being moved", m.Shard, m.CatalogName().Display()))
 		}
 	}
 	return strings.Join(remaining, "; ")
+}
+
+func describeFailedMove(m *admin.ClusterMove) string {
+	return fmt.Sprintf("shard %d of %s cannot be moved: %s", m.Shard, m.CatalogName().Display(), m.Problem)
 }

@@ -82,7 +82,7 @@ func (v *view) requiredReplicas(from int32) (n int32, needCause string) {
 	return n, needCause
 }
 
-// undrain returns draining brokers within the desired replica count to service, which ends a scale-down or evacuation.
+// undrain returns draining and cordoned brokers within the desired replica count to service, which ends a scale-down or evacuation.
 func (v *view) undrain() decision {
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return decision{}
@@ -92,7 +92,7 @@ func (v *view) undrain() decision {
 	r.addActions(v.unmarkClaims(retained)...)
 	for _, ordinal := range v.ordinals() {
 		b := v.brokers[ordinal]
-		if b == nil || !b.Draining || ordinal >= retained || v.staysDrained(ordinal) {
+		if b == nil || inService(b) || ordinal >= retained || v.staysDrained(ordinal) {
 			continue
 		}
 		r.addActions(Undrain{Node: b.Node, Pod: v.podName(ordinal)})

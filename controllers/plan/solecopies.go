@@ -21,7 +21,12 @@ func (v *view) mustGuardNodes() bool {
 
 // hasSoleCopies reports whether b's volume may store the only copy of a shard or of a Raft group.
 func (v *view) hasSoleCopies(b *admin.ClusterBroker) bool {
-	return b.Shards > b.MemoryShards || oldCopies(b) > 0 ||
+	return v.ownsSoleCopies(b) || oldCopies(b) > 0
+}
+
+// ownsSoleCopies reports whether an unreplicated durable shard or Raft group is assigned or moving to b.
+func (v *view) ownsSoleCopies(b *admin.ClusterBroker) bool {
+	return b.Shards > b.MemoryShards ||
 		slices.ContainsFunc(v.Cluster.Moves, func(m admin.ClusterMove) bool { return m.To == b.Node }) ||
 		b.Replicas > 0 && v.Cluster.Replicas == 1 || b.Voter && v.Cluster.Voters == 1
 }

@@ -1102,6 +1102,26 @@ paths:
         '204':
           description: The change was accepted.
         default: {$ref: '#/components/responses/Error'}
+  /v1/cluster/brokers/{node}/cordon:
+    parameters:
+      - name: node
+        in: path
+        required: true
+        description: Node id of a broker.
+        schema: {type: string}
+        example: broker-2
+    post:
+      operationId: cordonBroker
+      summary: Move a broker's sole durable copies to other brokers
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ClusterRequest'}
+            example: {request_id: maintenance-1}
+      responses:
+        '204':
+          description: The change was accepted.
+        default: {$ref: '#/components/responses/Error'}
   /v1/cluster/brokers/{node}/undrain:
     parameters:
       - name: node
@@ -2697,6 +2717,9 @@ components:
           format: date-time
         draining:
           description: Whether the broker is marked for draining.
+          type: boolean
+        cordoned:
+          description: Whether the broker is cordoned, which moves its sole durable copies to other brokers.
           type: boolean
         up:
           description: Whether the broker is reachable.

@@ -61,6 +61,7 @@ const (
 	KeyPlacements
 	KeptTombstones
 	KafkaRouting
+	Cordons
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -107,6 +108,7 @@ var table = [...]struct {
 	KeyPlacements:     {"the recorded hashes of publishers", 9},
 	KeptTombstones:    {"compaction of streams with added shards", 9},
 	KafkaRouting:      {"the routings murmur2 and crc32", 9},
+	Cordons:           {"cordoned brokers", 9},
 	Test:              {"the test capability", testVersion},
 }
 

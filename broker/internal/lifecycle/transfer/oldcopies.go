@@ -13,7 +13,7 @@ const (
 // OldCopies counts the copies that moves have left on this broker. unconfirmed copies are deleted once their owners have
 // verified their own logs. retained copies may be the only intact ones. It does not block.
 //
-// On a draining broker, a shard that is still being sent counts as unconfirmed. A status whose catalog is newer than
+// On a draining or cordoned broker, a shard that is still being sent counts as unconfirmed. A status whose catalog is newer than
 // this count therefore never shows a drained broker without its last copy.
 func (s *Service) OldCopies() (unconfirmed, retained int) {
 	st, self := s.Cluster.State(), s.node
@@ -26,7 +26,7 @@ func (s *Service) OldCopies() (unconfirmed, retained int) {
 			continue
 		}
 		switch p := e.Places[key.Shard]; {
-		case p.Moving == self, p.Owner == self && (p.Moving == "" || !broker.Draining):
+		case p.Moving == self, p.Owner == self && (p.Moving == "" || broker.AcceptsShards()):
 		case state == copyRetained:
 			retained++
 		default:

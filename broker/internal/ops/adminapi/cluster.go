@@ -13,6 +13,11 @@ import (
 // Cluster implements admin.Cluster for a cluster member.
 type Cluster struct{ Cluster *cluster.Cluster }
 
+// Cordon starts moving a broker's sole durable copies to other brokers.
+func (a Cluster) Cordon(ctx context.Context, node string) error {
+	return clusterError(a.Cluster.Cordon(ctx, node))
+}
+
 // SetDraining starts or cancels a broker's drain.
 func (a Cluster) SetDraining(ctx context.Context, node string, draining bool) error {
 	return clusterError(a.Cluster.SetDraining(ctx, node, draining))
@@ -68,7 +73,7 @@ func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 		b := &s.Brokers[i]
 		out.Brokers = append(out.Brokers, admin.ClusterBroker{
 			Node: b.NodeID, Instance: b.Instance, Peer: b.Peer, Client: b.Client, Admin: b.Admin, Zone: b.Zone, Version: b.Version,
-			Joined: b.Joined, Draining: b.Draining, Up: b.Up, Trouble: b.Trouble, Heard: b.Heard,
+			Joined: b.Joined, Draining: b.Draining, Cordoned: b.Cordoned, Up: b.Up, Trouble: b.Trouble, Heard: b.Heard,
 			Replicas: b.Holds.Replicas, Leads: b.Holds.Leads, Shards: b.Holds.Shards, Voter: b.Holds.Voter,
 			InSync: b.InSync, CanStop: b.CanStop, Because: b.Because, ClockProblem: b.ClockProblem, Facts: nodeinfo.Decode(b.Facts),
 			Usage: usageOf(&b.Load),

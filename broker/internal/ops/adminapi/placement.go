@@ -139,7 +139,7 @@ func addMemoryShard(b *admin.ClusterBroker, stream catalog.Name) {
 
 // addBlockedDrains explains why brokers cannot finish draining. It adds nothing if the plan is unavailable.
 func (a Cluster) addBlockedDrains(ctx context.Context, brokers []admin.ClusterBroker) {
-	if !slices.ContainsFunc(brokers, func(b admin.ClusterBroker) bool { return b.Draining && b.Holds() }) {
+	if !slices.ContainsFunc(brokers, func(b admin.ClusterBroker) bool { return (b.Draining || b.Cordoned) && b.Holds() }) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
@@ -150,7 +150,7 @@ func (a Cluster) addBlockedDrains(ctx context.Context, brokers []admin.ClusterBr
 	}
 	for i := range plan.Moves {
 		m := &plan.Moves[i]
-		k := slices.IndexFunc(brokers, func(b admin.ClusterBroker) bool { return b.Draining && b.Node == m.From })
+		k := slices.IndexFunc(brokers, func(b admin.ClusterBroker) bool { return (b.Draining || b.Cordoned) && b.Node == m.From })
 		if m.State != placement.MoveBlocked || k < 0 || len(brokers[k].DrainBlocked) == maxDrainBlocked {
 			continue
 		}

@@ -161,7 +161,7 @@ func (a *app) clusterUndrain() *cobra.Command {
 				return err
 			}
 			text := "undrained " + node
-			if b := findBroker(&before, node); b != nil && !b.Draining {
+			if b := findBroker(&before, node); b != nil && !b.Draining && !b.Cordoned {
 				text = node + " was not draining"
 			}
 			_, err = fmt.Fprintln(a.env.Stdout, text)

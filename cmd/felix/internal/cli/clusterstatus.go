@@ -140,6 +140,8 @@ func brokerState(b *admin.ClusterBroker, style term.Style) string {
 		return style.Warn("degraded")
 	case b.ClockProblem != "":
 		return style.Warn("clock")
+	case b.Cordoned:
+		return style.Warn("cordoned")
 	}
 	return style.Good("up")
 }

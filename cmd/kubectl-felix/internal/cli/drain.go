@@ -101,7 +101,7 @@ func (a *app) undrain(ctx context.Context, v *clusterView, m *admin.ClusterBroke
 	if err != nil {
 		return err
 	}
-	if m.Draining {
+	if m.Draining || m.Cordoned {
 		fmt.Fprintf(a.env.Stdout, "%s is back in service\n", m.Node)
 	} else {
 		fmt.Fprintf(a.env.Stdout, "%s was not draining\n", m.Node)
