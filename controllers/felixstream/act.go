@@ -32,7 +32,7 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 		if err = updateErr; err == nil {
 			s.actual = &changed
 			d.event.addWarnings(changed.Warnings)
-		} else if d.change.Owner == nil && isRejection(s, err) {
+		} else if d.change.Owner == nil && isEdited(s.stream) && isRejection(s, err) {
 			r.applyEachSetting(ctx, s, d, cluster)
 		}
 	case callDelete:

@@ -22,7 +22,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	change, diffs := diffSpec(want, s.actual.Spec)
 	// A reverted manifest has fewer shards than its stream. In other cases, a lower count suggests the wrong stream.
-	if reverted := recreated && len(diffs) == 0 || isNewlyPromoted(s); !reverted {
+	if reverted := recreated && isEdited(s.stream) && len(diffs) == 0 || isNewlyPromoted(s); !reverted {
 		unresolvable = cmp.Or(unresolvable, extraShards(want, s.actual.Spec))
 	}
 	if unresolvable != "" {

@@ -168,6 +168,9 @@ func decideUpdate(s *snapshot, d decision) decision {
 	}
 	if setting := unsupportedSetting(s.stream); setting != "" {
 		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
+		if !isEdited(s.stream) {
+			return d
+		}
 		want.Retention.MaxBytes, want.Retention.OnFull = s.actual.Spec.Retention.MaxBytes, s.actual.Spec.Retention.OnFull
 		want = reversiblePart(want, s.actual.Spec)
 	}
@@ -186,20 +189,6 @@ func decideUpdate(s *snapshot, d decision) decision {
 	}
 	d.call, d.spec, d.change, d.event = callUpdate, want, ifOwned(s, change), changeEvent(s, diffs)
 	return d
-}
-
-// isConfirmed reports whether the brokers have confirmed the current spec, and no other spec was sent since.
-func isConfirmed(s *v1alpha1.FelixStream) bool {
-	return s.Status.Applied == appliedHash(s) || s.Status.Applied == standbyHash(s)
-}
-
-// pendingAddition describes an incomplete addition of shards that the operator must cancel, or returns "". The brokers
-// would complete it with the other settings of its request, which may come from an earlier spec.
-func pendingAddition(s *snapshot) string {
-	if s.actual.PendingShards == 0 || isConfirmed(s.stream) {
-		return ""
-	}
-	return fmt.Sprintf("a pending increase to %d shards", s.actual.PendingShards)
 }
 
 // ifOwned makes a change conditional on the observed stream and its owner.

@@ -23,7 +23,7 @@ func differences(s *snapshot, d decision, cause *status.StreamProblem) *status.S
 		parts = append(parts, "the stream has "+strings.Join(diffs, "; "))
 	}
 	if !s.actual.Mirror.Standby {
-		if target, _ := targetSpec(s.stream, have); target != fresh || len(d.keptGroups) > 0 {
+		if target, _ := targetSpec(s.stream, have); target != fresh && s.stream.Spec.UnsetPolicy != v1alpha1.UnsetReset || len(d.keptGroups) > 0 {
 			parts = append(parts, "add the omitted settings to the spec, or set unsetPolicy to Reset to undo them")
 		}
 		if d.groups != nil && d.groups.Problem != nil {

@@ -70,7 +70,9 @@ func hasCopiedLimits(s *snapshot) bool {
 // remove records that the source retained. A failover must not delete data because two clusters' manifests differ.
 func protectCopiedRecords(s *snapshot, want admin.StreamSpec) (admin.StreamSpec, *status.StreamProblem) {
 	have := s.actual.Spec
-	if !hasCopiedLimits(s) || !retainsLess(want, have) {
+	// Without the source's compaction, a size limit would remove the values of keys that rarely change.
+	losesCompaction := have.Compaction.Enabled && want.Compaction == admin.Compaction{} && want.Retention.MaxBytes > 0
+	if !hasCopiedLimits(s) || !retainsLess(want, have) && !losesCompaction {
 		return want, nil
 	}
 	want.Retention, want.Compaction = have.Retention, have.Compaction
@@ -81,7 +83,6 @@ func protectCopiedRecords(s *snapshot, want admin.StreamSpec) (admin.StreamSpec,
 
 // retainsLess reports whether want can remove a record that have retains.
 func retainsLess(want, have admin.StreamSpec) bool {
-	lower := func(want, have int64) bool { return want > 0 && (have == 0 || want < have) }
 	trimsAt := func(r admin.Retention) int64 {
 		if r.OnFull == string(v1alpha1.RetentionRejectNew) {
 			return 0
@@ -93,3 +94,6 @@ func retainsLess(want, have admin.StreamSpec) bool {
 		want.Retention.Compact && !have.Retention.Compact ||
 		w.Enabled && (!h.Enabled || w.MinLag < h.MinLag || w.TombstoneLifetime < h.TombstoneLifetime)
 }
+
+// lower compares two limits, where 0 means none.
+func lower(want, have int64) bool { return want > 0 && (have == 0 || want < have) }

@@ -32,13 +32,15 @@ func settingsOf(want admin.StreamSpec) []func(*admin.StreamSpec) {
 	}
 }
 
-// ifReversible returns have with one setting changed, unless that could remove records.
+// ifReversible returns have with one setting changed, unless that could remove or reject records.
 func ifReversible(set func(*admin.StreamSpec), have admin.StreamSpec) admin.StreamSpec {
 	next := have
 	set(&next)
 	// A size of 0 is the brokers' default, which may be larger or smaller.
 	mayShrinkRing := next.TailBytes < have.TailBytes || have.TailBytes == 0 && next.TailBytes != 0
-	if retainsLess(next, have) || have.Durability == string(v1alpha1.DurabilityMemory) && mayShrinkRing {
+	lowersLimit := lower(next.Retention.MaxBytes, have.Retention.MaxBytes) ||
+		lower(next.Cache.MaxBytes, have.Cache.MaxBytes) || lower(next.Cache.HistoryBytes, have.Cache.HistoryBytes)
+	if retainsLess(next, have) || lowersLimit || have.Durability == string(v1alpha1.DurabilityMemory) && mayShrinkRing {
 		return have
 	}
 	return next

@@ -42,6 +42,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	if err := r.setFinalizer(ctx, stream, d.needsFinalizer); err != nil {
 		return ctrl.Result{}, err
 	}
+	if err := r.recordEdit(ctx, s, d); err != nil {
+		return ctrl.Result{}, err
+	}
 	d = r.executeDecision(ctx, s, d, cluster)
 	d = r.reconcileGroups(ctx, s, d, cluster)
 	settled, err := r.writeStatus(ctx, s, d)

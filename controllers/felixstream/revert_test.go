@@ -111,13 +111,54 @@ func TestRevertedStreamIsAdoptedAfterAReinstall(t *testing.T) {
 	w.wantState("Differs", "4 shards instead of 1")
 }
 
-func TestOnlyTheOperatorsPendingAdditionIsCancelled(t *testing.T) {
-	for _, prefix := range []string{"", supersededPrefix} {
-		s := &snapshot{broker: newBroker(), stream: newStream(func(s *v1alpha1.FelixStream) { s.Status.Applied = prefix + appliedHash(s) })}
-		s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.PendingShards = 4 })
+func TestOnlyAnOutdatedAdditionIsCancelled(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream())
+	var during *v1alpha1.FelixStream // what the next operator finds, if this one stops during the request
+	w.r.cfg.Dialer = rejecting{w.brokers(3), func(admin.StreamChange) bool { during = w.stream("orders"); return true }}
+	w.reconcile("orders")
+	unrelated := w.stream("orders")
+	unrelated.Generation, unrelated.Spec.Compression = 2, "Zstd"
+	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 })
+	w.reconcile("orders")
+	reverted := during.DeepCopy()
+	reverted.Spec.Shards = 1
+	for stream, want := range map[*v1alpha1.FelixStream]bool{unrelated: false, during: false, reverted: true} {
+		s := &snapshot{stream: stream, actual: clusterStream(newStream(), func(a *admin.Stream) { a.PendingShards = 4 })}
 		change := decideUpdate(s, decision{}).change
-		if got, want := change.Shards != nil && *change.Shards == 1, prefix != ""; got != want {
-			t.Errorf("cancel with status.applied %q: got %t, want %t", s.stream.Status.Applied, got, want)
+		if got := change.Shards != nil && *change.Shards == 1; got != want {
+			t.Errorf("cancel with %d shards and status.applied %q: got %t, want %t", stream.Spec.Shards, stream.Status.Applied, got, want)
+		}
+	}
+}
+
+func TestUpgradeAppliesNoPartOfARejectedSpec(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream())
+	w.r.cfg.Dialer = rejecting{w.brokers(3), func(c admin.StreamChange) bool { return c.Shards != nil }}
+	w.reconcile("orders")
+	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards, s.Spec.Compression = 4, "Zstd" })
+	s := w.stream("orders")
+	s.Status.ObservedGeneration = s.Generation // as an earlier release leaves it
+	testkit.Must(t, w.client.Status().Update(t.Context(), s))
+	w.reconcile("orders")
+	w.reconcile("orders")
+	w.wantState("Rejected", "compression none instead of zstd")
+}
+
+func TestResetProtectsAdoptedAndPromotedTables(t *testing.T) {
+	for name, edit := range map[string]func(*snapshot){
+		"adopted": func(s *snapshot) {
+			s.actual.Spec.Owner, s.actual.Spec.Retention = admin.Owner{}, admin.Retention{Compact: true}
+		},
+		"owned":    func(s *snapshot) { s.actual.Spec.Retention = admin.Retention{Compact: true} },
+		"promoted": func(s *snapshot) { s.actual.Mirror.Peer, s.stream.Status.Applied = "east", standbyHash(s.stream) },
+	} {
+		s := &snapshot{broker: newBroker(), stream: newStream(func(s *v1alpha1.FelixStream) {
+			s.Spec.UnsetPolicy, s.Spec.AdoptionPolicy, s.Spec.Retention.MaxBytes = v1alpha1.UnsetReset, v1alpha1.AdoptionAdopt, new(resource.MustParse("1Gi"))
+		})}
+		s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.Spec.Compaction.Enabled = true })
+		edit(s)
+		if d := decide(s); d.call != callNone || d.blockingProblem == nil && d.settingsProblem == nil {
+			t.Errorf("reset the %s stream: got %+v, want a problem and no call", name, summarize(d))
 		}
 	}
 }

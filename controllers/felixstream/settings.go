@@ -80,7 +80,9 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.StreamSpec, unresolvable string) {
 	want = desiredSpec(s)
 	unresolvable = immutableDiff(want, have)
-	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset {
+	// A compact policy that predates unsetPolicy Reset is not replaced with limits.
+	guarded := have.Retention.Compact && s.Spec.Retention.Compact == nil && want.Retention != admin.Retention{} && !strings.Contains(s.Status.Applied, resetMarker)
+	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset && !guarded {
 		return want, unresolvable
 	}
 	if s.Spec.Retention.Compact == nil && have.Retention.Compact {
@@ -194,6 +196,9 @@ func formatQueue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
+// resetMarker is part of status.applied if the confirmed spec has unsetPolicy Reset.
+const resetMarker = "-reset"
+
 // appliedHash returns the value of status.applied. An explicit retention.compact of false has its own hash, so that
 // adding it counts as a spec change and not as drift.
 func appliedHash(s *v1alpha1.FelixStream) string {
@@ -201,15 +206,15 @@ func appliedHash(s *v1alpha1.FelixStream) string {
 	if c := s.Spec.Retention.Compact; c != nil && !*c {
 		hash += "-delete"
 	}
-	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset {
-		hash += "-reset"
-	}
 	storage := s.Spec.StorageCompression
 	if c := s.Spec.Compaction; c != nil {
 		storage += formatCompaction(desiredCompaction(c))
 	}
 	if storage != "" {
 		hash = shortHash(hash + storage)
+	}
+	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset {
+		hash += resetMarker
 	}
 	return hash
 }

@@ -19,20 +19,16 @@ import (
 
 const fieldManager = desired.FieldManager
 
-// supersededPrefix marks status.applied once part of another spec may be in effect. A return to the confirmed spec is
-// then a change, not drift.
-const supersededPrefix = "superseded-"
-
 func observation(s *snapshot, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem, Groups: d.groups}
+	if isEdited(s.stream) {
+		o.Applied = withEditMarker(s.stream, false)
+	}
 	if setting := unsupportedSetting(s.stream); setting != "" {
 		o.Unsupported = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 	}
 	if d.blockingProblem != nil && d.blockingProblem.Reason == v1alpha1.ReasonAwaitingMirror {
 		o.Applied = standbyHash(s.stream) // the standby can be created and promoted between two reconciles
-	}
-	if d.call == callUpdate && d.change.Owner == nil && !isConfirmed(s.stream) {
-		o.Applied = supersededPrefix + strings.TrimPrefix(s.stream.Status.Applied, supersededPrefix)
 	}
 	if d.blockingProblem != nil || s.actual == nil {
 		return o
