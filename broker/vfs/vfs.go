@@ -115,7 +115,8 @@ func writeTemp(fsys FS, tmp string, data []byte, perm fs.FileMode, sync bool) er
 }
 
 // MkdirAllSync creates a directory and its missing parents, and makes their names durable. It also syncs the
-// directories that already exist, because their creator may have crashed or failed before syncing them.
+// directories that already exist, because their creator may have crashed or failed before syncing them. It stops at an
+// existing directory whose parent it cannot sync, such as a parent of mode 0711, but fails if dir's parent is read-only.
 func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	dir = filepath.Clean(dir)
 	created := 0 // number of trailing path elements that do not exist yet
@@ -142,7 +143,7 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	}
 	for d := dir; filepath.Dir(d) != d; d = filepath.Dir(d) {
 		err := fsys.SyncDir(filepath.Dir(d))
-		if created <= 0 && d != dir && isUnsyncable(err) {
+		if created <= 0 && isUnsyncable(err) && (d != dir || !IsReadOnly(err)) {
 			break
 		}
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -147,5 +148,26 @@ func TestWriteFileAtomicFailures(t *testing.T) {
 				t.Errorf("%d files are open", n)
 			}
 		})
+	}
+}
+
+func TestMkdirAllSyncBelowAnUnreadableParent(t *testing.T) {
+	for _, tc := range []struct {
+		dir         string
+		fault, want error
+	}{
+		{"/parent/data", syscall.EACCES, nil},
+		{"/parent/data/new", syscall.EACCES, nil},
+		{"/parent/new", syscall.EACCES, syscall.EACCES},
+		{"/parent/data", syscall.EIO, syscall.EIO},
+	} {
+		fsys := faultfs.New(1)
+		if err := fsys.MkdirAll("/parent/data", 0o700); err != nil {
+			t.Fatal(err)
+		}
+		fsys.Inject(faultfs.Fault{Op: faultfs.OpSyncDir, Name: faultfs.HasSuffix("/parent"), Times: -1, Err: tc.fault})
+		if err := vfs.MkdirAllSync(fsys, tc.dir, 0o700); !errors.Is(err, tc.want) {
+			t.Errorf("create %s when syncing /parent fails with %q: got %v, want %v", tc.dir, tc.fault, err, tc.want)
+		}
 	}
 }

@@ -14,6 +14,6 @@ func Usage(dir string) (total, free int64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, fmt.Errorf("read disk usage of %s: %w", dir, err)
 	}
-	size := int64(st.Bsize) //nolint:unconvert // 32 bits on some systems
+	size := blockSize(&st)
 	return int64(st.Blocks) * size, int64(st.Bavail) * size, nil
 }

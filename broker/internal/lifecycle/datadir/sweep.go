@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/seglog"
@@ -18,9 +19,10 @@ import (
 // Sweep completes a standalone broker's interrupted deletions before its streams are opened. A directory that is not in
 // the catalog and has no DeletedMarker is only logged, because the catalog may be wrong.
 func Sweep(volume, logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logger) error {
-	known := make(map[string]bool, len(entries))
+	// A case-insensitive file system lists a directory under the name of the first stream that used it.
+	inCatalog := make(map[string]bool, len(entries))
 	for i := range entries {
-		known[StreamDir(dataDir, &entries[i])] = true
+		inCatalog[strings.ToLower(StreamDir(dataDir, &entries[i]))] = true
 	}
 	dirs, err := StreamDirs(volume, dataDir)
 	if err != nil {
@@ -28,16 +30,16 @@ func Sweep(volume, logs vfs.FS, dataDir string, entries []catalog.Entry, log *sl
 	}
 	for _, dir := range dirs {
 		_, err := volume.Stat(filepath.Join(dir, DeletedMarker))
-		marked := err == nil
-		if err != nil && known[dir] && !errors.Is(err, fs.ErrNotExist) {
+		known, marked := inCatalog[strings.ToLower(dir)], err == nil
+		if err != nil && known && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("broker: data directory: %w", err)
 		}
 		switch {
-		case known[dir] && marked: // the broker stopped before deleting the catalog entry, so cancel the deletion
+		case known && marked: // the broker stopped before deleting the catalog entry, so cancel the deletion
 			if err := volume.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
 				return fmt.Errorf("broker: data directory: %w", err)
 			}
-		case known[dir]:
+		case known:
 		case marked:
 			if err := RemoveStream(volume, logs, dir); err != nil {
 				log.Warn("failed to remove data of a deleted stream", slog.String("dir", dir), slog.Any("error", err))

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Data unknown to the catalog is removed only if it has a deletion marker.
@@ -44,5 +45,23 @@ func TestSweep(t *testing.T) {
 	}
 	if strings.Count(logged.String(), "level=") != 1 || !strings.Contains(logged.String(), orphan.Incarnation) {
 		t.Errorf("logged %q", logged.String())
+	}
+}
+
+func TestSweepKeepsAStreamThatIsListedInAnotherCase(t *testing.T) {
+	listed := catalog.Entry{Spec: catalog.StreamSpec{Name: catalog.Name{Tenant: "t", Namespace: "n", Stream: "orders"}}, Incarnation: strings.Repeat("a", 32)}
+	live := listed
+	live.Spec.Name.Stream = "Orders"
+	for _, marked := range []bool{false, true} {
+		dir := t.TempDir()
+		testkit.Must(t, os.MkdirAll(ShardDir(dir, &listed, 0), 0o700))
+		if marked {
+			testkit.Must(t, os.WriteFile(filepath.Join(StreamDir(dir, &listed), DeletedMarker), nil, 0o600))
+		}
+		var logged strings.Builder
+		testkit.Must(t, Sweep(vfs.OS, vfs.OS, dir, []catalog.Entry{live}, slog.New(slog.NewTextHandler(&logged, nil))))
+		if _, err := os.Stat(ShardDir(dir, &listed, 0)); err != nil || logged.Len() > 0 {
+			t.Errorf("sweep with deletion marker %t: got error %v for the shard and log %q, want neither", marked, err, logged.String())
+		}
 	}
 }

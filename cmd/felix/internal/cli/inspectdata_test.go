@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/cmd/felix/internal/offline"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -98,6 +99,20 @@ func TestRemovedFilesAreReportedByInspectAndBroker(t *testing.T) {
 				t.Errorf("recreated as %+v", s)
 			}
 		})
+	}
+}
+
+func TestLogListedInAnotherCaseIsNotStray(t *testing.T) {
+	h := stoppedWithSegments(t, new(syncBuffer))
+	// The link imitates a case-insensitive file system, on which the name already exists.
+	if err := os.Symlink("orders", filepath.Join(h.dir, "streams/dev/default/Orders")); !errors.Is(err, fs.ErrExist) {
+		testkit.Must(t, err)
+	}
+	dir, err := offline.Open(h.dir)
+	testkit.Must(t, err)
+	defer dir.Close()
+	if len(dir.Shards) != 1 || dir.Shards[0].Stray {
+		t.Errorf("list the logs: got %+v, want only that of orders", dir.Shards)
 	}
 }
 

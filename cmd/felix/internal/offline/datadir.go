@@ -86,7 +86,7 @@ func Open(root string) (*DataDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	paths = slices.AppendSeq(paths, maps.Keys(expected))
+	paths = slices.AppendSeq(d.withoutAliases(paths, expected), maps.Keys(expected))
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if err := d.addShard(path, state, expected); err != nil {
@@ -100,6 +100,24 @@ func Open(root string) (*DataDir, error) {
 		d.openWAL()
 	}
 	return d, nil
+}
+
+// withoutAliases removes the paths under which a case-insensitive file system lists the expected logs.
+func (d *DataDir) withoutAliases(paths []string, expected map[string]inventory.Log) []string {
+	dirs := make(map[string]string, len(expected))
+	for path, l := range expected {
+		dirs[strings.ToLower(path)] = l.Dir
+	}
+	return slices.DeleteFunc(paths, func(path string) bool {
+		dir, ok := dirs[strings.ToLower(path)]
+		return ok && isSameFile(dir, filepath.Join(d.root, path))
+	})
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 func (d *DataDir) openWAL() {
