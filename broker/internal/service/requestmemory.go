@@ -14,6 +14,13 @@ func (s *Session) ReserveRequest(n int64) *stream.Error {
 	return nil
 }
 
+// ReserveDecoding is like ReserveRequest for a frame that no budget counts. The frame is charged during a wait.
+func (s *Session) ReserveDecoding(n, frameBytes int64) *stream.Error {
+	s.Wait.received = frameBytes
+	defer func() { s.Wait.received = 0 }()
+	return s.ReserveRequest(n)
+}
+
 // ReleaseRequest returns all or part of the bytes that ReserveRequest charged.
 func (s *Session) ReleaseRequest(n int64) { releaseAll(s.inFlightBudgets(), n) }
 

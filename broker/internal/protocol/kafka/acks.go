@@ -87,7 +87,9 @@ func (q *acknowledger) run(c *conn) {
 				*r.code = unconfirmed.report(r.id, *r.code)
 			}
 			if !a.silent {
-				if out = appendResponse(out[:0], a.correlationID, a.response); c.write(out) != nil {
+				out = appendResponse(out[:0], a.correlationID, a.response)
+				if err := c.write(out); err != nil {
+					c.logClose(err)
 					c.abort()
 				}
 			}

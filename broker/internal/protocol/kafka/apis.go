@@ -11,7 +11,7 @@ import (
 // maxRequestBytes is the default size limit of a request.
 const maxRequestBytes = 512 << 10
 
-// maxWideBytes limits a request that names all of a consumer's topics. A small memory budget lowers it.
+// maxWideBytes limits a Fetch request, which names all of a consumer's topics. A small memory budget lowers it.
 const maxWideBytes = 2 << 20
 
 // api is a request type that the listener serves.
@@ -27,10 +27,14 @@ type api struct {
 var apis = map[int16]*api{}
 
 // handle registers the handler of a request. Call it from a package-level variable declaration. The handler runs on the
-// connection's goroutine and may block. It returns nil to close the connection, and need not set the response's version.
+// connection's goroutine and may block. It need not set the response's version. To close the connection, it returns the
+// result of conn.fail, or nil during a shutdown.
 func handle[R kmsg.Request](minVersion, maxVersion int16, serve func(*conn, R) kmsg.Response) *api {
 	var zero R
 	a := &api{minVersion: minVersion, maxVersion: maxVersion, maxBytes: maxRequestBytes}
+	if adminLayouts[kmsg.Key(zero.Key())] != nil {
+		a.maxBytes = maxAdminBytes
+	}
 	a.serve = func(c *conn, req kmsg.Request) kmsg.Response {
 		typed, ok := req.(R)
 		if !ok {

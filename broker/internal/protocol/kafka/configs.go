@@ -20,11 +20,14 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-var _ = handle(1, 4, (*conn).describeConfigs).limitTo(64 << 10) // a response is many times larger than its request
+var _ = handle(1, 4, (*conn).describeConfigs)
 
 const configCleanup, configRetentionTime, configRetentionBytes = "cleanup.policy", "retention.ms", "retention.bytes"
 
 const configDurability = "felix.durability"
+
+// leastRetention has the lowest limits that a stream can store. Kafka accepts lower ones, so those are rounded up.
+var leastRetention = map[string]int64{configRetentionTime: 1000, configRetentionBytes: 1}
 
 func totalBytes(perShard int64, shards uint32) int64 {
 	return min(perShard, math.MaxInt64/catalog.MaxShards) * int64(shards)
@@ -49,9 +52,10 @@ func applyConfigs(spec *catalog.StreamSpec, settings map[string]*string) (catalo
 			limit := int64(0)
 			if value != nil && *value != "-1" {
 				var err error
-				if limit, err = strconv.ParseInt(*value, 10, 64); err != nil || limit <= 0 {
-					return r, errorf(kerr.InvalidConfig, "%s %q: must be a positive number, or -1 for no limit", name, *value)
+				if limit, err = strconv.ParseInt(*value, 10, 64); err != nil || limit < 0 {
+					return r, errorf(kerr.InvalidConfig, "%s %q: must be a number of at least 0, or -1 for no limit", name, *value)
 				}
+				limit = max(limit, leastRetention[name])
 			}
 			if name == configRetentionBytes {
 				// Tools write back the rounded value that they read, which must not lower the limit.
@@ -163,7 +167,8 @@ func (c *conn) topicConfigs(spec *catalog.StreamSpec) []config {
 func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	ctx, cancel := c.adminContext(0)
 	defer cancel()
-	resp := kmsg.NewPtrDescribeConfigsResponse()
+	resp := listResponse{c: c, flexible: req.IsFlexible()}
+	defer resp.release()
 	described := make(map[string]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Resources {
 		if wanted.ResourceType == kmsg.ConfigResourceTypeTopic && len(wanted.ConfigNames) == 0 {
@@ -175,23 +180,34 @@ func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 		r := kmsg.DescribeConfigsResponseResource{ResourceType: wanted.ResourceType, ResourceName: wanted.ResourceName}
 		configs, err := c.resourceConfigs(ctx, wanted.ResourceType, wanted.ResourceName)
 		r.ErrorCode, r.ErrorMessage = adminResult(err)
-		r.Configs = append(r.Configs, slices.DeleteFunc(configs, func(c config) bool { // a copy, which frees the others
+		r.Configs = slices.DeleteFunc(configs, func(c config) bool {
 			return len(wanted.ConfigNames) > 0 && !slices.Contains(wanted.ConfigNames, c.Name)
-		})...)
-		resp.Resources = append(resp.Resources, r)
+		})
+		if err := resp.add(&kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{r}}); err != nil {
+			return c.fail(err)
+		}
 	}
-	return resp
+	return resp.send()
+}
+
+// brokerConfigs never reports more replicas than the client sees brokers. Health checks compare the two numbers, and the
+// brokers behind a load balancer appear as one.
+func (c *conn) brokerConfigs() []config {
+	replicas, visible := c.replicationFactor(new(c.defaultSpec(catalog.Name{}))), len(c.brokers().all())
+	return []config{
+		fixedConfig("auto.create.topics.enable", strconv.FormatBool(c.createsTopics()), kmsg.ConfigTypeBoolean),
+		fixedConfig("default.replication.factor", strconv.Itoa(min(replicas, visible)), kmsg.ConfigTypeInt),
+		fixedConfig("delete.topic.enable", strconv.FormatBool(!c.isRelay()), kmsg.ConfigTypeBoolean),
+		fixedConfig("log.retention.ms", formatLimit(c.srv.cfg.DefaultRetention.Milliseconds()), kmsg.ConfigTypeLong),
+		fixedConfig("message.max.bytes", strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
+		fixedConfig(configMinInSync, strconv.Itoa(min(replicas/2+1, visible)), kmsg.ConfigTypeInt),
+		fixedConfig("num.partitions", "1", kmsg.ConfigTypeInt),
+	}
 }
 
 func (c *conn) resourceConfigs(ctx context.Context, kind kmsg.ConfigResourceType, resource string) ([]config, error) {
 	if kind == kmsg.ConfigResourceTypeBroker {
-		return []config{
-			fixedConfig("auto.create.topics.enable", strconv.FormatBool(c.createsTopics()), kmsg.ConfigTypeBoolean),
-			fixedConfig("delete.topic.enable", strconv.FormatBool(!c.isRelay()), kmsg.ConfigTypeBoolean),
-			fixedConfig("log.retention.ms", formatLimit(c.srv.cfg.DefaultRetention.Milliseconds()), kmsg.ConfigTypeLong),
-			fixedConfig("message.max.bytes", strconv.Itoa(c.svc.MaxBatchBytes), kmsg.ConfigTypeInt),
-			fixedConfig("num.partitions", "1", kmsg.ConfigTypeInt),
-		}, nil
+		return c.brokerConfigs(), nil
 	}
 	if kind != kmsg.ConfigResourceTypeTopic {
 		return nil, errorf(kerr.InvalidRequest, "only topics and brokers have settings")

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"time"
@@ -68,6 +67,8 @@ type conn struct {
 
 	memberStreams memberStreams
 	deleted       deletedTopics
+	// catalogSynced is set if the current request has waited for the catalog to be current, and has changed no topic since.
+	catalogSynced bool
 
 	requeriesStale bool     // the result of requeriesStalePartitions
 	codecs         codecSet // the result of codecsOf
@@ -145,12 +146,13 @@ func (c *conn) serve() {
 	switch rejected := c.svc.Metrics.Sessions.Rejected; {
 	case errors.Is(err, errProtocol):
 		rejected.With(metrics.RejectProtocol).Inc()
-		c.svc.Log.Info("closing a Kafka connection", slog.String("remote", c.client.Remote), slog.Any("error", err))
 	case !c.authenticated() && errors.Is(err, os.ErrDeadlineExceeded):
 		rejected.With(metrics.RejectAuthTimeout).Inc()
-	default:
-		c.svc.Log.Debug("Kafka connection ended", slog.String("remote", c.client.Remote), slog.Any("error", err))
+		if c.srv.cfg.Anonymous == nil {
+			err = fmt.Errorf("the client did not authenticate within %v", authTimeout)
+		}
 	}
+	c.logClose(err)
 }
 
 // serveRequest reads and handles one request. An error closes the connection.
@@ -164,6 +166,9 @@ func (c *conn) serveRequest() error {
 	if _, err := io.ReadFull(c.in, prefix[:]); err != nil {
 		if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
 			return protocolErrorf("the client does not use TLS; set security.protocol to SASL_SSL")
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return errIdle
 		}
 		return err
 	}
@@ -239,7 +244,7 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 		if h.key == kmsg.ApiVersions.Int16() {
 			return c.respond(h.correlationID, unsupportedVersionResponse())
 		}
-		return protocolErrorf("version %d of %s is not supported", h.version, kmsg.NameForKey(h.key))
+		return protocolErrorf("version %d of %s is not supported; use versions %d to %d", h.version, kmsg.NameForKey(h.key), a.minVersion, a.maxVersion)
 	}
 	if id := r.Span(max(int(r.Int16()), 0)); string(id) != h.clientID {
 		h.clientID = string(id)
@@ -262,6 +267,7 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 	}
 	defer release()
 	c.svc.Metrics.Kafka.Requests.Inc()
+	c.catalogSynced = false
 	c.watchForDisconnect()
 	response := a.serve(c, req)
 	c.stopWatching()
@@ -276,31 +282,6 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 		return err
 	}
 	return c.sasl.failure
-}
-
-// Package kmsg allocates an array as soon as it has read its length, so decoding can briefly need many times the size
-// of a request. These factors estimate that peak, and the memory of a decoded request with its response.
-const decodingFactor, decodedFactor = 128, 8
-
-// decode decodes a request under the request budgets. The caller must call release unless there is an error.
-func (c *conn) decode(req kmsg.Request, body []byte) (release func(), err error) {
-	release = func() {}
-	if req.Key() == kmsg.Produce.Int16() {
-		if err := checkProduceLayout(req, body); err != nil {
-			return nil, err
-		}
-	} else if size := int64(len(body)); size > service.UncountedFrame && c.authenticated() {
-		if e := c.session.ReserveRequest(size * decodingFactor); e != nil {
-			return nil, e
-		}
-		c.session.ReleaseRequest(size * (decodingFactor - decodedFactor))
-		release = func() { c.session.ReleaseRequest(size * decodedFactor) }
-	}
-	if err := req.ReadFrom(body); err != nil {
-		release()
-		return nil, protocolErrorf("the %s request is malformed", kmsg.NameForKey(req.Key()))
-	}
-	return release, nil
 }
 
 // watchForDisconnect ends c.ctx if the client disconnects while a handler blocks. stopWatching must follow.

@@ -39,7 +39,7 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	for _, topic := range req.TopicNames {
 		e, only, err := c.changeable(ctx, topic)
 		if err == nil {
-			if err = c.srv.cfg.Topics.Delete(ctx, e.Spec.Name, only); err == nil {
+			if err = c.topicsToChange().Delete(ctx, e.Spec.Name, only); err == nil {
 				c.logChange("stream deleted", e.Spec.Name)
 				c.deleted.add(e.Spec.Name.Stream)
 			}

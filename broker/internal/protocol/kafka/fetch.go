@@ -105,8 +105,8 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 	}
 	f.poll(ctx, int(req.MinBytes), wait)
 	f.handBack()
-	if f.respond(req) != nil {
-		return nil
+	if err := f.respond(req); err != nil {
+		return c.fail(err)
 	}
 	return responseHandled
 }

@@ -30,8 +30,8 @@ func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	}
 	keys := distinct(req.CoordinatorKeys)
 	if size := int64(len(keys)) * resultBytes; size > service.RequestOverhead { // an entry is much larger than its key
-		if c.session.ReserveResponse(size) != nil {
-			return nil
+		if e := c.session.ReserveResponse(size); e != nil {
+			return c.fail(e)
 		}
 		defer c.session.ReleaseResponse(size)
 	}

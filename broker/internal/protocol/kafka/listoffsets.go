@@ -29,7 +29,7 @@ var timestampVersions = map[int64]int16{
 
 // The timeout of ListOffsets version 10 applies only to tiered storage.
 var (
-	_ = handle(1, 11, (*conn).listOffsets).allowWide()
+	_ = handle(1, 11, (*conn).listOffsets)
 	_ = handle(0, 2, (*conn).deleteRecords)
 )
 

@@ -34,7 +34,7 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	}
 	names, err := c.readableStreams(ctx, func(topic string) bool { return req.Topics == nil || len(wanted[topic]) > 0 })
 	if err != nil && !errors.Is(err, auth.ErrTooManyStreams) {
-		return nil // the failure is transient, and no code makes clients retry
+		return c.fail(err) // the failure is transient, and no code makes clients retry
 	}
 	if err != nil { // before version 3, clients infer this code from the lack of directories
 		c.logRejection(kmsg.DescribeLogDirs, errorf(kerr.ClusterAuthorizationFailed, "%v", err))

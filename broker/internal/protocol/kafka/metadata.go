@@ -17,7 +17,7 @@ import (
 // relayRefreshTime is how long a request on a relay waits for upstream to report added partitions.
 const relayRefreshTime = 500 * time.Millisecond
 
-var _ = handle(0, 13, (*conn).metadata).allowWide()
+var _ = handle(0, 13, (*conn).metadata)
 
 func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	if c.svc.Draining() { // the client then asks another broker
@@ -35,7 +35,7 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		var err error
 		if resp.Topics, err = c.allTopics(ctx, view); err != nil {
-			return nil // the response has no error code, and an empty list would end pattern subscriptions
+			return c.fail(err) // the response has no error code, and an empty list would end pattern subscriptions
 		}
 		return resp
 	}

@@ -10,7 +10,7 @@ const preferredElection, uncleanElection = 0, 1
 
 var (
 	_ = handle(0, 0, (*conn).listPartitionReassignments)
-	_ = handle(0, 2, (*conn).electLeaders).limitTo(64 << 10) // a response is many times larger than its request
+	_ = handle(0, 2, (*conn).electLeaders)
 )
 
 // listPartitionReassignments lists nothing, because clients cannot request a reassignment.
@@ -30,7 +30,7 @@ func (c *conn) electLeaders(req *kmsg.ElectLeadersRequest) kmsg.Response {
 	if req.Topics == nil { // all partitions that need an election
 		all, err := c.allTopics(ctx, view)
 		if err != nil {
-			return nil // version 0 has no error code
+			return c.fail(err) // version 0 has no error code
 		}
 		for i := range all {
 			t := kmsg.ElectLeadersResponseTopic{Topic: *all[i].Topic}
@@ -42,10 +42,14 @@ func (c *conn) electLeaders(req *kmsg.ElectLeadersRequest) kmsg.Response {
 			resp.Topics = append(resp.Topics, t)
 		}
 	}
+	described := make(map[string]*kmsg.MetadataResponseTopic) // repeating a topic must not multiply the work
 	for _, wanted := range req.Topics {
-		t, topic := kmsg.ElectLeadersResponseTopic{Topic: wanted.Topic}, c.topicMetadata(ctx, wanted.Topic, false, view)
+		if described[wanted.Topic] == nil {
+			described[wanted.Topic] = new(c.topicMetadata(ctx, wanted.Topic, false, view))
+		}
+		t, topic := kmsg.ElectLeadersResponseTopic{Topic: wanted.Topic}, described[wanted.Topic]
 		for _, index := range wanted.Partitions {
-			t.Partitions = append(t.Partitions, electionResult(&topic, index, req.ElectionType))
+			t.Partitions = append(t.Partitions, electionResult(topic, index, req.ElectionType))
 		}
 		resp.Topics = append(resp.Topics, t)
 	}

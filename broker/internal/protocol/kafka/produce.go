@@ -6,7 +6,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,49 +54,22 @@ func (c *conn) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 
 // checkProduceLayout verifies the array lengths of a Produce request, so that decoding it allocates little.
 func checkProduceLayout(req kmsg.Request, body []byte) error {
-	r, flexible, entries := kbin.Reader{Src: body}, req.IsFlexible(), 0
-	length := func(fixed func() int) int {
-		if flexible {
-			return int(r.Uvarint()) - 1
-		}
-		return fixed()
+	r := newLayoutReader(req, body, maxProduceEntries)
+	if r.version >= 3 {
+		r.nullableText() // transactional ID
 	}
-	short, long := func() int { return int(r.Int16()) }, func() int { return int(r.Int32()) }
-	each := func(n int, element func()) {
-		for ; n > 0 && r.Ok() && entries <= maxProduceEntries; n-- {
-			entries++
-			element()
-		}
-	}
-	skipTags := func() {
-		if flexible {
-			each(int(r.Uvarint()), func() { r.Uvarint(); r.Span(int(r.Uvarint())) })
-		}
-	}
-	if req.GetVersion() >= 3 {
-		r.Span(max(length(short), 0)) // transactional ID
-	}
-	r.Span(6) // acks and timeout
-	each(length(long), func() {
-		r.Span(length(short)) // topic
-		each(length(long), func() {
-			r.Int32()
-			r.Span(max(length(long), 0))
-			skipTags()
-		})
-		skipTags()
-	})
-	if skipTags(); !r.Ok() || entries > maxProduceEntries {
-		return protocolErrorf("the Produce request is malformed or has more than %d topics and partitions", maxProduceEntries)
-	}
-	return nil
+	r.Span(6)                                                      // acks, timeout
+	r.partitions(func() { r.Span(4); r.Span(max(r.length(), 0)) }) // index, records
+	return r.finish(req.Key())
 }
 
 // produce publishes the request's batches, and leaves the response to the connection's acknowledger.
 func (c *conn) produce(req *kmsg.ProduceRequest) kmsg.Response {
 	ack := newPendingAck(c.header.correlationID, req)
-	if ack.bytes > 0 && c.session.ReserveResponse(ack.bytes) != nil {
-		return nil
+	if ack.bytes > 0 {
+		if e := c.session.ReserveResponse(ack.bytes); e != nil {
+			return c.fail(e)
+		}
 	}
 	c.svc.UnsentAcks.Add(1)
 	expanded, received := 0, time.Now()

@@ -82,7 +82,7 @@ func (c *conn) saslAuthenticate(req *kmsg.SASLAuthenticateRequest) kmsg.Response
 	}
 	switch err := c.authenticate(req.SASLAuthBytes); {
 	case errors.Is(err, errTryAgain):
-		return nil
+		return c.fail(err)
 	case err != nil:
 		c.sasl.failure = err
 		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new(err.Error())

@@ -71,8 +71,10 @@ type Server struct {
 	maxReaderBytes  *memory.Share
 	maxWideBytes    *memory.Share
 	maxRequestBytes *memory.Share
+	maxListBytes    *memory.Share
 	batches         *batchCache
 	rejections      recentRejections
+	closures        recentRejections
 }
 
 // NewServer returns a server that owns socket.
@@ -82,6 +84,7 @@ func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
 		maxRequestBytes: svc.Memory.Share(maxProduceBytes, 8).AtLeast(wire.MaxPayload + maxRequestBytes),
 		maxWideBytes:    svc.Memory.Share(maxWideBytes, 4*decodingFactor).AtLeast(maxRequestBytes),
 		maxReaderBytes:  svc.Memory.Share(maxReaderBytes, 8),
+		maxListBytes:    svc.Memory.Share(maxListBytes, 8).AtLeast(minListBytes),
 	}
 }
 

@@ -146,7 +146,7 @@ func (c *conn) storedValue(spec *catalog.StreamSpec, name, value string) (string
 			return strings.ReplaceAll(value, " ", ""), nil
 		}
 	case configRetentionTime, configRetentionBytes:
-		if spec.Retention.Compact && value != "-1" && (name == configRetentionBytes || parseLimit(value) >= 1000) { // a lower age could never apply
+		if spec.Retention.Compact && value != "-1" && parseLimit(value) >= leastRetention[name] { // a lower limit would empty the topic when its policy changes
 			return value, nil
 		}
 	case configCompression:

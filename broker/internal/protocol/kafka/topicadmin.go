@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -60,8 +61,24 @@ func (c *conn) manageable(topic string) (catalog.Name, error) {
 	return catalog.Name(name), nil
 }
 
-func (c *conn) catalogEntry(ctx context.Context, name catalog.Name) (*catalog.Entry, error) {
+// currentEntry is like Topics.Get, but consecutive lookups of a request share one round trip to the metadata leader.
+func (c *conn) currentEntry(ctx context.Context, name catalog.Name) (*catalog.Entry, error) {
+	if cluster := c.srv.cfg.Cluster; cluster != nil && c.catalogSynced {
+		return cluster.LastEntry(name), nil
+	}
 	e, err := c.srv.cfg.Topics.Get(ctx, name)
+	c.catalogSynced = err == nil
+	return e, err
+}
+
+// topicsToChange returns the catalog for a change. A change takes time, so the next lookup waits for the catalog again.
+func (c *conn) topicsToChange() Topics {
+	c.catalogSynced = false
+	return c.srv.cfg.Topics
+}
+
+func (c *conn) catalogEntry(ctx context.Context, name catalog.Name) (*catalog.Entry, error) {
+	e, err := c.currentEntry(ctx, name)
 	if err == nil && e == nil {
 		return nil, errorf(kerr.UnknownTopicOrPartition, "stream %s does not exist", name)
 	}
@@ -97,8 +114,17 @@ func (c *conn) defaultSpec(name catalog.Name) catalog.StreamSpec {
 	return spec
 }
 
+// internalTopics are the topics in which Apache Kafka stores its own state. An empty imitation would make the tools that
+// read them report nothing, without an error.
+var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata"}
+
 // autoCreate creates a missing topic if the session may do so.
 func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, error) {
+	if slices.Contains(internalTopics, topic) {
+		e := errorf(kerr.UnknownTopicOrPartition, "Felix has none of Kafka's internal topics, and does not create them automatically")
+		c.logRejection(kmsg.Metadata, e, slog.String("topic", topic))
+		return nil, e
+	}
 	name, err := c.manageable(topic)
 	if err != nil {
 		return nil, errorf(kerr.UnknownTopicOrPartition, "topic %s does not exist", topic)
@@ -108,7 +134,7 @@ func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, er
 	}
 	spec := c.defaultSpec(name)
 	spec.Routing = c.defaultRouting(name)
-	_, created, err := c.srv.cfg.Topics.Create(ctx, spec)
+	_, created, err := c.topicsToChange().Create(ctx, spec)
 	if created {
 		c.logChange("stream created", name)
 	} else if err != nil && !errors.Is(err, catalog.ErrExists) {
@@ -120,7 +146,9 @@ func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, er
 func (c *conn) createTopics(req *kmsg.CreateTopicsRequest) kmsg.Response {
 	ctx, cancel := c.adminContext(req.TimeoutMillis)
 	defer cancel()
-	resp, mentions := kmsg.NewPtrCreateTopicsResponse(), make(map[string]int)
+	resp := listResponse{c: c, flexible: req.IsFlexible()}
+	defer resp.release()
+	mentions := make(map[string]int)
 	for i := range req.Topics {
 		mentions[req.Topics[i].Topic]++
 	}
@@ -131,9 +159,11 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest) kmsg.Response {
 		} else {
 			t.ErrorCode, t.ErrorMessage = adminResult(c.createTopic(ctx, &req.Topics[i], req.ValidateOnly, &t))
 		}
-		resp.Topics = append(resp.Topics, t)
+		if err := resp.add(&kmsg.CreateTopicsResponse{Topics: []kmsg.CreateTopicsResponseTopic{t}}); err != nil {
+			return c.fail(err)
+		}
 	}
-	return resp
+	return resp.send()
 }
 
 var errManualAssignment = errorf(kerr.InvalidReplicaAssignment, "Felix places replicas itself; omit the assignment")
@@ -174,7 +204,7 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		return err
 	}
 	exists := errorf(kerr.TopicAlreadyExists, "Topic '%s' already exists.", t.Topic) // Kafka's wording, which some tools match
-	switch e, err := c.srv.cfg.Topics.Get(ctx, name); {
+	switch e, err := c.currentEntry(ctx, name); {
 	case err != nil:
 		return err
 	case e != nil:
@@ -188,7 +218,7 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		return err
 	}
 	if !validateOnly {
-		e, created, err := c.srv.cfg.Topics.Create(ctx, spec)
+		e, created, err := c.topicsToChange().Create(ctx, spec)
 		if err != nil {
 			return err
 		} else if !created {
@@ -238,7 +268,7 @@ func (c *conn) updateTopic(ctx context.Context, e *catalog.Entry, change catalog
 	if validateOnly {
 		return nil
 	}
-	err := c.srv.cfg.Topics.Update(ctx, e.Spec.Name, change)
+	err := c.topicsToChange().Update(ctx, e.Spec.Name, change)
 	if err == nil {
 		c.logChange("stream changed", e.Spec.Name)
 		return nil

@@ -71,3 +71,28 @@ func TestInvalidValueOfAnIgnoredSettingIsLogged(t *testing.T) {
 		}
 	}, logged)
 }
+
+func TestClosedConnectionsAreLoggedOnceAMinute(t *testing.T) {
+	logged, count := captureLog(t)
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		for minute := 1; minute <= 2; minute++ {
+			for range 2 {
+				for _, req := range []kmsg.Request{&kmsg.FetchRequest{Version: 3}, &kmsg.ConsumerGroupHeartbeatRequest{}} {
+					c := f.login("n1", f.Token)
+					c.send(req)
+					c.wantClosed()
+				}
+				f.dial("n1").authenticate("PLAIN", "\x00dev\x00wrong")
+				testkit.Must(t, f.login("n1", f.Token).Close())
+				f.dial("n1").wantClosed()
+			}
+			for text, lines := range map[string]int{
+				"version 3 of Fetch is not supported": 1, "ConsumerGroupHeartbeat (68) is not supported": 1, "not valid for tenant": 1,
+				"did not authenticate": 1, `level=WARN msg="closing a Kafka connection"`: 4,
+			} {
+				equal(t, "lines with "+text, count(text), lines*minute)
+			}
+			time.Sleep(time.Minute)
+		}
+	}, logged)
+}

@@ -92,7 +92,7 @@ func TestInvalidTopicChangesAreRefused(t *testing.T) {
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "cache~t"}), kerr.InvalidTopicException)
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 257}), kerr.InvalidPartitions)
 		wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", ReplicationFactor: 3}), kerr.InvalidReplicationFactor)
-		for _, config := range [][2]string{{"retention.ms", "soon"}, {"retention.ms", "5"}, {"cleanup.policy", "none"}, {"message.timestamp.type", "WallTime"}, {"typo", "1"}} {
+		for _, config := range [][2]string{{"retention.ms", "soon"}, {"retention.ms", "-5"}, {"cleanup.policy", "none"}, {"message.timestamp.type", "WallTime"}, {"typo", "1"}} {
 			wantCode(t, c.createTopic(kmsg.CreateTopicsRequestTopic{Topic: "t", Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: config[0], Value: &config[1]}}}), kerr.InvalidConfig)
 		}
 		dryRun := &kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}}
@@ -173,4 +173,50 @@ func TestUnknownSettingsAndUnsupportedValuesHaveDifferentMessages(t *testing.T) 
 			}
 		}
 	})
+}
+
+func TestLowRetentionIsRoundedUp(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		wantCode(t, c.createTopic(topicWith("t", "retention.ms=100", "retention.bytes=0")), nil)
+		c.wantConfigs("t", "retention.ms=1000", "retention.bytes=1")
+		for _, tc := range [][2]string{{"1001", "1001"}, {"0", "1000"}, {"-1", "-1"}} {
+			wantCode(t, c.setConfig("t", "retention.ms", tc[0]), nil)
+			c.wantConfigs("t", "retention.ms="+tc[1])
+		}
+	})
+}
+
+func TestInternalTopicsAreNotCreatedAutomatically(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		c := f.login("n1", f.Token)
+		for _, topic := range c.metadata("__consumer_offsets", "__transaction_state", "__share_group_state").Topics {
+			wantCode(t, topic.ErrorCode, kerr.UnknownTopicOrPartition)
+		}
+		c.metadata("__debezium-heartbeat.db")
+		equal(t, "topics", topicsOf(c.metadata()), []string{"__debezium-heartbeat.db"})
+	}, autoCreate)
+}
+
+// Micronaut reports DOWN if these settings are missing or exceed the number of brokers.
+func TestBrokerSettingsSatisfyHealthChecks(t *testing.T) {
+	for name, tc := range map[string]struct {
+		brokers         int
+		advertise, want string
+	}{"standalone": {1, "", "1 1"}, "cluster": {3, "", "3 2"}, "load balancer": {3, "localhost:9092", "1 1"}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, tc.brokers, func(t *testing.T, f *fixture) {
+				if f.createStream("t", 1); tc.brokers > 1 {
+					f.AwaitInSync()
+				}
+				var got []string
+				for _, config := range call[*kmsg.DescribeConfigsResponse](f.login("n1", f.Token), &kmsg.DescribeConfigsRequest{Version: 1, Resources: []kmsg.DescribeConfigsRequestResource{
+					{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: []string{"default.replication.factor", "min.insync.replicas"}},
+				}}).Resources[0].Configs {
+					got = append(got, *config.Value)
+				}
+				equal(t, "replication factor and minimum of in-sync replicas", strings.Join(got, " "), tc.want)
+			}, func(cfg *broker.Config) { cfg.Kafka.Advertise = cmp.Or(tc.advertise, cfg.Kafka.Advertise) })
+		})
+	}
 }
