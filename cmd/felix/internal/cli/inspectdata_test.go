@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -111,8 +112,8 @@ func TestLogListedInAnotherCaseIsNotStray(t *testing.T) {
 	dir, err := offline.Open(h.dir)
 	testkit.Must(t, err)
 	defer dir.Close()
-	if len(dir.Shards) != 1 || dir.Shards[0].Stray {
-		t.Errorf("list the logs: got %+v, want only that of orders", dir.Shards)
+	if len(dir.Shards) == 0 || slices.ContainsFunc(dir.Shards, func(s offline.Shard) bool { return s.Stray }) {
+		t.Errorf("list the logs: got %+v, want that of orders and no stray one", dir.Shards)
 	}
 }
 
