@@ -257,7 +257,7 @@ func TestKeyFeedResumesFromEveryID(t *testing.T) {
 		for i := range 3 {
 			s.postNumbers(key, 2*i, 2*i+2, 1)
 			s.postNumbers(other, 0, 2, 1)
-			time.Sleep(6 * time.Second) // for an event with only an id
+			time.Sleep(6 * time.Second) // for a progress event
 			s.growTo(uint32(3 + i))
 		}
 		s.postNumbers(key, 6, 7, 1)

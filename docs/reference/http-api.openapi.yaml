@@ -144,8 +144,8 @@ paths:
       responses:
         "200":
           description: >-
-            Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap)
-            and end (an Error). An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
+            Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap),
+            progress (an empty object; only its id matters) and end (an Error). An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
             a retryable error also has this status, with an end event.
           content:
             text/event-stream:

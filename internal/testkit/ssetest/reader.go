@@ -19,7 +19,8 @@ type Reader struct {
 // NewReader returns a Reader of r.
 func NewReader(r io.Reader) *Reader { return &Reader{in: bufio.NewReader(r)} }
 
-// Next returns the next event. It discards an incomplete event at the end of the input.
+// Next returns the next event. It discards an incomplete event at the end of the input. Like a page without a
+// listener for them, it takes only the id from "progress" events, whose number depends on timing.
 func (r *Reader) Next() (Event, error) {
 	var kind string
 	var data []string
@@ -30,10 +31,10 @@ func (r *Reader) Next() (Event, error) {
 		}
 		field, value, _ := strings.Cut(line, ":")
 		switch value = strings.TrimPrefix(value, " "); {
-		case line == "" && data != nil:
+		case line == "" && data != nil && kind != "progress":
 			return Event{Type: kind, Data: strings.Join(data, "\n"), ID: r.id}, nil
 		case line == "":
-			kind = ""
+			kind, data = "", nil
 		case field == "event":
 			kind = value
 		case field == "data":

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
@@ -98,6 +99,25 @@ func FuzzEventRoundTrip(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestProgressIsANamedEventWithData(t *testing.T) {
+	const want = "event: progress\ndata: {}\nid: 7,98" + testTag + "\n\n"
+	check := func(source string, encoded []byte, err error) {
+		t.Helper()
+		testkit.Must(t, err)
+		w, out := testWriter(t, 2)
+		if _, err := (&shardWriter{out: w, index: 1}).Write(encoded); err != nil || out.String() != want {
+			t.Errorf("writing the progress of %s: got %q, %v; want %q", source, out.String(), err, want)
+		}
+	}
+	for source, shape := range map[string]stream.Shape{"text": textShape{testTag}, "JSON": jsonShape{1, testTag}} {
+		encoded, err := shape.Append(nil, &stream.Frame{Base: 98})
+		check(source, encoded, err)
+	}
+	b := &backlog{live: 100}
+	err := (&follower{tag: testTag}).encodePage(b, &service.Page{Next: 98}, mergeBytes)
+	check("merged history", b.encoded, err)
 }
 
 func TestIDsHaveAHorizonUntilTheyReachIt(t *testing.T) {

@@ -266,7 +266,7 @@ func (f *follower) encodePage(b *backlog, p *service.Page, maxBytes int) (err er
 		b.limit = min(2*len(b.events), maxLimit)
 	}
 	if size := len(b.encoded); b.next > reported { // move the event id past the records of other keys
-		b.encoded = appendID(b.encoded, b.next, f.tag)
+		b.encoded = appendProgress(b.encoded, b.next, f.tag)
 		b.events = append(b.events, rankedEvent{from: reported, size: len(b.encoded) - size})
 	}
 	return nil

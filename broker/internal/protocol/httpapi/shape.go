@@ -22,8 +22,8 @@ const (
 type textShape struct{ tag string }
 
 func (s textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
-	if f.Records.Count == 0 { // an event with only an id moves the client's position, and is not dispatched
-		return appendID(dst, f.Base, s.tag), nil
+	if f.Records.Count == 0 {
+		return appendProgress(dst, f.Base, s.tag), nil
 	}
 	for r := range f.All() {
 		dst = s.appendEvent(dst, &r)
@@ -54,7 +54,7 @@ type jsonShape struct {
 
 func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	if f.Records.Count == 0 {
-		return appendID(dst, f.Base, s.tag), nil
+		return appendProgress(dst, f.Base, s.tag), nil
 	}
 	for r := range f.All() {
 		var err error
@@ -75,6 +75,12 @@ func (s jsonShape) appendEvent(dst []byte, r *stream.Record) ([]byte, error) {
 
 func (jsonShape) EncodedSize(r stream.Record) int {
 	return jsonOverhead + r.Size() + service.ListedHeadersOverhead(r.Headers)
+}
+
+// appendProgress appends an event that only moves the client's position. It has data because Firefox ignores the id of an
+// event without data, and a name so that it does not reach onmessage. Released clients parse the data as a JSON object.
+func appendProgress(dst []byte, next uint64, tag string) []byte {
+	return appendID(append(dst, "event: progress\ndata: {}\n"...), next, tag)
 }
 
 // appendID appends the id line that ends an event. The id is last, so shardWriter finds it at a write's end.
