@@ -8,7 +8,7 @@
 #   hack/need.sh pgbouncer a connection pooler, for the PostgreSQL tests
 #   hack/need.sh node      the container runtime and network tools of the test cluster (hack/k8s)
 #   hack/need.sh nodejs    Node.js 20.19 or later and npm, for the JavaScript checks and the browser tests
-#   hack/need.sh browser   Chromium and nginx
+#   hack/need.sh browser   Chromium, Firefox ESR, nginx and ps
 #   hack/need.sh link      the tools that delay packets between network namespaces, for test/bench/link.sh
 #   hack/need.sh netns     the tools that create a network namespace, for the suites of Kafka clients
 #   hack/need.sh kcat      a Kafka client, for the Kafka tests
@@ -23,7 +23,7 @@ has() {
 	python) command -v python3 && python3 -c 'import ensurepip, venv' ;;
 	nodejs) command -v node && command -v npm ;;
 	java) command -v javac && command -v mvn ;;
-	browser) command -v chromium && { command -v nginx || command -v /usr/sbin/nginx; } ;;
+	browser) command -v chromium && command -v firefox-esr && command -v ps && { command -v nginx || command -v /usr/sbin/nginx; } ;;
 	shellcheck | curl | kcat) command -v "$1" ;;
 	link) command -v vde_switch && command -v wirefilter && command -v ip && command -v nsenter ;;
 	netns) command -v ip && command -v unshare ;;
@@ -44,7 +44,7 @@ cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
 nodejs) packages=(nodejs npm) ;;
 java) packages=(default-jdk-headless maven) ;;
-browser) packages=(chromium fonts-liberation nginx) ;;
+browser) packages=(chromium firefox-esr fonts-liberation nginx procps) ;;
 shellcheck | curl | pgbouncer | kcat) packages=("$what") ;;
 link) packages=(vde-switch vde-wirefilter iproute2 util-linux) ;;
 netns) packages=(iproute2 util-linux) ;;

@@ -1,10 +1,10 @@
-// Scenarios that run unchanged in Node.js and in Chromium, against a standalone broker. A scenario must not refer to
+// Scenarios that run unchanged in Node.js and in each browser, against a standalone broker. A scenario must not refer to
 // anything outside its function.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { launch, open } from "./support/browser.js";
+import { launchers, open } from "./support/browser.js";
 import { felix, shortToken, startBroker } from "./support/felix.js";
 import { freePort, Sandbox } from "./support/host.js";
 import { startLink } from "./support/link.js";
@@ -79,17 +79,20 @@ async function returnOnline(connect, { name, tokens }) {
 
 describe("JavaScript client in each runtime", () => {
   const sandbox = new Sandbox();
-  let broker, browser, port;
+  const browsers = {};
+  let broker, port;
   let streams = 0;
 
   before(async () => {
     port = await freePort();
     broker = await startBroker(sandbox, await freePort(), "--http", `127.0.0.1:${port}`);
     sandbox.run(felix, ["cache", "create", "c", "--context", "data/dev/context.yaml"]);
-    browser = await launch();
+    for (const [name, launch] of Object.entries(launchers)) {
+      browsers[name] = await launch();
+    }
   });
   after(async () => {
-    await browser?.close();
+    await Promise.all(Object.values(browsers).map((browser) => browser.close()));
     await sandbox.close();
   });
 
@@ -110,7 +113,7 @@ describe("JavaScript client in each runtime", () => {
         return client;
       }, input);
     }
-    const page = await open(t, browser, link.url);
+    const page = await open(t, browsers[runtime], `${link.url}/healthz`);
     await page.exposeFunction("changeNetwork", async () => {
       link.stall();
       await page.context().setOffline(true);
@@ -120,7 +123,7 @@ describe("JavaScript client in each runtime", () => {
     return page.evaluate(`import("/v1/felix.js").then(({ Client }) => (${scenario})(${connect}, ${JSON.stringify(input)}))`);
   }
 
-  for (const runtime of ["Node.js", "Chromium"]) {
+  for (const runtime of ["Node.js", ...Object.keys(launchers)]) {
     test(`${runtime}: 500 publishes of one key keep their order and their own results`, async (t) => {
       const stored = [...Array(500).keys()].filter((i) => ![51, 120, 250].includes(i)).map((i) => [i, `${i}`, true]);
       assert.deepEqual(await run(t, runtime, publishBursts), { stored, others: ["51: 50", "120: invalid_request", "250: invalid_request"] });
@@ -136,7 +139,9 @@ describe("JavaScript client in each runtime", () => {
     });
   }
 
-  test("Chromium: online replaces a dead socket", async (t) => {
-    assert.deepEqual(await run(t, "Chromium", returnOnline), ["the broker does not respond", "back"]);
-  });
+  for (const runtime of Object.keys(launchers)) {
+    test(`${runtime}: online replaces a dead socket`, async (t) => {
+      assert.deepEqual(await run(t, runtime, returnOnline), ["the broker does not respond", "back"]);
+    });
+  }
 });

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
-import { column, launch, open, screenshot, shows, showsColumn } from "./support/browser.js";
+import { after, before, test } from "node:test";
+import { column, describeInBrowsers, open, screenshot, shows, showsColumn } from "./support/browser.js";
 import { felix, startCluster } from "./support/felix.js";
 import { eventually, Sandbox } from "./support/host.js";
 import { startNginx } from "./support/nginx.js";
 
-describe("three-broker cluster", () => {
+describeInBrowsers("three-broker cluster", (launch) => {
   const sandbox = new Sandbox();
   const context = ["--context", "cluster/context.yaml"];
   let browser, brokers;

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
-import { column, launch, open, phone, screenshot, shows, showsColumn } from "./support/browser.js";
+import { after, before, test } from "node:test";
+import { column, describeInBrowsers, open, phone, screenshot, shows, showsColumn } from "./support/browser.js";
 import { felix, startBroker } from "./support/felix.js";
 import { eventually, freePort, root, Sandbox } from "./support/host.js";
 
 const html = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
 const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
 
-describe("console on a standalone broker", () => {
+describeInBrowsers("console on a standalone broker", (launch) => {
   const sandbox = new Sandbox();
   let browser, broker, port, address, kafka;
 
@@ -99,7 +99,7 @@ describe("console on a standalone broker", () => {
     await go(page, "subscribers");
     await showsColumn(page, "Subscribers", "Principal", [`dev/${html}`]); // the console's own subscription has ended
     assert.ok(urls.some((url) => url.includes("/events")) && !urls.some((url) => url.includes(token)));
-    await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b>")), /TrustedHTML/);
+    await assert.rejects(page.evaluate(() => (document.body.innerHTML = "<b>")), /TrustedHTML|Sink type mismatch/);
   });
 
   test("seek, paging, pause and a burst", async (t) => {
@@ -295,7 +295,7 @@ describe("console on a standalone broker", () => {
     assert.equal(await page.locator("main img, main script").count(), 0);
     await screenshot(page, "deadletters");
     await page.setViewportSize(phone);
-    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), phone.width);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth), 0);
     sandbox.run(felix, ["group", "discard", "orders", "invoicing", "1", "--shard", "1"]);
     await showsLetters("Offset", [0, 2]);
 

@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 
-/** Starts a proxy to a port. `stall` makes the open connections drop their data without closing. */
-export async function startLink(port, roundTripMs = 0) {
+/** Starts a proxy to a port. `stall` makes the open connections drop their data without closing, and `cut` closes them. */
+export async function startLink(port, roundTripMs = 0, onResponse = () => {}) {
   const sockets = new Set();
   const later = (action) => setTimeout(action, roundTripMs / 2);
   function forward(from, to) {
@@ -17,14 +17,17 @@ export async function startLink(port, roundTripMs = 0) {
     const broker = connect(port, "127.0.0.1");
     forward(client, broker);
     forward(broker, client);
+    broker.on("data", onResponse);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
+  const destroy = () => sockets.forEach((socket) => socket.destroy());
   return {
     url: `http://127.0.0.1:${server.address().port}`,
     stall: () => sockets.forEach((socket) => socket.removeAllListeners("data")),
+    cut: () => new Promise((resolve) => later(() => resolve(destroy()))),
     close() {
       server.close();
-      sockets.forEach((socket) => socket.destroy());
+      destroy();
     },
   };
 }

@@ -1,0 +1,133 @@
+// The examples that have a web page, started with their own scripts.
+
+import assert from "node:assert/strict";
+import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { describeInBrowsers, open, screenshot, shows } from "./support/browser.js";
+import { felix } from "./support/felix.js";
+import { eventually, freePort, root, Sandbox, which } from "./support/host.js";
+import { assertNoGap, awaitRefusal, observeFeeds } from "./support/observer.js";
+import { findFiles } from "./support/pages.js";
+
+/** Starts PostgreSQL on a Unix socket in the sandbox, and returns its connection string. */
+async function startPostgres(sandbox) {
+  const debian = "/usr/lib/postgresql";
+  const directories = existsSync(debian) ? readdirSync(debian).map((version) => join(debian, version, "bin")) : [];
+  const data = join(sandbox.dir, "postgres");
+  mkdirSync(data);
+  const user = {};
+  if (process.getuid() === 0) {
+    [user.uid, user.gid] = ["-u", "-g"].map((flag) => Number(sandbox.run("id", [flag, "postgres"])));
+    chownSync(data, user.uid, user.gid);
+  }
+  sandbox.run(which("initdb", ...directories), ["-D", data, "-U", "postgres", "-E", "UTF8", "--locale=C", "--no-sync"], user);
+  sandbox.start(which("postgres", ...directories), ["-D", data, "-k", data, "-h", "", "-F"], { ...user, stopSignal: "SIGQUIT" });
+  const url = `postgres:///postgres?user=postgres&host=${data}`;
+  await eventually(() => sandbox.run("psql", [url, "-c", "SELECT 1"]));
+  return url;
+}
+
+class Example {
+  constructor(name) {
+    this.dir = join(root, "examples", name);
+    this.sandbox = new Sandbox();
+    this.temp = join(this.sandbox.dir, "temp");
+    mkdirSync(this.temp);
+  }
+
+  async start(variables) {
+    const env = { ...this.sandbox.env, TMPDIR: this.temp, WEB_PORT: await freePort(), API_PORT: await freePort(), ...variables };
+    this.script = this.sandbox.start(join(this.dir, "run.sh"), [], { env, stopSignal: "SIGTERM" });
+    const url = `http://127.0.0.1:${env.WEB_PORT}/`;
+    await eventually(() => fetch(url, { method: "HEAD" }).catch(() => assert.fail(this.script.output)));
+    return { url, api: `http://127.0.0.1:${env.API_PORT}` };
+  }
+
+  /** Stops the script's broker, and starts it with the same arguments once the page has failed to connect. */
+  async restartBroker(page) {
+    const findBroker = () => new RegExp(`^ *${this.script.pid} +(\\d+) .*/felix (serve .*)`, "m").exec(this.sandbox.run("ps", ["-Aww", "-o", "ppid,pid,args"]));
+    const [, pid, args] = findBroker() ?? assert.fail("run.sh has not started a broker");
+    process.kill(Number(pid), "SIGTERM");
+    await eventually(() => assert.equal(findBroker(), null));
+    await awaitRefusal(page);
+    const broker = this.sandbox.start(felix, args.split(" "), { cwd: join(this.temp, readdirSync(this.temp)[0]) });
+    await eventually(() => assert.match(broker.output, /#token=/));
+    this.restartedBroker = broker;
+  }
+}
+
+/** The page shows the README's committed rows only. */
+async function postgresWeb(example, openPage) {
+  const database = await startPostgres(example.sandbox);
+  const sql = (input) => example.sandbox.run("psql", [database, "--set", "ON_ERROR_STOP=1"], { input });
+  const { url } = await example.start({ DATABASE_URL: database });
+  const page = await openPage(url);
+  await shows(page, /Live/);
+
+  sql(/```sql\n([^`]*)```/.exec(readFileSync(join(example.dir, "README.md"), "utf8"))[1]);
+  await shows(page, /desk/);
+  await screenshot(page, "example");
+
+  await example.restartBroker(page);
+  sql("INSERT INTO example_orders (item) VALUES ('chair')");
+  await shows(page, /Live[^]*chair/);
+  assert.deepEqual(await page.locator("li").allTextContents(), ["Order 2: lamp", "Order 3: desk", "Order 4: chair"]);
+  await assertNoGap(page);
+}
+
+/** Each user sees their own notifications and who is online. */
+async function notifications(example, openPage) {
+  const { url, api } = await example.start();
+  for (let i = 0; i < 21; i++) {
+    assert.equal(await (await fetch(`${url}notify?user=eve&to=ann&text=${i}`, { method: "POST" })).text(), "sent");
+  }
+  const [ann, bob] = [await openPage(`${url}?user=ann`), await openPage(`${url}?user=bob`)];
+  await shows(ann, /Online: ann, bob\n[^]*eve: 20/);
+
+  await example.restartBroker(ann);
+  await bob.getByLabel("To").fill("ann");
+  await bob.getByLabel("Text").fill("<b>lunch?</b>");
+  await bob.getByRole("button").click();
+  await shows(ann, /bob: <b>lunch/);
+  const history = Array.from({ length: 20 }, (_, i) => `eve: ${20 - i}`);
+  assert.deepEqual(await ann.locator("li").allTextContents(), ["bob: <b>lunch?</b>", ...history]);
+  assert.deepEqual(await bob.locator("li").allTextContents(), []);
+  await screenshot(ann, "notifications");
+
+  const outcomes = await bob.evaluate(async (url) => {
+    const { Client } = await import("@felix/client");
+    const felix = new Client({ url, tenant: "dev", token: await (await fetch("/token?user=bob")).text() });
+    const attempts = [felix.stream("notifications").subscribe({ key: "ann" }).ready, felix.cache("presence").put("ann", "x")];
+    return (await Promise.allSettled(attempts)).map((result) => result.reason?.code);
+  }, api);
+  assert.deepEqual(outcomes, ["forbidden", "forbidden"]);
+  assert.equal((await fetch(`${url}token?user=*`)).status, 400);
+
+  await bob.close();
+  await shows(ann, /Online: ann\n/);
+  await assertNoGap(ann);
+}
+
+const scenarios = { "postgres-web": postgresWeb, notifications };
+
+test("every example with a page has a scenario", () => {
+  assert.deepEqual(new Set(Object.keys(scenarios)), new Set(findFiles("examples", ".html").map((file) => file.split("/")[1])));
+});
+
+describeInBrowsers("examples", (launch) => {
+  let browser;
+  before(async () => (browser = await launch()));
+  after(() => browser?.close());
+
+  for (const [name, scenario] of Object.entries(scenarios)) {
+    test(`${name} works across a broker restart`, async (t) => {
+      const example = new Example(name);
+      t.after(() => example.sandbox.close());
+      await scenario(example, (url) => open(t, browser, url, observeFeeds));
+      assert.ok(example.restartedBroker, "the scenario must call restartBroker");
+      await example.restartedBroker.stop();
+      assert.equal(await example.script.stop(), 0, example.script.output);
+    });
+  }
+});
