@@ -1,4 +1,4 @@
-// Headless Chromium and Firefox, which can reach only this host.
+// Headless Chromium and Firefox, configured to stay offline.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -61,15 +61,20 @@ export function describeInBrowsers(title, define) {
   }
 }
 
-// Firefox reports failed connections as errors of the page, even if the page handles them.
-const connectionFailure = /^(Firefox can’t establish a connection|The connection to \S+ was interrupted|Cross-Origin Request Blocked.*CORS request did not succeed)/;
+// Firefox reports these as errors of the page, even if the page handles them. An unhandled exception is reported separately.
+const firefoxNotices = [
+  /^Firefox can’t establish a connection/,
+  /^The connection to \S+ was interrupted/,
+  /^Cross-Origin Request Blocked.*CORS request did not succeed/,
+  /blocked assigning to an injection sink/,
+];
 
 /** Opens a page for one test, which fails on an uncaught error, a policy violation or a request to another host. */
 export async function open(t, browser, url, initScript) {
   const page = await browser.newPage({ viewport: { width: 1200, height: 720 }, ignoreHTTPSErrors: true });
   const problems = [];
   page.setDefaultTimeout(timeout);
-  page.on("pageerror", (error) => connectionFailure.test(error.stack) || problems.push(error.stack));
+  page.on("pageerror", (error) => firefoxNotices.some((notice) => notice.test(error.stack)) || problems.push(error.stack));
   page.on("console", (message) => /Content.Security.Policy/.test(message.text()) && problems.push(message.text()));
   page.on("request", (request) => !["127.0.0.1", ""].includes(new URL(request.url()).hostname) && problems.push(request.url()));
   t.after(async () => {

@@ -102,7 +102,7 @@ func FuzzEventRoundTrip(f *testing.F) {
 }
 
 func TestProgressIsANamedEventWithData(t *testing.T) {
-	const want = "event: progress\ndata: {}\nid: 7,98" + testTag + "\n\n"
+	want := "event: progress\ndata: {}\nid: 7,98" + testTag + "\n\n"
 	check := func(source string, encoded []byte, err error) {
 		t.Helper()
 		testkit.Must(t, err)
