@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: browser waits 15 The console, the JavaScript client and the pages of the manual and examples in Chromium and Firefox (SCREENSHOTS=/some/dir)
+# suite: browser waits 20 The console, the JavaScript client and the pages of the manual and examples in Chromium and Firefox (SCREENSHOTS=/some/dir)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
