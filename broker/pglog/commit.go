@@ -3,11 +3,12 @@ package pglog
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"felix.dev/felix/broker/stream"
 )
@@ -15,26 +16,23 @@ import (
 const publishSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, $2, $3, $4, $5, $6, $7)"
 
 // commit appends publishes in one transaction and returns the result of each.
-func (l *Log) commit(batch []*stream.Publish) []stream.Result {
+func (l *Log) commit(batch []*stream.Publish) ([]stream.Result, error) {
 	results := make([]stream.Result, len(batch))
 	begin := time.Now()
-	err := l.retryWrite(l.db.cfg.StatementTimeout, func(ctx context.Context, c *pgxpool.Conn) error { return l.publishAll(ctx, c, batch, results) })
+	err := l.retryWrite(l.db.cfg.StatementTimeout, func(ctx context.Context, tx *transaction) error { return l.publishAll(ctx, tx, batch, results) })
 	if err != nil {
 		if !isRequestError(err) {
 			l.db.reportFailure()
 		}
-		for i := range results {
-			results[i] = stream.Result{Err: publishError(err)}
-		}
-		return results
+		return nil, err
 	}
 	l.db.cfg.Metrics.Commit.Observe(time.Since(begin).Seconds())
-	return results
+	return results, nil
 }
 
 // retryWrite repeats a write for as long as it fails with a lock timeout, up to the given timeout. felix.publish waits
 // only a second for a locked stream, so that other streams can use the connection between attempts.
-func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgxpool.Conn) error) error {
+func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *transaction) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
@@ -45,32 +43,22 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 	}
 }
 
-// write waits for one of the connection slots reserved for writes, and runs the callback with a pooled connection.
+// write waits for one of the connection slots reserved for writes, and commits the callback's transaction.
 // waitCtx limits only the wait for the slot. The database enforces the statement timeout.
-func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
+func (l *Log) write(waitCtx context.Context, do func(context.Context, *transaction) error) error {
 	p, err := l.db.borrowPool()
 	if err != nil {
 		return err
 	}
 	defer p.release()
-	if err := p.writes.acquire(waitCtx); err != nil {
-		return fmt.Errorf("%w (%w)", errBusy, err)
-	}
-	defer p.writes.release()
-	ctx, cancel := context.WithTimeout(context.Background(), l.db.cfg.StatementTimeout+connectTimeout)
-	defer cancel()
-	c, err := p.Acquire(ctx)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errUnavailable, err)
-	}
-	defer c.Release()
-	err = do(ctx, c)
+	err = p.write(context.Background(), waitCtx, p.writes, do)
 	l.db.recordWrite(p, err)
 	return err
 }
 
-// publish runs sql, a call of felix.publish, and fills in results. The database deduplicates idempotent batches.
-func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result, sql string, metadata ...any) error {
+// publishStatement returns sql, a call of felix.publish, with a copy of the records. The statement fills in results. The
+// database deduplicates idempotent batches.
+func (l *Log) publishStatement(batch []*stream.Publish, results []*stream.Result, sql string, metadata ...any) statement {
 	n := len(batch)
 	idempotent, counts := make([]bool, n), make([]int32, n)
 	producers, sequences, digests := make([]int64, n), make([]int64, n), make([]int64, n)
@@ -80,12 +68,11 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 		digests[i] = int64(xxhash.Sum64(pub.Records.Bytes))
 	}
 	args := append([]any{l.cfg.Stream, idempotent, producers, sequences, digests, counts, payloadsOf(batch)}, metadata...)
-	rows, err := c.Query(ctx, sql, args...)
-	if err != nil {
-		return fmt.Errorf("pglog: publish: %w", err)
-	}
-	defer rows.Close()
-	i := 0
+	return statement{sql, args, func(rows pgx.Rows) error { return scanResults(rows, results) }}
+}
+
+func scanResults(rows pgx.Rows, results []*stream.Result) error {
+	i, n := 0, len(results)
 	for ; rows.Next() && i < n; i++ {
 		var offset int64
 		var outcome string
@@ -93,7 +80,7 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 		if err := rows.Scan(&offset, &outcome, &expected); err != nil {
 			return fmt.Errorf("pglog: publish: %w", err)
 		}
-		results[i] = resultOf(uint64(offset), outcome, uint64(expected.Int64))
+		*results[i] = resultOf(uint64(offset), outcome, uint64(expected.Int64))
 	}
 	if err := rows.Err(); err != nil {
 		return fmt.Errorf("pglog: publish: %w", err)
@@ -111,7 +98,9 @@ func payloadsOf(batch []*stream.Publish) [][]byte {
 	}
 	out := make([][]byte, 0, n)
 	for _, pub := range batch {
-		for _, payload := range pub.Records.All() {
+		records := pub.Records
+		records.Bytes = slices.Clone(records.Bytes)
+		for _, payload := range records.All() {
 			out = append(out, payload)
 		}
 	}
@@ -121,6 +110,8 @@ func payloadsOf(batch []*stream.Publish) [][]byte {
 // resultOf converts a row returned by felix.publish to the result for the publisher.
 func resultOf(offset uint64, outcome string, expected uint64) stream.Result {
 	switch outcome {
+	case "appended", "repeated":
+		return stream.Result{Offset: offset}
 	case "gap":
 		return stream.Result{Err: &stream.RefusedError{Reason: stream.SequenceGap, Expected: expected}}
 	case "expired":
@@ -130,5 +121,5 @@ func resultOf(offset uint64, outcome string, expected uint64) stream.Result {
 	case "unknown":
 		return stream.Result{Err: &stream.RefusedError{Reason: stream.UnknownProducer}}
 	}
-	return stream.Result{Offset: offset}
+	return stream.Result{Err: publishError(fmt.Errorf("pglog: publish: the database returned the unknown outcome %q", outcome))}
 }

@@ -9,7 +9,10 @@ import (
 	"felix.dev/felix/internal/sleep"
 )
 
-var _ stream.LeaderConfirmer = (*publisher)(nil)
+var (
+	_ stream.LeaderConfirmer = (*publisher)(nil)
+	_ stream.Polled          = history{}
+)
 
 // ConfirmLeader implements stream.LeaderConfirmer. Each broker has its own tailer, so another broker may have served
 // records that this one has not read yet. ConfirmLeader waits until the tailer reaches the database's current end.
@@ -21,11 +24,40 @@ func (p *publisher) ConfirmLeader(ctx context.Context) error {
 	if err == nil {
 		err = l.awaitMark(ctx, end)
 	}
-	if err != nil {
-		return &stream.Error{
-			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
-			Message: "the broker cannot read the stream's newest records from the database", Err: err,
+	return notCurrentError(err)
+}
+
+// notCurrentError returns the client's error for a failure to reach the stream's end, or nil if err is nil.
+func notCurrentError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &stream.Error{
+		Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
+		Message: "the broker cannot read the stream's newest records from the database", Err: err,
+	}
+}
+
+// tailRead is one read of the tailer.
+type tailRead struct {
+	done   chan struct{}
+	failed bool // valid once done is closed
+}
+
+func newTailRead() *tailRead { return &tailRead{done: make(chan struct{})} }
+
+// Refresh implements stream.Polled. Concurrent callers share the tailer's next read.
+func (h history) Refresh(ctx context.Context) error {
+	read := h.l.nextRead.Load()
+	h.l.wake()
+	select {
+	case <-read.done:
+		if !read.failed {
+			return notCurrentError(h.l.awaitMark(ctx, h.RecordsEnd()))
 		}
+	case <-h.l.tailerDone:
+	case <-ctx.Done():
+		return notCurrentError(context.Cause(ctx))
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type database struct {
 
 	pages       *pageCache
 	checkNow    chan struct{} // requests an immediate health check
-	poolChanged chan struct{} // signals the listener that the pool was replaced
+	poolChanged chan struct{} // signals the listener that the pool or its connections were replaced
 	stop        context.CancelFunc
 	tasks       sync.WaitGroup
 }
@@ -112,7 +112,7 @@ func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error 
 // switchPool creates a pool for src and installs it. An existing pool is replaced only if the new pool passes a health
 // check.
 func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error) {
-	next, err := d.cfg.newPool(src)
+	next, err := d.cfg.newPool(src, func() { sleep.Wake(d.poolChanged) })
 	if err != nil {
 		return nil, err
 	}
@@ -199,6 +199,9 @@ func (d *database) describeProblems() string {
 		return "the updated DSN file is unusable, using the previous connection string: " + redact(t.err).Error()
 	}
 	var notes []string
+	if d.pool.Load().overdue.Load() > 0 {
+		notes = append(notes, "a commit has not finished, as when a synchronous standby is down; publishes are rejected until it does")
+	}
 	if d.readOnlyErr.Load() != nil {
 		notes = append(notes, "the database is read-only, publishes are rejected until its address leads to a primary")
 	}

@@ -27,6 +27,8 @@
 //     log has grown since.
 //   - Operations that can block for a long time (publishes to locked streams, history
 //     reads, retention) use a limited share of the connections and never the last one.
+//   - A commit is never canceled, because that would reveal records that a synchronous standby
+//     lacks. Every write goes through pool.write.
 //   - Offsets are never reused under a name in one database. A dropped stream's row is
 //     retained, and a stream starts at the offset that the catalog specifies.
 //
@@ -34,7 +36,8 @@
 //
 // Each database has one goroutine that checks its DSN file, schema and availability, one that refreshes cached shard
 // state, and one that listens for notifications. Each stream has a tailer, a retention goroutine and, while publishes
-// are pending, an appender. Close waits for all of them. All methods are safe for concurrent use.
+// are pending, an appender. Each commit runs in a goroutine of its pool. Close waits for all of them.
+// All methods are safe for concurrent use.
 //
 // This package is implementation. It stays compatible, but is not meant for applications.
 package pglog

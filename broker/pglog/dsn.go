@@ -2,15 +2,12 @@ package pglog
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"felix.dev/felix/internal/usertext"
@@ -63,13 +60,5 @@ func parseDSN(dsn string) (*pgxpool.Config, error) {
 		cfg.ConnConfig.RuntimeParams["application_name"] = "felix"
 	}
 	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connectTimeout)
-	return cfg, nil
-}
-
-// prepare overrides the database's default isolation level and timeouts on a new connection. It also disables
-// sequential and bitmap scans, so that plans cached while the tables were empty still use the indexes.
-func (c *Config) prepare(ctx context.Context, conn *pgx.Conn) error {
-	_, err := conn.Exec(ctx, "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED; "+
-		"SET enable_seqscan = off; SET enable_bitmapscan = off; SET statement_timeout = "+strconv.FormatInt(c.StatementTimeout.Milliseconds(), 10)+"; SET idle_in_transaction_session_timeout = 60000", pgx.QueryExecModeSimpleProtocol)
-	return err
+	return cfg, applyLibpqOptions(cfg.ConnConfig)
 }

@@ -90,11 +90,16 @@ var (
 	// ErrClosed is the cause of a shard state operation that failed because the Log is closing.
 	ErrClosed = errors.New("pglog: closed")
 
-	// errUnavailable wraps the reason why a database is unusable. An operation that fails with it was never sent.
+	// errUnavailable wraps the reason why a database is unusable. An operation that fails with it wrote nothing.
 	errUnavailable = errors.New("pglog: the database is unavailable")
 
 	// errBusy means that other streams are using all the connections reserved for writes.
 	errBusy = errors.New("pglog: all publish connections are in use by other streams of the database")
+
+	// errUnconfirmed means that a commit is still running, or has ended without the synchronous standby's confirmation.
+	errUnconfirmed = errors.New("pglog: the database has not confirmed the commit, as when a synchronous standby is down")
+	// errStalled rejects a write while an earlier commit is overdue.
+	errStalled = errors.New("pglog: an earlier commit has not finished, as when a synchronous standby is down")
 
 	errNotConnected = errors.New("pglog: not connected to the database yet")
 )

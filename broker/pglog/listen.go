@@ -47,12 +47,13 @@ func (d *database) listen(ctx context.Context) {
 	}
 }
 
-// errPoolChanged ends a listener connection when the pool is replaced.
-var errPoolChanged = errors.New("pglog: the DSN file has changed")
+// errPoolChanged ends a listener connection when the pool or its connections are replaced.
+var errPoolChanged = errors.New("pglog: the pooled connections were replaced")
 
 // listenOnce opens a connection and receives notifications until the connection fails or the pool is replaced.
 func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
+	configureConn(cfg, func() {})         // an idle listener times out regularly
 	cfg.OnNotification = nil              // remove the pool's callback, so that pgx buffers notifications
 	c, err := pgx.ConnectConfig(ctx, cfg) // cfg.ConnectTimeout limits the attempt at each address
 	if err != nil {
@@ -61,6 +62,7 @@ func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) e
 	defer func() {
 		closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
+		closeIfBroken(c)
 		_ = c.Close(closeCtx)
 	}()
 	startCtx, cancel := context.WithTimeout(ctx, p.checkTimeout)

@@ -33,6 +33,7 @@ type Log struct {
 	bytes     atomic.Int64
 	// recordsEnd is the offset after the newest record. The tailer raises it before it feeds that record.
 	recordsEnd atomic.Uint64
+	nextRead   atomic.Pointer[tailRead] // the tailer's next read, which has not started
 
 	publisher  publisher
 	state      stateStore
@@ -61,6 +62,7 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	}
 	l.settings.Store(&cfg)
 	l.oldest.Store(cfg.First)
+	l.nextRead.Store(newTailRead())
 	l.publisher.l = l
 	l.state.l, l.state.transactSlot = l, make(connShare, 1)
 	l.lastError.Store(&streamError{errNotConnected, time.Now()})
@@ -164,7 +166,7 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 	if err == nil {
 		defer p.release()
 		var at int64
-		if err = p.QueryRow(ctx, "SELECT felix.end_stream($1)", l.cfg.Stream).Scan(&at); err == nil {
+		if err = p.writeOne(ctx, p.retention, statement{"SELECT felix.end_stream($1)", []any{l.cfg.Stream}, scanRow(&at)}); err == nil {
 			return max(end, uint64(at))
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -36,45 +34,39 @@ func needsMetadata(p *stream.Publish) bool {
 	return false
 }
 
-// publishAll appends the batch with the statement that the schema version supports. Below metadataSchemaVersion, keys
+// publishAll queues the batch with the statement that the schema version supports. Below metadataSchemaVersion, keys
 // and publisher identities are not stored, and publishes that need their metadata are rejected.
-func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
-	if !slices.ContainsFunc(batch, hasMetadata) {
-		return l.publish(ctx, c, batch, results, publishSQL)
-	}
-	version := int(l.db.pool.Load().version.Load())
-	if version < metadataSchemaVersion { // the schema may have been migrated since the last check
+func (l *Log) publishAll(ctx context.Context, tx *transaction, batch []*stream.Publish, results []stream.Result) error {
+	version, metadata := int(tx.pool.version.Load()), slices.ContainsFunc(batch, hasMetadata)
+	if metadata && version < metadataSchemaVersion { // the schema may have been migrated since the last check
 		var err error
-		if version, _, err = readSchemaVersion(ctx, c); err != nil {
+		if version, _, err = readSchemaVersion(ctx, queryFunc(tx.query)); err != nil {
 			return fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 	}
-	if version >= metadataSchemaVersion {
-		return l.publish(ctx, c, batch, results, publishMetadataSQL, metadataColumns(batch)...)
-	}
-	accepted := slices.DeleteFunc(slices.Clone(batch), needsMetadata)
-	written := make([]stream.Result, len(accepted))
-	if len(accepted) > 0 {
-		if err := l.publish(ctx, c, accepted, written, publishSQL); err != nil {
-			return err
-		}
-	}
+	accepted, written := make([]*stream.Publish, 0, len(batch)), make([]*stream.Result, 0, len(batch))
 	for i, p := range batch {
-		if needsMetadata(p) {
+		if metadata && version < metadataSchemaVersion && needsMetadata(p) {
 			results[i].Err = stream.MetadataError(wire.CodeFeatureNotEnabled, "keys and headers require a newer database schema: run 'felix postgres migrate'")
 		} else {
-			results[i], written = written[0], written[1:]
+			accepted, written = append(accepted, p), append(written, &results[i])
 		}
+	}
+	switch {
+	case metadata && version >= metadataSchemaVersion:
+		tx.queue(l.publishStatement(accepted, written, publishMetadataSQL, metadataColumns(accepted)...))
+	case len(accepted) > 0:
+		tx.queue(l.publishStatement(accepted, written, publishSQL))
 	}
 	return nil
 }
 
-// metadataColumns returns the keys and headers of each record, and the publisher of each batch.
+// metadataColumns returns a copy of the keys and headers of each record, and the publisher of each batch.
 func metadataColumns(batch []*stream.Publish) []any {
 	var keys, headers [][]byte
 	publishers := make([][]byte, len(batch))
 	for i, p := range batch {
-		attributes := p.Records.Meta.Reader(0)
+		attributes := slices.Clone(p.Records.Meta).Reader(0)
 		for range p.Records.Count {
 			a := attributes.Next()
 			keys, headers, publishers[i] = append(keys, a.Key), append(headers, a.Headers), a.Publisher

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -63,11 +64,14 @@ func (o MigrateOptions) migrate(ctx context.Context, src dsnSource) (Migrated, e
 			notices = append(notices, strings.ToLower(n.SeverityUnlocalized)+": "+n.Message)
 		}
 	}
+	var committing atomic.Bool // until then, a cancel request releases the migration's locks
+	disableCancel(cfg.ConnConfig, &committing)
 	c, err := pgx.ConnectConfig(ctx, cfg.ConnConfig)
 	if err != nil {
 		return Migrated{}, fmt.Errorf("pglog: migrate: %w", err)
 	}
 	defer func() { _ = c.Close(context.WithoutCancel(ctx)) }() // an error here cannot undo the commit
+	defer closeIfBroken(c)
 	var done Migrated
 	err = pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "SELECT pg_catalog.pg_advisory_xact_lock($1)", int64(migrationLock)); err != nil {
@@ -85,7 +89,8 @@ func (o MigrateOptions) migrate(ctx context.Context, src dsnSource) (Migrated, e
 		if err != nil {
 			return err
 		}
-		_, err = tx.Conn().PgConn().Exec(ctx, text).ReadAll()
+		_, err = tx.Conn().PgConn().Exec(ctx, text+";\n"+noTimeoutsSQL).ReadAll()
+		committing.Store(err == nil)
 		return err
 	})
 	if err != nil {

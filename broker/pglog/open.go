@@ -2,19 +2,20 @@ package pglog
 
 import (
 	"context"
-	"time"
+	"errors"
 )
 
 // open creates the stream in the database if necessary, reads its end offset and creates the local shard.
 func (l *Log) open(ctx context.Context, p *pool) error {
-	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
-	defer cancel()
-	_, err := p.Exec(ctx, "SELECT felix.open_stream($1, $2)", l.cfg.Stream, int64(l.cfg.First))
-	p.resetIfReadOnly(err)
-	if err != nil && !isWriteDenied(err) { // a read-only broker continues; the next read verifies that the stream has reached cfg.First
-		return err
-	}
+	var err error
 	pg, rerr := p.read(ctx, l.cfg.Stream, 0, 0, 1, 1, 0)
+	if errors.Is(rerr, ErrNoStream) || rerr == nil && pg.next < l.cfg.First { // other streams open even while writes are blocked
+		err = p.writeOne(ctx, p.writes, statement{sql: "SELECT felix.open_stream($1, $2)", args: []any{l.cfg.Stream, int64(l.cfg.First)}})
+		if err != nil && !isWriteDenied(err) { // a read-only broker reports what the stream lacks instead
+			return err
+		}
+		pg, rerr = p.read(ctx, l.cfg.Stream, 0, 0, 1, 1, 0)
+	}
 	switch {
 	case rerr != nil:
 		return rerr

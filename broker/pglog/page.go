@@ -113,42 +113,37 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 	if p.version.Load() < metadataSchemaVersion {
 		sql = readWithoutMetadataSQL
 	}
-	result, err := p.Query(ctx, sql, stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(mark)-1)
-	if err != nil {
-		return nil, fmt.Errorf("pglog: read: %w", err)
+	var next, recordsEnd, oldest int64
+	var offset, at, size pgtype.Int8
+	var payload, key, headers, publisher pgtype.DriverBytes
+	var version int32
+	columns := []any{
+		&out.id, &next, &recordsEnd, &oldest, &out.bytes, &out.dropped, &out.markTime, &offset, &at, &size, &payload, &key, &headers, &publisher, &version,
 	}
-	defer result.Close()
 	found, count := false, 0
-	for result.Next() {
-		var next, recordsEnd, oldest int64
-		var offset, at, size pgtype.Int8
-		var payload, key, headers, publisher pgtype.DriverBytes
-		var version int32
-		if err := result.Scan(&out.id, &next, &recordsEnd, &oldest, &out.bytes, &out.dropped, &out.markTime, &offset, &at, &size, &payload,
-			&key, &headers, &publisher, &version); err != nil {
-			return nil, fmt.Errorf("pglog: read: %w", err)
-		}
-		if version >= metadataSchemaVersion {
-			result.Close()
-			p.version.Store(version)
-			return p.read(ctx, stream, from, below, rows, bytes, mark)
-		}
+	addRow := func() error {
 		found, out.next, out.recordsEnd, out.oldest = true, uint64(next), uint64(recordsEnd), uint64(oldest)
 		if !offset.Valid || out.tooLarge != nil {
-			continue
+			return nil
 		}
 		if payload == nil {
 			out.tooLarge = &RecordTooLargeError{Stream: stream, Offset: uint64(offset.Int64), Bytes: size.Int64}
 			out.to = uint64(offset.Int64)
-			continue
+			return nil
 		}
 		count++
 		out.add(uint64(offset.Int64), wire.Attributes{
 			TimeMicros: at.Int64, Publisher: publisher, Keyed: key != nil, Key: key, Headers: wire.Headers(headers),
 		}, payload)
+		return nil
 	}
-	if err := result.Err(); err != nil {
+	args := []any{stream, int64(from), int64(min(below, maxOffset)), rows, bytes, int64(wire.MaxRecord), int64(mark) - 1}
+	if err := p.query(ctx, statement{sql, args, scanEach(columns, addRow)}); err != nil {
 		return nil, fmt.Errorf("pglog: read: %w", err)
+	}
+	if version >= metadataSchemaVersion {
+		p.version.Store(version)
+		return p.read(ctx, stream, from, below, rows, bytes, mark)
 	}
 	if !found {
 		return nil, fmt.Errorf("%w (%q)", ErrNoStream, stream)

@@ -1,6 +1,7 @@
 package pglog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -25,11 +26,28 @@ type pool struct {
 	version atomic.Int32 // the schema version at the last check
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
+	// commitTimeout limits the wait for a write's response. After it, the commit is overdue.
+	commitTimeout    time.Duration
+	statementTimeout time.Duration
+	settingsSQL      string
+
+	open       context.Context //nolint:containedctx // ends when the pool is closed
+	disconnect context.CancelFunc
+	commits    sync.WaitGroup // goroutines that run or watch a commit
+	overdue    atomic.Int32   // number of overdue commits
+
 	resetLimiter rate.Sometimes
 	onStandby    atomic.Pointer[bool] // whether the newest connection reached a standby; nil before the first
 	// History and state reads, writes and retention can block for a long time. Each may use only its share of the
 	// connections and otherwise waits, so that some connections remain for reading new records and for health checks.
 	history, writes, retention connShare
+}
+
+// Close closes all connections. The server completes any commit that is still running.
+func (p *pool) Close() {
+	p.disconnect()
+	p.commits.Wait()
+	p.Pool.Close()
 }
 
 // release ends the use of a pool that borrowPool returned.
@@ -65,8 +83,9 @@ func (c *Config) shares() (history, writes, retention int) {
 	return max(1, c.MaxConns/4), max(1, (c.MaxConns-2)/2), 1
 }
 
-// newPool creates a pool that connects on first use.
-func (c *Config) newPool(src dsnSource) (*pool, error) {
+// newPool creates a pool that connects on first use. When a connection times out, the pool discards the others, which
+// probably lead to the same unresponsive host, and calls onTimeout.
+func (c *Config) newPool(src dsnSource, onTimeout func()) (*pool, error) {
 	cfg, err := src.config()
 	if err != nil {
 		return nil, err
@@ -78,17 +97,33 @@ func (c *Config) newPool(src dsnSource) (*pool, error) {
 	cfg.MaxConnLifetimeJitter = 10 * time.Minute
 	// Discard notifications. A pooler can forward those meant for other sessions, and pgx would buffer them forever.
 	cfg.ConnConfig.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {}
+	cfg.ConnConfig.OnNotice = noteUnreplicated
+	cfg.PingTimeout = cmp.Or(cfg.PingTimeout, cfg.ConnConfig.ConnectTimeout)
+	cfg.BeforeClose = closeIfBroken
 	hosts := map[pgconn.FallbackConfig]bool{{Host: cfg.ConnConfig.Host, Port: cfg.ConnConfig.Port}: true}
 	for _, f := range cfg.ConnConfig.Fallbacks {
 		hosts[pgconn.FallbackConfig{Host: f.Host, Port: f.Port}] = true
 	}
 	history, writes, retention := c.shares()
 	p := &pool{
-		resetLimiter: rate.Sometimes{Interval: minResetInterval},
-		checkTimeout: time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
-		history:      make(connShare, history), writes: make(connShare, writes), retention: make(connShare, retention),
+		resetLimiter:     rate.Sometimes{Interval: minResetInterval},
+		checkTimeout:     time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
+		commitTimeout:    cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
+		statementTimeout: c.StatementTimeout,
+		settingsSQL:      c.settingsSQL(cfg.ConnConfig.RuntimeParams),
+		history:          make(connShare, history), writes: make(connShare, writes), retention: make(connShare, retention),
+	}
+	cfg.BeforeConnect = func(_ context.Context, conn *pgx.ConnConfig) error {
+		configureConn(conn, func() {
+			p.Reset()
+			onTimeout()
+		})
+		return nil
 	}
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		ctx, cancel := context.WithTimeout(ctx, p.checkTimeout) // the pool removes the caller's deadline
+		defer cancel()
+		defer closeIfBroken(conn)
 		if err := c.prepare(ctx, conn); err != nil {
 			return err
 		}
@@ -98,6 +133,7 @@ func (c *Config) newPool(src dsnSource) (*pool, error) {
 	if p.Pool, err = pgxpool.NewWithConfig(context.Background(), cfg); err != nil {
 		return nil, fmt.Errorf("pglog: connections: %w", err)
 	}
+	p.open, p.disconnect = context.WithCancel(context.Background())
 	return p, nil
 }
 

@@ -13,6 +13,10 @@ import (
 // probeWait limits the wait for a test notification. After that, the connection counts as unable to receive any.
 const probeWait = 2 * time.Second
 
+// probeSQL sends a test notification. Its commit needs a server-wide lock, which an append holds while it waits for a
+// synchronous standby. The statement timeout does not apply to commits.
+const probeSQL = "SELECT pg_catalog.set_config('lock_timeout', '1s', true), pg_catalog.pg_notify('felix_probe', $1)"
+
 // SQLSTATE codes that occur when a prepared statement belongs to another server connection.
 const (
 	stateDuplicateStatement = "42P05"
@@ -26,7 +30,7 @@ var errProbeNotDelivered = errors.New("a test notification did not arrive, as wi
 // delivers nothing. The test is skipped for a direct connection, which is recognized by its backend process ID.
 func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	var pid int64
-	if err := c.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid()", pgx.QueryExecModeSimpleProtocol).Scan(&pid); err != nil {
+	if err := c.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid()", pgx.QueryExecModeExec).Scan(&pid); err != nil {
 		return err
 	}
 	if pid == int64(c.PgConn().PID()) {
@@ -37,7 +41,7 @@ func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 		return err
 	}
 	token := rand.Text()
-	if _, err := p.Exec(ctx, "NOTIFY felix_probe, "+quoteLiteral(token)); err != nil {
+	if err := p.query(ctx, statement{sql: probeSQL, args: []any{token}}); err != nil {
 		return err
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, probeWait)

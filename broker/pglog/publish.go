@@ -65,20 +65,40 @@ func (p *publisher) enqueue(pub *stream.Publish) error {
 
 func (p *publisher) run() {
 	for {
-		batch := p.takeBatch()
+		batch, behind := p.takeBatch()
 		if len(batch) == 0 {
 			return
 		}
-		results := p.l.commit(batch)
+		results, err := p.l.commit(batch)
+		if err != nil && publishError(err).Code == wire.CodeOverloaded { // the publishes behind the batch have waited as long
+			batch = append(batch, p.take(behind)...)
+		}
 		for i, pub := range batch {
-			pub.Done(results[i])
+			if err != nil {
+				pub.Done(stream.Result{Err: publishError(err)})
+			} else {
+				pub.Done(results[i])
+			}
 		}
 		p.l.wake()
 	}
 }
 
-// takeBatch dequeues the publishes for one transaction. If there are none, it clears p.running, so run must exit.
-func (p *publisher) takeBatch() []*stream.Publish {
+// take dequeues the n oldest publishes.
+func (p *publisher) take(n int) []*stream.Publish {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	taken := p.pending[:n]
+	p.pending = p.pending[n:]
+	for _, pub := range taken {
+		p.bytes -= storedSize(pub)
+	}
+	return taken
+}
+
+// takeBatch dequeues the publishes for one transaction, and returns the number that remain. If the batch is empty, it
+// clears p.running, so run must exit.
+func (p *publisher) takeBatch() (_ []*stream.Publish, behind int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, bytes := 0, 0
@@ -90,7 +110,7 @@ func (p *publisher) takeBatch() []*stream.Publish {
 	p.pending = p.pending[n:]
 	p.bytes -= bytes
 	p.running = n > 0
-	return batch
+	return batch, len(p.pending)
 }
 
 func (p *publisher) close() {

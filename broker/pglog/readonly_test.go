@@ -58,7 +58,7 @@ func TestConnectionToPrimaryReplacesThoseToStandby(t *testing.T) {
 		}
 	})
 	cfg := Config{}.WithDefaults()
-	p, err := cfg.newPool(dsnSource{dsn: "postgres://felix@" + l.Addr().String() + "/felix?sslmode=disable"})
+	p, err := cfg.newPool(dsnSource{dsn: "postgres://felix@" + l.Addr().String() + "/felix?sslmode=disable"}, func() {})
 	testkit.Must(t, err)
 	defer p.Close()
 

@@ -76,18 +76,12 @@ func (l *Log) trimAll(ctx context.Context) error {
 	}
 }
 
-func (l *Log) trim(ctx context.Context) (n int64, err error) {
+func (l *Log) trim(ctx context.Context) (int64, error) {
 	p, err := l.db.borrowPool()
 	if err != nil {
 		return 0, err
 	}
 	defer p.release()
-	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
-	defer cancel()
-	if err := p.retention.acquire(ctx); err != nil {
-		return 0, err
-	}
-	defer p.retention.release()
 	limits := l.settings.Load()
 	var maxBytes *int64
 	var maxAge *time.Duration
@@ -97,7 +91,10 @@ func (l *Log) trim(ctx context.Context) (n int64, err error) {
 	if limits.MaxAge > 0 {
 		maxAge = &limits.MaxAge
 	}
-	err = p.QueryRow(ctx, "SELECT felix.trim_stream($1, $2, $3, $4)", l.cfg.Stream, maxBytes, maxAge, retentionBatchRows).Scan(&n)
-	p.resetIfReadOnly(err)
-	return n, err
+	var n int64
+	args := []any{l.cfg.Stream, maxBytes, maxAge, retentionBatchRows}
+	if err := p.writeOne(ctx, p.retention, statement{"SELECT felix.trim_stream($1, $2, $3, $4)", args, scanRow(&n)}); err != nil {
+		return 0, err
+	}
+	return n, nil
 }

@@ -33,15 +33,16 @@ func sqlStateOf(err error) string {
 	return ""
 }
 
-// isWriteDenied reports whether the role lacks a privilege or the server is read-only.
+// isWriteDenied reports whether the role lacks a privilege or the server is read-only. A rejected connection is an
+// outage instead.
 func isWriteDenied(err error) bool {
-	return slices.Contains([]string{stateForbidden, stateReadOnly}, sqlStateOf(err))
+	return !nothingSent(err) && slices.Contains([]string{stateForbidden, stateReadOnly}, sqlStateOf(err))
 }
 
 // isRequestError reports whether err concerns one request and does not suggest that the database is unhealthy.
 func isRequestError(err error) bool {
 	s := sqlStateOf(err)
-	return isWriteDenied(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
+	return isWriteDenied(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy) || errors.Is(err, errStalled)
 }
 
 // publishError converts err to the error that the publisher receives. It reports an unknown outcome only if the
@@ -51,7 +52,10 @@ func publishError(err error) *stream.Error {
 	state := sqlStateOf(err)
 	switch {
 	case errors.Is(err, errBusy):
-		out.Code, out.Message = wire.CodeOverloaded, "timed out behind publishes to other streams that are locked by long transactions; nothing was written"
+		out.Code, out.Message = wire.CodeOverloaded, "timed out behind writes that wait for long transactions or a synchronous standby; nothing was written"
+	case errors.Is(err, errStalled):
+		out.Code = wire.CodeShardUnavailable
+		out.Message = "the database has not finished an earlier commit, as when a synchronous standby is down; nothing was written"
 	case nothingSent(err):
 		out.Code, out.Message = wire.CodeShardUnavailable, "the database is unavailable; nothing was written"
 	case state == stateReadOnly:
@@ -74,6 +78,9 @@ func publishError(err error) *stream.Error {
 	default:
 		out.Retry, out.RetryAfter = wire.RetryOutcomeUnknown, 0
 		out.Message = "the connection to the database was lost; the publish may have been written"
+		if errors.Is(err, errUnconfirmed) {
+			out.Message = "the database has not confirmed the commit, as when a synchronous standby is down; the publish may have been written"
+		}
 		out.Err = errors.Join(stream.ErrOutcomeUnknown, err)
 	}
 	return out

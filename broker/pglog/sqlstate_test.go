@@ -34,6 +34,11 @@ func TestErrorClassification(t *testing.T) {
 		{&pgconn.PgError{Code: "25P04", SeverityUnlocalized: "FATAL"}, wire.RetryOutcomeUnknown, wire.CodeStorage},
 		{&pgconn.PgError{Code: "40001", SeverityUnlocalized: "ERROR"}, wire.RetryAfter, wire.CodeStorage},
 		{fmt.Errorf("%w: %w", errBusy, context.DeadlineExceeded), wire.RetryAfter, wire.CodeOverloaded},
+		{errUnconfirmed, wire.RetryOutcomeUnknown, wire.CodeStorage},
+		{errStalled, wire.RetryAfter, wire.CodeShardUnavailable},
+		{uncommitted(pg("57P01")), wire.RetryAfter, wire.CodeShardUnavailable},
+		{uncommitted(context.DeadlineExceeded), wire.RetryAfter, wire.CodeShardUnavailable},
+		{uncommitted(pg("55P03")), wire.RetryAfter, wire.CodeOverloaded},
 		{&SchemaError{Want: 1}, wire.RetryAfter, wire.CodeShardUnavailable},
 		{&WentBackError{}, wire.RetryAfter, wire.CodeShardUnavailable},
 		{fmt.Errorf("%w: %w", errUnavailable, pg("57P03")), wire.RetryAfter, wire.CodeShardUnavailable},
@@ -43,5 +48,20 @@ func TestErrorClassification(t *testing.T) {
 		if got.Retry != c.retry || got.Code != c.code || errors.Is(got, stream.ErrOutcomeUnknown) != (c.retry == wire.RetryOutcomeUnknown) || !errors.Is(got, c.err) {
 			t.Errorf("%v: %v", c.err, got)
 		}
+	}
+}
+
+// Administrators revoke CONNECT during maintenance, which has the SQLSTATE of a missing role.
+func TestRejectedConnectionDoesNotEndConsumers(t *testing.T) {
+	s := stateStore{l: &Log{db: &database{cfg: Config{}.WithDefaults()}}}
+	err := s.clientError(fmt.Errorf("%w: %w", errUnavailable, &pgconn.PgError{Code: stateForbidden}))
+	if e, ok := errors.AsType[*stream.Error](err); !ok || e.Retry != wire.RetryAfter {
+		t.Errorf("clientError: got %v, want a retryable error", err)
+	}
+}
+
+func TestUnknownOutcomeIsNotAcknowledged(t *testing.T) {
+	if got := resultOf(1, "", 0); !errors.Is(got.Err, stream.ErrOutcomeUnknown) {
+		t.Errorf("resultOf: got %+v, want an unknown outcome", got)
 	}
 }

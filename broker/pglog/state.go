@@ -11,9 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
@@ -70,14 +67,11 @@ func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err e
 	ctx, cancel := context.WithTimeout(ctx, s.l.db.cfg.StatementTimeout)
 	defer cancel()
 	if err := p.history.acquire(ctx); err != nil {
-		return view, err
+		return view, s.clientError(uncommitted(err))
 	}
 	defer p.history.release()
-	err = p.AcquireFunc(ctx, func(c *pgxpool.Conn) (err error) {
-		view, _, err = s.load(ctx, c, s.RecentState().State)
-		return err
-	})
-	return view, s.clientError(err)
+	view, _, err = s.load(ctx, p.query, s.RecentState().State)
+	return view, s.clientError(uncommitted(err))
 }
 
 func (s *stateStore) checkUsable() error {
@@ -108,7 +102,7 @@ func (s *stateStore) clientError(err error) error {
 	switch {
 	case err == nil, errors.As(err, new(*stream.Error)):
 		return err
-	case sqlStateOf(err) == stateForbidden:
+	case sqlStateOf(err) == stateForbidden && !nothingSent(err):
 		return stateDisabledError("consumer groups and commits require the database role felix_owner", err)
 	case errors.Is(err, context.Canceled):
 		return err
@@ -119,16 +113,14 @@ func (s *stateStore) clientError(err error) error {
 }
 
 // load applies the database's newer entries to base, and returns the resulting view and the database's time.
-func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate.State) (view shardstate.View, now time.Time, err error) {
-	rows, err := c.Query(ctx, "SELECT * FROM felix.read_state($1, $2, $3)", s.l.id.Load(), s.scope(), base.Revision())
-	if err != nil {
-		return view, now, err
-	}
+func (s *stateStore) load(ctx context.Context, query queryFunc, base *shardstate.State) (view shardstate.View, now time.Time, err error) {
 	var revision, checksum, version int64
 	var table uint8
 	var key, value []byte
 	var changes []shardstate.Change
-	tag, err := pgx.ForEachRow(rows, []any{&view.Next, &now, &revision, &checksum, &table, &key, &value, &version}, func() error {
+	found := false
+	scan := scanEach([]any{&view.Next, &now, &revision, &checksum, &table, &key, &value, &version}, func() error {
+		found = true
 		if key != nil && shardstate.Table(table) < shardstate.Tables {
 			changes = append(changes, shardstate.Change{
 				Table: shardstate.Table(table), Key: string(key), Entry: shardstate.Entry{Value: value, Version: uint64(version)}, Deleted: value == nil,
@@ -136,7 +128,8 @@ func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate
 		}
 		return nil
 	})
-	if err == nil && tag.RowsAffected() == 0 {
+	err = query(ctx, statement{"SELECT * FROM felix.read_state($1, $2, $3)", []any{s.l.id.Load(), s.scope(), base.Revision()}, scan})
+	if err == nil && !found {
 		err = ErrNoStream
 	}
 	if err != nil {
@@ -153,7 +146,7 @@ func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate
 		s.cache(view)
 		return view, now, nil
 	case base != nil: // checksum mismatch: tombstones expired or the database was rolled back, so reload everything
-		return s.load(ctx, c, nil)
+		return s.load(ctx, query, nil)
 	}
 	return view, now, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: "felix.state_entries does not match its checksum"}
 }
@@ -193,7 +186,7 @@ func (l *Log) DeleteState(ctx context.Context) {
 	if err == nil {
 		defer p.release()
 		if p.version.Load() >= stateSchemaVersion {
-			_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
+			err = p.writeOne(ctx, p.retention, statement{sql: "SELECT felix.delete_state($1, $2)", args: []any{l.id.Load(), l.state.scope()}})
 		}
 	}
 	if err != nil && !isWriteDenied(err) {

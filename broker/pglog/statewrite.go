@@ -7,17 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/shardstate"
 )
 
 const (
-	// beginStateSQL starts a state transaction. Its timeout limits how long a stalled broker can hold the state's lock.
-	beginStateSQL = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
 	// maxPendingCommandBytes is the size of the command queue at which further commands are rejected as overloaded.
 	maxPendingCommandBytes = 16 << 20
 	commandOverhead        = 256
@@ -108,18 +103,14 @@ func (s *stateStore) transact(ctx context.Context, appends bool, decide func(sha
 			return nil, err
 		}
 		var t stateTx
-		err := l.write(ctx, func(ctx context.Context, c *pgxpool.Conn) error {
-			return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{BeginQuery: beginStateSQL}, func(pgx.Tx) (err error) {
-				if _, err = c.Exec(ctx, "SELECT felix.lock_state($1, $2, $3)", l.cfg.Stream, s.scope(), appends); err != nil {
-					return err
-				}
-				if t.view, t.now, err = s.load(ctx, c, s.RecentState().State); err != nil {
-					return err
-				}
-				commands, before := decide(t.view, t.now), t.view.Revision()
-				t.view.State = s.derive(t.view.State, func(b *shardstate.Batch) { t.run(b, commands) })
-				return s.store(ctx, c, before, &t)
-			})
+		err := l.write(ctx, func(ctx context.Context, tx *transaction) (err error) {
+			tx.queue(statement{sql: "SELECT felix.lock_state($1, $2, $3)", args: []any{l.cfg.Stream, s.scope(), appends}})
+			if t.view, t.now, err = s.load(ctx, tx.query, s.RecentState().State); err != nil {
+				return err
+			}
+			commands, before := decide(t.view, t.now), t.view.Revision()
+			t.view.State = s.derive(t.view.State, func(b *shardstate.Batch) { t.run(b, commands) })
+			return s.store(ctx, tx, before, &t)
 		})
 		if err == nil {
 			s.cache(t.view)
@@ -157,14 +148,14 @@ func (t *stateTx) run(b *shardstate.Batch, commands []submission) {
 	t.changes = b.Changes()
 }
 
-// store writes a transaction's records and state changes to the database.
-func (s *stateStore) store(ctx context.Context, c *pgxpool.Conn, oldRevision uint64, t *stateTx) error {
+// store queues a transaction's records and state changes.
+func (s *stateStore) store(ctx context.Context, tx *transaction, oldRevision uint64, t *stateTx) error {
 	if slices.ContainsFunc(t.outcomes, func(o shardstate.Outcome) bool { return o.Control }) {
 		return &stream.Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: "a Postgres stream cannot store control records"}
 	}
 	if len(t.records) > 0 {
 		// The results are ignored, because only idempotent batches can be rejected individually and these are not.
-		if err := s.l.publishAll(ctx, c, t.records, make([]stream.Result, len(t.records))); err != nil {
+		if err := s.l.publishAll(ctx, tx, t.records, make([]stream.Result, len(t.records))); err != nil {
 			return err
 		}
 	}
@@ -174,9 +165,11 @@ func (s *stateStore) store(ctx context.Context, c *pgxpool.Conn, oldRevision uin
 	}
 	tables, keys, values, versions := make([]int16, n), make([][]byte, n), make([][]byte, n), make([]int64, n)
 	for i, change := range t.changes {
-		tables[i], keys[i], values[i], versions[i] = int16(change.Table), []byte(change.Key), change.Value, int64(change.Version)
+		tables[i], keys[i], values[i], versions[i] = int16(change.Table), []byte(change.Key), slices.Clone(change.Value), int64(change.Version)
 	}
-	_, err := c.Exec(ctx, "SELECT felix.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9)",
-		s.l.id.Load(), s.scope(), oldRevision, t.view.Revision(), int64(t.view.Sum()), tables, keys, values, versions)
-	return err
+	tx.queue(statement{
+		sql:  "SELECT felix.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+		args: []any{s.l.id.Load(), s.scope(), oldRevision, t.view.Revision(), int64(t.view.Sum()), tables, keys, values, versions},
+	})
+	return nil
 }

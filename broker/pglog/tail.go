@@ -3,7 +3,6 @@ package pglog
 import (
 	"context"
 	"errors"
-	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -36,7 +35,10 @@ func (l *Log) runTailer(ctx context.Context) {
 // catchUp feeds all new records to the shard.
 func (l *Log) catchUp(ctx context.Context) (err error) {
 	for more := true; more && ctx.Err() == nil; {
+		read := l.nextRead.Swap(newTailRead())
 		more, err = l.advance(ctx)
+		read.failed = err != nil
+		close(read.done)
 	}
 	return err
 }
@@ -82,8 +84,6 @@ func isRollback(err error) bool {
 // feedPage reads one page and feeds it to the shard. It reports whether more records may follow.
 func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 	s, prev := l.shard.Load(), l.watermark.Load()
-	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
-	defer cancel()
 	pg, err := p.read(ctx, l.cfg.Stream, prev.mark, maxOffset, pageRows, pageBytes, prev.mark)
 	if err != nil {
 		return false, err

@@ -38,6 +38,24 @@ type Sparse interface {
 	RecordsEnd() uint64
 }
 
+// Polled is a History whose source accepts writes that the mirror discovers only later.
+type Polled interface {
+	History
+	// Refresh waits until the mirror has the records that the source committed before the call. It returns nil if the
+	// source fails, so that the mirror stays readable during an outage.
+	Refresh(ctx context.Context) error
+}
+
+// Polled returns the shard's history if it is Polled, and otherwise nil.
+func (s *Shard) Polled() Polled {
+	if m, ok := s.store.(*mirrorShard); ok {
+		if p, ok := m.source.(Polled); ok {
+			return p
+		}
+	}
+	return nil
+}
+
 // recordsEnd returns mark, lowered to exclude any skipped offsets at the end of a Sparse history.
 func (s *Shard) recordsEnd(mark uint64) uint64 {
 	history, _ := s.store.history()

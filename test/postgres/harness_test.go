@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,6 +65,22 @@ func newDatabaseOf(t testing.TB, s *pgserver.Server, migrate bool) *database {
 
 func (d *database) dsn() string {
 	return strings.Replace(d.server.DSN(), "/postgres?", "/"+d.name+"?", 1)
+}
+
+// host returns the server's address.
+func (d *database) host() string {
+	u, err := url.Parse(d.dsn())
+	testkit.Must(d.t, err)
+	return u.Host
+}
+
+// dsnAt returns a DSN whose hosts are the proxies.
+func (d *database) dsnAt(proxies ...*proxy) string {
+	var hosts []string
+	for _, p := range proxies {
+		hosts = append(hosts, p.l.Addr().String())
+	}
+	return strings.Replace(d.dsn(), d.host(), strings.Join(hosts, ","), 1)
 }
 
 func (d *database) dsnOf(user, password string) string {
@@ -269,7 +286,7 @@ func (b *testBroker) declare(d *database, change ...func(*admin.StreamSpec)) adm
 }
 
 // awaitFirstPoll waits for the poll that the tailer makes when the stream opens. Afterwards, a broker without LISTEN or
-// polling learns of no external change.
+// polling learns of no external change until a client subscribes or reads to the end.
 func (b *testBroker) awaitFirstPoll() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "the tailer's first look", func() bool { return b.count("felix_postgres_reads_total") > 0 })

@@ -80,13 +80,9 @@ func TestHistoryReadDetectsRollback(t *testing.T) {
 	b.awaitFirstPoll()
 	for _, more := range []int{20, 3} {
 		rewound(t, d, 5, more)
-		sub := b.subscribe(client.At(3))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		for {
-			e, err := sub.Next(ctx)
-			if err != nil {
-				break
-			}
+		events, _, _ := b.client.Read(ctx, ordersStream, client.ReadConfig{From: 3, End: 10}) // a subscription would wake the tailer
+		for _, e := range events {
 			if string(e.Payload) != "first" {
 				t.Errorf("offset %d is %q", e.Offset, e.Payload)
 			}

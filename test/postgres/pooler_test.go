@@ -20,7 +20,13 @@ import (
 // startPgBouncer runs PgBouncer in front of a database until the test ends, and returns its DSN.
 func startPgBouncer(t *testing.T, d *database, mode string) string {
 	t.Helper()
-	dsn, err := url.Parse(d.dsn())
+	return startPgBouncerFor(t, d.dsn(), mode)
+}
+
+// startPgBouncerFor is like startPgBouncer for a DSN. In transaction mode, no session setting outlives its transaction.
+func startPgBouncerFor(t *testing.T, server, mode string) string {
+	t.Helper()
+	dsn, err := url.Parse(server)
 	testkit.Must(t, err)
 	password, _ := dsn.User.Password()
 	listen := url.URL{Host: testkit.FreeAddr(t)}
@@ -32,6 +38,8 @@ listen_addr = 127.0.0.1
 listen_port = %s
 unix_socket_dir =
 auth_type = any
+server_login_retry = 1
+server_reset_query_always = 1
 pool_mode = %s
 `, dsn.Port(), password, listen.Port(), mode), 0o600))
 	args := []string{config}

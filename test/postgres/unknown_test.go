@@ -3,7 +3,6 @@ package postgres
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"testing"
 	"time"
 
@@ -15,13 +14,8 @@ import (
 // through routes the broker's database connections through a proxy.
 func (d *database) through(t *testing.T) *proxy {
 	t.Helper()
-	u, err := url.Parse(d.dsn())
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := startProxy(t, u.Host)
-	u.Host, u.RawQuery = p.l.Addr().String(), u.RawQuery+"&default_query_exec_mode=exec" // one response per statement
-	d.write(u.String())
+	p := startProxy(t, d.host())
+	d.write(d.dsnAt(p) + "&default_query_exec_mode=exec") // statements are sent as text each time
 	return p
 }
 

@@ -31,6 +31,11 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 		Keys:       m.KeyFilter,
 	}
 	end := m.End
+	if end == nil || *end > c.Shard.Mark() {
+		if err := c.svc.refreshEnd(ctx, c.Shard); err != nil {
+			return nil, err
+		}
+	}
 	if m.Last > 0 {
 		mark := c.Shard.Mark()
 		var err error
