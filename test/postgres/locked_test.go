@@ -202,3 +202,24 @@ func TestPreparedTransactionLocksStream(t *testing.T) {
 	}
 	expectRecords(t, sub, 0, "a", "b")
 }
+
+// Brokers cancel no statement, so the server must end the reads that they give up.
+func TestHistorySubscriberOutlastsLockedTable(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	c := d.connect()
+	exec(t, c, "SELECT felix.create_stream('orders')")
+	appendTo(t, c, "a")
+	d.write(startPgBouncer(t, d, "transaction") + "&default_query_exec_mode=exec")
+	b := startBroker(t, shortStatements, withoutListen, polls(time.Second))
+	b.create(d)
+	tx := begin(t, d.connect())
+	exec(t, tx, "LOCK felix.records")
+	sub := b.subscribe(client.Earliest())
+	testkit.Eventually(t, "the history read fails", func() bool { return b.count("felix_subscriptions_ended_total") > 0 })
+	if n := countRows(t, c, "pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"); n > 8 {
+		t.Errorf("got %d waiting sessions, want at most the pool's 8", n)
+	}
+	commit(t, tx)
+	expectRecords(t, sub, 0, "a")
+}

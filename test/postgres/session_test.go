@@ -81,3 +81,19 @@ func TestMigrationAcceptsLibpqOptions(t *testing.T) {
 	_, err := pglog.Migrate(bounded(t), d.dsn()+"&keepalives=1&keepalives_idle=30&gssencmode=disable&sslcompression=0")
 	testkit.Must(t, err)
 }
+
+// pgx sends a transaction's statements differently in each mode.
+func TestQueryExecModes(t *testing.T) {
+	d := newDatabase(t)
+	for _, mode := range []string{"cache_describe", "describe_exec", "exec", "simple_protocol"} {
+		d.write(d.dsn() + "&default_query_exec_mode=" + mode)
+		b := startBroker(t, withoutListen)
+		b.create(d)
+		at := b.publishWithRetry(mode)
+		expectRecords(t, b.subscribe(client.At(at)), at, mode)
+		if records, err := b.client.Group(ordersStream, mode).Poll(bounded(t), 0, client.PollOptions{MaxRecords: 1}); err != nil || len(records) != 1 {
+			t.Errorf("poll in mode %s: got %d records and %v, want 1", mode, len(records), err)
+		}
+		b.stop()
+	}
+}
