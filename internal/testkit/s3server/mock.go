@@ -44,10 +44,24 @@ type Fault struct {
 	Region        string `xml:"-"`
 }
 
+// NewMock returns an empty bucket without a listener.
+func NewMock() *Mock { return &Mock{objects: make(map[string]*mockObject)} }
+
+// Clone returns a new Mock with copies of the objects.
+func (m *Mock) Clone() *Mock {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clone := NewMock()
+	for key, o := range m.objects {
+		clone.objects[key] = new(*o)
+	}
+	return clone
+}
+
 // StartMock serves Bucket until the test ends, and calls Setenv.
 func StartMock(t testing.TB) *Mock {
 	t.Helper()
-	m := &Mock{objects: make(map[string]*mockObject)}
+	m := NewMock()
 	server := httptest.NewServer(m)
 	server.Config.SetKeepAlivesEnabled(false)
 	t.Cleanup(server.Close)

@@ -51,6 +51,7 @@ func (r *Repository) listChunks(ctx context.Context) (chunkIndex, error) {
 		}
 	})
 	slices.SortFunc(in.chunks, func(a, b storedChunk) int { return bytes.Compare(a.sum[:], b.sum[:]) })
+	in.chunks = slices.CompactFunc(in.chunks, func(a, b storedChunk) bool { return a.sum == b.sum })
 	return in, err
 }
 
@@ -89,6 +90,22 @@ func (in chunkIndex) checkObject(ctx context.Context, o object) error {
 	}
 	in.chunks[i].archived = false
 	return r.Close()
+}
+
+// confirmMissing returns an error unless a download confirms that an object is missing or has the wrong size.
+func (in chunkIndex) confirmMissing(ctx context.Context, o object) error {
+	r, size, err := in.store.Open(ctx, o.key())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	if size == o.Bytes {
+		return fmt.Errorf("%s exists, but the store did not list it correctly; repeat the command", o.key())
+	}
+	return nil
 }
 
 func (in chunkIndex) checkStream(ctx context.Context, s *streamBackup) error {

@@ -131,7 +131,7 @@ func (r *Repository) withLease(ctx context.Context, kind, conflictingKind string
 // age against the modification time of l's own object, so that only the store's clock matters.
 func (l *lease) hasConflict(ctx context.Context, conflictingKind string) (bool, error) {
 	var leases []objstore.Info
-	if err := l.Store.List(ctx, leaseFolder, func(o objstore.Info) { leases = append(leases, o) }); err != nil {
+	if err := l.listTwice(ctx, leaseFolder, func(o objstore.Info) { leases = append(leases, o) }); err != nil {
 		return false, err
 	}
 	i := slices.IndexFunc(leases, func(o objstore.Info) bool { return strings.HasPrefix(o.Key, l.prefix) })

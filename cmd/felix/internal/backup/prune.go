@@ -128,11 +128,15 @@ func (b *backupUsage) isUseful() bool { return b.hasRecords && !b.incomplete }
 
 func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex) (_ *backupUsage, err error) {
 	b, lacking := &backupUsage{intactStreams: make(map[string]string)}, false
+	var missing []object // the first missing object of each stream
 	b.manifest, err = r.readManifest(ctx, id, visitor{
 		chunk: func(c chunk) {
 			i, intact := stored.find(c.object)
 			if i >= 0 {
 				b.chunks = append(b.chunks, int32(i))
+			}
+			if !intact && !lacking {
+				missing = append(missing, c.object)
 			}
 			lacking, b.hasRecords = lacking || !intact, b.hasRecords || c.Records > 0
 		},
@@ -143,6 +147,10 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 			b.incomplete, lacking = b.incomplete || lacking, false
 		},
 	})
+	// An incomplete stream does not count as a last copy, so the listing alone is not enough evidence.
+	for i := 0; err == nil && i < len(missing); i++ {
+		err = stored.confirmMissing(ctx, missing[i])
+	}
 	return b, err
 }
 

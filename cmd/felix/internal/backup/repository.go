@@ -48,17 +48,26 @@ func manifestKey(id string) string { return manifestFolder + "/" + id + ".json" 
 
 func (o object) key() string { return chunkFolder + "/" + o.SHA256 + chunkSuffix }
 
+// listTwice visits the objects of two listings of a small folder. A listing that omits objects can look complete, and
+// overlooking a manifest or lease would let a prune delete chunks that are in use.
+func (r *Repository) listTwice(ctx context.Context, folder string, visit func(objstore.Info)) error {
+	if err := r.Store.List(ctx, folder, visit); err != nil {
+		return err
+	}
+	return r.Store.List(ctx, folder, visit)
+}
+
 // listIDs returns the ids of the backups, newest first.
 func (r *Repository) listIDs(ctx context.Context) ([]string, error) {
 	var ids []string
-	err := r.Store.List(ctx, manifestFolder, func(o objstore.Info) {
+	err := r.listTwice(ctx, manifestFolder, func(o objstore.Info) {
 		if m := manifestKeyPattern.FindStringSubmatch(o.Key); m != nil {
 			ids = append(ids, m[1])
 		}
 	})
 	slices.Sort(ids)
 	slices.Reverse(ids)
-	return ids, err
+	return slices.Compact(ids), err
 }
 
 // selectIDs returns id if that backup exists, or all ids if id is empty. It fails if the result would be empty.

@@ -30,12 +30,14 @@ type S3Options struct {
 	Endpoint string // defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3
 	Region   string // region to try first; defaults to AWS_REGION, AWS_DEFAULT_REGION or the bucket's location
 	CAFile   string // defaults to AWS_CA_BUNDLE or the system's roots
+	// Transport, if set, replaces the network.
+	Transport http.RoundTripper
 }
 
 type bucket struct {
 	endpoint     *url.URL
 	creds        *credentials.Credentials
-	transport    *http.Transport
+	transport    http.RoundTripper
 	name, prefix string
 
 	client       atomic.Pointer[regionalClient]
@@ -44,10 +46,7 @@ type bucket struct {
 
 type regionalClient struct {
 	*minio.Client
-	// uploadClient has the library's retries disabled, because a retry would rewind a request body that the transport
-	// may still be reading.
-	uploadClient *minio.Client
-	region       string
+	region string
 }
 
 func openS3(location string, o S3Options) (Store, error) {
@@ -73,22 +72,22 @@ func openS3(location string, o S3Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{endpoint: endpoint, creds: creds, transport: transport, name: name, prefix: prefix}
-	if err := b.useRegion(cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))); err != nil {
+	b := &bucket{endpoint: endpoint, creds: creds, transport: cmp.Or[http.RoundTripper](o.Transport, transport), name: name, prefix: prefix}
+	if err := b.useRegion(cmp.Or(findRegion(regionalHost, endpoint.Hostname()), o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))); err != nil {
 		return nil, err
 	}
 	return b, nil
 }
 
 func (b *bucket) useRegion(region string) error {
-	options := minio.Options{Creds: b.creds, Secure: b.endpoint.Scheme == "https", Transport: b.transport, Region: region}
-	client, err := minio.New(b.endpoint.Host, &options)
-	options.MaxRetries = 1
-	uploads, uploadsErr := minio.New(b.endpoint.Host, &options)
-	if err := cmp.Or(err, uploadsErr); err != nil {
+	client, err := minio.New(b.endpoint.Host, &minio.Options{
+		Creds: b.creds, Secure: b.endpoint.Scheme == "https", Transport: checkedTransport{amazonTransport{b}}, Region: region,
+		MaxRetries: 1, // the library's retries would rewind a request body that the transport may still be reading
+	})
+	if err != nil {
 		return fmt.Errorf("configure the S3 client: %w", err)
 	}
-	b.client.Store(&regionalClient{client, uploads, region})
+	b.client.Store(&regionalClient{client, region})
 	return nil
 }
 
@@ -114,7 +113,7 @@ func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
 	err := b.retry(ctx, func(client *regionalClient) error {
 		// Content-MD5 is the integrity check that every S3 implementation supports. Multipart is disabled, because an
 		// interrupted upload would leave parts that no listing shows.
-		_, err := client.uploadClient.PutObject(ctx, b.name, b.prefix+key, bytes.NewReader(data), int64(len(data)),
+		_, err := client.PutObject(ctx, b.name, b.prefix+key, bytes.NewReader(data), int64(len(data)),
 			minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true})
 		return err
 	})
@@ -131,15 +130,15 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(Info)) erro
 	o := minio.ListObjectsOptions{Prefix: b.prefix + folder + "/"}
 	for {
 		last, err := b.listFrom(ctx, o, visit)
-		if err == nil || last == "" {
+		if err == nil || last <= o.StartAfter {
 			return b.wrapError("list", folder, err)
 		}
 		o.StartAfter = last
 	}
 }
 
-// listFrom visits the objects that o selects and returns the last key visited. It retries a failure only if no object
-// has been visited yet.
+// listFrom visits the objects that o selects and returns the highest key visited. It retries a failure only if no
+// object has been visited yet.
 func (b *bucket) listFrom(ctx context.Context, o minio.ListObjectsOptions, visit func(Info)) (last string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
@@ -152,9 +151,9 @@ func (b *bucket) listFrom(ctx context.Context, o minio.ListObjectsOptions, visit
 			if interrupted = object.Err; interrupted != nil {
 				break
 			}
-			last = object.Key
+			last = max(last, object.Key) // the subfolders of a page follow its objects
 			visit(Info{
-				Key: strings.TrimPrefix(last, b.prefix), Size: object.Size, Modified: object.LastModified,
+				Key: strings.TrimPrefix(object.Key, b.prefix), Size: object.Size, Modified: object.LastModified,
 				Archived: object.StorageClass == "GLACIER" || object.StorageClass == "DEEP_ARCHIVE",
 			})
 		}
@@ -175,4 +174,4 @@ func (b *bucket) Delete(ctx context.Context, key string) error {
 	return err
 }
 
-func (b *bucket) Close() { b.transport.CloseIdleConnections() }
+func (b *bucket) Close() { (&http.Client{Transport: b.transport}).CloseIdleConnections() }

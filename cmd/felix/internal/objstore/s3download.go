@@ -3,6 +3,7 @@ package objstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/minio/minio-go/v7"
@@ -52,6 +53,8 @@ func (d *download) request(ctx context.Context, client *minio.Client, bucket, ke
 		d.size = info.Size
 	case info.Size == d.size: // the server ignored the Range header and sent the whole object, so skip the bytes already read
 		_, err = io.CopyN(io.Discard, body, d.offset)
+	case info.Size != d.size-d.offset:
+		err = fmt.Errorf("the response has %d bytes instead of the remaining %d", info.Size, d.size-d.offset)
 	}
 	if err != nil {
 		return errors.Join(err, body.Close())

@@ -2,14 +2,14 @@ package objstore
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -19,15 +19,16 @@ import (
 // retryTimeout is how long a request is retried before it fails. The library's own retries last only a few seconds.
 const retryTimeout = 2 * time.Minute
 
-// firstContactTimeout replaces retryTimeout until the server has responded once, so that a wrong endpoint fails fast.
-const firstContactTimeout = 2 * time.Second
+// briefAttempts limits the attempts while a wrong setting is the likely cause: until the server has responded once, and
+// for expired credentials. They take about as long as the library's retries.
+const briefAttempts = 5
 
 // retry repeats an idempotent request while its failure is transient. If the server reports that the bucket is in
 // another region, retry switches to that region.
 func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error) error {
 	policy := backoff.NewExponentialBackOff()
 	policy.MaxInterval = 5 * time.Second
-	start := time.Now()
+	attempts := 0
 	var last error // the last transient error, returned in place of a timeout
 	_, err := backoff.Retry(ctx, func() (_ struct{}, err error) {
 		client := b.client.Load()
@@ -40,7 +41,14 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			b.hasResponded.Store(true)
 		}
-		if err != nil && (!b.hasResponded.Load() && time.Since(start) > firstContactTimeout || !isTransient(err) || ctx.Err() != nil) {
+		expired := strings.HasPrefix(minio.ToErrorResponse(err).Code, "ExpiredToken")
+		if expired {
+			b.creds.Expire()
+		}
+		if expired || !b.hasResponded.Load() {
+			attempts++
+		}
+		if err != nil && (attempts == briefAttempts || !isTransient(err) || ctx.Err() != nil) {
 			return struct{}{}, backoff.Permanent(err)
 		}
 		last = err
@@ -52,15 +60,29 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 	return err
 }
 
+// transientCodes has the codes that the library retries, followed by those of a damaged or conflicting upload.
+var transientCodes = []string{
+	"RequestError", "RequestTimeout", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled",
+	"InternalError", "ExpiredToken", "ExpiredTokenException", "SlowDown", "SlowDownWrite", "SlowDownRead",
+	"BadDigest", "IncompleteBody", "OperationAborted",
+}
+
+// statusClientClosed is the status with which nginx reports a broken connection.
+const statusClientClosed = 499
+
+// isTransient reports whether a retry may succeed.
 func isTransient(err error) bool {
-	if e := minio.ToErrorResponse(err); e.StatusCode != 0 {
-		return e.Code == "RequestTimeout" || slices.Contains([]int{
-			http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusInternalServerError,
-			http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
-		}, e.StatusCode)
+	switch e := minio.ToErrorResponse(err); e.StatusCode {
+	case 0: // no valid response arrived, or the credentials could not be renewed
+		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+		return !untrusted && !errors.Is(err, http.ErrSchemeMismatch)
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, statusClientClosed:
+		return true
+	case http.StatusNotImplemented, http.StatusInsufficientStorage:
+		return false
+	default:
+		return e.StatusCode >= http.StatusInternalServerError || slices.Contains(transientCodes, e.Code)
 	}
-	_, network := errors.AsType[net.Error](err)
-	return network || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // wrapError adds the operation, the server's error code and any remedy to err.

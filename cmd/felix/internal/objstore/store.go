@@ -21,7 +21,7 @@ type Store interface {
 	Put(ctx context.Context, key string, data []byte) error
 	// Open returns a reader for an object, and the object's size. It returns fs.ErrNotExist if the object is missing.
 	Open(ctx context.Context, key string) (r io.ReadCloser, size int64, err error)
-	// List calls the visit callback for each object in a folder, which need not exist.
+	// List calls the visit callback for each object in a folder, which need not exist. It may repeat an object.
 	List(ctx context.Context, folder string, visit func(Info)) error
 	// Delete removes an object if it exists.
 	Delete(ctx context.Context, key string) error
