@@ -37,6 +37,8 @@ type s3Fault struct {
 	listing func(page string) string // changes a page of a listing
 }
 
+func endEarly(page string) string { return strings.Replace(page, ">true<", ">false<", 1) }
+
 func s3Faults() []s3Fault {
 	document := func(code string) string { return "<Error><Code>" + code + "</Code></Error>" }
 	replace := func(pattern, with string) func(string) string {
@@ -62,7 +64,7 @@ func s3Faults() []s3Fault {
 		{name: "no sizes", listing: replace(`<Size>\d+</Size>`, "")},
 		{name: "repeated entries", listing: replace(`<Contents>.*</Contents>`, "$0$0")},
 		{name: "omitted entries", fatal: true, listing: replace(`<Contents>.*</Contents>`, "")},
-		{name: "early last page", fatal: true, listing: replace(`>true<`, ">false<")},
+		{name: "early last page", fatal: true, listing: endEarly},
 		{name: "empty 200", fatal: true, status: 200},
 		{name: "false NoSuchKey", fatal: true, status: 404, body: document("NoSuchKey")},
 		{name: "403", fatal: true, status: 403, body: document("AccessDenied")},
@@ -209,4 +211,19 @@ func TestS3Faults(t *testing.T) {
 			t.Logf("%s: %d requests, %d runs", c.name, len(requests), runs)
 		}
 	})
+}
+
+func TestLeaseIsFoundDespiteShortListing(t *testing.T) {
+	s3server.Setenv(t, "http://127.0.0.1")
+	bucket := &faultyBucket{mock: s3server.NewMock()}
+	store, err := objstore.Open(mockTarget, objstore.S3Options{Transport: bucket})
+	testkit.Must(t, err)
+	l := &lease{Repository: &Repository{Store: store}, prefix: leaseFolder + "/a"}
+	for _, key := range []string{"a1" + pruneLeaseSuffix, "a2" + pruneLeaseSuffix, "b" + createLeaseSuffix} {
+		testkit.Must(t, store.Put(t.Context(), leaseFolder+"/"+key, nil))
+	}
+	bucket.reset(bucket.mock, s3Fault{listing: endEarly}, 0)
+	if got, err := l.hasConflict(t.Context(), createLeaseSuffix); !got || err != nil {
+		t.Errorf("find a backup's lease on the second page: got %t, %v, want true", got, err)
+	}
 }

@@ -64,15 +64,16 @@ func openS3(location string, o S3Options) (Store, error) {
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, errors.New("the S3 endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	}
-	transport, err := newTransport(cmp.Or(o.CAFile, os.Getenv("AWS_CA_BUNDLE")))
-	if err != nil {
-		return nil, err
+	if o.Transport == nil {
+		if o.Transport, err = newTransport(cmp.Or(o.CAFile, os.Getenv("AWS_CA_BUNDLE"))); err != nil {
+			return nil, err
+		}
 	}
 	creds, err := findCredentials()
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{endpoint: endpoint, creds: creds, transport: cmp.Or[http.RoundTripper](o.Transport, transport), name: name, prefix: prefix}
+	b := &bucket{endpoint: endpoint, creds: creds, transport: o.Transport, name: name, prefix: prefix}
 	if err := b.useRegion(cmp.Or(findRegion(regionalHost, endpoint.Hostname()), o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))); err != nil {
 		return nil, err
 	}
