@@ -1,9 +1,11 @@
 package kubeauth
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -132,12 +134,16 @@ func (a *Authenticator) decideAny(ctx context.Context, u *user, verbs []string, 
 		return accessKey{user: u.id, verb: verb, resource: resource, namespace: namespace, objectKey: object}
 	}
 	first := 1 + slices.IndexFunc(verbs[1:], func(verb string) bool { return a.access.wasAllowed(keyOf(verb)) })
+	var inconclusive error
 	for i := range verbs {
-		if d, err = a.decide(ctx, u, keyOf(verbs[(first+i)%len(verbs)])); err != nil || d.Allowed {
-			break
+		switch d, err = a.decide(ctx, u, keyOf(verbs[(first+i)%len(verbs)])); {
+		case errors.Is(err, errInconclusive): // the API server responds, and may allow another verb
+			inconclusive = err
+		case err != nil, d.Allowed:
+			return d, err
 		}
 	}
-	return d, err
+	return d, inconclusive
 }
 
 // decide returns the cached or reviewed decision for one permission. If neither is available, a retained permission on
@@ -167,7 +173,7 @@ func (a *Authenticator) reviewAccess(ctx context.Context, queue *reviewQueue, u 
 				Group: group, Version: "*", Resource: k.resource, Verb: k.verb, Namespace: k.namespace, Name: k.objectKey,
 			},
 		})
-		return err
+		return cmp.Or(err, a.access.checkConclusive(accessFailure(&status)))
 	})
 	count := a.cfg.Metrics.Access
 	now := a.cfg.Now()

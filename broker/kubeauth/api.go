@@ -3,6 +3,7 @@ package kubeauth
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -90,6 +91,7 @@ func (s Server) config() (*rest.Config, error) {
 	cfg.NextProtos = []string{"http/1.1"}
 	cfg.Dial = (&net.Dialer{Timeout: s.DialTimeout}).DialContext
 	cfg.QPS, cfg.Burst = reviewsPerSecond, reviewsBurst
+	cfg.ContentType = runtime.ContentTypeJSON
 	cfg.UserAgent = s.UserAgent
 	cfg.WarningHandler = rest.NoWarnings{}
 	return cfg, nil
@@ -115,7 +117,7 @@ func (a *API) Token(ctx context.Context, spec authenticationv1.TokenReviewSpec) 
 	in := &authenticationv1.TokenReview{Spec: spec}
 	var out authenticationv1.TokenReview
 	err := retryOnReset(ctx, func() error {
-		return a.authentication.Post().Resource("tokenreviews").Body(in).MaxRetries(0).Do(ctx).Into(&out)
+		return postReview(ctx, a.authentication, "tokenreviews", in, &out)
 	})
 	return out.Status, err
 }
@@ -125,9 +127,23 @@ func (a *API) Access(ctx context.Context, spec authorizationv1.SubjectAccessRevi
 	in := &authorizationv1.SubjectAccessReview{Spec: spec}
 	var out authorizationv1.SubjectAccessReview
 	err := retryOnReset(ctx, func() error {
-		return a.authorization.Post().Resource("subjectaccessreviews").Body(in).MaxRetries(0).Do(ctx).Into(&out)
+		return postReview(ctx, a.authorization, "subjectaccessreviews", in, &out)
 	})
 	return out.Status, err
+}
+
+// postReview sends a review once. client-go's retries wait for Retry-After, which would use up the review's timeout.
+func postReview(ctx context.Context, c rest.Interface, resource string, in, out runtime.Object) error {
+	result := c.Post().Resource(resource).Body(in).MaxRetries(0).Do(ctx)
+	if err := result.Into(out); err != nil {
+		return err
+	}
+	// Into accepts any JSON object, and an unset status would be a denial.
+	var review struct{ Status map[string]json.RawMessage }
+	if body, err := result.Raw(); err != nil || json.Unmarshal(body, &review) != nil || len(review.Status) == 0 {
+		return fmt.Errorf("create %s: the response has no result", resource)
+	}
+	return nil
 }
 
 // retryOnReset retries send once if the connection was closed, as idle connections are after an API server restart.

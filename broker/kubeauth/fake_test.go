@@ -28,6 +28,7 @@ type fakeReviews struct {
 	users   map[string]string // token to user name
 	allowed map[string]bool   // keyed by "user verb namespace/name"; an empty name is the whole namespace
 	change  func(*authenticationv1.TokenReviewStatus)
+	denial  authorizationv1.SubjectAccessReviewStatus
 	tokens  int // number of token reviews
 	access  []string
 	hold    chan struct{} // if not nil, reviews block until it is closed
@@ -86,7 +87,10 @@ func (f *fakeReviews) Access(ctx context.Context, spec authorizationv1.SubjectAc
 	if r.Group != group || spec.UID != "uid of "+spec.User || len(spec.Groups) != 1 || len(spec.Extra) != 2 {
 		return authorizationv1.SubjectAccessReviewStatus{}, fmt.Errorf("wrong question: %+v", spec)
 	}
-	return authorizationv1.SubjectAccessReviewStatus{Allowed: f.allowed[key]}, f.err
+	if !f.allowed[key] {
+		return f.denial, f.err
+	}
+	return authorizationv1.SubjectAccessReviewStatus{Allowed: true}, f.err
 }
 
 func (f *fakeReviews) set(do func()) {

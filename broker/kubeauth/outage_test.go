@@ -16,6 +16,18 @@ type outageEnv struct {
 	begin func()
 }
 
+func newOutageEnv(t *testing.T, fail func(*fakeReviews)) *outageEnv {
+	t.Helper()
+	w := &outageEnv{testEnv: newTestEnv(t, func(c *Config) { c.Now = time.Now })}
+	w.token = jwtOf(t, map[string]any{"aud": audience, "exp": time.Now().Add(time.Hour).Unix()})
+	w.begin = func() { w.api.set(func() { fail(w.api) }) }
+	w.api.set(func() {
+		w.api.entered, w.api.users[w.token] = make(chan struct{}, 1<<20), app
+		w.api.allowed[app+" publish shop/orders"], w.api.allowed[app+" read shop/orders"] = true, true
+	})
+	return w
+}
+
 // eachOutage runs a test against an API server that refuses connections, and against one that does not respond.
 func eachOutage(t *testing.T, test func(*testing.T, *outageEnv)) {
 	t.Helper()
@@ -25,14 +37,7 @@ func eachOutage(t *testing.T, test func(*testing.T, *outageEnv)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				w := &outageEnv{testEnv: newTestEnv(t, func(c *Config) { c.Now = time.Now })}
-				w.token = jwtOf(t, map[string]any{"aud": audience, "exp": time.Now().Add(time.Hour).Unix()})
-				w.begin = func() { w.api.set(func() { fail(w.api) }) }
-				w.api.set(func() {
-					w.api.entered, w.api.users[w.token] = make(chan struct{}, 1<<20), app
-					w.api.allowed[app+" publish shop/orders"], w.api.allowed[app+" read shop/orders"] = true, true
-				})
-				test(t, w)
+				test(t, newOutageEnv(t, fail))
 			})
 		})
 	}

@@ -22,8 +22,8 @@ const (
 	// rejectedFor is how long 401 and 403 responses to the broker's reviews count as an outage. An API server that is
 	// starting returns them briefly. If they persist, the broker lacks a permission and would miss every revocation.
 	rejectedFor = 2 * time.Minute
-	// rejectionGap is the time without such a response after which rejectedFor starts again.
-	rejectionGap = 6 * renewInterval
+	// seriesGap is the time without a failure that ends a failureSeries.
+	seriesGap = 6 * renewInterval
 )
 
 var errUnresponsive = errors.New("the Kubernetes API server is not responding")
@@ -62,9 +62,21 @@ type reviewCache[K comparable, V any] struct {
 	flights           map[K]chan *reviewResult[V] // the result channel of each pending review
 	accounts          map[string]*list.List       // the keys of each account's allowed entries, least recently used first
 	unresponsiveUntil time.Time
-	// The current series of 401 and 403 responses. Both are zero after a successful review.
-	firstRejected, lastRejected time.Time
+	rejected          failureSeries // 401 and 403 responses since the last successful review
+	inconclusive      failureSeries // denials that report a failure
 }
+
+// failureSeries is the latest sequence of failures that are at most seriesGap apart.
+type failureSeries struct{ first, last time.Time }
+
+func (s *failureSeries) add(now time.Time) {
+	if now.Sub(s.last) > seriesGap {
+		s.first = now
+	}
+	s.last = now
+}
+
+func (s *failureSeries) duration() time.Duration { return s.last.Sub(s.first) }
 
 func newReviewCache[K comparable, V any](owner *Authenticator, limit int, queue *reviewQueue) *reviewCache[K, V] {
 	c := &reviewCache[K, V]{owner: owner, queue: queue, limit: limit, flights: make(map[K]chan *reviewResult[V]), accounts: make(map[string]*list.List)}
@@ -127,7 +139,7 @@ func (c *reviewCache[K, V]) wasAllowed(key K) bool {
 }
 
 func (c *reviewCache[K, V]) retains(e *cacheEntry[V], now time.Time) bool {
-	if c.lastRejected.Sub(c.firstRejected) >= rejectedFor {
+	if c.rejected.duration() >= rejectedFor {
 		return now.Before(e.until)
 	}
 	return now.Before(e.until) || now.Sub(e.used)-retainFor < c.owner.cfg.AllowFor && (e.end.IsZero() || now.Before(e.end))
@@ -189,14 +201,11 @@ func (c *reviewCache[K, V]) review(ctx context.Context, key K, queue *reviewQueu
 			c.unresponsiveUntil = now.Add(unresponsiveFor)
 		}
 		if apierrors.IsUnauthorized(result.err) || apierrors.IsForbidden(result.err) {
-			if now.Sub(c.lastRejected) > rejectionGap {
-				c.firstRejected = now
-			}
-			c.lastRejected = now
+			c.rejected.add(now)
 		}
 		return &result
 	}
-	c.unresponsiveUntil, c.firstRejected, c.lastRejected = time.Time{}, time.Time{}, time.Time{}
+	c.unresponsiveUntil, c.rejected = time.Time{}, failureSeries{}
 	switch e, renewed := c.allowed.Peek(key); {
 	case !result.allowed:
 		c.allowed.Remove(key)

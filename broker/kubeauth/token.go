@@ -99,7 +99,7 @@ func (a *Authenticator) reviewToken(ctx context.Context, queue *reviewQueue, tok
 	var status authenticationv1.TokenReviewStatus
 	err := a.sendReview(ctx, queue, "token", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Token(ctx, authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{a.cfg.Audience}})
-		return err
+		return cmp.Or(err, a.tokens.checkConclusive(tokenFailure(&status)))
 	})
 	count := a.cfg.Metrics.Tokens
 	now := a.cfg.Now()
