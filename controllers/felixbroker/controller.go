@@ -120,6 +120,7 @@ func New(cfg Config) (*Reconciler, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.RealClock{}
 	}
+	cfg.Live = strictReader{cfg.Live}
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, 5*time.Second)
 	cfg.Workers = cmp.Or(cfg.Workers, 4)
 	if cfg.Secrets == nil {

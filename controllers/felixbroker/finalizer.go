@@ -148,10 +148,14 @@ func (r *Reconciler) streamsOf(ctx context.Context, b *v1alpha1.FelixBroker) ([]
 }
 
 // cachesOf returns the names of the FelixCaches that reference b. It returns none if the FelixCache CRD or the
-// permission to list FelixCaches is missing, as can happen after an upgrade.
+// permission to list FelixCaches is missing, as can happen after an upgrade. A denial can be temporary, so it is an
+// error if the PVCs would be deleted.
 func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (names []string, _ error) {
 	var all v1alpha1.FelixCacheList
 	err := r.cfg.Live.List(ctx, &all, client.InNamespace(b.Namespace))
+	if apierrors.IsForbidden(err) && b.HasStorage() && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete {
+		return nil, fmt.Errorf("list FelixCaches: %w; update the operator's role, or set spec.deletionPolicy to Delete", err)
+	}
 	if client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) && !apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("list FelixCaches: %w", err)
 	}

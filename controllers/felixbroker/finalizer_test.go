@@ -131,3 +131,32 @@ func TestFinalizesAfterRoleBindingIsDeleted(t *testing.T) {
 		t.Errorf("it is there: %v", err)
 	}
 }
+
+func TestFailedReadDoesNotEndDeletionProtection(t *testing.T) {
+	var namespaceErr, cachesErr error
+	cache := &v1alpha1.FelixCache{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "c"}}
+	cache.Spec.BrokerRef.Name = "fx"
+	hooks := interceptor.Funcs{
+		Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+			if _, ok := o.(*corev1.Namespace); ok && namespaceErr != nil {
+				return namespaceErr
+			}
+			return c.Get(ctx, key, o, opts...)
+		},
+		List: func(ctx context.Context, c client.WithWatch, list client.ObjectList, opts ...client.ListOption) error {
+			if _, ok := list.(*v1alpha1.FelixCacheList); ok && cachesErr != nil {
+				return cachesErr
+			}
+			return c.List(ctx, list, opts...)
+		},
+	}
+	for status, failure := range map[int]*error{404: &namespaceErr, 403: &cachesErr} {
+		b := newFixture(t, hooks, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }), cache.DeepCopy())
+		b.ready()
+		*failure = apierrors.NewGenericServerResponse(status, "get", schema.GroupResource{}, "", "error page", 0, true)
+		if protected, err := b.r.finalizeDeletion(t.Context(), b.broker()); err == nil {
+			t.Errorf("finalize after status %d: got %q, want an error", status, protected)
+		}
+		*failure = nil
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // registers kubectl's auth providers, such as oidc
 	"k8s.io/client-go/rest"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -40,6 +41,7 @@ const defaultTimeout = 30 * time.Second
 func Connect(config *rest.Config, namespace, version string) (*API, error) {
 	config = rest.CopyConfig(config)
 	config.UserAgent = "kubectl-felix/" + version
+	config.ContentType = runtime.ContentTypeJSON
 	config.QPS, config.Burst = 50, 100
 	config.WarningHandler = rest.NoWarnings{}
 	scheme := runtime.NewScheme()

@@ -24,7 +24,7 @@ func (a *API) PatchBroker(ctx context.Context, name string, change map[string]an
 	}
 	t := target{resource: brokers, name: name}
 	var b v1alpha1.FelixBroker
-	err = a.withTarget(a.restClient(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(&b)
+	err = decode(a.withTarget(a.restClient(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx), &b)
 	if err := a.translateError("patch", t, err); err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (a *API) PatchBroker(ctx context.Context, name string, change map[string]an
 }
 
 func (a *API) create(ctx context.Context, t target, named string, body, into runtime.Object) error {
-	err := a.withTarget(a.restClient(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(into)
+	err := decode(a.withTarget(a.restClient(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx), into)
 	if apierrors.IsNotFound(err) && t.name == "" {
 		return fmt.Errorf("create %s %s in namespace %s: %w", t.resource, named, a.Namespace, err)
 	}
@@ -65,7 +65,7 @@ func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 		o.Preconditions = &metav1.Preconditions{UID: &uid}
 	}
 	err := a.withTarget(a.restClient(t).Delete(), t).Body(o).Timeout(a.timeout).Do(ctx).Error()
-	if apierrors.IsNotFound(err) {
+	if isMissing(err) {
 		return nil
 	}
 	return a.translateError("delete", t, err)

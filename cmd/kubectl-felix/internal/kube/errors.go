@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"felix.dev/felix/api/v1alpha1"
 )
 
 // Denied is the error for a missing RBAC permission. A retry cannot succeed until the permission is granted.
@@ -62,6 +64,14 @@ var kindByResource = map[string]string{
 	volumes: "PersistentVolume", jobs: "Job", cronJobs: "CronJob", services: "Service",
 }
 
+var errInvalidResponse = errors.New("unexpected response from the API server")
+
+// isMissing reports whether the API server confirmed that an object does not exist. client-go also returns NotFound for a
+// proxy's error page, and for a resource type that is not served.
+func isMissing(err error) bool {
+	return apierrors.IsNotFound(err) && !apierrors.IsUnexpectedServerError(err)
+}
+
 // translateError converts an API server error to a typed error or a clearer message.
 func (a *API) translateError(verb string, t target, err error) error {
 	switch {
@@ -76,6 +86,11 @@ func (a *API) translateError(verb string, t target, err error) error {
 			resource += "/" + t.subresource
 		}
 		return &Denied{Verb: verb, Group: t.group(), Resource: resource, Name: t.name, Namespace: a.Namespace, Explanation: err.Error()}
+	case apierrors.IsNotFound(err) && !isMissing(err):
+		if t.group() == v1alpha1.GroupVersion.Group {
+			return fmt.Errorf("%w: resource type %s not found: install the Felix operator and its CRDs", errInvalidResponse, t.resource)
+		}
+		return fmt.Errorf("%s %s: %w: status 404", verb, t, errInvalidResponse)
 	case apierrors.IsNotFound(err) && t.name != "":
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil && status.ErrStatus.Details.Name == "" && t.group() != "" {
 			return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
@@ -125,5 +140,5 @@ func IsTransient(err error) bool {
 		return false
 	}
 	_, ok := errors.AsType[net.Error](err)
-	return ok || errors.Is(err, io.ErrUnexpectedEOF)
+	return ok || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errInvalidResponse)
 }

@@ -85,6 +85,9 @@ func (t *tokenCache) get() (string, error) {
 		return t.token, nil
 	}
 	token, err := t.request()
+	if IsTransient(err) && time.Since(t.issuedAt) < tokenLifetime {
+		return t.token, nil
+	}
 	if err != nil {
 		return "", err
 	}

@@ -2,6 +2,9 @@ package kube
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -9,17 +12,31 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/rest"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
 )
 
+// decode is like result.Into, but requires an object of the right kind. Into takes any JSON object for an empty list.
+func decode(result rest.Result, into runtime.Object) error {
+	if err := result.Error(); err != nil {
+		return err
+	}
+	var got metav1.TypeMeta
+	want := reflect.TypeOf(into).Elem().Name()
+	if body, err := result.Raw(); err != nil || json.Unmarshal(body, &got) != nil || got.Kind != want {
+		return fmt.Errorf("%w: it is not a %s", errInvalidResponse, want)
+	}
+	return result.Into(into)
+}
+
 func (a *API) get(ctx context.Context, t target, into runtime.Object) error {
-	return a.translateError("get", t, a.withTarget(a.restClient(t).Get(), t).Timeout(a.timeout).Do(ctx).Into(into))
+	return a.translateError("get", t, decode(a.withTarget(a.restClient(t).Get(), t).Timeout(a.timeout).Do(ctx), into))
 }
 
 func (a *API) list(ctx context.Context, t target, o metav1.ListOptions, into runtime.Object) error {
-	return a.translateError("list", t, a.withTarget(a.restClient(t).Get(), t).VersionedParams(&o, a.paramCodec).Timeout(a.timeout).Do(ctx).Into(into))
+	return a.translateError("list", t, decode(a.withTarget(a.restClient(t).Get(), t).VersionedParams(&o, a.paramCodec).Timeout(a.timeout).Do(ctx), into))
 }
 
 // nonNil turns a successfully read empty list into a non-nil slice, because callers take nil to mean that the list

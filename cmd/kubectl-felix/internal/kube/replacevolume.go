@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -27,5 +26,5 @@ func (a *API) RequestReplacement(ctx context.Context, c *corev1.PersistentVolume
 // cannot read cluster-scoped objects and the operator repeats the check.
 func (a *API) LacksStorageClass(ctx context.Context, name string) bool {
 	request := a.restClients[""].Get().AbsPath("/apis/storage.k8s.io/v1").Resource("storageclasses").Name(name)
-	return apierrors.IsNotFound(request.Timeout(a.timeout).Do(ctx).Error())
+	return isMissing(request.Timeout(a.timeout).Do(ctx).Error())
 }
