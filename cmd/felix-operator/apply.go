@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -24,11 +25,17 @@ import (
 // FelixBrokers and FelixStreams, because the operator's image has no kubectl.
 const applyCommand = "apply"
 
+// unorderedVariable names the environment variable that sets applyOptions.unordered. It is not a flag, because the chart
+// may run an earlier image, which would reject one.
+const unorderedVariable = "FELIX_APPLY_UNORDERED"
+
 type applyOptions struct {
 	files        []string
 	fieldManager string
 	timeout      time.Duration
 	wait         time.Duration
+	// unordered applies streams and caches regardless of their FelixBroker.
+	unordered bool
 	// rejectionGrace is how long a rejected object is retried before the command fails. A new CRD or permission takes
 	// time to reach all API servers.
 	rejectionGrace time.Duration
@@ -46,12 +53,14 @@ func (o *applyOptions) flags() *pflag.FlagSet {
 }
 
 func applyUsage() string {
-	return "Usage: felix-operator apply [flags] FILE...\n\nApply the objects in YAML or JSON files with server-side apply, retrying until their CRDs are served.\nA CRD is skipped if the installed one is newer.\n\nFlags:\n" +
+	return "Usage: felix-operator apply [flags] FILE...\n\nApply the objects in YAML or JSON files with server-side apply, retrying until their CRDs are served.\nA CRD is skipped if the installed one is newer.\n" +
+		"A stream or cache is applied once its FelixBroker has been applied and, with --wait, reconciled.\n" +
+		unorderedVariable + "=true removes that order.\n\nFlags:\n" +
 		new(applyOptions).flags().FlagUsages()
 }
 
 func parseApply(args []string) (applyOptions, error) {
-	o := applyOptions{rejectionGrace: 15 * time.Second, retryInterval: time.Second}
+	o := applyOptions{rejectionGrace: 15 * time.Second, retryInterval: time.Second, unordered: os.Getenv(unorderedVariable) == "true"}
 	flags := o.flags()
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -68,8 +77,8 @@ func parseApply(args []string) (applyOptions, error) {
 	return o, nil
 }
 
-// applyFiles applies the objects in the files in order, and stops at the first object that cannot be applied. A
-// conflict with another field manager is an error, except for a CRD, whose conflicting fields are overwritten.
+// applyFiles applies the objects in the files. A conflict with another field manager is an error, except for a CRD,
+// whose conflicting fields are overwritten.
 func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out io.Writer) error {
 	objects, err := readObjects(o.files)
 	if err != nil {
@@ -79,50 +88,32 @@ func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out i
 	if err != nil {
 		return fmt.Errorf("create Kubernetes API client: %w", err)
 	}
-	for i := range objects {
-		name := objectName(&objects[i])
-		switch err := o.apply(ctx, c, &objects[i]); {
-		case errors.Is(err, errNewerCRD):
-			fmt.Fprintf(out, "%s skipped: %v\n", name, err)
-		case err != nil:
-			return fmt.Errorf("%s: %w", name, err)
-		default:
-			fmt.Fprintln(out, name, "applied")
-		}
-	}
-	if o.wait == 0 {
-		return nil
-	}
-	return o.awaitAll(ctx, c, objects, out)
+	return o.rollOut(ctx, c, objects, out)
 }
 
 func objectName(object *unstructured.Unstructured) string {
 	return fmt.Sprintf("%s %s/%s", object.GetKind(), object.GetNamespace(), object.GetName())
 }
 
-// apply retries until the object is applied, is definitely rejected, or the timeout expires.
-func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstructured.Unstructured) error {
-	ctx, cancel := context.WithTimeout(ctx, o.timeout)
-	defer cancel()
-	began := time.Now()
-	tick := time.NewTicker(o.retryInterval)
-	defer tick.Stop()
-	var last error
-	for {
-		err := o.applyOnce(ctx, c, object)
-		final := apierrors.IsConflict(err) || errors.Is(err, errNewerCRD) || errors.Is(err, errDivergedCRD)
-		if err == nil || final || isRejection(err) && time.Since(began) >= o.rejectionGrace {
-			return err
-		}
-		// Keep the previous attempt's error if this attempt failed only because the timeout expired.
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return last
-		}
+// tryApply attempts to apply an object. The change fails if the object is definitely rejected or its timeout has expired.
+func (o applyOptions) tryApply(ctx context.Context, c client.Client, ch *change, out io.Writer) {
+	if ch.began.IsZero() {
+		ch.began = time.Now()
+	}
+	err := o.applyOnce(ctx, c, ch.object)
+	if kept := keepIrreversible(ctx, c, ch.object, err); kept != "" {
+		fmt.Fprintf(out, "%s: %s\n", objectName(ch.object), kept)
+		err = o.applyOnce(ctx, c, ch.object)
+	}
+	switch elapsed := time.Since(ch.began); {
+	case err == nil:
+		fmt.Fprintln(out, objectName(ch.object), "applied")
+		ch.phase = phaseWaiting
+	case errors.Is(err, errNewerCRD):
+		fmt.Fprintf(out, "%s skipped: %v\n", objectName(ch.object), err)
+		ch.phase = phaseDone
+	case apierrors.IsConflict(err), errors.Is(err, errDivergedCRD), isRejection(err) && elapsed >= o.rejectionGrace, elapsed >= o.timeout:
+		ch.fail(err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -122,12 +123,14 @@ func TestApply(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			slices.Sort(api.applied) // an object that is retried does not delay the next
 			const path = "/apis/felix.dev/v1alpha1/namespaces/shop/felixstreams/"
 			const query = "?fieldManager=helm"
 			if diff := cmp.Diff([]string{path + "orders" + query, path + "ticks" + query}, api.applied); diff != "" {
 				t.Errorf("applied (-want +got):\n%s", diff)
 			}
-			if want := "FelixStream shop/orders applied\nFelixStream shop/ticks applied\n"; out.String() != want {
+			printed := strings.Join(slices.Sorted(strings.Lines(out.String())), "")
+			if want := "FelixStream shop/orders applied\nFelixStream shop/ticks applied\n"; printed != want {
 				t.Errorf("printed %q, want %q", out.String(), want)
 			}
 		})

@@ -19,57 +19,38 @@ import (
 
 var errStalled = errors.New("stalled")
 
-// awaitAll waits for each Felix object in turn, for at most o.wait in total. The chart lists FelixBrokers first, so a
-// stream is checked only once its brokers have been updated.
-func (o applyOptions) awaitAll(ctx context.Context, c client.Reader, objects []unstructured.Unstructured, out io.Writer) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, o.wait, fmt.Errorf("not reconciled within %s", o.wait))
-	defer cancel()
-	for i := range objects {
-		if objects[i].GroupVersionKind().Group != v1alpha1.GroupVersion.Group {
-			continue
-		}
-		if err := o.await(ctx, c, &objects[i], out); err != nil {
-			return fmt.Errorf("%s: %w", objectName(&objects[i]), err)
-		}
+// poll reads an applied object's status once. It prints each new state, so that the log has the cause even if Helm's
+// timeout expires first.
+func (o applyOptions) poll(ctx context.Context, c client.Reader, ch *change, deadline time.Time, out io.Writer) {
+	state, done, err := readProgress(ctx, c, ch.object)
+	if err != nil {
+		state = "cannot read its status: " + err.Error()
 	}
-	return nil
+	switch {
+	case errors.Is(err, errStalled):
+		ch.fail(err)
+	case done:
+		fmt.Fprintf(out, "%s reconciled: %s\n", objectName(ch.object), state)
+		ch.phase = phaseDone
+	case !time.Now().Before(deadline):
+		ch.fail(fmt.Errorf("not reconciled within %s: %s", o.wait, state))
+	case state != ch.state:
+		fmt.Fprintf(out, "%s: %s\n", objectName(ch.object), state)
+		ch.state = state
+	}
 }
 
-// await polls an object until it is reconciled or stalled. It prints each new state, so that the log has the cause even
-// if Helm's timeout expires first.
-func (o applyOptions) await(ctx context.Context, c client.Reader, object *unstructured.Unstructured, out io.Writer) error {
-	tick := time.NewTicker(o.retryInterval)
-	defer tick.Stop()
-	last := "its status was not read"
-	for {
-		state, done, err := readProgress(ctx, c, object)
-		switch {
-		case errors.Is(err, errStalled):
-			return err
-		case done:
-			fmt.Fprintf(out, "%s reconciled: %s\n", objectName(object), state)
-			return nil
-		case err != nil:
-			state = "cannot read its status: " + err.Error()
-		}
-		if state != last && ctx.Err() == nil {
-			fmt.Fprintf(out, "%s: %s\n", objectName(object), state)
-			last = state
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %s", context.Cause(ctx), last)
-		}
-	}
+func readLive(ctx context.Context, c client.Reader, object *unstructured.Unstructured) (*unstructured.Unstructured, error) {
+	live := &unstructured.Unstructured{}
+	live.SetGroupVersionKind(object.GroupVersionKind())
+	return live, c.Get(ctx, client.ObjectKeyFromObject(object), live)
 }
 
 // readProgress interprets an object's Reconciling and Stalled conditions. Unlike kstatus, it does not also require
 // Ready, which is False during hibernation.
 func readProgress(ctx context.Context, c client.Reader, object *unstructured.Unstructured) (state string, done bool, err error) {
-	live := &unstructured.Unstructured{}
-	live.SetGroupVersionKind(object.GroupVersionKind())
-	if err := c.Get(ctx, client.ObjectKeyFromObject(object), live); err != nil {
+	live, err := readLive(ctx, c, object)
+	if err != nil {
 		return "", false, err
 	}
 	var fields struct {
@@ -85,7 +66,11 @@ func readProgress(ctx context.Context, c client.Reader, object *unstructured.Uns
 		return "", false, fmt.Errorf("%w (%s): %s", errStalled, s.Reason, s.Message)
 	}
 	if r := meta.FindStatusCondition(current, v1alpha1.ConditionReconciling); r != nil {
-		return r.Message, r.Status == metav1.ConditionFalse, nil
+		done = r.Status == metav1.ConditionFalse
+		if m := meta.FindStatusCondition(current, v1alpha1.ConditionMatchesSpec); done && m != nil && m.Status == metav1.ConditionFalse {
+			return "it differs from its spec: " + m.Message, true, nil
+		}
+		return r.Message, done, nil
 	}
 	return "waiting for the operator to observe the spec", false, nil
 }

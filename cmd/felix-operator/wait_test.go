@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/internal/testkit"
@@ -18,9 +20,13 @@ import (
 // statusSequence returns an object of generation 2 with each list of conditions in turn, and then repeats the last. A
 // nil list is a failed request.
 type statusSequence struct {
-	client.Reader
+	client.Client
 
 	conditions [][]any
+}
+
+func (*statusSequence) Apply(context.Context, runtime.ApplyConfiguration, ...client.ApplyOption) error {
+	return nil
 }
 
 func (s *statusSequence) Get(_ context.Context, _ client.ObjectKey, into client.Object, _ ...client.GetOption) error {
@@ -60,10 +66,25 @@ func TestApplyWaitsForTheCurrentGeneration(t *testing.T) {
 			o, err := parseApply([]string{"--wait=1m", "file"})
 			testkit.Must(t, err)
 			began := time.Now()
-			err = o.awaitAll(t.Context(), &statusSequence{conditions: c.sequence}, objects, io.Discard)
+			err = o.rollOut(t.Context(), &statusSequence{conditions: c.sequence}, objects, io.Discard)
 			if got := fmt.Sprint(time.Since(began), err); got != c.want {
 				t.Errorf("%s: the wait ended with %q, want %q", name, got, c.want)
 			}
 		})
+	}
+}
+
+func TestApplyReportsDifferencesFromTheSpec(t *testing.T) {
+	o, err := parseApply([]string{"--wait=1m", write(t, fmt.Sprintf(streamObject, "a"))})
+	testkit.Must(t, err)
+	objects, err := readObjects(o.files)
+	testkit.Must(t, err)
+	var out strings.Builder
+	err = o.rollOut(t.Context(), &statusSequence{conditions: [][]any{{
+		map[string]any{"type": "Reconciling", "status": "False", "observedGeneration": int64(2)},
+		map[string]any{"type": "MatchesSpec", "status": "False", "observedGeneration": int64(2), "message": "4 shards"},
+	}}}, objects, &out)
+	if want := "FelixStream shop/a reconciled: it differs from its spec: 4 shards"; err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("the rollout ended with %v and printed %q, want success and %q", err, &out, want)
 	}
 }

@@ -13,6 +13,8 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		{`{imge: {}}`, "imge"},
 		{`{image: {repositry: x}}`, "repositry"},
 		{`{image: {tag: "a b"}}`, "tag"},
+		{`{image: {tag: 1.0}}`, "quote it"},
+		{`{image: {tag: 1.10}}`, "tag"},
 		{`{image: {digest: latest}}`, "digest"},
 		{`{image: {pullPolicy: Sometimes}}`, "pullPolicy"},
 		{`{watchNamespaces: shop}`, "watchNamespaces"},

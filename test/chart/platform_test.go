@@ -34,8 +34,8 @@ func TestResourceChangesAreVisibleWithoutHooks(t *testing.T) {
 
 func TestHookWaitsOnlyIfEnabled(t *testing.T) {
 	for wait, want := range map[string]string{
-		"{}":                                  "[] 240 [create patch]",
-		"null":                                "[] 240 [create patch]",
+		"{}":                                  "[] 240 [create patch get]",
+		"null":                                "[] 240 [create patch get]",
 		"{enabled: true}":                     "[--wait=1800s] 2040 [create patch get]",
 		"{enabled: true, timeoutSeconds: 60}": "[--wait=60s] 300 [create patch get]",
 	} {
@@ -44,6 +44,26 @@ func TestHookWaitsOnlyIfEnabled(t *testing.T) {
 		args, verbs := job.Template.Spec.Containers[0].Args, get[*rbacv1.Role](t, r, "Role fx/felix-objects").Rules[0].Verbs
 		if got := fmt.Sprint(args[2:len(args)-1], *job.ActiveDeadlineSeconds, verbs); got != want {
 			t.Errorf("wait: %s: the hook's flags, deadline and verbs are %s, want %s", wait, got, want)
+		}
+	}
+}
+
+func TestRollbackRestoresStreamsWithoutWaiting(t *testing.T) {
+	r := render(t, read(t, root+"/config/deploy/values.yaml"))
+	for name, want := range map[string]string{
+		"felix-rollback": "post-rollback -1 felix-objects [] [FELIX_APPLY_UNORDERED=true]",
+		"felix-objects":  "post-install,post-upgrade,post-rollback 0 felix-objects [--wait=1800s] []",
+	} {
+		job := get[*batchv1.Job](t, r, "Job fx/"+name)
+		pod := job.Spec.Template.Spec
+		var env []string
+		for _, e := range pod.Containers[0].Env {
+			env = append(env, e.Name+"="+e.Value)
+		}
+		args := pod.Containers[0].Args
+		got := fmt.Sprintf("%s %s %s %s %s", job.Annotations["helm.sh/hook"], job.Annotations["helm.sh/hook-weight"], pod.ServiceAccountName, args[2:len(args)-1], env)
+		if got != want {
+			t.Errorf("Job %s: its events, weight, account, flags and environment are %q, want %q", name, got, want)
 		}
 	}
 }

@@ -126,8 +126,8 @@ func TestServerAcceptsAllObjects(t *testing.T) {
 			}
 		}
 	}
-	if pods != 3 {
-		t.Errorf("%d kinds of pod, want 3", pods)
+	if pods != 4 {
+		t.Errorf("%d kinds of pod, want 4", pods)
 	}
 }
 
@@ -283,5 +283,27 @@ func TestApplyRefuses(t *testing.T) {
 	}
 	if err := apply("replcas: 3"); err == nil || !strings.Contains(err.Error(), "replcas") {
 		t.Errorf("a field that nobody knows: %v", err)
+	}
+
+	// Counts that cannot be decreased do not block the rest of a rollback.
+	testkit.Must(t, apply("replicas: 5, voters: 5, quorum: {groups: 16}, "+newField+": example.com/rack"))
+	testkit.Must(t, apply("replicas: 3"))
+	testkit.Must(t, c.Get(t.Context(), client.ObjectKeyFromObject(broker), broker))
+	if groups, key := broker.InitialGroups(), broker.Spec.RackTopologyKey; groups != 16 || key == "example.com/rack" {
+		t.Errorf("after the rollback: got %d groups and the topology key %q, want 16 and the default", groups, key)
+	}
+}
+
+func TestNumericImageTag(t *testing.T) {
+	c := connect(t)
+	namespace(t, c, "numeric")
+	defer must(t, "", "uninstall", "felix", "--namespace", "numeric", "--ignore-not-found")
+	for _, flag := range []string{"--set=image.tag=20270102,crds.install=false,rbac.create=false,rbac.brokerRole=false,rbac.userRoles=false", "--reuse-values"} {
+		must(t, "", "upgrade", "--install", "felix", chartDir, "--namespace", "numeric", flag)
+		var operator appsv1.Deployment
+		testkit.Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: "numeric", Name: "felix-operator"}, &operator))
+		if got, want := operator.Spec.Template.Spec.Containers[0].Image, "felix:20270102"; got != want {
+			t.Errorf("helm upgrade %s: got the image %s, want %s", flag, got, want)
+		}
 	}
 }

@@ -104,10 +104,11 @@ func imageText(ctx context.Context) (string, error) {
 	return text, err
 }
 
-// Installs the chart with brokers in its values, runs `helm test`, upgrades and uninstalls. The CRDs are upgraded with
-// the chart, no broker restarts, and the brokers keep serving without the operator.
+// Installs the chart with brokers in its values, runs `helm test`, upgrades, rolls back and uninstalls. The CRDs are
+// upgraded with the chart, which restarts no broker, and the brokers keep serving without the operator.
 func TestChart(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
+	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	if err := kube.clearNamespace(suiteCtx, chartNamespace); err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +128,9 @@ func TestChart(t *testing.T) {
 			"replicas": 1, "voters": 1, "quorum": map[string]any{"replicationFactor": 1}, "storage": map[string]any{"size": "1Gi"},
 			"resources": map[string]any{"requests": map[string]any{"cpu": "50m", "memory": "128Mi"}, "limits": map[string]any{"memory": "768Mi"}},
 		}}},
-		"streams": map[string]any{"orders": map[string]any{"spec": map[string]any{"brokerRef": map[string]any{"name": "main"}, "durability": "Durable"}}},
+		"streams": map[string]any{"orders": map[string]any{"spec": map[string]any{
+			"brokerRef": map[string]any{"name": "main"}, "durability": "Durable", "shards": 2, "retention": map[string]any{"maxAge": "720h"},
+		}}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +155,7 @@ func TestChart(t *testing.T) {
 	sawRecords(t, helm(t, "test", "--timeout", "5m"))
 	measured("helm test", time.Since(began))
 
-	helm(t, "upgrade", chartFolder, "--values", file, "--force-conflicts", "--wait", "--timeout", "4m")
+	helm(t, "upgrade", chartFolder, "--values", file, "--set", "wait.enabled=true", "--force-conflicts", "--wait", "--timeout", "4m")
 	if text, err := imageText(suiteCtx); err != nil || !strings.HasPrefix(text, newText) {
 		t.Errorf("after the upgrade the kind says %q, %v", text, err)
 	}
@@ -161,6 +164,10 @@ func TestChart(t *testing.T) {
 		t.Errorf("the upgrade made another FelixBroker: %s, was %s", got, uid)
 	}
 	sawRecords(t, helm(t, "test", "--timeout", "5m"))
+	b.requireNoRestarts(t, pods)
+
+	b.rollBackUpgrades(t, 1)
+	pods = b.podIDs(t)
 
 	helm(t, "uninstall", "--wait", "--timeout", "2m")
 	err = kube.get(suiteCtx, chartNamespace, chartRelease+"-felix-operator", &appsv1.Deployment{})
@@ -177,7 +184,7 @@ func TestChart(t *testing.T) {
 		t.Error(err)
 	}
 	if n := b.replaced(t, pods); n != 0 {
-		t.Errorf("%d brokers were restarted by an upgrade of the operator, or by its end", n)
+		t.Errorf("%d brokers were restarted by uninstalling the operator", n)
 	}
 	var pod corev1.Pod
 	if err := kube.get(suiteCtx, chartNamespace, "main-0", &pod); err != nil || pod.Status.Phase != corev1.PodRunning {

@@ -25,13 +25,31 @@
 {{- end -}}
 {{- end -}}
 
+{{/*
+--set passes a numeric tag as an exact integer. A values file passes a float, which has lost its spelling: 1.0 becomes 1.
+So does --reuse-values, so a float is accepted if the operator already has that tag.
+*/}}
+{{- define "felix.tag" -}}
+{{- $tag := .Values.image.tag -}}
+{{- if kindIs "int64" $tag -}}
+{{- $tag = toString $tag -}}
+{{- else if kindIs "float64" $tag -}}
+{{- $tag = printf "%.0f" $tag -}}
+{{- $operator := lookup "apps/v1" "Deployment" .Release.Namespace (include "felix.operator" .) -}}
+{{- if not (and $operator (hasSuffix (print ":" $tag) (first $operator.spec.template.spec.containers).image)) -}}
+{{- fail (printf "image.tag was read as the number %s; quote it, or use --set-string" $tag) -}}
+{{- end -}}
+{{- end -}}
+{{- $tag | default .Chart.AppVersion -}}
+{{- end -}}
+
 {{- define "felix.image" -}}
 {{- with .Values.image -}}
 {{ .repository }}
 {{- if .digest -}}
 @{{ .digest }}
 {{- else -}}
-:{{ .tag | default $.Chart.AppVersion }}
+:{{ include "felix.tag" $ }}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -126,8 +144,8 @@ capabilities:
 {{- end -}}
 
 {{/*
-A hook Job that applies the key objects.yaml of a ConfigMap. Arguments: root, name (also of its ServiceAccount),
-namespace, hook (annotations), component, configMap, manager, and optionally wait (seconds).
+A hook Job that applies the key objects.yaml of a ConfigMap. Arguments: root, name, namespace, hook (annotations),
+component, configMap, manager, and optionally account (defaults to name), wait (seconds), unordered and weight.
 */}}
 {{- define "felix.applyJob" -}}
 apiVersion: batch/v1
@@ -138,7 +156,7 @@ metadata:
   labels:
     {{- include "felix.labels" .root | nindent 4 }}
   annotations:
-    {{- toYaml (merge (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed") .hook) | nindent 4 }}
+    {{- toYaml (merge (dict "helm.sh/hook-weight" (.weight | default "0") "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded") .hook) | nindent 4 }}
 spec:
   # The command retries transient errors itself, so exit codes 1 and 2 fail the Job immediately.
   backoffLimit: 2
@@ -154,7 +172,7 @@ spec:
         app.kubernetes.io/instance: {{ .root.Release.Name }}
         app.kubernetes.io/component: {{ .component }}
     spec:
-      serviceAccountName: {{ .name }}
+      serviceAccountName: {{ .account | default .name }}
       restartPolicy: Never
       {{- include "felix.podSettings" .root | nindent 6 }}
       containers:
@@ -163,6 +181,9 @@ spec:
           imagePullPolicy: {{ .root.Values.image.pullPolicy }}
           command: [/felix-operator, apply]
           args: [--field-manager={{ .manager }}, --timeout=2m, {{ with .wait }}--wait={{ . }}s, {{ end }}/etc/felix/objects.yaml]
+          {{- if .unordered }}
+          env: [{name: FELIX_APPLY_UNORDERED, value: "true"}]
+          {{- end }}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 128Mi}

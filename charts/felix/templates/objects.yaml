@@ -34,7 +34,7 @@ metadata:
 rules:
   - apiGroups: [felix.dev]
     resources: [felixbrokers, felixstreams, felixcaches]
-    verbs: [create, patch{{ if $wait }}, get{{ end }}]
+    verbs: [create, patch, get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -112,6 +112,13 @@ data:
     spec:
       {{- toYaml $s.spec | nindent 6 }}
     {{- end }}
+{{- $job := dict "root" . "account" $name "namespace" $namespace "component" "objects" "configMap" (printf "%s-resources" (include "felix.fullname" .)) "manager" "felix-helm" }}
 ---
-{{ include "felix.applyJob" (dict "root" . "name" $name "namespace" $namespace "hook" $hook "component" "objects" "configMap" (printf "%s-resources" (include "felix.fullname" .)) "manager" "felix-helm" "wait" $wait) }}
+{{ include "felix.applyJob" (merge (dict "name" $name "hook" $hook "wait" $wait) $job) }}
+{{- if and .Values.brokers (or .Values.streams .Values.caches) }}
+{{- $rollback := merge (dict "helm.sh/hook" "post-rollback") $hook }}
+---
+# A rollback first restores every object at once, so that a short retention does not last until the brokers recover.
+{{ include "felix.applyJob" (merge (dict "name" (printf "%s-rollback" (include "felix.fullname" .)) "hook" $rollback "weight" "-1" "unordered" true) $job) }}
+{{- end }}
 {{- end }}
