@@ -48,9 +48,13 @@ image: ## Build the container image (needs a container engine)
 	"$$engine" build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
 
 .PHONY: image-tar
-image-tar: build ## Pack broker, operator and the tests' client into dist/felix-image.tar, without an engine
+image-tar: ## Pack broker, operator and the tests' client for Linux into dist/felix-image.tar, without an engine (PLATFORMS)
 	mkdir -p dist
-	hack/k8s/image.sh $(IMAGE_TAR_NAME) dist/felix-image.tar
+	VERSION=$(VERSION) hack/image.sh archive $(IMAGE_TAR_NAME) dist/felix-image.tar
+
+.PHONY: image-push
+image-push: ## Push IMAGE for linux/amd64 and linux/arm64, without an engine (PLATFORMS)
+	@VERSION=$(VERSION) hack/image.sh push '$(IMAGE)'
 
 .PHONY: dist
 dist: ## Build release archives, checksums, the chart, the npm package and the install and krew manifests (PLATFORMS, IMAGE)
@@ -59,6 +63,15 @@ dist: ## Build release archives, checksums, the chart, the npm package and the i
 .PHONY: clean
 clean: ## Remove build output (keeps ./data)
 	rm -rf bin dist .venv
+
+##@ Deploy
+
+# make exports IMAGE only if the user has set it, so the script does not see the default.
+.PHONY: deploy undeploy
+deploy: bin/kubectl-felix ## Push IMAGE, or load an image into kind, and install or upgrade the operator and three brokers (PLATFORMS, VALUES)
+undeploy: bin/kubectl-felix ## Stop those brokers and uninstall the operator, retaining the volumes
+deploy undeploy:
+	@VERSION=$(VERSION) hack/deploy.sh $@
 
 ##@ Test
 
@@ -148,7 +161,7 @@ k8s-bins: ## Install or build the Kubernetes that tests use
 	@hack/k8s/build.sh cluster
 
 .PHONY: cluster-up
-cluster-up: image-tar ## Start a three-node cluster with the Felix image (root); then hack/k8s/cluster.sh run kubectl ...
+cluster-up: build image-tar ## Start a three-node cluster with the Felix image (root); then hack/k8s/cluster.sh run kubectl ...
 	FELIX_CLUSTER=$(CLUSTER) hack/k8s/cluster.sh up
 	FELIX_CLUSTER=$(CLUSTER) hack/k8s/cluster.sh load dist/felix-image.tar
 

@@ -63,6 +63,7 @@ lint=$(hack/tool.sh golangci-lint) || exit 1
 
 check "generated code is current" generated
 check "go.mod is tidy" go mod tidy -diff
+check "hack/image/go.mod is tidy" go mod tidy -C hack/image -diff
 check "the source type-checks" go build ./...
 # In CI, `make test` and the long suite run these.
 [ -n "${FELIX_DEFERRED_TESTS:-}" ] || check "repository checks (imports, dependencies, links)" go test -vet=off -count=1 ./hack/house

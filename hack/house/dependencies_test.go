@@ -26,7 +26,7 @@ func TestDependencies(t *testing.T) {
 		documented[string(m[1])] = true
 	}
 
-	for _, file := range []string{"go.mod", "hack/tools/go.mod", "hack/kubetools/go.mod", "hack/charttools/go.mod"} {
+	for _, file := range []string{"go.mod", "hack/tools/go.mod", "hack/kubetools/go.mod", "hack/charttools/go.mod", "hack/image/go.mod"} {
 		var mod struct {
 			Require []struct {
 				Path     string

@@ -26,7 +26,7 @@ for package in k8s.io/component-base/version k8s.io/client-go/pkg/version; do
 done
 
 prebuilt=$(../prebuilt.sh kubernetes) || prebuilt=
-stamp=$({ echo "$prebuilt"; go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd -type f | LC_ALL=C sort | xargs cat; } | git hash-object --stdin | cut -c 1-16)
+stamp=$({ echo "$prebuilt"; go env GOVERSION; cat go.mod go.sum tools.go build.sh; find cmd ../image -type f ! -name '*_test.go' | LC_ALL=C sort | xargs cat; } | git hash-object --stdin | cut -c 1-16)
 home=${FELIX_K8S_DIR:-$cache/k8s}
 bin=$home/$stamp
 
@@ -60,9 +60,12 @@ cluster() {
 	[ ! -e "$bin/.cluster" ] || return 0
 	kubernetes kube-controller-manager kube-scheduler kubelet kube-proxy
 	build "$bin/" ./cmd/...
-	mkdir -p "$bin/images"
-	"$bin/imagetar" -name felix.local/pause:1 -out "$bin/images/pause.tar" "$bin/pause"
-	"$bin/imagetar" -name felix.local/coredns:1 -out "$bin/images/coredns.tar" "$bin/coredns"
+	(cd ../image && build "$bin/" . ./registry)
+	for program in pause coredns; do
+		mkdir -p "$bin/images/$program"
+		mv "$bin/$program" "$bin/images/$program/"
+		"$bin/image" -name "felix.local/$program:1" -entrypoint "$program" -out "$bin/images/$program.tar" "$bin/images/$program"
+	done
 	touch "$bin/.cluster"
 }
 

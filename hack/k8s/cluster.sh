@@ -16,6 +16,8 @@
 # A node is a set of namespaces with its own containerd, kubelet and kube-proxy. A veth pair connects it to a bridge in
 # the control plane's namespace. Addresses come from the benchmarking range 198.18.0.0/15, and there is no external
 # route. The host's network, mounts and settings are not modified.
+#
+# Commands in the cluster's network can push to a registry at localhost:5050, and the nodes pull by the same name.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=${FELIX_CLUSTER:-felix-e2e}
@@ -94,6 +96,7 @@ control_plane() {
 		--cluster-cidr "$pods" --allocate-node-cidrs=false --node-monitor-period 2s --node-monitor-grace-period 20s
 	daemon kube-scheduler "${inside[@]}" "$bin/kube-scheduler" --bind-address 127.0.0.1 \
 		--kubeconfig "$pki/kube-scheduler.kubeconfig" --leader-elect=false
+	daemon registry "${inside[@]}" "$bin/registry" -listen :5050
 	daemon provisioner "${inside[@]}" "$bin/provisioner" --kubeconfig "$dir/kubeconfig" --base "$dir/volumes"
 }
 
@@ -135,6 +138,8 @@ state = "/run/containerd"
   sandbox_image = "felix.local/pause:1"
   # Without CAP_SYS_RESOURCE, lowering the OOM score fails and no pod would start.
   restrict_oom_score_adj = true
+  [plugins."io.containerd.grpc.v1.cri".registry]
+    config_path = "$mine/registries"
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "/usr/lib/cni"
     conf_dir = "$mine/cni"
@@ -143,6 +148,8 @@ state = "/run/containerd"
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
       SystemdCgroup = false
 TOML
+	mkdir -p "$mine/registries/localhost:5050"
+	echo "[host.\"http://$fabric.1:5050\"]" >"$mine/registries/localhost:5050/hosts.toml"
 	cat >"$mine/cni/10-pods.conflist" <<JSON
 {
   "cniVersion": "1.0.0", "name": "pods",
@@ -271,7 +278,7 @@ down() {
 	for node in "$dir"/nodes/n*; do
 		[ ! -d "$node" ] || unplug "$(basename "$node")"
 	done
-	end provisioner kube-scheduler kube-controller-manager kube-apiserver etcd
+	end registry provisioner kube-scheduler kube-controller-manager kube-apiserver etcd
 	for node in "$dir"/nodes/n*; do
 		[ ! -e "/run/netns/$name-$(basename "$node")" ] || ip netns delete "$name-$(basename "$node")"
 	done

@@ -51,7 +51,10 @@ begin=$SECONDS
 "$cluster" load "$work"/felix*.tar
 echo "cluster up after $((SECONDS - begin)) s"
 
-export E2E_IMAGE=$image E2E_IMAGE_NEXT=$image-next
+export E2E_IMAGE=$image E2E_IMAGE_NEXT=$image-next E2E_REGISTRY=localhost:5050
+# The quick start would otherwise also compile for the other architecture.
+PLATFORMS=linux/$(go env GOHOSTARCH)
+export PLATFORMS
 E2E_HELM=$(hack/tool.sh helm)
 hack/need.sh postgres
 E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the nodes share the host's directories

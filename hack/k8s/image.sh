@@ -3,7 +3,8 @@
 #
 #   hack/k8s/image.sh NAME:TAG OUT.tar [MARK]
 #
-# MARK produces a distinct image with the same programs, for rolling updates. BIN is their directory (default: bin).
+# MARK produces a distinct image with the same programs, for rolling updates. BIN is their directory (default: bin),
+# and IMAGE_ARCH their architecture (default: the host's).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . hack/env.sh
@@ -14,9 +15,8 @@ bin=${BIN:-bin}
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
-# imagetar is in the hack/k8s module, but imports none of its dependencies.
-go build -C hack/k8s -buildvcs=false -o "$work/imagetar" ./cmd/imagetar
+GOOS=linux GOARCH=${IMAGE_ARCH:-} go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
+cp "$bin/felix" "$bin/felix-operator" "$work/"
 printf '%s\n' "${3:-}" >"$work/mark"
-"$work/imagetar" -name "$name" -out "$out" -user 65532 -dir /data \
-	"$bin/felix" "$bin/felix-operator" "$work/loadclient" "$work/mark"
+[[ $out == /* ]] || out=$PWD/$out
+go run -C hack/image . -name "$name" -out "$out" "$work"

@@ -27,18 +27,19 @@ import (
 const newcomerNamespace = "felix-e2e-newcomer"
 
 // TestNewcomer runs the Kubernetes quick start, which includes the README's commands, on a cluster without Felix.
-// E2E_IMAGE replaces the placeholder image. Between installing and uninstalling the chart, the user is only a namespace
+// The nodes pull the image from E2E_REGISTRY. Except to install and uninstall the chart, the user is only a namespace
 // administrator, and all pods run under a UID that the image does not know.
 func TestNewcomer(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
-	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
+	registry := os.Getenv("E2E_REGISTRY")
+	mustHave(t, registry, "E2E_REGISTRY")
 	const root = "../.."
 	blocks, err := newcomer.ReadPath(filepath.Join(root, newcomer.ClusterPage), newcomer.Cluster)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range blocks {
-		blocks[i].Text = strings.ReplaceAll(blocks[i].Text, newcomer.Image, env.image)
+		blocks[i].Text = strings.ReplaceAll(blocks[i].Text, newcomer.Image, registry+"/felix:1")
 	}
 	restrictNewcomer(t, blocks)
 	emptyCluster(t)
@@ -56,7 +57,7 @@ func TestNewcomer(t *testing.T) {
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: newcomerUser}},
 	}))
 	s := newcomer.Shell{Dir: root, Env: newcomersEnvironment(t)}
-	ctx, cancel := context.WithTimeout(suiteCtx, 10*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 15*time.Minute)
 	defer cancel()
 	began := time.Now()
 	printed, err := s.Run(ctx, blocks)
@@ -68,13 +69,14 @@ func TestNewcomer(t *testing.T) {
 
 	// The expected output of each block.
 	want := [][]string{
-		{`STATUS: deployed`, `felixbroker.felix.dev/felix created`, `felixstream.felix.dev/orders created`, `felixbroker.felix.dev/felix condition met`, `felixstream.felix.dev/orders condition met`},
+		{`STATUS: deployed`, `FelixBroker \S+/felix reconciled`, `FelixStream \S+/orders reconciled`},
 		{
 			`user=` + newcomerUser, `uids=54321 54321 54321`, `zones=zone-\S+ zone-\S+ zone-\S+`, `(?m)^warnings=$`,
 			`felixbroker.felix.dev/felix +True +3 +3 `, `felixstream.felix.dev/orders +True +felix +Quorum +([0-9] +)?4 `,
 			`FelixBroker ` + newcomerNamespace + `/felix: ready`, `3 of 3 brokers ready`, `published 3 records`,
 			`(?m)^one$`, `(?m)^two$`, `(?m)^three$`,
 		},
+		{`release "felix" uninstalled`, `(?m)^pods=$`, `(?m)^version=rebuilt$`, `uids=54321 54321 54321`, `(?m)^one$`, `(?m)^two$`, `(?m)^three$`},
 		{`"orders" deleted`, `"felix" deleted`, `"data-felix-2" deleted`, `release "felix" uninstalled`, `"felix-system" deleted`},
 	}
 	if err := newcomer.CheckOutput(blocks, printed, want); err != nil {
@@ -94,8 +96,9 @@ func TestNewcomer(t *testing.T) {
 // newcomerUser has the built-in admin role in newcomerNamespace, and no other role.
 const newcomerUser = "newcomer"
 
-// restrictNewcomer edits the quick start to switch users and to set the IDs that OpenShift would assign. It also prints
-// the values that show whether those changes took effect.
+// restrictNewcomer edits the quick start to switch users and to set the IDs that OpenShift would assign. The second
+// deployment is another build under the same tag, and must remember those IDs. The commands also print the values
+// that show whether those changes took effect.
 func restrictNewcomer(t *testing.T, blocks []newcomer.Block) {
 	t.Helper()
 	replace := func(block int, old, replacement string) {
@@ -104,16 +107,28 @@ func restrictNewcomer(t *testing.T, blocks []newcomer.Block) {
 		}
 		blocks[block].Text = strings.Replace(blocks[block].Text, old, replacement, 1)
 	}
-	sample := filepath.Join(t.TempDir(), "felixbroker.yaml")
-	const ids = "  assignedUID: true\n  podTemplate: {spec: {securityContext: {runAsUser: 54321, runAsGroup: 0, fsGroup: 54321}}}\n"
-	testkit.Must(t, os.WriteFile(sample, append(testkit.ReadFile(t, "../../config/samples/felixbroker.yaml"), ids...), 0o600))
-	replace(0, "config/samples/felixbroker.yaml", sample)
-	replace(0, "--set ", "--set assignedUID=true,podSecurityContext.runAsUser=54321,")
-	replace(0, "\nsed ", "\nKUBECONFIG=$KUBECONFIG.restricted\nsed ")
-	replace(2, "helm uninstall", "KUBECONFIG=${KUBECONFIG%.restricted}\nhelm uninstall")
-	blocks[1].Text += `
+	values := filepath.Join(t.TempDir(), "values.yaml")
+	testkit.Must(t, os.WriteFile(values, []byte(`
+assignedUID: true
+podSecurityContext: {runAsUser: 54321}
+brokers: {felix: {spec: {podTemplate: {spec: {securityContext: {runAsUser: 54321, runAsGroup: 0, fsGroup: 54321}}}}}}
+`), 0o600))
+	const (
+		asUser    = "KUBECONFIG=$KUBECONFIG.restricted\n"
+		asAdmin   = "KUBECONFIG=${KUBECONFIG%.restricted}\n"
+		printUIDs = `echo "uids=$(kubectl get pods -l app.kubernetes.io/component=broker -o 'jsonpath={.items[*].spec.securityContext.runAsUser}')"`
+	)
+	replace(0, "make deploy", "VALUES='"+values+"' make deploy")
+	blocks[0].Text += asUser
+	replace(2, "make undeploy", asAdmin+`make undeploy; echo "pods=$(kubectl get pods -l app.kubernetes.io/component=broker -o name)"`)
+	// Other suites use the plugin, so -o leaves its version unchanged.
+	replace(2, "make deploy", "make -o bin/kubectl-felix VERSION=rebuilt deploy")
+	blocks[2].Text += asUser + printUIDs + `
+echo "version=$(kubectl get felixbroker felix -o 'jsonpath={.status.version}')"
+`
+	replace(3, "helm uninstall", asAdmin+"helm uninstall")
+	blocks[1].Text += printUIDs + `
 echo "user=$(kubectl auth whoami -o 'jsonpath={.status.userInfo.username}')"
-echo "uids=$(kubectl get pods -l app.kubernetes.io/component=broker -o 'jsonpath={.items[*].spec.securityContext.runAsUser}')"
 echo "zones=$(kubectl get felixbroker felix -o 'jsonpath={.status.brokers[*].zone}')"
 echo "warnings=$(kubectl get events --field-selector type=Warning,involvedObject.apiVersion=felix.dev/v1alpha1 -o 'jsonpath={.items[*].message}')"
 `

@@ -8,5 +8,5 @@
 //
 // PATH names a sequence of blocks. The path "laptop" runs in a clean clone (build tag newcomer, `make test-newcomer`),
 // and the path "cluster" runs in test/e2e. Commands run unchanged, with two exceptions: `make test` is left to its own
-// CI step, and the test cluster's image replaces [Image].
+// CI step, and a name in the test cluster's registry replaces [Image].
 package newcomer

@@ -57,21 +57,19 @@ func TestOmittedCommandRunsInCI(t *testing.T) {
 	}
 }
 
-// The cluster path must contain the placeholder image once, and the FelixBroker sample the image that users replace.
+// Every deployment in the cluster path must name the placeholder image, and the FelixBroker sample the image that users replace.
 func TestImage(t *testing.T) {
-	n := 0
 	for _, b := range pathBlocks(t, ClusterPage, Cluster) {
-		n += strings.Count(b.Text, Image)
-	}
-	if n != 1 {
-		t.Errorf("the cluster's path names %s %d times, want once", Image, n)
+		if got, want := strings.Count(b.Text, "IMAGE="+Image), strings.Count(b.Text, "make deploy"); got != want {
+			t.Errorf("the block at line %d names %s %d times, want %d", b.Line, Image, got, want)
+		}
 	}
 	if sample := readFile(t, "config/samples/felixbroker.yaml"); strings.Count(sample, "image: felix:latest\n") != 1 {
 		t.Errorf("config/samples/felixbroker.yaml:\n%s", sample)
 	}
 }
 
-// The README's Kubernetes commands are tested through ClusterPage: they must be its first commands, minus status queries.
+// The README's Kubernetes commands are tested through ClusterPage: they must be its first commands.
 func TestReadmeMatchesKubernetesQuickStart(t *testing.T) {
 	commands := func(page string) []string {
 		var all []string
@@ -80,8 +78,10 @@ func TestReadmeMatchesKubernetesQuickStart(t *testing.T) {
 		}
 		return all
 	}
-	got := commands(readme)
-	want := slices.DeleteFunc(commands(ClusterPage), func(c string) bool { return c == "kubectl get felix" || c == "kubectl felix status" })
+	got, want := commands(readme), commands(ClusterPage)
+	if len(got) > 5 || slices.ContainsFunc(got, func(c string) bool { return strings.ContainsAny(c, "&|;") }) {
+		t.Errorf("commands of %s: got %q, want at most five simple ones", readme, got)
+	}
 	if diff := cmp.Diff(got, want[:min(len(got), len(want))]); diff != "" {
 		t.Errorf("commands (-%s +%s):\n%s", readme, ClusterPage, diff)
 	}
