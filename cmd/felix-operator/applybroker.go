@@ -32,8 +32,9 @@ func keepIrreversible(ctx context.Context, c client.Reader, object *unstructured
 		}
 	}
 	voters, _, _ := unstructured.NestedInt64(object.Object, "spec", "voters")
-	replicas, _, _ := unstructured.NestedNumberAsFloat64(object.Object, "spec", "replicas")
-	if strings.Contains(rejection.Error(), "voters"+notDecreased) && int64(replicas) < voters && unstructured.SetNestedField(object.Object, voters, "spec", "replicas") == nil {
+	// If the object omits replicas, an autoscaler may own the field.
+	replicas, found, _ := unstructured.NestedNumberAsFloat64(object.Object, "spec", "replicas")
+	if found && strings.Contains(rejection.Error(), "voters"+notDecreased) && int64(replicas) < voters && unstructured.SetNestedField(object.Object, voters, "spec", "replicas") == nil {
 		notes = append(notes, fmt.Sprintf("spec.replicas is %d, because each voter needs a broker", voters))
 	}
 	return strings.Join(notes, "; ")

@@ -60,7 +60,9 @@ func planChanges(objects []unstructured.Unstructured, ordered bool) []*change {
 // finished reports whether the outcome is known and nothing is left to apply. Waiting after a failure would only delay
 // the rollback.
 func finished(changes []*change) bool {
-	has := func(p phase) bool { return slices.ContainsFunc(changes, func(ch *change) bool { return ch.phase == p }) }
+	has := func(p phase) bool {
+		return slices.ContainsFunc(changes, func(ch *change) bool { return ch.phase == p })
+	}
 	return !has(phaseApplying) && (has(phaseFailed) || !has(phaseWaiting))
 }
 

@@ -286,6 +286,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 
 	// Counts that cannot be decreased do not block the rest of a rollback.
+	testkit.Must(t, c.Delete(t.Context(), broker))
 	testkit.Must(t, apply("replicas: 5, voters: 5, quorum: {groups: 16}, "+newField+": example.com/rack"))
 	testkit.Must(t, apply("replicas: 3"))
 	testkit.Must(t, c.Get(t.Context(), client.ObjectKeyFromObject(broker), broker))
