@@ -192,7 +192,7 @@ type BrokerStatus struct {
 
 	// Lifecycle phase. Joining means starting or catching up. Active means up and in sync. Draining means moving
 	// leaders, replicas and shards to other brokers. Drained means that this move is complete. Down means unreachable.
-	// Unset if the phase is unknown.
+	// A running broker is also Draining while it is cordoned for node maintenance. Unset if the phase is unknown.
 	// +optional
 	Phase BrokerPhase `json:"phase,omitempty"`
 

@@ -162,11 +162,12 @@ func (c *Cluster) Unresponsive(ctx context.Context) []string {
 	return slices.DeleteFunc(failed, func(node string) bool { return node == "" })
 }
 
-// downBrokers returns the brokers that have not reported for downAfterIntervals exchange intervals.
+// downBrokers returns the brokers that have not reported for downAfterIntervals exchange intervals, and the
+// cordoned brokers that have announced their shutdown.
 func (c *Cluster) downBrokers(st *catalog.State) map[string]bool {
 	out := make(map[string]bool)
 	for _, b := range st.Brokers() {
-		if !c.peers.reportedRecentlyOrIsNew(serverOf(b), downAfterIntervals*c.cfg.Timings.Exchange) {
+		if !c.peers.reportedRecentlyOrIsNew(serverOf(b), downAfterIntervals*c.cfg.Timings.Exchange) || b.Cordoned && c.peers.hasResigned(serverOf(b)) {
 			out[b.NodeID] = true
 		}
 	}

@@ -36,7 +36,7 @@ type Cluster struct {
 	commitSignal        wakeup                    // wakes pushCommits after this broker commits a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
-	resigned            atomic.Bool               // set by Resign
+	resigned            atomic.Bool               // set by Resign and closeMetadata
 	walBlock            atomic.Pointer[walBlock]  // nil unless the write-ahead log is blocked
 
 	ctx    context.Context // parent context of all background goroutines
@@ -146,7 +146,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 		c.loadMonitor.stop()
 		err := c.replicas.stop(ctx)
 		if meta := c.meta.Load(); meta != nil {
-			err = errors.Join(err, closeGroup(ctx, graceCtx, meta))
+			err = errors.Join(err, c.closeMetadata(ctx, graceCtx, meta))
 		}
 		c.finish(retryableError(CodeClosed, "this broker is shutting down"))
 		done := make(chan struct{})

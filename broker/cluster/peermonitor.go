@@ -185,7 +185,7 @@ func (n *peerMonitor) recordReport(r *report) {
 	n.syncPollers()
 	c.refreshLeaderTable()
 	c.learnFinalized()
-	if r.Load.measured() && !before.report.Load.measured() {
+	if r.Load.measured() && !before.report.Load.measured() || r.Resigned && !before.report.Resigned {
 		c.placementController.wake.signal()
 	}
 	if before.receivedAt.IsZero() || before.failure != "" || before.report.Instance != r.Instance {

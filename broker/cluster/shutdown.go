@@ -59,6 +59,29 @@ func (c *Cluster) StayResigned(ctx context.Context) {
 	}
 }
 
+// closeMetadata closes the metadata group like closeGroup. A cordoned broker cannot restart on its node, so it then
+// announces its shutdown, and placement replaces it without waiting for downAfterIntervals.
+func (c *Cluster) closeMetadata(ctx, graceCtx context.Context, meta *quorum.Group) error {
+	st := c.State()
+	if self, _ := st.Broker(c.cfg.Self.Node); !self.Cordoned {
+		return closeGroup(ctx, graceCtx, meta)
+	}
+	c.resigned.Store(true) // set first, because a leadership transfer sends reports too
+	err := closeGroup(ctx, graceCtx, meta)
+	c.exchangeWithEach(ctx, st.Brokers(), c.cfg.Timings.Call/2, func(_ int, err error) {
+		c.cfg.Log.Info("failed to announce the shutdown to a peer", "error", err)
+	})
+	return err
+}
+
+// hasResigned reports whether the last status report of s announced its shutdown.
+func (n *peerMonitor) hasResigned(s quorum.Server) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	r := n.reports[s.Node].report
+	return r.Resigned && r.Instance == s.Instance
+}
+
 // closeGroup closes a group. It tries to transfer the group's leadership until ctx ends, and waits for the group to
 // stop until graceCtx ends.
 func closeGroup(ctx, graceCtx context.Context, g *quorum.Group) error {

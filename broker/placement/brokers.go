@@ -8,7 +8,6 @@ import (
 )
 
 // brokers is the set of brokers that can receive assignments. It excludes draining brokers, unless all are draining.
-// It excludes cordoned brokers only if Raft groups have a single voter, whose replica is a sole copy.
 type brokers struct {
 	nodes []string // node ids, sorted with compareByOrdinal
 	zone  map[string]string
@@ -17,11 +16,17 @@ type brokers struct {
 	cordoned map[string]bool
 }
 
-func brokersOf(v *View) brokers {
+// brokersOf returns the brokers for Raft groups that should have the given number of voters. It excludes a cordoned
+// broker whose replicas would be sole copies. It also excludes a cordoned broker that is down, and so unlikely to
+// return, if enough brokers are up to keep the groups at their size.
+func brokersOf(v *View, voters int) brokers {
 	all := v.State.Brokers()
-	settings := v.State.Settings()
-	soleVoters := settings.Replicas == 1 || settings.Voters == 1
-	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining || b.Cordoned && soleVoters })
+	eligible := slices.DeleteFunc(slices.Clone(all), func(b catalog.Broker) bool { return b.Draining })
+	up := slices.DeleteFunc(slices.Clone(eligible), func(b catalog.Broker) bool { return v.Down[b.NodeID] })
+	replaceable := len(up) >= voterCount(voters, len(eligible))
+	eligible = slices.DeleteFunc(eligible, func(b catalog.Broker) bool {
+		return b.Cordoned && (voters == 1 || v.Down[b.NodeID] && replaceable)
+	})
 	if len(eligible) == 0 {
 		eligible = all
 	}

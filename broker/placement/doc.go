@@ -21,10 +21,11 @@
 //   - A draining broker receives no new assignments and loses its existing ones if another
 //     broker has capacity for them. Its Memory shards leave last.
 //   - A cordoned broker receives no unreplicated shards, and loses its sole durable copies.
+//     Once it is down, it also loses its Memory shards, and its replicas if there are spare brokers.
 //   - No copy starts unless its destination has capacity for it and for all other copies to
 //     that broker.
 //   - Valid, balanced assignments do not change. A broker that is down retains its
-//     assignments.
+//     assignments, unless it is draining or cordoned.
 //   - The stages do not undo each other. Counts never move the leader of a group with
 //     traffic. Storage moves keep the replica counts and the traffic balanced.
 //   - The same view yields the same plan.

@@ -68,6 +68,14 @@ func without(nodes, others []string) []string {
 // dataGroups returns the groups other than the metadata group.
 func (p *planner) dataGroups() []*groupPlan { return p.groups[min(1, len(p.groups)):] }
 
+// brokersFor returns the brokers that can store a replica of g.
+func (p *planner) brokersFor(g *groupPlan) *brokers {
+	if g.ID == catalog.MetadataGroup {
+		return &p.metadataBrokers
+	}
+	return &p.brokers
+}
+
 func (p *planner) listGroups() {
 	for _, g := range p.v.State.Groups() {
 		unit := Unit{Group: g.ID}
@@ -123,11 +131,11 @@ func (p *planner) repairGroup(g *groupPlan) {
 		g.fixed = true
 		return
 	}
-	settings := p.v.State.Settings()
-	draining := without(g.set, p.nodes)
+	settings, eligible := p.v.State.Settings(), p.brokersFor(g)
+	draining := without(g.set, eligible.nodes)
 	staying := without(g.set, draining)
 	if g.ID == catalog.MetadataGroup {
-		g.set, _ = p.resize(staying, voterCount(settings.MetadataVoters(), len(p.nodes)), make(map[string]int), setRules{
+		g.set, _ = eligible.resize(staying, voterCount(settings.MetadataVoters(), len(eligible.nodes)), make(map[string]int), setRules{
 			pin: g.Pin, fits: func(string) bool { return true },
 		})
 		return

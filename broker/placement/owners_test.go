@@ -82,16 +82,48 @@ func TestDeletingIsNotMoved(t *testing.T) {
 }
 
 func TestCordonMovesOnlySoleDurableCopies(t *testing.T) {
-	for _, replicas := range []int{1, 3} {
-		w := newTestEnv(t, catalog.Settings{Groups: 3, Replicas: replicas}, "", "", "")
+	for _, c := range []struct{ replicas, voters, groups int }{{1, 1, 0}, {1, 3, 1}, {3, 1, 3}, {3, 3, 4}} {
+		w := newTestEnv(t, catalog.Settings{Groups: 3, Replicas: c.replicas, Voters: c.voters}, "", "", "")
 		w.settle()
 		w.create(catalog.Durable, 6)
 		w.create(catalog.Memory, 3)
-		w.do(catalog.CordonBroker{Node: "n2"})
+		w.do(catalog.CordonBroker{Node: "n1"})
 		w.settle()
 		w.create(catalog.Durable, 3)
-		if got, groups := w.state.Holdings("n2"), map[int]int{1: 0, 3: 4}[replicas]; got.Shards != 1 || len(got.Groups) != groups {
-			t.Errorf("cordon with %d replicas: got %d shards and groups %v, want the Memory shard and %d groups", replicas, got.Shards, got.Groups, groups)
+		if got := w.state.Holdings("n1"); got.Shards != 1 || len(got.Groups) != c.groups {
+			t.Errorf("cordon with %d replicas and %d voters: got %d shards and groups %v, want the Memory shard and %d groups",
+				c.replicas, c.voters, got.Shards, got.Groups, c.groups)
+		}
+	}
+}
+
+func TestSpareBrokersReplaceCordonedBrokerThatIsDown(t *testing.T) {
+	for name, c := range map[string]struct {
+		brokers, voters int
+		down            map[string]bool
+		groups          int // that remain on n1
+	}{
+		"spare brokers":     {5, 3, map[string]bool{"n1": true}, 0},
+		"no spare voter":    {5, 5, map[string]bool{"n1": true}, 1},
+		"no spare broker":   {3, 3, map[string]bool{"n1": true}, 5},
+		"the spare is down": {4, 3, map[string]bool{"n1": true, "n4": true}, 4},
+	} {
+		w := newTestEnv(t, catalog.Settings{Groups: 4, Replicas: 3, Voters: c.voters}, make([]string, c.brokers)...)
+		w.settle()
+		before := w.state.Groups()
+		w.do(catalog.CordonBroker{Node: "n1"})
+		if got := w.settle(); !got.Empty() {
+			t.Errorf("%s: plan after the cordon: got %+v, want no changes", name, got)
+		}
+		w.down = c.down
+		w.settle()
+		if got := w.state.Holdings("n1").Groups; len(got) != c.groups {
+			t.Errorf("%s: groups of n1 once it is down: got %v, want %d groups", name, got, c.groups)
+		}
+		for i, g := range w.state.Groups() {
+			if want := len(before[i].Target); len(g.Target) != want {
+				t.Errorf("%s: target of group %d: got %v, want %d brokers", name, g.ID, g.Target, want)
+			}
 		}
 	}
 }

@@ -70,7 +70,9 @@ func Explain(v View) Rebalance {
 
 // planner holds the assignments while a plan is computed. Each stage continues from the result of the previous one.
 type planner struct {
-	brokers
+	brokers // for data groups and unreplicated shards
+
+	metadataBrokers brokers
 
 	v        *View
 	load     *Load // never nil
@@ -97,7 +99,9 @@ type planner struct {
 }
 
 func newPlanner(v *View) *planner {
-	p := &planner{brokers: brokersOf(v), v: v, load: v.Load, replicas: make(map[string]int), byUnit: make(map[Unit]*shardPlan)}
+	p := &planner{v: v, load: v.Load, replicas: make(map[string]int), byUnit: make(map[Unit]*shardPlan)}
+	settings := v.State.Settings()
+	p.brokers, p.metadataBrokers = brokersOf(v, settings.Replicas), brokersOf(v, settings.MetadataVoters())
 	p.memoryLimits = make(map[string]string)
 	if p.load == nil {
 		p.load = &Load{}

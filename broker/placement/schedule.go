@@ -145,7 +145,7 @@ func (p *planner) listRunning(g *groupPlan, copies *slots) {
 		m := Move{Kind: MoveOfReplica, Group: g.ID, To: to, Bytes: g.usage.Bytes, Reason: ReasonRepair, State: MoveRunning}
 		m.Copied = min(p.load.Brokers[to].Copies[g.unit], m.Bytes)
 		if i < len(leaving) {
-			if m.From, m.Reason = leaving[i], ReasonBalance; !p.has(m.From) {
+			if m.From, m.Reason = leaving[i], ReasonBalance; !p.brokersFor(g).has(m.From) {
 				m.Reason = ReasonDrain
 			}
 		}
@@ -181,14 +181,14 @@ func (p *planner) listRunning(g *groupPlan, copies *slots) {
 
 // listPlanned lists the differences between a group's target and its planned set.
 func (p *planner) listPlanned(g *groupPlan) {
-	removed := without(g.Target, g.set)
+	removed, eligible := without(g.Target, g.set), p.brokersFor(g)
 	slices.SortStableFunc(removed, func(a, b string) int { // the draining brokers first
-		return cmp.Compare(slices.Index(p.nodes, a), slices.Index(p.nodes, b))
+		return cmp.Compare(slices.Index(eligible.nodes, a), slices.Index(eligible.nodes, b))
 	})
 	for i, to := range without(g.set, g.Target) {
 		m := Move{Kind: MoveOfReplica, Group: g.ID, To: to, Bytes: g.usage.Bytes, Reason: ReasonRepair, State: MoveWaiting}
 		if i < len(removed) {
-			if m.From = removed[i]; !p.has(m.From) {
+			if m.From = removed[i]; !eligible.has(m.From) {
 				m.Reason = ReasonDrain
 			} else if slices.Contains(g.required, m.From) {
 				m.Reason = g.reason

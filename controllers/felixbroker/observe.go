@@ -35,6 +35,8 @@ type snapshot struct {
 	// be polled.
 	cluster *admin.ClusterStatus
 	pollErr error
+	// canCordon reports that the admin client is a fleet.Cordoner.
+	canCordon bool
 	// partialPoll reports that a ready relay did not respond. Relays are polled individually.
 	partialPoll bool
 	// foreignClusterID is set if the brokers have storage and report a cluster that is neither status.clusterID nor
@@ -114,6 +116,7 @@ func (r *Reconciler) pollBrokers(ctx context.Context, b *v1alpha1.FelixBroker, s
 		s.pollErr = err
 		return
 	}
+	_, s.canCordon = cluster.(fleet.Cordoner)
 	status, err := r.settledStatus(ctx, b, cluster)
 	if err != nil {
 		r.metrics.polls.WithLabelValues("failed").Inc()

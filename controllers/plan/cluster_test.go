@@ -165,23 +165,34 @@ func (c *simCluster) admit(node string, p simProcess) {
 	c.brokers[node] = &simBroker{node: node, instance: p.instance, ordinal: p.ordinal, up: true, joined: c.now, draining: b != nil && b.draining, cordoned: b != nil && b.cordoned}
 }
 
-// place assigns replicas to brokers with as few moves as possible.
-func (c *simCluster) place() {
-	var nodes []string
+// eligible returns the brokers for a group that should have the given number of voters, by ordinal.
+func (c *simCluster) eligible(voters int) (nodes []string) {
+	up := 0
 	for _, b := range c.brokers {
-		if !b.draining && (!b.cordoned || c.rf > 1 && c.voters > 1) {
-			nodes = append(nodes, b.node)
+		if b.draining {
+			continue
+		}
+		if nodes = append(nodes, b.node); b.up {
+			up++
 		}
 	}
-	holds := make(map[string]int)
 	slices.SortFunc(nodes, func(a, b string) int { return int(c.brokers[a].ordinal - c.brokers[b].ordinal) })
+	return slices.DeleteFunc(nodes, func(n string) bool {
+		return c.brokers[n].cordoned && (voters == 1 || !c.brokers[n].up && up >= voters)
+	})
+}
+
+// place assigns replicas to brokers with as few moves as possible.
+func (c *simCluster) place() {
+	holds := make(map[string]int)
 	for _, g := range c.groups {
-		if len(nodes) == 0 {
-			return
-		}
-		want := min(c.rf, len(nodes))
+		want := c.rf
 		if g.id == 0 {
-			want = min(c.voters, len(nodes))
+			want = c.voters
+		}
+		nodes := c.eligible(want)
+		if want = min(want, len(nodes)); want == 0 {
+			continue
 		}
 		var target []string
 		for _, node := range g.target {

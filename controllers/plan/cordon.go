@@ -14,13 +14,32 @@ func inService(b *admin.ClusterBroker) bool { return !b.Draining && !b.Cordoned 
 // startEvacuation cordons c's broker, because its node may be uncordoned again. It drains the broker if the volume is to
 // be replaced, or if the cluster does not support cordons.
 func (v *view) startEvacuation(c *Claim) decision {
-	if f := v.Cluster.Format; c.Replace || f == nil || f.Finalized < formatCordons {
+	if c.Replace || !v.supportsCordons() {
 		return v.startDrain(c)
 	}
 	b := v.brokers[c.Ordinal]
 	r := blockedOn(evacuationWait(c, soleCopiesWait(b)))
 	r.addActions(Cordon{Node: b.Node, Pod: v.podName(c.Ordinal)})
 	return r
+}
+
+func (v *view) supportsCordons() bool {
+	f := v.Cluster.Format
+	return f != nil && f.Finalized >= formatCordons && !v.CannotCordon
+}
+
+// replacesVolume reports whether c's evacuation ends with a new volume, instead of waiting for an eviction.
+//
+// The next evacuation needs this broker back in service. Waiting for the node's deletion could deadlock, because the
+// other pod may be on the same node, or on a node that is drained first.
+func (v *view) replacesVolume(c *Claim) bool {
+	return c.Replace || v.isAbandoned(c) || len(v.claimsToEvacuate()) > 1 && v.SpareNode
+}
+
+// isDrainWithdrawn reports whether c's broker is draining although a cordon is enough. A stopped broker stays drained,
+// because it could not take its replicas back.
+func (v *view) isDrainWithdrawn(c *Claim) bool {
+	return v.brokers[c.Ordinal].Draining && v.supportsCordons() && !v.replacesVolume(c) && v.isRunning(c.Ordinal)
 }
 
 func (v *view) startDrain(c *Claim) decision {

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -60,4 +61,45 @@ func TestNodesAreReplacedOneAfterAnother(t *testing.T) {
 			t.Errorf("unfinalized %t: broker drained: got %t, want %t\n%s", unfinalized, got, unfinalized, s)
 		}
 	}
+}
+
+func TestWithdrawnDrainReturnsToCordon(t *testing.T) {
+	for name, request := range map[string]func(w *testEnv, on bool){
+		"second cordon": func(w *testEnv, on bool) { w.claims[2].cordoned = on },
+		"replacement":   func(w *testEnv, on bool) { w.claims[1].replace = on },
+	} {
+		s := onLocalVolumes(t, 3)
+		b := s.w.cluster.brokers["felix-1"]
+		s.w.claims[1].cordoned = true
+		request(s.w, true)
+		for passes := 0; !b.draining; passes++ {
+			if p, _ := s.settle(1); passes == 50 {
+				t.Fatalf("%s: got waits %v, want a drain", name, p.Waits)
+			}
+		}
+		request(s.w, false)
+		if a, ok := first(Next(observed(s, func(o *Observed) { o.CannotCordon = true }), s.want)).(Cordon); ok {
+			t.Errorf("%s withdrawn, with a client that cannot cordon: got %q, want the drain to continue", name, a)
+		}
+		from := len(s.log)
+		p, _ := s.settle(50)
+		got := slices.DeleteFunc(slices.Clone(s.log[from:]), func(line string) bool { return !strings.HasSuffix(line, "broker felix-1") })
+		if !slices.Equal(got, []string{"cordon broker felix-1"}) || !s.w.cluster.hasReplica("felix-1") {
+			t.Errorf("%s withdrawn: got actions %q, want one cordon that restores the replicas\n%s", name, got, s)
+		}
+		check(t, p, nil, "Draining", "may be evicted")
+	}
+}
+
+func TestRebuildAfterEvictionIsNoStall(t *testing.T) {
+	s := onLocalVolumes(t, 5)
+	s.w.claims[1].cordoned = true
+	s.settle(50)
+	check(t, Next(observed(s, func(o *Observed) {
+		unready(o, 1, 2*time.Minute, "Unschedulable")
+		down(o, "felix-1")
+		o.Pods[1].Created = o.Now.Add(-2 * time.Minute)
+		o.Claims[1].Cordoned, o.Claims[1].Lost = "", "its node was deleted"
+		brokerOf(o, "felix-4").InSync = false
+	}), s.want), nil, "WaitingForSync", "felix-4 is not in sync")
 }

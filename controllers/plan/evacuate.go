@@ -15,6 +15,9 @@ func (v *view) evacuate() decision {
 		return decision{}
 	}
 	if c := v.currentEvacuation(); c != nil {
+		if v.isDrainWithdrawn(c) {
+			return v.startEvacuation(c)
+		}
 		r := v.continueEvacuation(c)
 		// No healthy broker restarts while groups lose voters, but roll must be able to repair a failed one.
 		_, unhealthy := v.worstPodProblem(nil)
@@ -194,12 +197,9 @@ func (v *view) continueEvacuation(c *Claim) decision {
 		}
 		return report(waitFor(v1alpha1.ReasonDraining, "other brokers have all durable data of pod %s", pod), MarkClaim{Claim: c.Name, UID: c.UID, Drained: true})
 	}
-	// The next evacuation needs this broker back in service. Waiting for the node's deletion could deadlock, because the
-	// other pod may be on the same node, or on a node that is drained first.
-	othersWait := len(v.claimsToEvacuate()) > 1
 	switch {
-	case c.Replace, v.isAbandoned(c), othersWait && v.SpareNode:
-	case othersWait:
+	case v.replacesVolume(c):
+	case len(v.claimsToEvacuate()) > 1:
 		return report(stalledWait(v1alpha1.ReasonDrainBlocked,
 			"pod %s is evacuated, but has no free node to move to, and other pods wait for it; add a node, uncordon this one, or run 'kubectl felix replace-volume %s'", pod, pod))
 	default:

@@ -50,6 +50,9 @@ func (v *view) replaceClaim(c *Claim, p *Pod) decision {
 		return blocked(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s is scheduled and may still start", name), "")
 	}
 	if w, ok := v.checkStop(stopDiscard, c.Ordinal); !ok {
+		if v.isEvacuated(c) && !w.Stopped { // spare brokers may still be rebuilding its replicas
+			return blocked(w, "")
+		}
 		w.Stopped = true
 		return blocked(w, "automatic replacement could lose data. Run 'kubectl felix recover' for the options. Cause: ")
 	}

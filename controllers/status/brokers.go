@@ -78,7 +78,7 @@ func (p *member) computePhase(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.
 		return v1alpha1.PhaseDrained
 	case !m.Up:
 		return v1alpha1.PhaseDown
-	case m.Draining:
+	case m.Draining, m.Cordoned:
 		return v1alpha1.PhaseDraining
 	case m.InSync && p.pod != nil && p.pod.Ready:
 		return v1alpha1.PhaseActive

@@ -19,6 +19,9 @@ func TestPhases(t *testing.T) {
 	}{
 		"all are active": {broker(), observation(), []string{"events-0 Active", "events-1 Active", "events-2 Active"}},
 		"one is down":    {broker(), observation(without("node-a")), []string{"events-0 Active", "events-1 Active", "events-2 Down"}},
+		"one is cordoned": {broker(), observation(func(o *Observation) { o.Cluster.Brokers[0].Cordoned = true }), []string{
+			"events-0 Active", "events-1 Active", "events-2 Draining",
+		}},
 		"one drains": {broker(), observation(func(o *Observation) { o.Cluster.Brokers[0].Draining = true }), []string{
 			"events-0 Active", "events-1 Active", "events-2 Draining",
 		}},

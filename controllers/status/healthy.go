@@ -47,7 +47,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 			"; raise the memory limit in spec.resources, or delete caches or streams")
 	}
 	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
-		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": draining or awaiting removal from the cluster")
+		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": cordoned, draining or awaiting removal from the cluster")
 	}
 	switch failing := failingTasks(members); {
 	case len(joining) > 0:

@@ -94,6 +94,33 @@ func TestCordonedBrokerCanLoseItsVolume(t *testing.T) {
 	})
 }
 
+func TestEvictedBrokerIsReplacedAtOnce(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for _, node := range []string{"n1", "n2"} { // the metadata leader and a follower
+		testkit.Simulate(t, func(t *testing.T) {
+			c := simcluster.Start(t, 4)
+			w := &withdrawalCluster{Cluster: c, t: t, admin: c.Node("n3").Admin()}
+			w.create("memory", "Memory", 4)
+			testkit.Must(t, w.admin.CordonBroker(t.Context(), node, ""))
+			time.Sleep(time.Second)
+			if b := w.brokers()[node]; b.Shards != 1 || b.Replicas == 0 {
+				t.Fatalf("cordoned %s: got %d shards and %d replicas, want its Memory shard and replicas", node, b.Shards, b.Replicas)
+			}
+			if got := (&zoned{run: &run{t: t, c: c}}).metric(c.Node("n3"), `felix_cluster_brokers{state="draining"}`); got != "1" {
+				t.Errorf("metric of draining brokers: got %q, want 1", got)
+			}
+			c.Node(node).Stop()
+			time.Sleep(time.Second) // too short for missing reports to mark the broker as down
+			if got := w.brokers()[node].Shards; got != 0 {
+				t.Errorf("Memory shards of %s after its shutdown: got %d, want 0", node, got)
+			}
+			w.await(node, "has no replica", func(b *admin.ClusterBroker) bool { return !b.Holds() })
+			w.await("n3", "may fail too", func(b *admin.ClusterBroker) bool { return b.InSync && b.CanStop })
+		})
+	}
+}
+
 func startWithdrawalCluster(t *testing.T) *withdrawalCluster {
 	c := simcluster.Start(t, 3)
 	w := &withdrawalCluster{Cluster: c, t: t, admin: c.Node("n1").Admin()}

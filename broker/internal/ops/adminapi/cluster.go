@@ -112,7 +112,7 @@ func (a Cluster) Metrics() metrics.ClusterState {
 		} else {
 			out.BrokersDown++
 		}
-		if b.Draining {
+		if b.Draining || b.Cordoned {
 			out.Draining++
 		}
 	}

@@ -82,7 +82,7 @@ func brokerPhase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
 	switch {
 	case m != nil && !m.Up:
 		return string(v1alpha1.PhaseDown)
-	case m != nil && m.Draining && m.Holds():
+	case m != nil && (m.Cordoned || m.Draining && m.Holds()):
 		return string(v1alpha1.PhaseDraining)
 	case m != nil && m.Draining:
 		return string(v1alpha1.PhaseDrained)
