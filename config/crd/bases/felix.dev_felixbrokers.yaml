@@ -592,6 +592,15 @@ spec:
                 - destination
                 - schedule
                 type: object
+              defaultDurability:
+                description: |-
+                  Durability of a stream or cache that is created with the CLI or the admin API and specifies none. Durable stores
+                  each shard on one broker, and Quorum replicates it. A FelixStream or FelixCache always uses its own spec.durability.
+                  Defaults to Durable. Has no effect on relay pools. Changing it restarts the brokers.
+                enum:
+                - Durable
+                - Quorum
+                type: string
               deletionPolicy:
                 default: Protect
                 description: |-
@@ -1787,7 +1796,7 @@ spec:
                   whenCordoned:
                     description: |-
                       Policy for node drains if volumes are bound to their nodes and some data has only one copy. Evacuate moves a
-                      broker's data off a cordoned node before its pod may be evicted. Keep leaves the data there, which suits reboots
+                      broker's sole copies off a cordoned node before its pod may be evicted. Keep leaves the data there, which suits reboots
                       but loses the data if the node is removed. Defaults to Evacuate, or to Keep if the operator cannot read nodes and
                       PersistentVolumes. Can be changed without a restart.
                     enum:
@@ -2525,7 +2534,7 @@ spec:
                       description: |-
                         Lifecycle phase. Joining means starting or catching up. Active means up and in sync. Draining means moving
                         leaders, replicas and shards to other brokers. Drained means that this move is complete. Down means unreachable.
-                        Unset if the phase is unknown.
+                        A running broker is also Draining while it is cordoned for node maintenance. Unset if the phase is unknown.
                       enum:
                       - Joining
                       - Active
