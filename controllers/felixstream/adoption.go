@@ -25,6 +25,9 @@ func decideAdoption(s *snapshot, d decision) decision {
 	if reverted := recreated && isEdited(s.stream) && len(diffs) == 0 || isNewlyPromoted(s); !reverted {
 		unresolvable = cmp.Or(unresolvable, extraShards(want, s.actual.Spec))
 	}
+	if losesCompaction(want, s.actual.Spec) && !isNewlyPromoted(s) {
+		unresolvable = cmp.Or(unresolvable, "compaction, without which the size limit could remove current values (set compaction.enabled)")
+	}
 	if unresolvable != "" {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, unresolvable)
 		return d

@@ -38,3 +38,9 @@ func describeCompaction(c admin.Compaction) string {
 	}
 	return formatCompaction(c)
 }
+
+// losesCompaction reports whether unsetPolicy Reset ends compaction under a size limit, which would then remove the
+// values of keys that rarely change.
+func losesCompaction(want, have admin.StreamSpec) bool {
+	return have.Compaction.Enabled && want.Compaction == admin.Compaction{} && want.Retention.MaxBytes > 0
+}

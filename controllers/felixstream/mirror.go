@@ -70,9 +70,7 @@ func hasCopiedLimits(s *snapshot) bool {
 // remove records that the source retained. A failover must not delete data because two clusters' manifests differ.
 func protectCopiedRecords(s *snapshot, want admin.StreamSpec) (admin.StreamSpec, *status.StreamProblem) {
 	have := s.actual.Spec
-	// Without the source's compaction, a size limit would remove the values of keys that rarely change.
-	losesCompaction := have.Compaction.Enabled && want.Compaction == admin.Compaction{} && want.Retention.MaxBytes > 0
-	if !hasCopiedLimits(s) || !retainsLess(want, have) && !losesCompaction {
+	if !hasCopiedLimits(s) || !retainsLess(want, have) && !losesCompaction(want, have) {
 		return want, nil
 	}
 	want.Retention, want.Compaction = have.Retention, have.Compaction

@@ -149,6 +149,10 @@ func TestResetProtectsAdoptedAndPromotedTables(t *testing.T) {
 		"adopted": func(s *snapshot) {
 			s.actual.Spec.Owner, s.actual.Spec.Retention = admin.Owner{}, admin.Retention{Compact: true}
 		},
+		"compacted": func(s *snapshot) { s.actual.Spec.Owner = admin.Owner{} },
+		"formerly standby": func(s *snapshot) {
+			s.actual.Spec.Retention, s.stream.Status.Applied = admin.Retention{Compact: true}, standbyHash(s.stream)
+		},
 		"owned":    func(s *snapshot) { s.actual.Spec.Retention = admin.Retention{Compact: true} },
 		"promoted": func(s *snapshot) { s.actual.Mirror.Peer, s.stream.Status.Applied = "east", standbyHash(s.stream) },
 	} {

@@ -81,7 +81,7 @@ func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.Stre
 	want = desiredSpec(s)
 	unresolvable = immutableDiff(want, have)
 	// A compact policy that predates unsetPolicy Reset is not replaced with limits.
-	guarded := have.Retention.Compact && s.Spec.Retention.Compact == nil && want.Retention != admin.Retention{} && !strings.Contains(s.Status.Applied, resetMarker)
+	guarded := have.Retention.Compact && s.Spec.Retention.Compact == nil && want.Retention != admin.Retention{} && !strings.HasSuffix(s.Status.Applied, resetMarker)
 	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset && !guarded {
 		return want, unresolvable
 	}
@@ -196,7 +196,7 @@ func formatQueue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
-// resetMarker is part of status.applied if the confirmed spec has unsetPolicy Reset.
+// resetMarker ends status.applied if the confirmed spec has unsetPolicy Reset.
 const resetMarker = "-reset"
 
 // appliedHash returns the value of status.applied. An explicit retention.compact of false has its own hash, so that

@@ -66,7 +66,8 @@ func (r *Reconciler) writeStatus(ctx context.Context, s *snapshot, d decision) (
 	for i := range next.Conditions {
 		next.Conditions[i].Message = r.kind.reword(next.Conditions[i].Message)
 	}
-	settled = isSettled(next.Conditions)
+	awaitsReplicas := next.ReplicationFactor == 0 && durability(s.stream) == v1alpha1.DurabilityQuorum // a new Raft group has not reported yet
+	settled = isSettled(next.Conditions) && !awaitsReplicas
 	old := &s.stream.Status
 	if status.SameStream(old, &next) {
 		return settled, nil
