@@ -41,6 +41,8 @@ formatted() {
 	"$lint" fmt --diff || { echo "    run 'make fmt'"; return 1; }
 }
 
+image_linted() { (cd hack/image && "$lint" run ./...); }
+
 # Every kustomization must build.
 kustomized() {
 	local kustomize dir result=0
@@ -69,6 +71,7 @@ check "the source type-checks" go build ./...
 [ -n "${FELIX_DEFERRED_TESTS:-}" ] || check "repository checks (imports, dependencies, links)" go test -vet=off -count=1 ./hack/house
 check "format (gofumpt, gci)" formatted
 check "golangci-lint, with every go vet check" "$lint" run ./...
+check "golangci-lint in hack/image" image_linted
 check "config/ can be built" kustomized
 check "shell scripts parse" shell
 check "shellcheck and ruff" hack/lint-scripts.sh
