@@ -14,6 +14,10 @@ fail() {
 	exit 2
 }
 
+[[ $timeout =~ ^(([0-9]{1,6})h)?(([0-9]{1,6})m)?(([0-9]{1,6})s)?$ ]] || fail "TIMEOUT: '$timeout' is not a duration such as 90s or 1h30m"
+seconds=$((10#0${BASH_REMATCH[2]} * 3600 + 10#0${BASH_REMATCH[4]} * 60 + 10#0${BASH_REMATCH[6]}))
+((seconds >= 1 && seconds <= 604800)) || fail "TIMEOUT must be between 1s and 168h"
+
 for program in kubectl helm; do
 	command -v $program >/dev/null || fail "$program is not installed"
 done
@@ -25,10 +29,13 @@ kubectl() { command kubectl --context "$context" "$@"; }
 helm() { command helm --kube-context "$context" "$@"; }
 
 # status is empty without a release. namespace is that of the release's brokers and streams, or empty if it has none.
-status='' namespace=''
+# good is the last revision that did not fail, or 0, which Helm reads as the latest.
+status='' namespace='' good=0
 if report=$(helm status "${release[@]}" 2>&1); then
 	status=$(sed -n 's/^STATUS: //p' <<<"$report")
-	namespace=$(helm get manifest "${release[@]}" | sed -n '/^  name: .*-resources$/{n;s/^  namespace: //p;}')
+	good=$(helm history "${release[@]}" --output yaml | awk '/^  revision: / { n = $2 } /^  status: superseded/ { earlier = n }
+		/^  status: (deployed|uninstall)/ { current = n } END { print current ? current : earlier + 0 }')
+	namespace=$(helm get manifest "${release[@]}" --revision "$good" | sed -n '/^  name: .*-resources$/{n;s/^  namespace: //p;}')
 elif [[ $report != *"release: not found"* ]]; then
 	fail "cannot read the Helm release in context $context: $report"
 fi
@@ -43,21 +50,39 @@ installed() { # RESOURCE...: fails the script if the cluster cannot be read
 	[ -n "$found" ]
 }
 
-# choose_values sets values, and adds to flags. Returning to the defaults could shorten a stream's retention, so an
-# existing release keeps its values unless VALUES replaces them.
+# list_brokers prints NAMESPACE|NAME|OWNER|STATE|UNDEPLOYED|STOPPABLE for every FelixBroker. OWNER is felix/Helm if the release
+# applied it. STOPPABLE is empty unless it has volumes or is a relay pool.
+list_brokers() {
+	local label='.metadata.labels.app\.kubernetes\.io' fields
+	fields="{.metadata.namespace}|{.metadata.name}|{$label/instance}/{$label/managed-by}|{.spec.state}"
+	fields+='|{.metadata.annotations.felix\.dev/undeployed}|{.spec.storage}{.spec.upstream}{"\n"}'
+	if installed crd/felixbrokers.felix.dev; then kubectl get felixbrokers --all-namespaces -o "jsonpath={range .items[*]}$fields{end}"; fi
+}
+
+brokers() { # CONDITION: prints NAMESPACE/NAME of the FelixBrokers that match an awk condition
+	list_brokers | awk -F '|' -v namespace="$namespace" '{ labelled = $3 == "felix/Helm"; ours = labelled && $1 == namespace
+		hibernated = $4 == "Hibernated"; undeployed = $5 != ""; stoppable = $6 != "" } '"$1"' { print $1 "/" $2 }'
+}
+
+# choose_values sets values, and adds VALUES to flags. The defaults could shorten a stream's retention, so they apply only
+# to a cluster without Felix. VALUES may name any namespace.
 choose_values() {
-	if [[ -n $status && -z ${VALUES:-} ]]; then
-		values=$(helm get values "${release[@]}" --output yaml)
-		return
-	fi
-	[ -n "$namespace" ] || namespace=$(kubectl config view --minify -o 'jsonpath={.contexts[0].context.namespace}')
-	namespace=${namespace:-default}
-	values="$(cat config/deploy/values.yaml)"$'\n'"namespace: '$namespace'"
+	local current
 	if [ -n "${VALUES:-}" ]; then
 		[ -f "$VALUES" ] || fail "VALUES: '$VALUES' is not a file"
 		flags+=(--values "$VALUES")
-	elif installed crd/felixbrokers.felix.dev && installed felixbroker/felix --namespace "$namespace"; then
-		fail "FelixBroker $namespace/felix exists without the Helm release; set VALUES to a file with its settings and those of its streams"
+	fi
+	if [ -n "$status" ]; then
+		values=$(helm get values "${release[@]}" --revision "$good" --output yaml)
+		return
+	fi
+	current=$(kubectl config view --minify -o 'jsonpath={.contexts[0].context.namespace}')
+	namespace=${current:-default}
+	values="namespace: '$namespace'"
+	if installed crd/felixbrokers.felix.dev && installed felixbrokers,felixstreams --all-namespaces; then
+		[ -n "${VALUES:-}" ] || fail "FelixBrokers or FelixStreams exist without the Helm release; set VALUES to a file with their complete settings"
+	else
+		values+=$'\n'$(cat config/deploy/values.yaml)
 	fi
 }
 
@@ -78,23 +103,35 @@ publish_image() {
 }
 
 deploy() {
-	local values flags=(--install --create-namespace --wait --timeout "$timeout") brokers='' name streams
+	# Helm outlasts the hook Job's deadline, so that the Job cannot change streams during a rollback.
+	local flags=(--install --create-namespace --wait --timeout "$((seconds + 300))s" --set "wait.timeoutSeconds=$seconds")
+	local values stopped asleep name streams
+	[ "$status" != uninstalling ] || fail "an uninstallation was interrupted; run 'make undeploy' to finish it"
 	echo "deploying to context $context"
 	choose_values
 	publish_image
 	# Helm would undo a failed installation by deleting the release's history, which stores the values.
-	[ "$status" != deployed ] || flags+=(--rollback-on-failure)
-	if [ "$status" = uninstalled ] && installed crd/felixbrokers.felix.dev; then brokers=$(names felixbrokers); fi
-	for name in $brokers; do
-		kubectl patch felixbroker "$name" --namespace "$namespace" --type merge --patch '{"spec":{"state":null}}'
+	[[ $good == 0 || $status == uninstalled ]] || flags+=(--rollback-on-failure)
+	stopped=$(brokers 'undeployed && hibernated')
+	for name in $stopped; do
+		kubectl patch felixbroker "${name#*/}" --namespace "${name%/*}" --type merge --patch '{"spec":{"state":null}}'
+	done
+	brokers undeployed | while IFS= read -r name; do
+		kubectl annotate felixbroker "${name#*/}" --namespace "${name%/*}" felix.dev/undeployed-
 	done
 	echo "installing the chart; to watch, run: kubectl get pods --all-namespaces --selector app.kubernetes.io/name=felix --watch"
 	# Helm prints a hook's log as one quoted line. The filter survives Ctrl-C, so that Helm can record the cancellation.
-	helm upgrade "${release[@]}" charts/felix --values - "${flags[@]}" <<<"$values" 2>&1 | (trap '' INT && awk '{ gsub(/\\n/, "\n"); print }')
+	helm upgrade "${release[@]}" charts/felix --values <(echo 'wait: {enabled: true}') --values - "${flags[@]}" <<<"$values" 2>&1 |
+		(trap '' INT && awk '{ gsub(/\\n/, "\n"); print }')
 	# Refresh kubectl's discovery cache, or `kubectl get felix` fails for hours. An unrelated API may be unavailable.
 	kubectl api-resources >/dev/null 2>&1 || true
+	brokers '!labelled' | sed 's/.*/FelixBroker & was not upgraded, because it is not part of the release. Set its spec.image./'
+	asleep=$(brokers 'ours && hibernated')
+	for name in $asleep; do
+		echo "FelixBroker $name stays hibernated, because 'make undeploy' did not stop it. Run 'kubectl felix wake' to start it."
+	done
 	# The chart accepts a stream whose status still reports the hibernation.
-	if [ -n "$brokers" ]; then
+	if [[ -n $stopped && -z $asleep ]]; then
 		streams=$(names felixstreams)
 		for name in $streams; do
 			kubectl wait "felixstream/$name" --namespace "$namespace" --for condition=Ready --timeout "$timeout"
@@ -104,16 +141,26 @@ deploy() {
 
 # Hibernation retains the volumes whatever the deletion policies are.
 undeploy() {
-	local brokers name
+	local found name
 	if [[ -z $status || $status == uninstalled ]]; then
 		echo "Felix is not deployed in context $context"
 		return
 	fi
-	brokers=$(names felixbrokers)
-	for name in $brokers; do
-		bin/kubectl-felix --context "$context" --namespace "$namespace" hibernate "$name" --wait --timeout "$timeout"
+	# Uninstalling would erase the failure from the history, and the next deployment would use the failed values.
+	[[ $good == 0 || $status == deployed || $status == uninstalling ]] ||
+		fail "the last revision is $status; first run 'make deploy' or 'helm rollback ${release[*]} $good'"
+	found=$(brokers 'ours && !stoppable')
+	[ -z "$found" ] || fail "nothing was stopped, because a FelixBroker without storage would lose its streams; first delete ${found//$'\n'/, }"
+	# The annotation distinguishes these brokers from those hibernated for maintenance, which deploy must not start.
+	brokers 'ours && !hibernated' | while IFS= read -r name; do
+		kubectl annotate felixbroker "${name#*/}" --namespace "$namespace" --overwrite felix.dev/undeployed=true
+	done
+	found=$(brokers ours)
+	for name in $found; do
+		bin/kubectl-felix --context "$context" --namespace "$namespace" hibernate "${name#*/}" --wait --timeout "$timeout"
 	done
 	helm uninstall "${release[@]}" --keep-history --wait --timeout "$timeout"
+	brokers '!ours && !hibernated' | sed 's/.*/FelixBroker & is still running, because it is not part of the release./'
 	echo "The volumes and settings are retained. 'make deploy' starts Felix again."
 }
 

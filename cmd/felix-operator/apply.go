@@ -34,7 +34,7 @@ type applyOptions struct {
 	fieldManager string
 	timeout      time.Duration
 	wait         time.Duration
-	// unordered applies streams and caches regardless of their FelixBroker.
+	// unordered is set for a rollback, which applies every object and field that it can.
 	unordered bool
 	// rejectionGrace is how long a rejected object is retried before the command fails. A new CRD or permission takes
 	// time to reach all API servers.
@@ -54,8 +54,9 @@ func (o *applyOptions) flags() *pflag.FlagSet {
 
 func applyUsage() string {
 	return "Usage: felix-operator apply [flags] FILE...\n\nApply the objects in YAML or JSON files with server-side apply, retrying until their CRDs are served.\nA CRD is skipped if the installed one is newer.\n" +
-		"A stream or cache is applied once its FelixBroker has been applied and, with --wait, reconciled.\n" +
-		unorderedVariable + "=true removes that order.\n\nFlags:\n" +
+		"Felix objects must all pass a dry run, and none is applied after a failure.\n" +
+		"Streams and caches are applied once every FelixBroker has been applied and, with --wait, reconciled.\n" +
+		unorderedVariable + "=true applies everything that it can at once, for a rollback.\n\nFlags:\n" +
 		new(applyOptions).flags().FlagUsages()
 }
 
@@ -95,17 +96,20 @@ func objectName(object *unstructured.Unstructured) string {
 	return fmt.Sprintf("%s %s/%s", object.GetKind(), object.GetNamespace(), object.GetName())
 }
 
-// tryApply attempts to apply an object. The change fails if the object is definitely rejected or its timeout has expired.
+// tryApply attempts to apply an object, as a dry run in phaseChecking. The change fails if the object is definitely
+// rejected or its timeout has expired.
 func (o applyOptions) tryApply(ctx context.Context, c client.Client, ch *change, out io.Writer) {
 	if ch.began.IsZero() {
 		ch.began = time.Now()
 	}
-	err := o.applyOnce(ctx, c, ch.object)
-	if kept := keepIrreversible(ctx, c, ch.object, err); kept != "" {
+	err := o.applyOnce(ctx, c, ch)
+	if kept := o.keepIrreversible(ctx, c, ch.object, err); kept != "" {
 		fmt.Fprintf(out, "%s: %s\n", objectName(ch.object), kept)
-		err = o.applyOnce(ctx, c, ch.object)
+		err = o.applyOnce(ctx, c, ch)
 	}
 	switch elapsed := time.Since(ch.began); {
+	case err == nil && ch.phase == phaseChecking:
+		ch.phase, ch.began = phaseApplying, time.Time{}
 	case err == nil:
 		fmt.Fprintln(out, objectName(ch.object), "applied")
 		ch.phase = phaseWaiting
@@ -117,11 +121,18 @@ func (o applyOptions) tryApply(ctx context.Context, c client.Client, ch *change,
 	}
 }
 
-func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *unstructured.Unstructured) error {
-	if object.GetKind() == crdKind {
-		return applyCRD(ctx, c, object, o.fieldManager)
+func (o applyOptions) applyOnce(ctx context.Context, c client.Client, ch *change) error {
+	if ch.object.GetKind() == crdKind {
+		return applyCRD(ctx, c, ch.object, o.fieldManager)
 	}
-	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.fieldManager))
+	options := []client.ApplyOption{client.FieldOwner(o.fieldManager)}
+	if ch.phase == phaseChecking {
+		options = append(options, client.DryRunAll)
+	}
+	stored := ch.object.DeepCopy() // Apply overwrites it with the response
+	err := c.Apply(ctx, client.ApplyConfigurationFromUnstructured(stored), options...)
+	ch.appliedState = specState(stored)
+	return err
 }
 
 // isRejection reports whether the API server evaluated the object and rejected it. The API server reports an unknown

@@ -56,7 +56,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.answers = f.answers[1:]
 		answer(int(status.Code), status)
 	case r.Method == http.MethodPatch:
-		f.applied = append(f.applied, path+"?"+r.URL.RawQuery)
+		if !r.URL.Query().Has("dryRun") {
+			f.applied = append(f.applied, path+"?"+r.URL.RawQuery)
+		}
 		answer(http.StatusOK, map[string]any{"apiVersion": "felix.dev/v1alpha1", "kind": "FelixStream", "metadata": map[string]any{"name": "x"}})
 	default:
 		if f.unknown > 0 {

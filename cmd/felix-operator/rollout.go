@@ -19,8 +19,9 @@ const brokerKind = "FelixBroker"
 type phase int
 
 const (
-	phaseApplying phase = iota
-	phaseWaiting        // applied, but not reconciled yet
+	phaseChecking phase = iota // has not passed its dry run yet
+	phaseApplying
+	phaseWaiting // applied, but not reconciled yet
 	phaseDone
 	phaseFailed
 )
@@ -28,33 +29,53 @@ const (
 // change is the progress of one object.
 type change struct {
 	object *unstructured.Unstructured
-	broker *change // must be done before the object is applied; nil if there is none
 	phase  phase
 	began  time.Time // of the first attempt to apply the object
 	state  string    // last reported status
 	err    error     // set in phaseFailed
+
+	ordered      bool           // subject to the dry run and to blocker
+	appliedState v1alpha1.State // spec.state when the object was applied
+	withheld     bool           // failed only because another change did
 }
 
 func (ch *change) fail(err error) {
 	ch.phase, ch.err = phaseFailed, fmt.Errorf("%s: %w", objectName(ch.object), err)
 }
 
-// planChanges returns a change for each object. If ordered is set, a stream or cache depends on its FelixBroker, because
-// rolling back a failed upgrade cannot remove shards or restore expired records.
+func isFelix(object *unstructured.Unstructured) bool {
+	return object.GroupVersionKind().Group == v1alpha1.GroupVersion.Group
+}
+
+// planChanges returns a change for each object. Only Felix objects are ordered, because their dry runs may need the
+// others, such as CRDs.
 func planChanges(objects []unstructured.Unstructured, ordered bool) []*change {
-	changes, brokers := make([]*change, len(objects)), map[client.ObjectKey]*change{}
+	changes := make([]*change, len(objects))
 	for i := range objects {
-		changes[i] = &change{object: &objects[i]}
-		if ordered && objects[i].GetKind() == brokerKind {
-			brokers[client.ObjectKeyFromObject(&objects[i])] = changes[i]
-		}
-	}
-	for _, ch := range changes {
-		if name, found, _ := unstructured.NestedString(ch.object.Object, "spec", "brokerRef", "name"); found && ch.object.GetKind() != brokerKind {
-			ch.broker = brokers[client.ObjectKey{Namespace: ch.object.GetNamespace(), Name: name}]
+		changes[i] = &change{object: &objects[i], phase: phaseApplying}
+		if ordered && isFelix(&objects[i]) {
+			changes[i].ordered, changes[i].phase = true, phaseChecking
 		}
 	}
 	return changes
+}
+
+// blocker returns a change that prevents applying ch, preferably a failed one, or nil if there is none. Streams and caches
+// wait for every FelixBroker, because rolling back a failed upgrade cannot remove shards or restore expired records.
+func (ch *change) blocker(changes []*change) (pending *change) {
+	if !ch.ordered {
+		return nil
+	}
+	for _, other := range changes {
+		switch {
+		case other.phase == phaseFailed && !other.withheld:
+			return other
+		case other.phase == phaseChecking,
+			other.phase != phaseDone && other.object.GetKind() == brokerKind && ch.object.GetKind() != brokerKind:
+			pending = other
+		}
+	}
+	return pending
 }
 
 // finished reports whether the outcome is known and nothing is left to apply. Waiting after a failure would only delay
@@ -63,7 +84,7 @@ func finished(changes []*change) bool {
 	has := func(p phase) bool {
 		return slices.ContainsFunc(changes, func(ch *change) bool { return ch.phase == p })
 	}
-	return !has(phaseApplying) && (has(phaseFailed) || !has(phaseWaiting))
+	return !has(phaseChecking) && !has(phaseApplying) && (has(phaseFailed) || !has(phaseWaiting))
 }
 
 // rollOut advances all objects in rounds, so that one which fails or is slow blocks only its dependents. It returns
@@ -71,9 +92,14 @@ func finished(changes []*change) bool {
 func (o applyOptions) rollOut(ctx context.Context, c client.Client, objects []unstructured.Unstructured, out io.Writer) error {
 	changes, deadline := planChanges(objects, !o.unordered), time.Now().Add(o.wait)
 	for {
+		for _, ch := range changes {
+			if ch.phase == phaseChecking {
+				o.check(ctx, c, ch, out)
+			}
+		}
 		var failures []error
 		for _, ch := range changes {
-			o.advance(ctx, c, ch, deadline, out)
+			o.advance(ctx, c, ch, changes, deadline, out)
 			failures = append(failures, ch.err)
 		}
 		if finished(changes) {
@@ -94,20 +120,27 @@ func (o applyOptions) rollOut(ctx context.Context, c client.Client, objects []un
 	}
 }
 
-func (o applyOptions) advance(ctx context.Context, c client.Client, ch *change, deadline time.Time, out io.Writer) {
+func (o applyOptions) check(ctx context.Context, c client.Client, ch *change, out io.Writer) {
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	defer cancel()
+	o.tryApply(ctx, c, ch, out)
+}
+
+func (o applyOptions) advance(ctx context.Context, c client.Client, ch *change, changes []*change, deadline time.Time, out io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	if ch.phase == phaseApplying {
-		switch {
-		case ch.broker == nil || ch.broker.phase == phaseDone:
+		switch blocker := ch.blocker(changes); {
+		case blocker == nil:
 			o.tryApply(ctx, c, ch, out)
-		case ch.broker.phase == phaseFailed:
-			ch.fail(fmt.Errorf("not applied, because %s failed", objectName(ch.broker.object)))
+		case blocker.phase == phaseFailed:
+			ch.withheld = true
+			ch.fail(fmt.Errorf("not applied, because %s failed", objectName(blocker.object)))
 		}
 	}
 	switch {
 	case ch.phase != phaseWaiting:
-	case o.wait == 0 || ch.object.GroupVersionKind().Group != v1alpha1.GroupVersion.Group:
+	case o.wait == 0 || !isFelix(ch.object):
 		ch.phase = phaseDone
 	default:
 		o.poll(ctx, c, ch, deadline, out)

@@ -22,7 +22,7 @@ var errStalled = errors.New("stalled")
 // poll reads an applied object's status once. It prints each new state, so that the log has the cause even if Helm's
 // timeout expires first.
 func (o applyOptions) poll(ctx context.Context, c client.Reader, ch *change, deadline time.Time, out io.Writer) {
-	state, done, err := readProgress(ctx, c, ch.object)
+	state, done, err := readProgress(ctx, c, ch)
 	if err != nil {
 		state = "cannot read its status: " + err.Error()
 	}
@@ -46,12 +46,21 @@ func readLive(ctx context.Context, c client.Reader, object *unstructured.Unstruc
 	return live, c.Get(ctx, client.ObjectKeyFromObject(object), live)
 }
 
+func specState(object *unstructured.Unstructured) v1alpha1.State {
+	state, _, _ := unstructured.NestedString(object.Object, "spec", "state")
+	return v1alpha1.State(state)
+}
+
 // readProgress interprets an object's Reconciling and Stalled conditions. Unlike kstatus, it does not also require
 // Ready, which is False during hibernation.
-func readProgress(ctx context.Context, c client.Reader, object *unstructured.Unstructured) (state string, done bool, err error) {
-	live, err := readLive(ctx, c, object)
+func readProgress(ctx context.Context, c client.Reader, ch *change) (state string, done bool, err error) {
+	live, err := readLive(ctx, c, ch.object)
 	if err != nil {
 		return "", false, err
+	}
+	// These states report Reconciling=False even if they interrupt a rollout.
+	if s := specState(live); s != ch.appliedState && (s == v1alpha1.StatePaused || s == v1alpha1.StateHibernated) {
+		return fmt.Sprintf("spec.state became %s during the rollout", s), false, nil
 	}
 	var fields struct {
 		Status struct {

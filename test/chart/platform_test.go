@@ -68,6 +68,12 @@ func TestRollbackRestoresStreamsWithoutWaiting(t *testing.T) {
 	}
 }
 
+func TestEveryReleaseWithObjectsHasARollbackJob(t *testing.T) {
+	for _, values := range []string{`brokers: {felix: {spec: {replicas: 3}}}`, `streams: {orders: {spec: {brokerRef: {name: felix}}}}`} {
+		get[*batchv1.Job](t, render(t, values), "Job fx/felix-rollback")
+	}
+}
+
 func TestSubchart(t *testing.T) {
 	dir := t.TempDir()
 	testkit.Must(t, os.CopyFS(filepath.Join(dir, "charts", "felix"), os.DirFS(chartDir)))

@@ -263,12 +263,13 @@ func TestApplyRefuses(t *testing.T) {
 	defer removeCRDs(t, c)
 	defer must(t, "", "uninstall", "refuse", "--no-hooks", "--namespace", "refuse")
 	const object = `{apiVersion: felix.dev/v1alpha1, kind: FelixBroker, metadata: {name: felix, namespace: refuse}, spec: {image: a, %s}}`
+	rollback := false
 	apply := func(fields string) error {
 		file := filepath.Join(t.TempDir(), "objects.yaml")
 		if err := os.WriteFile(file, []byte(strings.Replace(object, "%s", fields, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := program(t.Context(), "", os.Getenv("FELIX_OPERATOR"), "apply", "--timeout=1m", file)
+		_, err := program(t.Context(), "", "env", fmt.Sprint("FELIX_APPLY_UNORDERED=", rollback), os.Getenv("FELIX_OPERATOR"), "apply", "--timeout=1m", file)
 		return err
 	}
 	if err := apply("replicas: 3"); err != nil {
@@ -288,7 +289,9 @@ func TestApplyRefuses(t *testing.T) {
 	// Counts that cannot be decreased do not block the rest of a rollback.
 	testkit.Must(t, c.Delete(t.Context(), broker))
 	testkit.Must(t, apply("replicas: 5, voters: 5, quorum: {groups: 16}, "+newField+": example.com/rack"))
-	testkit.Must(t, apply("replicas: 3"))
+	for _, rollback = range []bool{true, false, false} { // both Jobs of the rollback, and the next upgrade
+		testkit.Must(t, apply("replicas: 3"))
+	}
 	testkit.Must(t, c.Get(t.Context(), client.ObjectKeyFromObject(broker), broker))
 	if groups, key := broker.InitialGroups(), broker.Spec.RackTopologyKey; groups != 16 || key == "example.com/rack" {
 		t.Errorf("after the rollback: got %d groups and the topology key %q, want 16 and the default", groups, key)

@@ -115,10 +115,8 @@ data:
 {{- $job := dict "root" . "account" $name "namespace" $namespace "component" "objects" "configMap" (printf "%s-resources" (include "felix.fullname" .)) "manager" "felix-helm" }}
 ---
 {{ include "felix.applyJob" (merge (dict "name" $name "hook" $hook "wait" $wait) $job) }}
-{{- if and .Values.brokers (or .Values.streams .Values.caches) }}
 {{- $rollback := merge (dict "helm.sh/hook" "post-rollback") $hook }}
 ---
 # A rollback first restores every object at once, so that a short retention does not last until the brokers recover.
 {{ include "felix.applyJob" (merge (dict "name" (printf "%s-rollback" (include "felix.fullname" .)) "hook" $rollback "weight" "-1" "unordered" true) $job) }}
-{{- end }}
 {{- end }}

@@ -1,0 +1,83 @@
+//go:build chart
+
+package chart
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+// deployTree returns a directory with hack/deploy.sh, the real Helm, and stand-ins for the chart and the other programs.
+// kubectl lists $BROKERS, and the chart prints its values.
+func deployTree(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	const sh = "#!/bin/sh\n"
+	for name, text := range map[string]string{
+		"hack/deploy.sh":    read(t, root+"/hack/deploy.sh"),
+		"hack/image.sh":     sh + "echo felix@sha256:0",
+		"bin/helm":          sh + `[ "$3" != upgrade ] || echo "$*"; exec "$HELM" "$@"`,
+		"bin/kubectl-felix": sh + `echo "$*"`,
+		"bin/kubectl": sh + `case "$*" in
+*current-context) sed -n 's/^current-context: //p' "$KUBECONFIG" ;;
+*"config view"*) echo felix-system ;;
+*"get crd/"* | *"get felixbrokers"*) for b in $BROKERS; do echo "$b"; done ;;
+*patch* | *annotate*) echo "$*" ;;
+esac`,
+		"config/deploy/values.yaml":        "demo: true",
+		"charts/felix/Chart.yaml":          "{apiVersion: v2, name: felix, version: 0.0.1}",
+		"charts/felix/templates/NOTES.txt": `{{ omit .Values "image" "namespace" }}`,
+		"charts/felix/templates/objects.yaml": `apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: felix-resources
+  namespace: felix-system
+data: { {{ .Values.key | default "valid" }}: text}`,
+		"a.yaml": "a: 1",
+		"b.yaml": "b: 2",
+	} {
+		path := filepath.Join(dir, name)
+		testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		testkit.Must(t, os.WriteFile(path, []byte(text), 0o700))
+	}
+	return dir
+}
+
+func TestDeployScript(t *testing.T) {
+	dir := deployTree(t)
+	run := func(action, want string, env ...string) {
+		t.Helper()
+		env = append(env, "PATH="+dir+"/bin:"+os.Getenv("PATH"), "HELM="+os.Getenv("HELM"), "IMAGE=felix", "bash", dir+"/hack/deploy.sh", action)
+		out, err := program(t.Context(), "", "env", env...)
+		if got := fmt.Sprintf("%serror: %v", out, err); !regexp.MustCompile("(?s)" + want).MatchString(got) {
+			t.Errorf("%s with %s printed\n%s\nwant a match of %s", action, env[0], got, want)
+		}
+	}
+	const (
+		ok      = `.*error: <nil>$`
+		foreign = "BROKERS=shop|other|/|Reconcile||{}"
+		running = " felix-system|main|felix/Helm|Reconcile||{}"
+		stopped = "BROKERS=felix-system|repair|felix/Helm|Hibernated||{} felix-system|main|felix/Helm|Hibernated|true|{}"
+	)
+	run("deploy", `not a duration`, "TIMEOUT=soon")
+	run("deploy", `--timeout 4380s.*map\[a:1 demo:true wait:map\[enabled:true timeoutSeconds:4080`+ok, "VALUES=a.yaml", "TIMEOUT=1h08m")
+	must(t, "", "uninstall", "felix", "--namespace", "felix-system")
+	defer must(t, "", "uninstall", "felix", "--namespace", "felix-system")
+
+	run("deploy", `exist without the Helm release`, foreign)
+	run("deploy", `map\[a:1 wait.*shop/other was not upgraded`+ok, foreign, "VALUES=a.yaml")
+	if _, err := helm(t, "key: not valid", "upgrade", "felix", dir+"/charts/felix", "--namespace", "felix-system"); err == nil {
+		t.Fatal("helm upgrade with an invalid ConfigMap key succeeded, want a failed revision")
+	}
+	run("undeploy", `^error: .*last revision is failed`)
+	run("deploy", `^[^\n]+\n[^\n]+patch felixbroker main.*undeployed-.*--rollback-on-failure.*map\[a:1 b:2 wait.*repair stays hibernated`+ok, stopped, "VALUES=b.yaml")
+
+	run("undeploy", `^error: .*first delete felix-system/memory`, foreign+running+" felix-system|memory|felix/Helm|Reconcile||")
+	run("undeploy", `undeployed=true.*hibernate main.*uninstalled.*shop/other is still running`+ok, foreign+running)
+	run("deploy", `patch felixbroker main.*sha256:0\n.*map\[a:1 b:2 wait`+ok, stopped)
+}
