@@ -1,7 +1,6 @@
 package kubeauth
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -173,7 +172,13 @@ func (a *Authenticator) reviewAccess(ctx context.Context, queue *reviewQueue, u 
 				Group: group, Version: "*", Resource: k.resource, Verb: k.verb, Namespace: k.namespace, Name: k.objectKey,
 			},
 		})
-		return cmp.Or(err, a.access.checkConclusive(accessFailure(&status)))
+		if err != nil {
+			return err
+		}
+		if persistent, err := a.access.checkConclusive(*k, accessFailure(&status)); !persistent {
+			return err
+		}
+		return nil
 	})
 	count := a.cfg.Metrics.Access
 	now := a.cfg.Now()

@@ -19,8 +19,8 @@
 //     the review for the others.
 //   - If a review fails, the last result applies, provided that it was used recently. Otherwise
 //     the caller receives an *auth.UndecidedError.
-//   - A denial that reports a failed authorizer or authenticator counts as a failed review,
-//     until such denials have lasted a minute.
+//   - A denial that reports a failed authorizer or authenticator counts as a failed review.
+//     After a minute of them, that permission is denied, or that token is undecided.
 //   - An allowed result is renewed in the background for as long as it is retained, so an outage
 //     preserves only what the API server allowed about AllowFor before it began, or later.
 //   - A token whose claims show that it has expired or is for another audience is rejected

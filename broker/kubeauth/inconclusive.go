@@ -1,6 +1,7 @@
 package kubeauth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,7 +12,7 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 )
 
-// inconclusiveFor is how long denials that report a failure count as an outage. It is limited because a webhook that
+// inconclusiveFor is how long a key's denials that report a failure count as an outage. It is limited because a webhook that
 // stays broken adds its error to every real denial.
 const inconclusiveFor = time.Minute
 
@@ -42,15 +43,25 @@ func tokenFailure(s *authenticationv1.TokenReviewStatus) string {
 	return s.Error
 }
 
-// checkConclusive returns an error for a review that reports a failure, unless such reviews have lasted inconclusiveFor.
-func (c *reviewCache[K, V]) checkConclusive(failure string) error {
-	if failure == "" {
-		return nil
-	}
+// checkConclusive records the failure that a completed review of key reports, and returns it as an error. Once the key's
+// reviews have been inconclusive for inconclusiveFor, the failure is persistent and the key's retained grant is removed.
+func (c *reviewCache[K, V]) checkConclusive(key K, failure string) (persistent bool, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inconclusive.add(c.owner.cfg.Now()); c.inconclusive.duration() >= inconclusiveFor {
-		return nil
+	if failure == "" {
+		c.inconclusive.Remove(key)
+		return false, nil
 	}
-	return fmt.Errorf("%w: %.500s", errInconclusive, failure)
+	now := c.owner.cfg.Now()
+	since, _ := c.inconclusive.Peek(key)
+	since = cmp.Or(since, now)
+	if e, ok := c.allowed.Peek(key); ok { // a grant has its own copy, so that an eviction cannot prolong it
+		e.inconclusiveSince = cmp.Or(e.inconclusiveSince, since)
+		since = e.inconclusiveSince
+	}
+	c.inconclusive.Add(key, since)
+	if persistent = now.Sub(since) >= inconclusiveFor; persistent {
+		c.allowed.Remove(key)
+	}
+	return persistent, fmt.Errorf("%w: %.500s", errInconclusive, failure)
 }

@@ -45,7 +45,11 @@ func TestInconclusiveReviews(t *testing.T) {
 					time.Sleep(DefaultAllowFor + 12*time.Second)
 					w.want(auth.StreamPublish, c.want)
 					time.Sleep(inconclusiveFor)
-					w.want(auth.StreamPublish, "denied")
+					if c.tokenError != "" && c.want == "allowed" {
+						w.want(auth.StreamPublish, "undecided")
+					} else {
+						w.want(auth.StreamPublish, "denied")
+					}
 					w.api.set(func() { w.api.change, w.api.allowed[app+" publish shop/orders"] = nil, true })
 					time.Sleep(DefaultDenyFor)
 				}
@@ -60,6 +64,26 @@ func TestInconclusiveReviewGrantsNothingAndHidesNoOtherVerb(t *testing.T) {
 		w.begin()
 		w.want(auth.StreamManage, "undecided")
 		w.want(auth.StreamRead, "allowed")
+	})
+}
+
+func TestInconclusiveReviewsAreTimedPerPermission(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newOutageEnv(t, func(f *fakeReviews) { f.denial.EvaluationError = webhookDown })
+		w.begin()
+		w.want(auth.StreamManage, "undecided")
+		time.Sleep(5 * inconclusiveFor)
+		w.want(auth.StreamPublish, "allowed")
+		retryDenied := func(d time.Duration) {
+			for range d / time.Second {
+				w.want(auth.StreamManage, "denied")
+				time.Sleep(time.Second)
+			}
+		}
+		retryDenied(2 * inconclusiveFor)
+		w.api.set(func() { w.api.allowed[app+" publish shop/orders"] = false })
+		retryDenied(inconclusiveFor - time.Second)
+		w.want(auth.StreamPublish, "allowed")
 	})
 }
 

@@ -3,6 +3,7 @@ package kubeauth
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"slices"
 	"time"
 )
@@ -80,7 +81,7 @@ func (c *reviewCache[K, V]) renew(ctx context.Context, keys []K) {
 		c.mu.Unlock()
 		failed := 0
 		for _, flight := range flights {
-			if awaitFlight(ctx, flight, nil).err != nil {
+			if err := awaitFlight(ctx, flight, nil).err; err != nil && !errors.Is(err, errInconclusive) {
 				failed++
 			}
 		}

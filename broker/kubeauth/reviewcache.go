@@ -48,6 +48,8 @@ type cacheEntry[V any] struct {
 	used time.Time
 	send reviewFunc[V] // repeats the review; nil for a denial
 	link *list.Element // in its account's list; nil for a denial
+
+	inconclusiveSince time.Time // zero if the last completed review was conclusive
 }
 
 // reviewCache serves one kind of review from its cache or from the API server. Concurrent identical requests share one
@@ -63,7 +65,8 @@ type reviewCache[K comparable, V any] struct {
 	accounts          map[string]*list.List       // the keys of each account's allowed entries, least recently used first
 	unresponsiveUntil time.Time
 	rejected          failureSeries // 401 and 403 responses since the last successful review
-	inconclusive      failureSeries // denials that report a failure
+
+	inconclusive simplelru.LRUCache[K, time.Time] // when each key's denials began to report a failure
 }
 
 // failureSeries is the latest sequence of failures that are at most seriesGap apart.
@@ -82,6 +85,7 @@ func newReviewCache[K comparable, V any](owner *Authenticator, limit int, queue 
 	c := &reviewCache[K, V]{owner: owner, queue: queue, limit: limit, flights: make(map[K]chan *reviewResult[V]), accounts: make(map[string]*list.List)}
 	c.allowed, _ = simplelru.NewLRU(limit, c.unlink) // fails only for a size below 1
 	c.denied, _ = simplelru.NewLRU[K, *cacheEntry[V]](max(limit/4, 1), nil)
+	c.inconclusive, _ = simplelru.NewLRU[K, time.Time](max(limit/4, 1), nil)
 	return c
 }
 
@@ -211,7 +215,7 @@ func (c *reviewCache[K, V]) review(ctx context.Context, key K, queue *reviewQueu
 		c.allowed.Remove(key)
 		c.denied.Add(key, &cacheEntry[V]{reviewResult: result, used: now})
 	case renewed && e.account == result.account: // a renewal does not count as a use
-		e.reviewResult = result
+		e.reviewResult, e.inconclusiveSince = result, time.Time{}
 	default:
 		c.denied.Remove(key)
 		c.addAllowed(key, &cacheEntry[V]{reviewResult: result, used: now, send: send})

@@ -99,7 +99,10 @@ func (a *Authenticator) reviewToken(ctx context.Context, queue *reviewQueue, tok
 	var status authenticationv1.TokenReviewStatus
 	err := a.sendReview(ctx, queue, "token", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Token(ctx, authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{a.cfg.Audience}})
-		return cmp.Or(err, a.tokens.checkConclusive(tokenFailure(&status)))
+		if err == nil { // a persistent failure stays retryable, because the token may be valid
+			_, err = a.tokens.checkConclusive(sha256.Sum256([]byte(token)), tokenFailure(&status))
+		}
+		return err
 	})
 	count := a.cfg.Metrics.Tokens
 	now := a.cfg.Now()
