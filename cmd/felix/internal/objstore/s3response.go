@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/xml"
 	"errors"
@@ -24,7 +25,7 @@ type checkedTransport struct{ next http.RoundTripper }
 // RoundTrip implements http.RoundTripper.
 func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.next.RoundTrip(r)
-	if err != nil || isDownload(r) && res.StatusCode/100 == 2 && !strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
+	if err != nil || isDownload(r) && res.StatusCode/100 == 2 && !isWebPage(res) {
 		return res, err
 	}
 	source := res.Body
@@ -42,6 +43,25 @@ func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func isDownload(r *http.Request) bool { return r.Method == http.MethodGet && r.URL.RawQuery == "" }
+
+// isWebPage reports whether a download's type and body are both HTML. A copy tool can give an object any type, and a range
+// can begin inside a record. The body stays readable.
+func isWebPage(res *http.Response) bool {
+	const html, sniffBytes = "text/html", 512
+	if res.StatusCode == http.StatusPartialContent || !strings.HasPrefix(res.Header.Get("Content-Type"), html) {
+		return false
+	}
+	body := bufio.NewReader(res.Body)
+	res.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, res.Body}
+	start, _ := body.Peek(sniffBytes) // the download detects a short body
+	return strings.HasPrefix(http.DetectContentType(start), html)
+}
+
+// documentError is a failure in an S3 document with a successful status. It shows that the endpoint is an S3 server.
+type documentError struct{ error }
 
 // document has the fields of an S3 error or listing page that show whether it is complete.
 type document struct {
@@ -71,13 +91,16 @@ func checkResponse(r *http.Request, res *http.Response, body []byte) error {
 	case res.StatusCode/100 != 2:
 		return nil
 	case isError:
-		return fmt.Errorf("%.100s: %.500s", doc.Code, doc.Message)
+		return documentError{fmt.Errorf("%.100s: %.500s", doc.Code, doc.Message)}
 	case isDownload(r), strings.EqualFold(doc.XMLName.Local, "html"):
 		return errors.New("got a web page; check the S3 endpoint")
 	case r.Method != http.MethodGet && (len(bytes.TrimSpace(body)) == 0 || res.Header.Get("ETag") != ""):
 		return nil
 	case err == nil && query.Has("list-type"):
-		return doc.checkPage(query.Get("continuation-token"))
+		err = doc.checkPage(query.Get("continuation-token"))
+	}
+	if err != nil && doc.XMLName.Local == "ListBucketResult" {
+		return documentError{err}
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 				err = request(b.client.Load())
 			}
 		}
-		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
+		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 || errors.As(err, new(documentError)) {
 			b.hasResponded.Store(true)
 		}
 		expired := strings.HasPrefix(minio.ToErrorResponse(err).Code, "ExpiredToken")
