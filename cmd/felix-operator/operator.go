@@ -39,7 +39,7 @@ func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.
 	if err != nil {
 		return fmt.Errorf("build scheme: %w", err)
 	}
-	manager, err := ctrl.NewManager(cluster, ctrl.Options{
+	manager, err := ctrl.NewManager(withCheckedResponses(cluster), ctrl.Options{
 		Scheme:                  scheme,
 		Cache:                   controllers.ManagerCache(o.namespaces),
 		Logger:                  bridge,
