@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"felix.dev/felix/broker/wire"
@@ -14,8 +15,10 @@ import (
 // depends on the layout. No other goroutine uses the subscription yet.
 func (a *StreamSubscription) open(ctx context.Context) error {
 	err := a.client.lookUp(ctx, a.cfg.retriesForever(), func() (err error) {
-		a.described, err = a.describe(ctx, nil)
-		return err
+		if a.described, err = a.describe(ctx, nil); err != nil {
+			return err
+		}
+		return a.confirmEnd(ctx)
 	})
 	if err != nil {
 		return err
@@ -32,6 +35,19 @@ func (a *StreamSubscription) open(ctx context.Context) error {
 		a.closeUnstarted()
 		a.described = d
 	}
+}
+
+// confirmEnd makes the broker catch up with the database of a PostgreSQL stream, by reading an empty range beyond the end.
+// A subscription alone reports the last known end during an outage. Such a stream is persistent and has one shard.
+func (a *StreamSubscription) confirmEnd(ctx context.Context) error {
+	if d := a.described; !a.cfg.ToEnd || d.Count != 1 || d.Details == nil || !d.Details.Persistent {
+		return nil
+	}
+	_, _, err := a.client.Read(ctx, a.stream, ReadConfig{From: math.MaxUint64, End: math.MaxUint64, Keys: a.shardConfig(0).Keys})
+	if isA[*UnsupportedError](err) || isProxyFailure(err) { // a relay still serves its cached records
+		return nil
+	}
+	return err
 }
 
 func (a *StreamSubscription) openDescribed(ctx context.Context) error {

@@ -2,6 +2,7 @@ package pglog
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -40,8 +41,8 @@ func notCurrentError(err error) error {
 
 // tailRead is one read of the tailer.
 type tailRead struct {
-	done   chan struct{}
-	failed bool // valid once done is closed
+	done chan struct{}
+	err  error // valid once done is closed
 }
 
 func newTailRead() *tailRead { return &tailRead{done: make(chan struct{})} }
@@ -52,14 +53,18 @@ func (h history) Refresh(ctx context.Context) error {
 	h.l.wake()
 	select {
 	case <-read.done:
-		if !read.failed {
-			return notCurrentError(h.l.awaitMark(ctx, h.RecordsEnd()))
+		if errors.Is(read.err, ErrNoStream) { // a dropped stream has no further records
+			return nil
 		}
+		if read.err != nil {
+			return notCurrentError(read.err)
+		}
+		return notCurrentError(h.l.awaitMark(ctx, h.RecordsEnd()))
 	case <-h.l.tailerDone:
+		return notCurrentError(stream.ErrClosed)
 	case <-ctx.Done():
 		return notCurrentError(context.Cause(ctx))
 	}
-	return nil
 }
 
 // readEnd returns the stream's next offset in the database.

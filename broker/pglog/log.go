@@ -166,7 +166,7 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 	if err == nil {
 		defer p.release()
 		var at int64
-		if err = p.writeOne(ctx, p.retention, statement{"SELECT felix.end_stream($1)", []any{l.cfg.Stream}, scanRow(&at)}); err == nil {
+		if err = p.writeOne(ctx, p.writes, statement{"SELECT felix.end_stream($1)", []any{l.cfg.Stream}, scanRow(&at)}); err == nil {
 			return max(end, uint64(at))
 		}
 	}

@@ -68,7 +68,7 @@ func (o MigrateOptions) migrate(ctx context.Context, src dsnSource) (Migrated, e
 	disableCancel(cfg.ConnConfig, &committing)
 	c, err := pgx.ConnectConfig(ctx, cfg.ConnConfig)
 	if err != nil {
-		return Migrated{}, fmt.Errorf("pglog: migrate: %w", err)
+		return Migrated{}, fmt.Errorf("pglog: migrate: %w", explainPooler(err))
 	}
 	defer func() { _ = c.Close(context.WithoutCancel(ctx)) }() // an error here cannot undo the commit
 	defer closeIfBroken(c)

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -59,8 +60,12 @@ func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	}
 }
 
-// explainPooler adds the remedy to err if the cause is a connection pooler that does not support prepared statements.
+// explainPooler adds the remedy to err if the cause is a connection pooler that does not support prepared statements
+// or a server parameter.
 func explainPooler(err error) error {
+	if sqlStateOf(err) != "" && strings.Contains(err.Error(), "unsupported startup parameter") {
+		return fmt.Errorf("%w; remove it from the connection string, or add it to PgBouncer's ignore_startup_parameters", err)
+	}
 	if state := sqlStateOf(err); state == stateDuplicateStatement || state == stateNoStatement {
 		return fmt.Errorf("%w; for a pooler in transaction mode, add default_query_exec_mode=exec to the connection string", err)
 	}

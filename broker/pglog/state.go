@@ -186,7 +186,7 @@ func (l *Log) DeleteState(ctx context.Context) {
 	if err == nil {
 		defer p.release()
 		if p.version.Load() >= stateSchemaVersion {
-			err = p.writeOne(ctx, p.retention, statement{sql: "SELECT felix.delete_state($1, $2)", args: []any{l.id.Load(), l.state.scope()}})
+			err = p.writeOne(ctx, p.writes, statement{sql: "SELECT felix.delete_state($1, $2)", args: []any{l.id.Load(), l.state.scope()}})
 		}
 	}
 	if err != nil && !isWriteDenied(err) {

@@ -37,7 +37,7 @@ func (l *Log) catchUp(ctx context.Context) (err error) {
 	for more := true; more && ctx.Err() == nil; {
 		read := l.nextRead.Swap(newTailRead())
 		more, err = l.advance(ctx)
-		read.failed = err != nil
+		read.err = err
 		close(read.done)
 	}
 	return err

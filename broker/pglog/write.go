@@ -41,6 +41,10 @@ func (p *pool) write(ctx, waitCtx context.Context, share connShare, build func(c
 	if err := share.acquire(waitCtx); err != nil {
 		return fmt.Errorf("%w (%w)", errBusy, err)
 	}
+	if p.overdue.Load() > 0 {
+		share.release()
+		return errStalled
+	}
 	tx, err := p.begin(ctx)
 	if err != nil {
 		share.release()
@@ -50,19 +54,18 @@ func (p *pool) write(ctx, waitCtx context.Context, share connShare, build func(c
 		tx.release()
 		share.release()
 	}
-	lock := int64(xxhash.Sum64String(rand.Text())) // identifies the transaction to other sessions, even behind a pooler
-	tx.queue(statement{sql: "SELECT pg_catalog.pg_advisory_xact_lock($1::bigint)", args: []any{lock}})
 	if err := build(ctx, tx); err != nil {
 		release()
 		return uncommitted(err)
 	}
 
+	lock := int64(xxhash.Sum64String(rand.Text())) // identifies the commit to other sessions, even behind a pooler
 	deadline := time.Now().Add(p.commitTimeout)
 	running, disconnect := context.WithCancel(p.open)
 	done := make(chan error, 1)
 	p.commits.Go(func() {
 		defer disconnect()
-		err := tx.commit(running)
+		err := tx.commit(running, lock)
 		release()
 		done <- err
 	})
@@ -93,10 +96,12 @@ func (p *pool) writeOne(ctx context.Context, share connShare, s statement) error
 	return err
 }
 
-func (tx *transaction) commit(ctx context.Context) error {
+// commit runs the queued statements and commits. It takes the advisory lock last, so that a stalled upload does not
+// count as a running commit.
+func (tx *transaction) commit(ctx context.Context, lock int64) error {
 	data := tx.conn.Conn().PgConn().CustomData()
 	delete(data, unreplicatedKey)
-	tx.queue(statement{sql: noTimeoutsSQL})
+	tx.queue(statement{sql: noTimeoutsSQL + ", pg_catalog.pg_advisory_xact_lock($1::bigint)", args: []any{lock}})
 	tx.queue(statement{sql: "COMMIT"})
 	err := tx.flush(ctx)
 	if data[unreplicatedKey] != nil {
@@ -106,7 +111,7 @@ func (tx *transaction) commit(ctx context.Context) error {
 }
 
 // awaitOverdue blocks new writes until ctx ends, or until the server has no transaction with the advisory lock. The
-// latter means that the response was lost or that the DSN leads to another server.
+// latter means that the request or response was lost, or that the DSN leads to another server.
 //
 // The commit keeps its connection meanwhile. A server process that waits for a standby does not notice a disconnect, so
 // each replacement connection would add a process.

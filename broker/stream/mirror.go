@@ -41,8 +41,8 @@ type Sparse interface {
 // Polled is a History whose source accepts writes that the mirror discovers only later.
 type Polled interface {
 	History
-	// Refresh waits until the mirror has the records that the source committed before the call. It returns nil if the
-	// source fails, so that the mirror stays readable during an outage.
+	// Refresh waits until the mirror has the records that the source committed before the call. It returns a
+	// retryable error if one read of the source fails.
 	Refresh(ctx context.Context) error
 }
 

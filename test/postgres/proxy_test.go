@@ -15,6 +15,8 @@ type proxy struct {
 	to   atomic.Pointer[string] // target of new connections
 	wait sync.WaitGroup
 
+	uploadLimit atomic.Int64 // if not 0, a connection stalls once it has sent this many bytes
+
 	mu    sync.Mutex
 	keeps bool
 	loses string // a connection gets no more responses after a statement with this text
@@ -55,11 +57,14 @@ func (p *proxy) run() {
 		p.mu.Unlock()
 		lost := new(atomic.Bool)
 		p.wait.Go(func() {
+			var sent int64
 			pass(s, c, func(b []byte) bool {
 				if p.isLost(b) {
 					lost.Store(true)
 				}
-				return true
+				sent += int64(len(b))
+				limit := p.uploadLimit.Load()
+				return limit == 0 || sent <= limit
 			})
 		})
 		p.wait.Go(func() { pass(c, s, func([]byte) bool { return !lost.Load() && p.answers() }) })

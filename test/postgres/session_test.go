@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"strings"
 	"testing"
 
 	"felix.dev/felix/broker/pglog"
@@ -96,4 +97,19 @@ func TestQueryExecModes(t *testing.T) {
 		}
 		b.stop()
 	}
+}
+
+func TestParameterRejectedByPoolerHasRemedy(t *testing.T) {
+	const option, remedy = "&tcp_user_timeout=10000", "ignore_startup_parameters"
+	d := newDatabaseOf(t, shared, false)
+	_, err := pglog.Migrate(bounded(t), d.dsn()+option)
+	testkit.Must(t, err)
+	pooled := startPgBouncer(t, d, "session") + option
+	if _, err := pglog.Migrate(bounded(t), pooled); err == nil || !strings.Contains(err.Error(), remedy) {
+		t.Errorf("migrate through PgBouncer: got %v, want an error with %s", err, remedy)
+	}
+	d.write(pooled)
+	b := startBroker(t)
+	b.declare(d)
+	b.awaitProblem(remedy)
 }

@@ -26,10 +26,8 @@ func shardBounds(ctx context.Context, c *Call, m *wire.ShardBounds) (wire.Messag
 	if err := c.svc.confirmMarkBelow(ctx, c.Shard, m.Offset); err != nil {
 		return nil, err
 	}
-	if m.Offset == 0 { // other requests only validate their offset
-		if err := c.svc.refreshEnd(ctx, c.Shard); err != nil {
-			return nil, err
-		}
+	if m.Offset == 0 { // a request for the exact end has an offset beyond the mark
+		refreshEnd(ctx, c.Shard)
 	}
 	b, err := c.Shard.Bounds(ctx)
 	if err != nil {
@@ -68,18 +66,6 @@ func (c *Call) startsLateAndComplete(oldest uint64) bool {
 		return false
 	}
 	return id.First == oldest || c.Shard.RemovedOnlyControl(id.First, oldest)
-}
-
-// refreshEnd updates the mirror of a database before a client learns where the shard ends. Without notifications, the
-// mirror lags by up to a poll interval.
-func (s *Service) refreshEnd(ctx context.Context, shard *stream.Shard) error {
-	source := shard.Polled()
-	if source == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.PrepareWait)
-	defer cancel()
-	return source.Refresh(ctx)
 }
 
 // confirmMarkBelow confirms a shard's committed mark if it is below a client's offset. A deposed leader would otherwise

@@ -31,10 +31,8 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 		Keys:       m.KeyFilter,
 	}
 	end := m.End
-	if end == nil || *end > c.Shard.Mark() {
-		if err := c.svc.refreshEnd(ctx, c.Shard); err != nil {
-			return nil, err
-		}
+	if err := c.svc.refreshForRead(ctx, c.Shard, m); err != nil {
+		return nil, err
 	}
 	if m.Last > 0 {
 		mark := c.Shard.Mark()

@@ -42,9 +42,7 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 		return nil, KeyFilterError(errors.New("a key filter requires a client that supports event offsets and subscription_lagged"))
 	}
 	if o.HistoryEnd == nil {
-		if err := c.svc.refreshEnd(c.ctx, at.Shard); err != nil {
-			return nil, err
-		}
+		refreshEnd(c.ctx, at.Shard)
 	}
 	if n := o.Start.Last(); n > 0 {
 		return c.subscribeAtLast(at, o, int(n))

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/term"
 )
@@ -220,7 +222,27 @@ func (r *subRun) classifyEnd(ctx context.Context, err error) error {
 	return nil
 }
 
+// confirmEnd makes the broker catch up with the database of a PostgreSQL stream, as client.StreamConfig.ToEnd does.
+func (r *subRun) confirmEnd(ctx context.Context, c *client.Client) error {
+	attempt := func(ctx context.Context) error {
+		_, _, err := c.Read(ctx, r.stream, client.ReadConfig{From: math.MaxUint64, End: math.MaxUint64, Keys: r.opts.keys})
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == wire.ReasonUpstreamUnavailable || errors.As(err, new(*client.UnsupportedError)) {
+			return nil
+		}
+		return err
+	}
+	if !r.opts.noResume && r.app.resumesForever(r.opts.resumeTimeout) {
+		return r.app.awaitBroker(ctx, r.opts.timeout, &r.retries, attempt)
+	}
+	return attempt(ctx)
+}
+
 func (r *subRun) subscribe(ctx context.Context, c *client.Client, shard uint32) (*client.Subscription, error) {
+	if r.opts.toEnd && r.opts.shard == 0 {
+		if err := r.confirmEnd(ctx, c); err != nil {
+			return nil, err
+		}
+	}
 	if r.opts.since != nil {
 		return c.SubscribeSince(ctx, r.stream, *r.opts.since, r.subscribeConfig(shard))
 	}
