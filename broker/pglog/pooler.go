@@ -60,11 +60,18 @@ func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	}
 }
 
+const parameterRemedy = "remove it from the connection string, or add it to PgBouncer's ignore_startup_parameters"
+
+// isParameterRejected reports whether PgBouncer rejected a server parameter. That error has no code of its own.
+func isParameterRejected(err error) bool {
+	return sqlStateOf(err) != "" && strings.Contains(err.Error(), "unsupported startup parameter")
+}
+
 // explainPooler adds the remedy to err if the cause is a connection pooler that does not support prepared statements
 // or a server parameter.
 func explainPooler(err error) error {
-	if sqlStateOf(err) != "" && strings.Contains(err.Error(), "unsupported startup parameter") {
-		return fmt.Errorf("%w; remove it from the connection string, or add it to PgBouncer's ignore_startup_parameters", err)
+	if isParameterRejected(err) {
+		return fmt.Errorf("%w; %s", err, parameterRemedy)
 	}
 	if state := sqlStateOf(err); state == stateDuplicateStatement || state == stateNoStatement {
 		return fmt.Errorf("%w; for a pooler in transaction mode, add default_query_exec_mode=exec to the connection string", err)

@@ -52,6 +52,8 @@ func connectionFailure(err error) string {
 		network net.Error
 	)
 	switch state := sqlStateOf(err); {
+	case isParameterRejected(err):
+		return "the pooler does not support a parameter; " + parameterRemedy
 	case state != "":
 		return cmp.Or(loginFailures[state], "the server rejected it") + " (SQLSTATE " + state + ")"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
