@@ -130,7 +130,11 @@ func (c *backupRun) commit(ctx context.Context, m *manifest, l *lease) error {
 		return err
 	}
 	c.uploaded.Add(int64(len(data)))
-	if err := c.Store.Put(ctx, manifestKey(m.ID), data); err != nil || c.options.NoVerify {
+	if err := c.Store.Put(ctx, manifestKey(m.ID), data); err != nil {
+		return err
+	}
+	if c.options.NoVerify { // a proxy can acknowledge an upload that it has not forwarded
+		_, err = c.selectIDs(ctx, m.ID)
 		return err
 	}
 	_, err = c.readNotes(ctx, m.ID)

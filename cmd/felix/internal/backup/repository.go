@@ -117,12 +117,16 @@ func isUnusable(err error) bool {
 
 func (r *Repository) readObject(ctx context.Context, o object) ([]byte, error) {
 	data, err := objstore.Get(ctx, r.Store, o.key(), o.Bytes)
+	intact := err == nil && digest(data) == o.SHA256
+	if err == nil && !intact { // a proxy may have changed only this download
+		data, err = objstore.Get(ctx, r.Store, o.key(), o.Bytes)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, objstore.ErrTooLarge):
 		return nil, missingObjectError(o)
 	case err != nil:
 		return nil, err
-	case digest(data) != o.SHA256:
+	case !intact && digest(data) != o.SHA256:
 		return nil, fmt.Errorf("%w: the checksum of %s does not match", ErrCorrupt, o.key())
 	}
 	return data, nil

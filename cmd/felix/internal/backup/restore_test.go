@@ -158,10 +158,11 @@ func countOnDisk(dataDir, stream string) (n int, err error) {
 	}
 	for _, shard := range dir.Shards {
 		if shard.Name.Stream == stream {
-			err = errors.Join(err, dir.Scan(&shard, func(r seglog.Record) error {
+			_, scanErr := dir.Scan(&shard, func(r seglog.Record) error {
 				n += countEvents(r)
 				return nil
-			}))
+			})
+			err = errors.Join(err, scanErr)
 		}
 	}
 	return n, err

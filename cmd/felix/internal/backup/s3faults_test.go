@@ -153,8 +153,8 @@ func TestS3Faults(t *testing.T) {
 		testkit.Must(t, d.records.Close())
 
 		// Each command returns the backups that must remain.
-		create := func(string) ([]string, error) {
-			created, err := open().Create(ctx, d, CreateOptions{Exclude: exclude})
+		create := func(what string) ([]string, error) {
+			created, err := open().Create(ctx, d, CreateOptions{Exclude: exclude, NoVerify: strings.Contains(what, "--no-verify")})
 			if err != nil {
 				return ids, err
 			}
@@ -182,7 +182,7 @@ func TestS3Faults(t *testing.T) {
 		for _, c := range []struct {
 			name string
 			run  func(what string) ([]string, error)
-		}{{"create", create}, {"restore", restore}, {"prune", prune}} {
+		}{{"create", create}, {"create --no-verify", create}, {"restore", restore}, {"prune", prune}} {
 			bucket.reset(initial.Clone(), s3Fault{}, 0)
 			_, err := c.run(c.name)
 			testkit.Must(t, err)
