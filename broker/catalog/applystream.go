@@ -153,7 +153,7 @@ func (c UpdateStream) apply(t *transition) error {
 	if existing.Restore.Pending && want.Shards != existing.Spec.Shards {
 		return &InvalidError{Name: c.Name, Err: errRestorePending}
 	}
-	if err := existing.checkFormerShards(&c.Change); err != nil {
+	if err := existing.checkFormerShards(&c.Change, t.old.finalized); err != nil {
 		return &InvalidError{Name: c.Name, Err: err}
 	}
 	epochs, err := existing.epochsAfter(&c.Change)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"felix.dev/felix/broker/internal/base/capability"
 )
 
 const defaultTombstoneLifetime = 24 * time.Hour
@@ -52,14 +54,16 @@ func (s StreamSpec) validateStorage() (errs []error) {
 
 // checkFormerShards rejects a change that combines compaction with added shards without Change.IgnoreFormerShards.
 // Brokers set that field, so this concerns concurrent changes and the replay of commands from earlier releases.
-func (e *Entry) checkFormerShards(ch *Change) error {
+func (e *Entry) checkFormerShards(ch *Change, finalized int) error {
+	// The steps of an addition can enable the compaction that was requested with it.
+	ownStep := ch.Step != nil && finalized >= int(capability.KeptTombstones.Version())
 	if ch.Step != nil && ch.Step.Adding != nil {
 		ch = ch.Step.Adding
 	}
 	after := ch.Apply(e.Spec)
 	enables := after.Compaction.Enabled && !e.Spec.Compaction.Enabled
 	switch {
-	case enables && e.Epochs.Adding != nil:
+	case enables && e.Epochs.Adding != nil && !ownStep:
 		return errors.New("cannot enable compaction while shards are being added")
 	case ch.IgnoreFormerShards:
 	case after.Compaction.Enabled && after.Shards > e.Spec.Shards:

@@ -24,7 +24,7 @@ func changesOf(t *testing.T, kind string, specs ...string) (out []change) {
 	crd, random := crdtest.Load(t, strings.ToLower(kind)+"s"), testkit.Rand(t)
 	var bases []manifest
 	for _, spec := range specs {
-		bases = append(bases, crd.Read(t, fmt.Sprintf("{apiVersion: felix.dev/v1alpha1, kind: %s, metadata: {name: a}, spec: {brokerRef: {name: fx}, %s}}", kind, spec)))
+		bases = append(bases, crd.Read(t, manifestText(kind, spec)))
 	}
 	var mutable []crdtest.Edit
 	covered := map[string]bool{}
@@ -58,4 +58,8 @@ func changesOf(t *testing.T, kind string, specs ...string) (out []change) {
 		out = append(out, change{a, withSeveralEdits(a)})
 	}
 	return out
+}
+
+func manifestText(kind, spec string) string {
+	return fmt.Sprintf("{apiVersion: felix.dev/v1alpha1, kind: %s, metadata: {name: a}, spec: {brokerRef: {name: fx}, %s}}", kind, spec)
 }

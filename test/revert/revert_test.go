@@ -26,6 +26,8 @@ import (
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
+const growsAndCompacts = "shards: 3, compaction: {enabled: true}"
+
 // After A, B and A again, the brokers have A's settings, or MatchesSpec names each one that differs. With unsetPolicy
 // Reset, only the shard count can differ, unless the brokers reject the way back.
 func TestEarlierManifestConverges(t *testing.T) {
@@ -36,11 +38,15 @@ func TestEarlierManifestConverges(t *testing.T) {
 			policy+"durability: Durable, driftPolicy: Report, retention: {maxBytes: 64Mi, maxAge: 720h}",
 			policy+"durability: Memory, retention: {maxBytes: 1Mi}")...)
 	}
+	changes = append(changes, change{crdtest.Parse(t, manifestText(v1alpha1.StreamKind, "")), crdtest.Parse(t, manifestText(v1alpha1.StreamKind, growsAndCompacts))})
 	e := newTestEnv(t)
 	before := e.applyAll(t, changes, func(c change) manifest { return c.a })
 	during := e.applyAll(t, changes, func(c change) manifest { return c.b })
 	after := e.applyAll(t, changes, func(c change) manifest { return c.a })
 
+	if got := during[len(during)-1].object.Status; got.State != "Applied" {
+		t.Errorf("apply %s: got %+v, want the state Applied", growsAndCompacts, got)
+	}
 	var changed, kept int
 	for i, c := range changes {
 		if err := checkReverted(&before[i], &after[i]); err != nil {
