@@ -161,8 +161,10 @@ func TestResetProtectsAdoptedAndPromotedTables(t *testing.T) {
 		})}
 		s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.Spec.Compaction.Enabled = true })
 		edit(s)
-		if d := decide(s); d.call != callNone || d.blockingProblem == nil && d.settingsProblem == nil {
-			t.Errorf("reset the %s stream: got %+v, want a problem and no call", name, summarize(d))
+		d := decide(s)
+		unlimited := s.actual.Spec.Retention.Compact && d.blockingProblem == nil // so compaction can end safely
+		if d.change.Retention != nil || (d.change.Compaction != nil) != unlimited || d.blockingProblem == nil && d.settingsProblem == nil {
+			t.Errorf("reset the %s stream: got %+v and %+v, want a problem, the same retention and a change of compaction %t", name, summarize(d), d.change, unlimited)
 		}
 	}
 }

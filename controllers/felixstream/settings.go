@@ -80,16 +80,17 @@ func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 func targetSpec(s *v1alpha1.FelixStream, have admin.StreamSpec) (want admin.StreamSpec, unresolvable string) {
 	want = desiredSpec(s)
 	unresolvable = immutableDiff(want, have)
+	resets, limited := s.Spec.UnsetPolicy == v1alpha1.UnsetReset, want.Retention != admin.Retention{}
 	// A compact policy that predates unsetPolicy Reset is not replaced with limits.
-	guarded := have.Retention.Compact && s.Spec.Retention.Compact == nil && want.Retention != admin.Retention{} && !strings.HasSuffix(s.Status.Applied, resetMarker)
-	if s.Spec.UnsetPolicy == v1alpha1.UnsetReset && !guarded {
-		return want, unresolvable
-	}
-	if s.Spec.Retention.Compact == nil && have.Retention.Compact {
-		if want.Retention != (admin.Retention{}) {
-			unresolvable = cmp.Or(unresolvable, "the compact policy, which keeps all records (set retention.compact to false to apply the limits)")
+	keepsPolicy := !resets || limited && !strings.HasSuffix(s.Status.Applied, resetMarker)
+	if s.Spec.Retention.Compact == nil && have.Retention.Compact && keepsPolicy {
+		if limited {
+			unresolvable = cmp.Or(unresolvable, "the compact policy, which allows no limits (set retention.compact to false to apply them)")
 		}
 		want.Retention = have.Retention
+	}
+	if resets {
+		return want, unresolvable
 	}
 	if s.Spec.StorageCompression == "" {
 		want.StorageCompression = have.StorageCompression
