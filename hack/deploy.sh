@@ -161,7 +161,7 @@ undeploy() {
 	done
 	helm uninstall "${release[@]}" --keep-history --wait --timeout "$timeout"
 	brokers '!ours && !hibernated' | sed 's/.*/FelixBroker & is still running, because it is not part of the release./'
-	echo "The volumes and settings are retained. 'make deploy' starts Felix again."
+	echo "The volumes and settings are retained, but not the records of Memory streams. To start Felix again, run 'make deploy' instead of 'kubectl felix wake'."
 }
 
 case $action in

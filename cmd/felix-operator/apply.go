@@ -116,7 +116,9 @@ func (o applyOptions) tryApply(ctx context.Context, c client.Client, ch *change,
 	case errors.Is(err, errNewerCRD):
 		fmt.Fprintf(out, "%s skipped: %v\n", objectName(ch.object), err)
 		ch.phase = phaseDone
-	case apierrors.IsConflict(err), errors.Is(err, errDivergedCRD), isRejection(err) && elapsed >= o.rejectionGrace, elapsed >= o.timeout:
+	case apierrors.IsConflict(err):
+		ch.fail(fmt.Errorf("%w; the field was edited directly, so give it the same value in both places, or remove it from the values", err))
+	case errors.Is(err, errDivergedCRD), isRejection(err) && elapsed >= o.rejectionGrace, elapsed >= o.timeout:
 		ch.fail(err)
 	}
 }
