@@ -246,6 +246,7 @@ func (b *Broker) describe(name stream.Name, _ []string) (server.Description, err
 			OnFull: b.env.ShardConfig(spec, 0).Queue.OnFull.String(), QueueEntries: spec.Queue.Entries, QueueBytes: spec.Queue.Bytes,
 			Compress:     spec.Compression == catalog.CompressionZstd,
 			Persistent:   spec.Durability != catalog.Memory,
+			InDatabase:   spec.Durability == catalog.Postgres,
 			Compacted:    s.Entry.EverCompacted(),
 			TopicConfig:  spec.TopicConfig,
 			MaxAgeMillis: spec.Retention.MaxAge.Milliseconds(), Incarnation: s.Entry.Incarnation, GroupIncarnation: st.GroupIncarnation,

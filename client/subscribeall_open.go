@@ -38,9 +38,9 @@ func (a *StreamSubscription) open(ctx context.Context) error {
 }
 
 // confirmEnd makes the broker catch up with the database of a PostgreSQL stream, by reading an empty range beyond the end.
-// A subscription alone reports the last known end during an outage. Such a stream is persistent and has one shard.
+// A subscription alone reports the last known end during an outage.
 func (a *StreamSubscription) confirmEnd(ctx context.Context) error {
-	if d := a.described; !a.cfg.ToEnd || d.Count != 1 || d.Details == nil || !d.Details.Persistent {
+	if d := a.described; !a.cfg.ToEnd || d.Details == nil || !d.Details.InDatabase {
 		return nil
 	}
 	_, _, err := a.client.Read(ctx, a.stream, ReadConfig{From: math.MaxUint64, End: math.MaxUint64, Keys: a.shardConfig(0).Keys})

@@ -76,6 +76,8 @@ type StreamDetails struct {
 	ShardMaxBytes int64 `json:"shard_max_bytes,omitempty"`
 	// Persistent reports that the records are stored on disk or in a database.
 	Persistent bool `json:"persistent,omitempty"`
+	// InDatabase reports that applications can append without a broker, so that a subscription can report an outdated end.
+	InDatabase bool `json:"in_database,omitempty"`
 	// Compress reports whether the stream's deliveries are compressed.
 	Compress bool `json:"compress,omitempty"`
 	// Compacted reports whether the stream is, or ever was, compacted by key.

@@ -225,7 +225,11 @@ func (r *subRun) classifyEnd(ctx context.Context, err error) error {
 // confirmEnd makes the broker catch up with the database of a PostgreSQL stream, as client.StreamConfig.ToEnd does.
 func (r *subRun) confirmEnd(ctx context.Context, c *client.Client) error {
 	attempt := func(ctx context.Context) error {
-		_, _, err := c.Read(ctx, r.stream, client.ReadConfig{From: math.MaxUint64, End: math.MaxUint64, Keys: r.opts.keys})
+		d, err := c.Describe(ctx, r.stream, nil)
+		if err != nil || d.Details == nil || !d.Details.InDatabase {
+			return nil //nolint:nilerr // the subscription retries or reports a failure
+		}
+		_, _, err = c.Read(ctx, r.stream, client.ReadConfig{From: math.MaxUint64, End: math.MaxUint64, Keys: r.opts.keys})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == wire.ReasonUpstreamUnavailable || errors.As(err, new(*client.UnsupportedError)) {
 			return nil
 		}
