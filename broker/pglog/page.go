@@ -124,7 +124,7 @@ func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows
 	addRow := func() error {
 		found, out.next, out.recordsEnd, out.oldest = true, uint64(next), uint64(recordsEnd), uint64(oldest)
 		if !offset.Valid || out.tooLarge != nil {
-			return nil
+			return nil //nolint:nilerr // the page reports the error
 		}
 		if payload == nil {
 			out.tooLarge = &RecordTooLargeError{Stream: stream, Offset: uint64(offset.Int64), Bytes: size.Int64}

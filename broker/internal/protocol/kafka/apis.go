@@ -50,13 +50,13 @@ func handle[R kmsg.Request](minVersion, maxVersion int16, serve func(*conn, R) k
 var responseHandled kmsg.Response = new(kmsg.ProduceResponse)
 
 // limitTo replaces the default size limit of the request.
-func (a *api) limitTo(maxBytes uint32) *api { //nolint:unparam // the result allows the call in a var declaration
+func (a *api) limitTo(maxBytes uint32) *api {
 	a.maxBytes = maxBytes
 	return a
 }
 
 // allowWide raises the size limit of the request to maxWideBytes.
-func (a *api) allowWide() *api { //nolint:unparam // the result allows the call in a var declaration
+func (a *api) allowWide() *api {
 	a.wide = true
 	return a
 }

@@ -19,7 +19,7 @@ import (
 var errIdle = fmt.Errorf("the connection is idle: %w", os.ErrDeadlineExceeded)
 
 // fail logs why the current request gets no response. A handler returns the result to close the connection.
-func (c *conn) fail(err error) kmsg.Response { //nolint:unparam // the result allows the call in a return statement
+func (c *conn) fail(err error) kmsg.Response {
 	c.logClose(fmt.Errorf("respond to %s: %w", kmsg.NameForKey(c.header.key), err))
 	return nil
 }
