@@ -218,9 +218,15 @@ func (w *withdrawalCluster) footprint() footprint {
 		f.NewShards[shards[i].Owner]++
 	}
 	f.Records = w.records()
-	for node, b := range w.brokers() {
-		f.CanStop[node] = b.CanStop
-	}
+	// After a routine transfer of leadership, n2 counts as lagging for a round trip.
+	eventually(w.t, 5*time.Second, "every broker is in sync", func(context.Context) error {
+		for node, b := range w.brokers() {
+			if f.CanStop[node] = b.CanStop; !b.InSync {
+				return fmt.Errorf("%s: %q", node, b.Because)
+			}
+		}
+		return nil
+	})
 	return f
 }
 
