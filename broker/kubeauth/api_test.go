@@ -165,6 +165,9 @@ func TestAPIServerHangs(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	s.hang.Store(false)
+	a.tokens.mu.Lock()
+	a.tokens.unresponsiveUntil = time.Time{} // otherwise a new TLS connection must be ready within unresponsiveWait
+	a.tokens.mu.Unlock()
 	if _, err := a.Verify(t.Context(), "shop", freshToken(t, "1")); err != nil {
 		t.Error(err)
 	}
