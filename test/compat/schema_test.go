@@ -59,12 +59,15 @@ func schemaBreaks(path string, before, after object) []string {
 				breaks = append(breaks, path+": new or changed validation rule on released fields: "+rule)
 			}
 			continue
+		case "type": // an added type only admits more
+			ok = ok || as[string](was) != "" && subset([]any{was}, is)
 		case "enum":
 			ok = is == nil || was != nil && subset(was, is)
 		case "required":
 			ok = subset(is, was)
 		case "minimum", "minLength", "minItems", "minProperties":
 			ok = is == nil || was != nil && as[float64](is) <= as[float64](was)
+			ok = ok || keyword == "minimum" && as[string](before["type"]) == "string" // it does not apply to strings
 		case "maximum", "maxLength", "maxItems", "maxProperties":
 			ok = is == nil || was != nil && as[float64](is) >= as[float64](was)
 		case "pattern": // an added alternative only admits more
@@ -159,6 +162,8 @@ func TestSchemaBreaks(t *testing.T) {
 			`{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a.b) || false"}]}`, 1,
 		},
 		{"type changed", `{items: {type: string}}`, `{items: {type: integer}}`, 1},
+		{"type added", `{type: string}`, `{type: [string, integer], minimum: 0}`, 0},
+		{"type removed", `{type: [string, integer]}`, `{type: string}`, 1},
 		{"default changed", `{default: 1}`, `{default: 2}`, 1},
 		{"zero status as default", `{properties: {status: {}}}`, `{properties: {status: {default: {observedGeneration: 0}}}}`, 0},
 		{"other status as default", `{properties: {status: {}}}`, `{properties: {status: {default: {observedGeneration: 1}}}}`, 1},
