@@ -69,7 +69,6 @@ the durability cannot be changed later.`,
 	}
 	shards := cmd.Flags().Uint32("shards", 1, "number of shards")
 	durability := newEnumFlag(string(catalog.Durable), string(catalog.Quorum))
-	durability.value = ""
 	durability.register(cmd, "durability", "", "store writes on one broker's disk, or replicate them in a cluster"+durabilityDefaultHelp)
 	limits, output := cacheLimitFlags(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -77,7 +76,7 @@ the durability cannot be changed later.`,
 			return usagef("--shards must be at least 1")
 		}
 		return a.withCacheAdmin(cmd, args[0], func(ctx context.Context, q adminClient, name admin.CacheName) error {
-			spec := admin.CacheSpec{CacheName: name, Shards: *shards, Durability: durability.value, Limits: limits(admin.CacheLimits{})}
+			spec := admin.CacheSpec{CacheName: name, Shards: *shards, Durability: chosenDurability(cmd.Flags()), Limits: limits(admin.CacheLimits{})}
 			cache, created, err := q.CreateCache(ctx, spec, rand.Text())
 			if err != nil {
 				return err

@@ -50,7 +50,15 @@ const (
 	flagCodec      = "compression"
 )
 
-const durabilityDefaultHelp = " (default Durable, or the broker's cluster.default_durability)"
+const durabilityDefaultHelp = "; a broker's cluster.default_durability replaces the default"
+
+// chosenDurability returns the value of --durability, or "" if it is omitted, so that the broker's default applies.
+func chosenDurability(flags *pflag.FlagSet) string {
+	if !flags.Changed("durability") {
+		return ""
+	}
+	return flags.Lookup("durability").Value.String()
+}
 
 var settableFlags = []string{
 	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
@@ -68,7 +76,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 		fsync:      newEnumFlag(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
 	}
 	if create {
-		s.shards, s.durability.value = 1, ""
+		s.shards = 1
 		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster"+durabilityDefaultHelp)
 		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "path on the broker of the file with a Postgres stream's connection string; reloaded on change")
 		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "name of a Postgres stream in the database (default the stream name without its namespace)")
@@ -129,7 +137,7 @@ func (s *streamFlags) compression() string {
 
 func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	return s.storage.apply(admin.StreamSpec{
-		Name: name, Shards: s.shards, Durability: s.durability.value, Routing: s.routing.value, Compression: s.compression(),
+		Name: name, Shards: s.shards, Durability: chosenDurability(s.set), Routing: s.routing.value, Compression: s.compression(),
 		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull(), Compact: s.compact},
 		Queue:     admin.Queue{Entries: s.entries, Bytes: s.queueBytes.bytes, OnFull: s.orDefault(flagOnFull, &s.onFull)},
 		TailBytes: s.tailBytes.bytes,
