@@ -29,7 +29,10 @@ import (
 type packageSet map[string]*types.Package
 
 func (b *build) packagePatterns() []string {
-	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/...", "./" + settingsPackage}
+	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/...", "./cmd/felix/..."}
+	if b == current {
+		patterns = append(patterns, "./internal/...") // for movedTo
+	}
 	if _, err := os.Stat(filepath.Join(b.dir, "felixtest")); err == nil { // not every release has it
 		patterns = append(patterns, "./felixtest")
 	}
@@ -125,12 +128,12 @@ var (
 	qualifiedName = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+\.\w+`)
 )
 
-// movedTo returns the current directory of a released package. Those in broker/internal moved into their layer's
-// directory. Programs can use their types through public fields, but cannot import them.
+// movedTo returns the current directory of a released package. Programs can use the types of an internal package through
+// public fields, but cannot import it, so it may move into a layer's directory.
 func movedTo(dir string, set packageSet) string {
-	if name, ok := strings.CutPrefix(dir, "broker/internal/"); ok && set[dir] == nil {
+	if parent, name, ok := strings.Cut(dir, "internal/"); ok && set[dir] == nil {
 		for moved := range set {
-			if match, _ := path.Match("broker/internal/*/"+name, moved); match {
+			if match, _ := path.Match(parent+"internal/*/"+name, moved); match {
 				return moved
 			}
 		}
