@@ -35,6 +35,6 @@ tcp)
 	;;
 s3)
 	bin=$(hack/prebuilt.sh seaweedfs)
-	PATH=$PATH:$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./cmd/felix/internal/backup "$@"
+	PATH=$PATH:$bin RACE=0 hack/test.sh -count=1 -run TestS3 ./internal/copy/backup "$@"
 	;;
 esac

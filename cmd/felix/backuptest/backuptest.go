@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/backup"
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/backup"
+	"felix.dev/felix/internal/copy/objstore"
 )
 
 // selection is a broker that lists only some streams.

@@ -198,7 +198,7 @@ var bugs = []bug{
 
 	// Mirrors.
 	{
-		"promotion-omits-producers", explorer("TestExploreMirror"), "cmd/felix/internal/mirror/state.go",
+		"promotion-omits-producers", explorer("TestExploreMirror"), "internal/copy/mirror/state.go",
 		"for page := []byte(nil); ; {",
 		"if scope == admin.ScopeProducers && BUG { return nil }; ${0}",
 	},

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
-	"felix.dev/felix/cmd/felix/internal/backup"
-	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/backup"
+	"felix.dev/felix/internal/copy/objstore"
 	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"
 )

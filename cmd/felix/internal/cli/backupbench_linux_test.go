@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/cmd/felix/internal/backup"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/backup"
 	"felix.dev/felix/internal/testkit"
 )
 

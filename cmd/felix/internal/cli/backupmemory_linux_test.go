@@ -18,9 +18,9 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/backup"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/backup"
 	"felix.dev/felix/internal/testkit"
 )
 

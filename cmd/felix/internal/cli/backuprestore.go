@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"felix.dev/felix/cmd/felix/internal/backup"
+	"felix.dev/felix/internal/copy/backup"
 	"felix.dev/felix/internal/term"
 )
 

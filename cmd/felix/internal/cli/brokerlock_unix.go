@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/copy/offline"
 )
 
 // findRunningBroker returns the data directory that contains dir if a running broker has locked it, and otherwise "".

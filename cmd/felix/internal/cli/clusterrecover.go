@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/copy/offline"
 )
 
 const recoveryShutdownTimeout = time.Minute

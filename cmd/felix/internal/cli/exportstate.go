@@ -8,7 +8,7 @@ import (
 	"iter"
 	"unicode/utf8"
 
-	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/copy/offline"
 	"felix.dev/felix/internal/shardstate"
 )
 

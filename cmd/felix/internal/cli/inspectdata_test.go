@@ -12,7 +12,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/offline"
+	"felix.dev/felix/internal/copy/offline"
 	"felix.dev/felix/internal/testkit"
 )
 

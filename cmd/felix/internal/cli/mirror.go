@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
-	"felix.dev/felix/cmd/felix/internal/mirror"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/usertext"

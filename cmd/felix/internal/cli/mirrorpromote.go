@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
-	"felix.dev/felix/cmd/felix/internal/mirror"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/steering"
 	"felix.dev/felix/internal/usertext"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/net/netutil"
 
-	"felix.dev/felix/cmd/felix/internal/mirror"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/sleep"
 )

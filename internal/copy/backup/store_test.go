@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/s3server"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/backup"
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/backup"
+	"felix.dev/felix/internal/copy/objstore"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 )
 
 // CreateOptions configures a backup.

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 )
 
 // noteDatabaseGroups records the positions of the groups of Postgres streams. An unavailable database does not fail the

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/logpage"
 )
 

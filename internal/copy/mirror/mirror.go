@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/mirrorstatus"
 )
 

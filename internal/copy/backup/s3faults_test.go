@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/objstore"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/s3server"
 	"felix.dev/felix/internal/testkit/simcluster"

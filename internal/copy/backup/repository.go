@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/objstore"
 	"felix.dev/felix/internal/logpage"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/mirrorstatus"
 	"felix.dev/felix/internal/sleep"
 )

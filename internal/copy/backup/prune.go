@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/cmd/felix/internal/adminretry"
+	"felix.dev/felix/internal/copy/adminretry"
 )
 
 // PruneOptions selects the backups to retain: the Keep newest backups and all those younger than KeepWithin. Prune also

@@ -19,8 +19,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/internal/devcluster"
-	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/copy/objstore"
 	"felix.dev/felix/internal/logpage"
 	"felix.dev/felix/internal/testkit"
 )

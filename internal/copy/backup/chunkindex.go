@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/objstore"
 )
 
 // chunkIndex lists the chunks in the object store. It is compact, because a store can have millions of chunks.

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/cmd/felix/internal/objstore"
+	"felix.dev/felix/internal/copy/objstore"
 )
 
 // A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune. A backup and a prune
