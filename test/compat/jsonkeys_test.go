@@ -11,13 +11,12 @@ import (
 	"testing"
 )
 
-const settingsPackage = "cmd/felix/internal/settings"
-
 func TestConfigurationKeys(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
 		keys := func(set packageSet) []string {
-			return slices.Concat(keysOf(set["broker"], "Config"), keysOf(set[settingsPackage], "ContextFile"))
+			settings := cmp.Or(set["internal/cli/settings"], set["cmd/felix/internal/settings"])
+			return slices.Concat(keysOf(set["broker"], "Config"), keysOf(settings, "ContextFile"))
 		}
 		before, after := released.packageSet(t), current.packageSet(t)
 		checkKept(t, keys(before), keys(after))

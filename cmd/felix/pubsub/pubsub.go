@@ -8,17 +8,17 @@ import (
 	"github.com/spf13/pflag"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/internal/cli"
-	"felix.dev/felix/cmd/felix/internal/settings"
+	"felix.dev/felix/internal/cli/felix"
+	"felix.dev/felix/internal/cli/settings"
 )
 
 // Env contains the command's standard streams and environment. Sources.Getenv is required.
-type Env = cli.Env
+type Env = felix.Env
 
 // Run runs a command line that starts with pub, sub, cache or group, using the client c, which it may close. It returns
 // the exit status and the error, which it has already printed.
 func Run(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
-	return cli.RunConnected(ctx, env, c, args)
+	return felix.RunConnected(ctx, env, c, args)
 }
 
 // HasConnectionFlag reports whether args has a flag such as --token, which Run would ignore.

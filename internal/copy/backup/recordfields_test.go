@@ -5,7 +5,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/cmd/felix/internal/devcluster"
+	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
 )

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package cli
-
-// findRunningBroker finds no broker, because brokers do not lock their data directory on this platform.
-func findRunningBroker(string) (dataDir, process string) { return "", "" }

@@ -1,0 +1,200 @@
+package felix
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
+)
+
+func (a *app) clusterDrain() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "drain BROKER", Short: "Move all leaders, replicas and shards off a broker",
+		Long: `Move all leaders, replicas and unreplicated shards off a broker, and wait until it is empty. Progress is printed to
+standard error. The broker receives no new assignments until you undrain it.
+
+Memory shards lose their records when they move. If the broker has any, the command warns first, and asks for
+confirmation if standard input is a terminal. A drain removes the pins on the broker.
+
+Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix cluster undrain'.`,
+		Example: "  felix cluster drain felix-3\n  felix cluster drain felix-3 --timeout 10m -o json",
+		Args:    checkArgs(cobra.ExactArgs(1)),
+	}
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
+	wait, output := newClusterWait(cmd), outputFlag(cmd)
+	yes := cmd.Flags().Bool("yes", false, "do not ask before discarding the records of Memory shards")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		node := args[0]
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.confirmDrain(ctx, q, node, *yes); err != nil {
+				return err
+			}
+			if err := a.changeCluster(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
+				return err
+			}
+			if wait.noWait && output.value != "table" {
+				return printAs(a.env.Stdout, output.value, map[string]any{"node": node, "draining": true}, nil)
+			}
+			if wait.noWait {
+				_, err := fmt.Fprintf(a.env.Stdout, "draining %s\n", node)
+				return err
+			}
+			st, err := a.awaitClusterOperation(ctx, q, wait, "drain "+node, drainProgress(node))
+			if err != nil {
+				return err
+			}
+			if output.value != "table" {
+				return printAs(a.env.Stdout, output.value, findBroker(&st, node), nil)
+			}
+			_, err = fmt.Fprintf(a.env.Stdout, "drained %s\n", node)
+			return err
+		})
+	}
+	return cmd
+}
+
+// confirmDrain warns if a drain discards records. On a terminal, it then asks for confirmation unless yes is set.
+func (a *app) confirmDrain(ctx context.Context, q adminClient, node string, yes bool) error {
+	st, err := q.clusterStatus(ctx)
+	if err != nil {
+		return fmt.Errorf("drain %s: %w", node, err)
+	}
+	if warning := steering.ReplicationWarning(&st, node); warning != "" {
+		fmt.Fprintln(a.env.Stderr, warning)
+	}
+	warning := steering.DrainWarning(findBroker(&st, node))
+	if warning == "" {
+		return nil
+	}
+	fmt.Fprintln(a.env.Stderr, warning)
+	if yes || !term.IsTerminal(a.env.Stdin) {
+		return nil
+	}
+	answer, err := a.prompt(ctx, "Continue? [y/N] ")
+	if err == nil && !steering.IsYes(answer) {
+		return usagef("not confirmed; nothing was changed")
+	}
+	return err
+}
+
+// drainProgress reports the replicas, leaderships and shards that remain on a broker.
+func drainProgress(node string) progressFunc {
+	return func(st admin.ClusterStatus) (string, bool) {
+		b := findBroker(&st, node)
+		if b == nil {
+			return "", true // the broker was removed during the drain
+		}
+		if !b.Holds() {
+			return "", true
+		}
+		line := fmt.Sprintf("%s still has %s", node, assignmentsText(b))
+		waits := slices.Clone(b.DrainBlocked)
+		for i := range st.Groups {
+			if g := &st.Groups[i]; g.Next != "" && hasMember(g, node) {
+				waits = append(waits, fmt.Sprintf("group %d: %s", g.Group, g.Next))
+			}
+		}
+		for _, m := range st.Moves {
+			if m.From == node && m.Problem != "" {
+				waits = append(waits, steering.Shard(m.Name, m.Shard)+": "+m.Problem)
+			}
+		}
+		const maxShown = 3
+		if len(waits) > maxShown {
+			waits = append(waits[:maxShown], fmt.Sprintf("and %d more", len(waits)-maxShown))
+		}
+		if len(waits) > 0 {
+			line += "; " + strings.Join(waits, "; ")
+		}
+		return line, false
+	}
+}
+
+func hasMember(g *admin.ClusterGroup, node string) bool {
+	for _, m := range g.Members {
+		if m.Node == node {
+			return true
+		}
+	}
+	return false
+}
+
+func assignmentsText(b *admin.ClusterBroker) string {
+	var parts []string
+	for _, c := range []struct {
+		n    int
+		what string
+	}{{b.Replicas, "replica"}, {b.Leads, "leadership"}, {b.Shards, "shard"}} {
+		if c.n > 0 {
+			parts = append(parts, term.Plural(c.n, c.what))
+		}
+	}
+	if b.Voter {
+		parts = append(parts, "a vote in the metadata group")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (a *app) clusterUndrain() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "undrain BROKER", Short: "Return a draining or drained broker to service",
+		Example: "  felix cluster undrain felix-3",
+		Args:    checkArgs(cobra.ExactArgs(1)),
+	}
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		node := args[0]
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			before, err := q.clusterStatus(ctx)
+			if err != nil {
+				return fmt.Errorf("undrain %s: %w", node, err)
+			}
+			if err := a.changeCluster(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
+				return err
+			}
+			text := "undrained " + node
+			if b := findBroker(&before, node); b != nil && !b.Draining && !b.Cordoned {
+				text = node + " was not draining"
+			}
+			_, err = fmt.Fprintln(a.env.Stdout, text)
+			return err
+		})
+	}
+	return cmd
+}
+
+func (a *app) clusterRemove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove BROKER", Aliases: []string{"rm"}, Short: "Remove a broker from the cluster permanently",
+		Long: `Remove a broker from the cluster permanently. Drain it first. Removal fails if the broker still has replicas or
+shards, or if the metadata group would lose its quorum. A removed broker shuts down. It can rejoin with an empty data
+directory.
+
+You can also drain and remove a broker that has failed permanently. Its unreplicated shards cannot be migrated, so
+use --force to discard their records.`,
+		Example: "  felix cluster remove felix-3\n  felix cluster remove felix-3 --force          # its disk is lost",
+		Args:    checkArgs(cobra.ExactArgs(1)),
+	}
+	a.addConnectionFlags(cmd)
+	a.completeBrokers(cmd)
+	force := cmd.Flags().Bool("force", false, "discard the records in the broker's unreplicated shards")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		node := args[0]
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			if err := a.changeCluster(ctx, "remove "+node, func(ctx context.Context, id string) error { return q.RemoveBroker(ctx, node, *force, id) }); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(a.env.Stdout, "removed %s\n", node)
+			return err
+		})
+	}
+	return cmd
+}

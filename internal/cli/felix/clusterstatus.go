@@ -1,0 +1,218 @@
+package felix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
+)
+
+func (a *app) clusterStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show brokers, Raft groups and shard migrations",
+		Long: `Show the cluster's brokers, Raft groups and shard migrations, as reported by the broker you connect to.
+
+  VOTER      the broker votes in the metadata group (group 0), which stores the catalog
+  IN-SYNC    all of the broker's replicas are up to date
+  CAN-STOP   every group keeps its quorum if the broker stops now
+  MEMBERS    + marks a learner and ! marks an unreachable member
+
+During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.
+The command fails on a standalone broker. To show its format versions, use 'felix cluster finalize --dry-run'.`,
+		Example: "  felix cluster status\n  felix cluster status -o json",
+		Args:    checkArgs(cobra.NoArgs),
+	}
+	a.addConnectionFlags(cmd)
+	output := outputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
+			ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+			defer cancel()
+			st, err := q.ClusterStatus(ctx)
+			if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+				if v, verr := q.FormatVersions(ctx); verr == nil {
+					return fmt.Errorf("show cluster: %w (standalone, %s)", err, describeFormat(v))
+				}
+			}
+			if err != nil {
+				return fmt.Errorf("show cluster: %w", err)
+			}
+			if output.value != "table" {
+				return printAs(a.env.Stdout, output.value, st, nil)
+			}
+			return showCluster(a.env.Stdout, &st, term.NewStyle(a.env.Stdout, a.env.Sources.Getenv))
+		})
+	}
+	return cmd
+}
+
+func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
+	leader := st.Leader
+	leader = cmp.Or(leader, style.Bad("none"))
+	fmt.Fprintf(w, "cluster %s, metadata leader %s, reported by %s\n", st.Cluster, leader, st.Asked)
+	if st.Format != nil {
+		fmt.Fprintln(w, describeFormat(*st.Format))
+	}
+	if st.Rebalancing != nil {
+		fmt.Fprintln(w, steering.State(st.Rebalancing))
+	}
+	for _, name := range st.LostStreams {
+		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
+	}
+	for _, line := range steering.MemoryWarnings(st, "felix cluster") {
+		fmt.Fprintln(w, style.Bad(line))
+	}
+	for i := range st.Brokers {
+		if b := &st.Brokers[i]; b.Up && b.Facts != nil {
+			for _, f := range b.Facts.Failing {
+				fmt.Fprintln(w, style.Bad(usertext.Escape("broker "+b.Node+": "+f.String())))
+			}
+		}
+	}
+	if st.Problem != "" {
+		fmt.Fprintln(w, style.Bad(usertext.Escape(st.Problem)))
+	}
+	fmt.Fprintln(w)
+	tables := []*term.Table{brokerTable(st, style), groupTable(st, style)}
+	if t := usageTable(st); t.Len() > 0 {
+		tables = append(tables, t)
+	}
+	if len(st.Moves) > 0 {
+		tables = append(tables, moveTable(st, style))
+	}
+	if pins := steering.Pins(st); len(pins) > 0 {
+		tables = append(tables, pinTable(pins))
+	}
+	if len(st.Diverged) > 0 {
+		tables = append(tables, divergedTable(st))
+	}
+	for i, t := range tables {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		if err := t.FitTo(w).Write(w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {
+	t := term.NewTable("BROKER", "STATE", "?ZONE", ">LEADS", ">REPLICAS", ">SHARDS", "VOTER", "IN-SYNC", "CAN-STOP", "CLIENT", "PEER", "?VERSION", "?REASON")
+	for i := range st.Brokers {
+		b := &st.Brokers[i]
+		reason := b.Trouble
+		if reason == "" {
+			reason = strings.Join(slices.Concat(b.DrainBlocked, b.Because), "; ")
+		}
+		if b.Usage != nil && b.Usage.MemoryFull {
+			reason = strings.TrimSuffix("memory for shard state is full; "+reason, "; ")
+		}
+		if b.ClockProblem != "" {
+			reason = strings.TrimSuffix(b.ClockProblem+"; "+reason, "; ")
+		}
+		t.Row(b.Node, term.Painted(brokerState(b, style)), b.Zone, b.Leads, b.Replicas, b.Shards, term.YesNo(b.Voter),
+			term.Painted(colouredYesNo(style, b.InSync)), term.Painted(colouredYesNo(style, b.CanStop)),
+			b.Client, b.Peer, b.Version, reason)
+	}
+	return t
+}
+
+func brokerState(b *admin.ClusterBroker, style term.Style) string {
+	switch {
+	case !b.Up:
+		return style.Bad("down")
+	case b.Draining && b.Holds():
+		return style.Warn("draining")
+	case b.Draining:
+		return style.Warn("drained")
+	case b.Facts != nil && len(b.Facts.Failing) > 0:
+		return style.Warn("degraded")
+	case b.ClockProblem != "":
+		return style.Warn("clock")
+	case b.Cordoned:
+		return style.Warn("cordoned")
+	}
+	return style.Good("up")
+}
+
+func colouredYesNo(style term.Style, b bool) string {
+	if b {
+		return style.Good("yes")
+	}
+	return style.Warn("no")
+}
+
+func groupTable(st *admin.ClusterStatus, style term.Style) *term.Table {
+	t := term.NewTable(">GROUP", "LEADER", ">TERM", "MEMBERS", ">LAG", "?NEXT")
+	for i := range st.Groups {
+		g := &st.Groups[i]
+		leader := g.Leader
+		leader = cmp.Or(leader, style.Bad("none"))
+		var members, states []string
+		behind := uint64(0)
+		for _, m := range g.Members {
+			name := m.Node
+			switch {
+			case !m.Up:
+				name = style.Bad(name + "!")
+			case !m.Voter:
+				name = style.Warn(name + "+")
+			}
+			members = append(members, name)
+			behind = max(behind, m.Lag)
+			if m.State != "" {
+				states = append(states, m.Node+": "+m.State)
+			}
+		}
+		if g.Pending {
+			states = append(states, "waiting for "+strings.Join(g.Target, ", ")+" to start the group")
+		}
+		if g.Next != "" {
+			states = append([]string{g.Next}, states...)
+		}
+		t.Row(g.Group, term.Painted(leader), g.Term, term.Painted(strings.Join(members, " ")), behind, strings.Join(states, "; "))
+	}
+	return t
+}
+
+func moveTable(st *admin.ClusterStatus, style term.Style) *term.Table {
+	t := term.NewTable("MOVING", ">SHARD", "FROM", "TO", "?PROBLEM")
+	for _, m := range st.Moves {
+		t.Row(m.CatalogName().Display(), m.Shard, m.From, m.To, term.Painted(style.Bad(usertext.Escape(m.Problem))))
+	}
+	return t
+}
+
+func usageTable(st *admin.ClusterStatus) *term.Table {
+	size := func(n int64) string { return term.Bytes(uint64(max(n, 0))) }
+	t := term.NewTable("USAGE", ">IN", ">OUT", ">STORED", "?DISK-FREE")
+	for i := range st.Brokers {
+		if u := st.Brokers[i].Usage; u != nil {
+			disk := ""
+			if u.DiskTotal > 0 {
+				disk = size(u.DiskFree) + " of " + size(u.DiskTotal)
+			}
+			t.Row(st.Brokers[i].Node, size(u.IngressRate)+"/s", size(u.EgressRate)+"/s", size(u.StoredBytes), disk)
+		}
+	}
+	return t
+}
+
+func pinTable(pins []steering.Pin) *term.Table {
+	t := term.NewTable("PINNED", "TO")
+	for _, p := range pins {
+		t.Row(p.String(), p.Node)
+	}
+	return t
+}

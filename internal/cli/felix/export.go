@@ -1,0 +1,217 @@
+package felix
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/copy/offline"
+	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/term"
+)
+
+type exportOptions struct {
+	data         string
+	name         admin.Name // stream to export; an empty tenant matches any tenant
+	incarnation  string
+	shard        int
+	from         uint64
+	output       enumFlag
+	includeState bool
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	o := &exportOptions{output: newEnumFlag("text", "json", "raw")}
+	cmd := &cobra.Command{
+		Use:   "export STREAM",
+		Short: "Print records from a stopped broker's data directory",
+		Long: `Print a stream's records from a data directory, in the formats of 'felix sub'. STREAM is
+[[TENANT/]NAMESPACE/]NAME. The command needs no broker, quorum or token, and does not modify the directory.
+
+` + keyOrderHelp + `
+
+A cluster member has only the shards assigned to it, and its replicas may lack the newest records. If data is corrupt or
+missing, the command prints the readable records and exits with status 1.`,
+		Example: "  felix export --data ./data orders\n  felix export --data /mnt/survivor acme/shop/orders --shard 2 -o json",
+		Args:    checkArgs(cobra.ExactArgs(1)),
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.data, "data", "data", "data directory")
+	f.StringVar(&o.incarnation, "incarnation", "", "incarnation to read, if the directory has several")
+	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
+	f.Uint64Var(&o.from, "from", 0, "first offset to print (default the oldest)")
+	f.BoolVar(&o.includeState, "state", false, "print the shards' state (commits, groups, cache entries) as JSON lines instead of records")
+	cmd.MarkFlagsMutuallyExclusive("state", "from")
+	o.output.register(cmd, "output", "o", "output format")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if o.name, err = parseQualified(args[0], ""); err != nil {
+			return err
+		}
+		return a.export(cmd.Context(), o)
+	}
+	return cmd
+}
+
+func (a *app) export(ctx context.Context, o *exportOptions) error {
+	if dir, pid := findRunningBroker(o.data); dir != "" {
+		return fmt.Errorf("export: a broker%s is using %s; stop it or use 'felix sub'", pid, dir)
+	}
+	dir, err := offline.Open(o.data)
+	if err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	defer dir.Close()
+	shards, err := o.selectShards(dir.Shards)
+	if err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	var errs []error
+	for _, f := range dir.Faults {
+		errs = append(errs, fmt.Errorf("%s: %w", f.Path, f.Err))
+	}
+	out := term.NewBuffered(a.env.Stdout)
+	printShards, unit := o.printRecords, "record"
+	if o.includeState {
+		printShards, unit = printStates, "key"
+	}
+	var stored []shardplan.Range
+	for s := range printShards(ctx, out, dir, shards) {
+		if err := errors.Join(out.Flush(), context.Cause(ctx)); err != nil {
+			return err
+		}
+		if s.err != nil {
+			errs = append(errs, fmt.Errorf("shard %d: %w", s.index, s.err))
+		}
+		fmt.Fprintf(a.env.Stderr, "shard %d: %s\n", s.index, term.Plural(s.printed, unit))
+		stored = append(stored, s.stored)
+	}
+	if !o.includeState {
+		for _, hole := range exportHoles(dir.Entry(&shards[len(shards)-1]), o.from, stored) {
+			fmt.Fprintf(a.env.Stderr, "warning: offsets %d to %d on shard %d are missing, so a key's last printed record may be outdated\n",
+				hole.Start, hole.End-1, hole.Shard)
+		}
+	}
+	if len(errs) > 0 {
+		return fmt.Errorf("the export may be incomplete: %w", errors.Join(errs...))
+	}
+	return nil
+}
+
+// exportedShard is the result of printing a shard.
+type exportedShard struct {
+	index   uint32
+	printed int
+	stored  shardplan.Range // the retained offsets from --from on; unset with --state
+	err     error
+}
+
+// printRecords merges the shards, and yields each when it is finished. Without the stream's history, append times decide.
+func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
+	last := &shards[len(shards)-1]
+	layout, ranked := shardplan.Layout{}, true
+	if e := dir.Entry(last); e != nil {
+		layout = e.Layout()
+		ranked = layout.KeysSpanShards()
+	}
+	merge := layout.NewMerge(last.Index + 1)
+	return func(yield func(exportedShard) bool) {
+		var finished exportedShard
+		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
+		for i := range shards {
+			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
+				finished = o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
+					for ranked && !merge.Admit(merge.Ticket(offset, a)) {
+						if !pause(struct{}{}) {
+							return context.Canceled
+						}
+					}
+					return nil
+				})
+			})
+			defer stop()
+			scans[shards[i].Index] = resume
+		}
+		for shard, ok := merge.Next(); ok; shard, ok = merge.Next() {
+			if resume := scans[shard]; resume != nil {
+				if _, paused := resume(); paused {
+					continue
+				}
+				if !yield(finished) {
+					return
+				}
+			}
+			merge.Finish()
+		}
+	}
+}
+
+// printShard calls awaitTurn before it prints each record.
+func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard,
+	awaitTurn func(offset uint64, a *wire.Attributes) error,
+) exportedShard {
+	printer, n := newPrinter(o.output.value), 0
+	var next, gap, skipped uint64
+	stored, err := dir.Scan(s, func(r seglog.Record) error {
+		events, err := logpage.Events(&r)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			gap += r.Base - min(next, r.Base)
+		}
+		if next = r.Next(); r.Kind != seglog.KindEvents && r.Base >= o.from {
+			skipped += next - r.Base
+		}
+		attributes := events.Meta.Reader(r.TimeMicros)
+		for i, payload := range events.All() {
+			a := attributes.Next()
+			if offset := r.Base + uint64(i); offset >= o.from {
+				if err := awaitTurn(offset, &a); err != nil {
+					return err
+				}
+				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: client.NewMetadata(a)}
+				if err := printer.print(out, s.Index, e); err != nil {
+					return err
+				}
+				n, gap, skipped = n+1, 0, 0
+			}
+		}
+		return ctx.Err()
+	})
+	stored.Start = max(stored.Start, o.from)
+	return exportedShard{s.Index, n, stored, err}
+}
+
+// selectShards returns the requested shards of exactly one incarnation.
+func (o *exportOptions) selectShards(all []offline.Shard) ([]offline.Shard, error) {
+	shards := slices.DeleteFunc(slices.Clone(all), func(s offline.Shard) bool {
+		return s.Name.Stream != o.name.Stream || s.Name.Namespace != o.name.Namespace ||
+			o.name.Tenant != "" && s.Name.Tenant != o.name.Tenant || o.incarnation != "" && s.Incarnation != o.incarnation
+	})
+	if slices.ContainsFunc(shards, func(s offline.Shard) bool { return !s.Stray }) {
+		shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return s.Stray })
+	}
+	var choices []string
+	for _, s := range shards {
+		choices = append(choices, fmt.Sprintf("'%s --incarnation %s'", s.Name, s.Incarnation))
+	}
+	if choices = slices.Compact(choices); len(choices) > 1 {
+		return nil, fmt.Errorf("several streams match; use %s", strings.Join(choices, " or "))
+	}
+	shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return o.shard != -1 && int(s.Index) != o.shard })
+	if len(shards) == 0 {
+		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, formatStream(o.name.Namespace, o.name.Stream))
+	}
+	return shards, nil
+}

@@ -1,0 +1,37 @@
+package felix
+
+import (
+	"strings"
+	"testing"
+
+	"felix.dev/felix/client"
+)
+
+func TestDescribeFlagsAShardThatMissedAnUpdate(t *testing.T) {
+	updated := client.GroupSettings{Policy: client.GroupPolicy{MaxAttempts: 9}, Ordered: true}
+	shard := client.GroupInfo{Exists: true, Settings: client.GroupSettings{Policy: client.GroupPolicy{MaxAttempts: 4}}}
+	if got := groupShardNote(shard, updated); !strings.Contains(got, "4 attempts") || !strings.Contains(got, "felix group update") {
+		t.Errorf("got %q", got)
+	}
+	if got := groupShardNote(shard, shard.Settings); got != "" {
+		t.Errorf("got %q for equal settings", got)
+	}
+}
+
+func TestDescribeAndRetriesNameSuspects(t *testing.T) {
+	info, retry := client.GroupInfo{Exists: true, Waiting: 3, Suspects: 2}, client.PendingRetry{Suspect: true}
+	wantContains(t, groupShardNote(info, client.GroupSettings{}), "2 suspects", "felix group retries")
+	wantContains(t, retryNote(retry), "suspect", "isolation")
+	if shard, row := newGroupShard(0, info), newPendingRetry(retry); shard.Suspects != 2 || !row.Suspect {
+		t.Errorf("JSON rows: got %+v and %+v, want 2 suspects and a suspect", shard, row)
+	}
+}
+
+func TestDescribeExplainsDeferredDeadLetters(t *testing.T) {
+	for reason, remedy := range map[string]string{
+		"memory_full": "memory limit", "too_many_dead_letters": "redrive", "dead_letter_bytes": "redrive", "storage": "log",
+	} {
+		info := client.GroupInfo{Exists: true, Waiting: 3, DeferredReason: reason}
+		wantContains(t, groupShardNote(info, client.GroupSettings{}), reason, remedy)
+	}
+}

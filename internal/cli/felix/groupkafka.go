@@ -1,0 +1,91 @@
+package felix
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/term"
+)
+
+var errKafkaGroup = errors.New("'felix group' only lists and describes Kafka groups; use Kafka's tools to reset or delete them")
+
+func (g selectedGroup) hasKafkaPrefix() bool {
+	return strings.HasPrefix(g.name, admin.KafkaGroupPrefix)
+}
+
+// findForDescribe returns the Kafka group with the selected name, whose prefix is optional, or nil if the name selects a
+// native group. A name with the prefix is first looked up in the list, which does not wait for unavailable shards.
+func (g selectedGroup) findForDescribe(ctx context.Context) (*admin.ConsumerGroup, error) {
+	if !g.hasKafkaPrefix() {
+		failure := g.requireExists(ctx)
+		if e, ok := errors.AsType[*client.Error](failure); ok && e.Reason == reasonNoGroup || isShardUnavailable(failure) {
+			if k, _, _ := g.findListed(ctx); k != nil && k.KafkaGroup != "" { // after an error, failure applies
+				return k, nil
+			}
+		}
+		return nil, failure
+	}
+	k, partial, listErr := g.findListed(ctx)
+	switch {
+	case k != nil && k.KafkaGroup != "":
+		return k, nil
+	case k == nil && partial:
+		return nil, fmt.Errorf("no available shard has consumer group %q, but some shards are unavailable", g.name)
+	}
+	switch err := g.requireExists(ctx); {
+	case !errors.Is(err, errKafkaGroup):
+		return nil, err
+	case listErr != nil:
+		return nil, fmt.Errorf("list consumer groups: %w", listErr)
+	}
+	return nil, g.noGroupError(ctx)
+}
+
+// findListed returns the selected group's entry in the admin API's list, or nil if there is none. It also reports whether
+// the list omits shards.
+func (g selectedGroup) findListed(ctx context.Context) (_ *admin.ConsumerGroup, partial bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	var list admin.ConsumerGroupList
+	err := g.app.withAdmin(ctx, func(ctx context.Context, q adminClient) (err error) {
+		list, err = q.ConsumerGroups(ctx, admin.ConsumerGroupQuery{Tenant: q.tenant, Namespace: g.stream.Namespace, Stream: g.stream.Name})
+		return err
+	})
+	found := slices.IndexFunc(list.Groups, func(k admin.ConsumerGroup) bool { return k.Group == g.name })
+	if found < 0 {
+		found = slices.IndexFunc(list.Groups, func(k admin.ConsumerGroup) bool { return k.KafkaGroup == g.name })
+	}
+	if err != nil || found < 0 {
+		return nil, list.MissingShards > 0, err
+	}
+	return &list.Groups[found], list.MissingShards > 0, nil
+}
+
+// describeKafkaGroup prints the selected shards of a Kafka group. It then fails if one of them is unavailable.
+func (g selectedGroup) describeKafkaGroup(format string, group *admin.ConsumerGroup) error {
+	rows, t := []groupShard{}, term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG")
+	var missing []string
+	for _, shard := range g.shards {
+		i := slices.IndexFunc(group.Shards, func(k admin.ConsumerGroupShard) bool { return k.Shard == shard })
+		if i < 0 {
+			t.Row(shard, "-", "-", "-")
+			missing = append(missing, fmt.Sprint(shard))
+			continue
+		}
+		k := group.Shards[i]
+		rows = append(rows, groupShard{Shard: shard, Committed: k.Committed, Tail: k.Tail, Lag: k.Lag})
+		t.Row(shard, k.Committed, k.Tail, k.Lag)
+	}
+	if len(rows) == 0 {
+		return errors.New(describeUnavailable(missing))
+	}
+	if err := printAs(g.app.env.Stdout, format, rows, func() *term.Table { return t }); err != nil || len(missing) == 0 {
+		return err
+	}
+	return errors.New(describeUnavailable(missing))
+}

@@ -1,0 +1,57 @@
+package felix
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"felix.dev/felix/internal/cli/settings"
+)
+
+// Env contains the standard streams and environment through which a command accesses its process.
+type Env struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Sources        settings.Sources
+	Version        string
+	Program        string // the name used to invoke the program, for suggested commands; defaults to "felix"
+
+	// holdSIGPIPE, if set, makes writes to a closed pipe fail instead of ending the process, until release is called.
+	holdSIGPIPE func() (release func())
+	// terminationLog is the file in which serve records its failure, if that file exists.
+	terminationLog string
+}
+
+// Main runs the command line of this process and returns its exit status.
+//
+// The first SIGINT or SIGTERM starts a graceful shutdown. The second terminates the process immediately.
+func Main(version string) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop)
+	env := Env{
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
+		Sources: settings.SystemSources(), Version: version, Program: os.Args[0], holdSIGPIPE: holdSIGPIPE,
+		terminationLog: kubernetesTerminationLog,
+	}
+	return Run(ctx, env, os.Args[1:])
+}
+
+func holdSIGPIPE() (release func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGPIPE)
+	return func() { signal.Stop(signals) }
+}
+
+// Run runs one command line and returns its exit status. Cancelling ctx stops the command gracefully.
+func Run(ctx context.Context, env Env, args []string) int {
+	root := newRoot(env)
+	root.SetArgs(args)
+	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil && cmd.Name() == "serve" {
+		writeTerminationLog(env.terminationLog, err)
+	}
+	return reportError(env.Stderr, cmd, wrapInterrupted(ctx, err))
+}

@@ -1,0 +1,72 @@
+package felix
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/cli/settings"
+)
+
+type relayOptions struct {
+	isRelay    bool
+	upstream   []string
+	ca, server string
+	transport  string
+	token      string
+	tokens     []string
+	pool       []string
+}
+
+func (o *relayOptions) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&o.isRelay, "relay", false, "run as a stateless relay of the --upstream brokers")
+	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of an upstream broker or relay; implies --relay; may be repeated")
+	f.StringVar(&o.transport, "upstream-transport", "", "transport to upstream brokers: quic, tcp, auto (QUIC, then TCP) or prefer-tcp (TCP, then QUIC) (default prefer-tcp)")
+	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the CA certificates that verify upstream brokers (default the system roots)")
+	f.StringVar(&o.server, "upstream-server-name", "", "override the name used to verify upstream certificates")
+	f.StringVar(&o.token, "upstream-token-file", "", "file with the upstream token for all tenants")
+	f.StringArrayVar(&o.tokens, "upstream-token", nil, "upstream token for one tenant, as TENANT=FILE; may be repeated")
+	f.StringSliceVar(&o.pool, "pool", nil, "HOST:PORT of a relay with the same upstream that clients can fail over to; may be repeated")
+}
+
+// apply overrides cfg with the flags that were set. dataGiven reports whether --data was set.
+func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
+	if cfg.Relay == nil && !o.isRelay && len(o.upstream) == 0 {
+		if o.ca+o.server+o.token+o.transport != "" || len(o.tokens)+len(o.pool) > 0 {
+			return usagef("--upstream-* and --pool require --upstream")
+		}
+		return nil
+	}
+	r := broker.Relay{}
+	if cfg.Relay != nil {
+		r = *cfg.Relay
+	}
+	if len(o.upstream) > 0 {
+		r.Upstream.Addrs = o.upstream
+	}
+	if len(o.pool) > 0 {
+		r.Pool = o.pool
+	}
+	u := &r.Upstream
+	u.Transport = cmp.Or(settings.ParseTransport(o.transport), u.Transport)
+	u.CAFile, u.ServerName, u.TokenFile = cmp.Or(o.ca, u.CAFile), cmp.Or(o.server, u.ServerName), cmp.Or(o.token, u.TokenFile)
+	for _, k := range o.tokens {
+		tenant, path, err := auth.ParseKeyFlag(k)
+		if err != nil {
+			return &usageError{fmt.Errorf("--upstream-token: %w", err)}
+		}
+		if u.Tokens == nil {
+			u.Tokens = map[string]string{}
+		}
+		u.Tokens[tenant] = path
+	}
+	if !dataGiven && cfg.TLS.CertFile != "" {
+		cfg.DataDir = "" // a relay uses its data directory only for a self-signed certificate, which is not needed here
+	}
+	cfg.Relay = &r
+	return nil
+}

@@ -1,0 +1,203 @@
+package felix
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+)
+
+// streamFlags contains the stream settings flags of `felix stream create` and `felix stream update`.
+type streamFlags struct {
+	set        *pflag.FlagSet
+	shards     uint32
+	durability enumFlag
+	routing    enumFlag
+	maxBytes   sizeFlag
+	maxAge     time.Duration
+	whenFull   enumFlag
+	compact    bool
+	entries    int
+	queueBytes sizeFlag
+	onFull     enumFlag
+	tailBytes  sizeFlag
+	fsync      enumFlag
+	fsyncEvery time.Duration
+	dsnFile    string
+	dsnStream  string
+	codec      enumFlag
+	storage    storageFlags
+}
+
+const (
+	flagShards     = "shards"
+	flagMaxBytes   = "retain-bytes"
+	flagMaxAge     = "retain-age"
+	flagWhenFull   = "retain-on-full"
+	flagEntries    = "queue-entries"
+	flagQueueBytes = "queue-bytes"
+	flagOnFull     = "on-full"
+	flagTail       = "tail-bytes"
+	flagFsync      = "fsync"
+	flagFsyncEvery = "fsync-every"
+	flagDSNFile    = "dsn-file"
+	flagDSNStream  = "dsn-stream"
+	flagCompact    = "compact"
+	flagCodec      = "compression"
+)
+
+const durabilityDefaultHelp = "; a broker's cluster.default_durability replaces the default"
+
+// chosenDurability returns the value of --durability, or "" if it is omitted, so that the broker's default applies.
+func chosenDurability(flags *pflag.FlagSet) string {
+	if !flags.Changed("durability") {
+		return ""
+	}
+	return flags.Lookup("durability").Value.String()
+}
+
+var settableFlags = []string{
+	flagShards, flagMaxBytes, flagMaxAge, flagWhenFull, flagEntries, flagQueueBytes, flagOnFull, flagTail, flagFsync, flagFsyncEvery, flagCodec,
+	flagCompact, flagStorageCodec, flagCompaction, flagMinLag, flagMaxLag, flagTombstoneLifetime,
+}
+
+func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
+	s := &streamFlags{
+		set:        cmd.Flags(),
+		durability: newEnumFlag(string(catalog.Durable), string(catalog.Memory), string(catalog.Quorum), string(catalog.Postgres)),
+		codec:      newEnumFlag(admin.CompressionNone, string(catalog.CompressionZstd)),
+		routing:    newEnumFlag("modulo", "jump_hash", "murmur2", "crc32"),
+		whenFull:   newEnumFlag(admin.DropOldest, string(catalog.RejectNew)),
+		onFull:     newEnumFlag(string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)),
+		fsync:      newEnumFlag(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
+	}
+	if create {
+		s.shards = 1
+		s.durability.register(cmd, "durability", "", "storage type; Quorum requires a cluster"+durabilityDefaultHelp)
+		s.set.StringVar(&s.dsnFile, flagDSNFile, "", "path on the broker of the file with a Postgres stream's connection string; reloaded on change")
+		s.set.StringVar(&s.dsnStream, flagDSNStream, "", "name of a Postgres stream in the database (default the stream name without its namespace)")
+		s.routing.register(cmd, "routing", "", "method that maps keys to shards; murmur2 matches Kafka's Java client, and crc32 matches librdkafka")
+	} else {
+		// An update leaves omitted settings unchanged, so its help must not show defaults.
+		s.whenFull.value, s.onFull.value, s.fsync.value, s.codec.value = "", "", "", ""
+	}
+	s.set.Uint32Var(&s.shards, flagShards, s.shards, "number of shards, each an independently ordered log; can only increase")
+	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
+	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "delete records older than this duration; 0 means no limit")
+	s.whenFull.register(cmd, flagWhenFull, "", "action at the --retain-bytes limit: delete the oldest records or reject publishes")
+	s.set.BoolVar(&s.compact, flagCompact, false, "report cleanup.policy=compact to Kafka clients; excludes retention limits, and keeps all records without --compaction")
+	s.set.IntVar(&s.entries, flagEntries, 0, "maximum subscriber lag in batches; 0 uses the broker's setting (4096 by default)")
+	s.set.Var(&s.queueBytes, flagQueueBytes, "maximum subscriber lag in bytes; 0 uses the broker's setting (128 MiB by default)")
+	s.onFull.register(cmd, flagOnFull, "", "action when a subscriber exceeds the lag limit: disconnect it with a resume offset (DropNew), serve "+
+		"it from the log (CatchUp) or block publishers (Block)")
+	s.set.Var(&s.tailBytes, flagTail, "memory per shard for recent records; 0 uses the broker's setting (64 MiB by default)")
+	s.fsync.register(cmd, flagFsync, "", "whether a Durable stream acknowledges after fsync (Always) or before it (Interval); Interval can "+
+		"lose recent records on power loss")
+	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "fsync period for --fsync Interval; 0 uses the broker's setting (1s by default)")
+	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it")
+	s.storage.register(cmd, create)
+	return s
+}
+
+func (s *streamFlags) isSet(name string) bool { return s.set.Changed(name) }
+
+// anyChanged reports whether any updatable setting was given.
+func (s *streamFlags) anyChanged() bool {
+	return slices.ContainsFunc(settableFlags, s.isSet)
+}
+
+// orDefault returns the flag's value, or "" if it was not given, which selects the broker's default.
+func (s *streamFlags) orDefault(name string, c *enumFlag) string {
+	if s.isSet(name) {
+		return c.value
+	}
+	return ""
+}
+
+// retentionOnFull returns the policy for a full stream in the form that brokers report, which is "" for the default. An
+// update to the current policy therefore compares as unchanged.
+func (s *streamFlags) retentionOnFull() string {
+	if s.whenFull.value == admin.DropOldest {
+		return ""
+	}
+	return s.whenFull.value
+}
+
+// compression returns the codec to send. For no compression it returns "", because older brokers reject the field.
+func (s *streamFlags) compression() string {
+	if s.codec.value == admin.CompressionNone {
+		return ""
+	}
+	return s.codec.value
+}
+
+func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
+	return s.storage.apply(admin.StreamSpec{
+		Name: name, Shards: s.shards, Durability: chosenDurability(s.set), Routing: s.routing.value, Compression: s.compression(),
+		Retention: admin.Retention{MaxBytes: s.maxBytes.bytes, MaxAge: admin.Duration(s.maxAge), OnFull: s.retentionOnFull(), Compact: s.compact},
+		Queue:     admin.Queue{Entries: s.entries, Bytes: s.queueBytes.bytes, OnFull: s.orDefault(flagOnFull, &s.onFull)},
+		TailBytes: s.tailBytes.bytes,
+		Fsync:     admin.Fsync{Mode: s.orDefault(flagFsync, &s.fsync), Every: admin.Duration(s.fsyncEvery)},
+		Database:  admin.Database{DSNFile: s.dsnFile, Stream: s.dsnStream},
+	})
+}
+
+// updateRequest returns the change to send. The API replaces whole groups of settings, such as retention, so a changed
+// group takes its omitted settings from the given spec, which is the stream's current one.
+func (s *streamFlags) updateRequest(before admin.StreamSpec) admin.StreamChange {
+	c := s.storage.change(before)
+	if s.isSet(flagShards) {
+		c.Shards = &s.shards
+	}
+	retention, queue, fsync := before.Retention, before.Queue, before.Fsync
+	if s.isSet(flagMaxBytes) {
+		retention.MaxBytes = s.maxBytes.bytes
+	}
+	if s.isSet(flagMaxAge) {
+		retention.MaxAge = admin.Duration(s.maxAge)
+	}
+	if s.isSet(flagWhenFull) {
+		retention.OnFull = s.retentionOnFull()
+	}
+	if s.isSet(flagCompact) {
+		retention.Compact = s.compact
+	}
+	if s.isSet(flagEntries) {
+		queue.Entries = s.entries
+	}
+	if s.isSet(flagQueueBytes) {
+		queue.Bytes = s.queueBytes.bytes
+	}
+	if s.isSet(flagOnFull) {
+		queue.OnFull = s.onFull.value
+	}
+	if s.isSet(flagFsync) {
+		fsync.Mode = s.fsync.value
+		if fsync.Mode != string(catalog.FsyncInterval) {
+			fsync.Every = 0 // the broker rejects an interval in any other mode
+		}
+	}
+	if s.isSet(flagFsyncEvery) {
+		fsync.Every = admin.Duration(s.fsyncEvery)
+	}
+	if retention != before.Retention {
+		c.Retention = &retention
+	}
+	if queue != before.Queue {
+		c.Queue = &queue
+	}
+	if fsync != before.Fsync {
+		c.Fsync = &fsync
+	}
+	if s.isSet(flagCodec) && s.compression() != before.Compression {
+		c.Compression = &s.codec.value
+	}
+	if s.isSet(flagTail) {
+		c.TailBytes = &s.tailBytes.bytes
+	}
+	return c
+}

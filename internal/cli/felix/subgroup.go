@@ -1,0 +1,134 @@
+package felix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/term"
+)
+
+// checkGroupFlags rejects the flags of `felix sub` that conflict with --group.
+func checkGroupFlags(f *pflag.FlagSet, name string) error {
+	if !f.Changed("group") {
+		return nil
+	}
+	if name == "" {
+		return usagef("--group requires a name")
+	}
+	for _, flag := range []string{"from", "since", "last", "key", "key-prefix", "key-base64", "key-prefix-base64", "shard", "to-end", "no-resume", "skip-lost"} {
+		switch {
+		case !f.Changed(flag):
+		case flag == "from", flag == "since", flag == "last":
+			return usagef("--%s cannot be used with --group, which reads from the group's position; see 'felix group seek'", flag)
+		default:
+			return usagef("--%s cannot be used with --group, which shares all records of all shards between its consumers", flag)
+		}
+	}
+	return nil
+}
+
+// consume prints a group's records, and acknowledges each after it has reached standard output. With a command, it
+// runs the command instead, and acknowledges the record if the command succeeds.
+func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
+	began := time.Now()
+	ctx, end := r.withIdleTimeout(ctx)
+	defer end(nil)
+	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", GracePeriod: -1, OnError: func(err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.lastRetried = err
+		r.retries.failed(err)
+	}}
+	if len(r.opts.command) > 0 {
+		cfg.Metadata, cfg.GracePeriod = true, commandGracePeriod
+	}
+	cfg.OnResumed = func(uint32) { r.retries.recovered("resumed") }
+	cfg.OnLost = func(shard uint32, records uint64) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notice("the group lost %s of shard %d to retention, a trim or expired tombstones; "+
+			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek to the start", term.Plural(records, "record"), shard)
+	}
+	var ready atomic.Int64 // number of shards that have been polled successfully
+	var delivered atomic.Bool
+	cfg.OnReady = func(uint32) {
+		expired := r.opts.timeout > 0 && !delivered.Load() && time.Since(began) >= r.opts.timeout
+		if expired { // the timer's callback may not have run yet
+			end(errIdle)
+			return
+		}
+		ready.Add(1)
+		r.setLastRetried(nil)
+		r.retries.recovered("resumed")
+	}
+	var stopped error
+	if hold := r.app.env.holdSIGPIPE; hold != nil { // so that Consume can release its claims
+		release := hold()
+		defer func() {
+			if release(); errors.Is(stopped, syscall.EPIPE) {
+				fmt.Fprintln(r.app.env.Stdout) // raises the signal that a shell expects
+			}
+		}()
+	}
+	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(claim context.Context, d client.Delivery) error {
+		delivered.Store(true)
+		r.reportRemoved(ctx, c, &d)
+		var err error
+		if len(r.opts.command) > 0 {
+			err = r.runCommand(ctx, claim, &d)
+		} else {
+			err = r.printBatch(d.Shard, []client.Event{{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}})
+		}
+		if errors.As(err, new(attemptError)) {
+			return err
+		}
+		if stopped = err; stopped != nil {
+			end(stopped)
+		}
+		if errors.Is(stopped, errCountReached) {
+			return nil
+		}
+		return stopped
+	})
+	clear(r.next) // discard the next offsets, because a group has no single offset to resume from
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeNotFound {
+		return r.classifyEnd(ctx, io.EOF)
+	}
+	if err != nil {
+		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
+	}
+	if ready.Load() < int64(shards) {
+		if err := r.notOpenedError(ctx); err != nil {
+			return err
+		}
+	}
+	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
+}
+
+// reportRemoved prints a notice if offsets that the group skipped before delivery d are unavailable and the
+// broker reported no loss, as is always the case without group policies.
+// Delivery.Skipped also counts control records and offset gaps, so a read must confirm that they are unavailable. That
+// read fails in the same way inside a restore's offset gap, so the notice claims neither a removal nor a loss.
+func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
+	if d.Skipped == 0 || d.Lost > 0 || d.Attempts > 1 || r.opts.quiet {
+		return
+	}
+	from := d.Offset - min(d.Skipped, d.Offset)
+	_, _, err := c.Read(ctx, r.stream, client.ReadConfig{Shard: d.Shard, From: from, MaxRecords: 1, MaxBytes: 1})
+	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Available > from {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notice("the group skipped offsets %d to %d of shard %d, which are unavailable because of a trim, retention or a restore; "+
+			"they may or may not have contained records", from, min(e.Available, d.Offset)-1, d.Shard)
+	}
+}

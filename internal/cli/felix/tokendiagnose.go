@@ -1,0 +1,75 @@
+package felix
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/cli/settings"
+	"felix.dev/felix/internal/term"
+)
+
+// explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but
+// do not reveal it to unauthenticated clients.
+func explainAuthError(s *settings.Settings, err error) error {
+	refused, ok := errors.AsType[*client.Error](err)
+	unknown := ok && refused.Code == wire.CodeUnauthenticated || errors.Is(err, &admin.Error{Code: admin.CodeUnauthenticated})
+	if !unknown {
+		return err
+	}
+	reason := diagnoseToken(s, time.Now())
+	if reason == "" {
+		reason = fmt.Sprintf("the token (%s) is well formed and not expired; see the broker's log for the cause", s.Token.From)
+	}
+	return fmt.Errorf("%w: %s", err, reason)
+}
+
+// explainLateAuthError is explainAuthError for a command that was already connected. It reads the settings again,
+// because the token file may have been renewed since.
+func (a *app) explainLateAuthError(err error) error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Code != wire.CodeUnauthenticated && e.Code != wire.CodeForbidden || a.existingClient != nil {
+		return err
+	}
+	s, resolveErr := a.resolveSettings()
+	switch {
+	case resolveErr != nil || s.Token.Value == "":
+		return err
+	case ignoredReadPermission(s.Token.Value, e):
+		return fmt.Errorf("%w: the token grants stream.read, which this broker's release ignores; upgrade the broker, or use a token with stream.subscribe", err)
+	}
+	return explainAuthError(s, err)
+}
+
+// ignoredReadPermission reports whether a token with stream.read was rejected by a broker that predates that action.
+// Only such a broker names stream.subscribe first in its error.
+func ignoredReadPermission(token string, e *client.Error) bool {
+	shown, err := parseTokenUnverified(token)
+	return err == nil && strings.HasPrefix(e.Message, string(auth.StreamSubscribe)+" on ") &&
+		slices.ContainsFunc(shown.Permissions, func(p string) bool { return strings.HasPrefix(p, string(auth.StreamRead)+":") })
+}
+
+// diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.
+func diagnoseToken(s *settings.Settings, now time.Time) string {
+	token, err := parseTokenUnverified(s.Token.Value)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the token (%s) is not a valid JWT", s.Token.From)
+	case token.Issuer != auth.Issuer && (token.Expires.IsZero() || token.Expires.After(now)):
+		return fmt.Sprintf("the token (%s) has issuer %s and audience %s: a Kubernetes token needs the brokers' audience, felix.dev/NAMESPACE/NAME; "+
+			"an OIDC token must match an issuer, audience and rule in auth.oidc",
+			s.Token.From, cmp.Or(token.Issuer, "(none)"), strings.Join(token.Audience, ", "))
+	case token.Issuer == auth.Issuer && token.Tenant != s.Tenant.Value:
+		return fmt.Sprintf("the token (%s) is for tenant %q, but the configured tenant (%s) is %q", s.Token.From, token.Tenant, s.Tenant.From, s.Tenant.Value)
+	case !token.Expires.IsZero() && token.Expires.Before(now):
+		return fmt.Sprintf("the token (%s) expired %s ago", s.Token.From, term.Duration(now.Sub(token.Expires).Truncate(time.Second)))
+	}
+	return ""
+}
