@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/cli/steering"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

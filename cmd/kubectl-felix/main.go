@@ -3,11 +3,11 @@ package main
 import (
 	"os"
 
-	"felix.dev/felix/cmd/kubectl-felix/internal/cli"
 	"felix.dev/felix/internal/buildinfo"
+	"felix.dev/felix/internal/cli/kubectl"
 )
 
 // version is set by the linker.
 var version = buildinfo.Unstamped
 
-func main() { os.Exit(cli.Main(buildinfo.Version(version))) }
+func main() { os.Exit(kubectl.Main(buildinfo.Version(version))) }

@@ -27,7 +27,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardplan", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/steering", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardplan", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
@@ -44,7 +44,7 @@ var allowedPackages = map[string][]string{
 	"controllers":           append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
 	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/buildinfo", "internal/steering"},
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/buildinfo", "internal/cli/steering"},
 }
 
 // controllerImports lists the packages that a controller may import.
@@ -90,7 +90,7 @@ var testOnlyPackages = []string{
 	module + "/broker/vfs/faultfs",
 	module + "/broker/peer/faultnet",
 	module + "/controllers/fleet/fleettest",
-	module + "/cmd/kubectl-felix/internal/kube/kubetest",
+	module + "/internal/cli/kubectl/kube/kubetest",
 }
 
 // pkg contains the fields of `go list -json` that the rules need.

@@ -23,7 +23,7 @@ var layers = []layer{
 	{"Programs", "Commands, and helpers that only applications link", "cmd/ felixtest client/otelfelix", false},
 	{"Operator", "Reconciles Kubernetes objects through the admin API", "controllers controllers/", false},
 	{"Wiring", "Builds a broker from a `Config`; owns start-up and shutdown", "broker", false},
-	{"Operations", "Admin operations, probes, status reports and the web console", "broker/internal/ops/ internal/steering", false},
+	{"Operations", "Admin operations, probes, status reports and the web console", "broker/internal/ops/ internal/cli/steering", false},
 	{"Lifecycle", "Opens, changes, moves and deletes streams", "broker/internal/lifecycle/", false},
 	{"Listeners", "Sockets, TLS and connection limits", "broker/server", false},
 	{"Protocols", "The framing of each client protocol", "broker/internal/protocol/", true},

@@ -21,13 +21,13 @@ import (
 
 // flagProbe describes how to reach a program's flag definitions. Reading them directly makes the check independent
 // of the help text, and includes hidden flags, aliases and defaults.
-type flagProbe struct{ Program, Dir, Package, Call string }
+type flagProbe struct{ Program, Dir, ReleasedDir, Call string }
 
 var flagProbes = []flagProbe{
-	{"felix", "internal/cli", "cli", `probeCommand("felix", newRoot(Env{Stdout: os.Stdout}))`},
-	{"kubectl-felix", "internal/cli", "cli", `probeCommand("kubectl felix", newRoot(Env{Stdout: os.Stdout, Getenv: os.Getenv}))`},
+	{"felix", "internal/cli/felix", "cmd/felix/internal/cli", `probeCommand("felix", newRoot(Env{Stdout: os.Stdout}))`},
+	{"kubectl-felix", "internal/cli/kubectl", "cmd/kubectl-felix/internal/cli", `probeCommand("kubectl felix", newRoot(Env{Stdout: os.Stdout, Getenv: os.Getenv}))`},
 	{
-		"felix-operator", ".", "main",
+		"felix-operator", "cmd/felix-operator", "cmd/felix-operator",
 		`probeFlags("felix-operator", new(options).flags()); probeFlags("felix-operator "+applyCommand, new(applyOptions).flags())`,
 	},
 }
@@ -42,12 +42,11 @@ func TestFlags(t *testing.T) {
 	testkit.Must(t, err)
 	for _, p := range flagProbes {
 		t.Run(p.Program, func(t *testing.T) {
-			var source bytes.Buffer
-			testkit.Must(t, tmpl.Execute(&source, p))
-			after := strings.Split(p.run(t, current, source.Bytes()), "\n")
+			after := strings.Split(p.run(t, current, p.Dir, p.source(t, tmpl, p.Dir)), "\n")
+			source := p.source(t, tmpl, p.ReleasedDir)
 			forEachRelease(t, func(t *testing.T, released *build) {
-				before, err := released.cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source.Bytes())), func(path string) error {
-					return os.WriteFile(path, []byte(p.run(t, released, source.Bytes())), 0o644)
+				before, err := released.cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source)), func(path string) error {
+					return os.WriteFile(path, []byte(p.run(t, released, p.ReleasedDir, source)), 0o644)
 				})
 				testkit.Must(t, err)
 				promised := strings.Split(string(testkit.ReadFile(t, before)), "\n")
@@ -60,13 +59,25 @@ func TestFlags(t *testing.T) {
 	}
 }
 
+// source returns the probe as a file of the package in dir.
+func (p flagProbe) source(t *testing.T, tmpl *template.Template, dir string) []byte {
+	t.Helper()
+	name := filepath.Base(dir)
+	if dir == "cmd/"+p.Program {
+		name = "main"
+	}
+	var source bytes.Buffer
+	testkit.Must(t, tmpl.Execute(&source, map[string]string{"Package": name, "Call": p.Call}))
+	return source.Bytes()
+}
+
 // run adds source to the program through a build overlay, which leaves the tree unchanged, and returns its output.
-func (p flagProbe) run(t *testing.T, b *build, source []byte) string {
+func (p flagProbe) run(t *testing.T, b *build, packageDir string, source []byte) string {
 	t.Helper()
 	dir := t.TempDir()
 	probe, overlay := filepath.Join(dir, "probe.go"), filepath.Join(dir, "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{
-		"Replace": {filepath.Join(b.dir, "cmd", p.Program, p.Dir, "zz_probe.go"): probe},
+		"Replace": {filepath.Join(b.dir, packageDir, "zz_probe.go"): probe},
 	})
 	testkit.Must(t, err)
 	testkit.Must(t, os.WriteFile(probe, source, 0o644))

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/steering"
+	"felix.dev/felix/internal/cli/steering"
 	"felix.dev/felix/internal/term"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/steering"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/copy/mirror"
-	"felix.dev/felix/internal/steering"
 	"felix.dev/felix/internal/usertext"
 )
 

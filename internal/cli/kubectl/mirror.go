@@ -1,0 +1,116 @@
+package kubectl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	corev1 "k8s.io/api/core/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/internal/cli/kubectl/kube"
+)
+
+func (a *app) mirrorCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "mirror", Short: "Inspect and promote standby streams",
+		Long: `Manage the standby streams that spec.mirror copies from another cluster. Run 'secret' against the
+source, and the other commands against the cluster with the standbys. They execute 'felix mirror'
+in the mirror's pod.
+
+STREAM is [[TENANT/]NAMESPACE/]NAME, as 'status' lists it. TENANT defaults to the Kubernetes
+namespace. See docs/operations/mirroring.md.`,
+		Example: "  kubectl felix mirror status\n  kubectl felix mirror promote --all",
+		Args:    argCount(0, 0),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	status := a.inMirrorPod(&cobra.Command{
+		Use: "status [STREAM...]", Short: "Show the lag of each stream, and what is not protected",
+		Example: "  kubectl felix mirror status -o json",
+	})
+	outputFlag(status, "json")
+	promote := a.inMirrorPod(&cobra.Command{
+		Use: "promote [STREAM...]", Short: "Make standby streams writable",
+		Long: `Stop writes at the source, copy the remaining records and make the standby writable. The source
+becomes its standby. Repeat the command if it is interrupted.`,
+		Example: "  kubectl felix mirror promote orders\n  kubectl felix mirror promote --all --force",
+	})
+	promote.Flags().Bool("all", false, "promote all standby streams")
+	promote.Flags().Bool("force", false, "promote without the source, and lose the records that were not copied")
+	promote.Flags().Bool("keep-source", false, "with --force, leave the source writable, as in a drill")
+	resync := a.inMirrorPod(&cobra.Command{
+		Use: "resync STREAM", Short: "Discard a stream in this cluster and copy it again",
+		Example: "  kubectl felix mirror resync orders",
+		Args:    argCount(1, 1),
+	})
+	for _, c := range []*cobra.Command{promote, resync} {
+		c.Flags().Bool("yes", false, "do not ask for confirmation")
+	}
+	cmd.AddCommand(a.mirrorSecretCommand(), status, promote, resync)
+	return cmd
+}
+
+// inMirrorPod makes cmd run the subcommand of `felix mirror` with the same name, flags and arguments. The mirror's pod
+// can reach both clusters, which the user's host may not.
+func (a *app) inMirrorPod(cmd *cobra.Command) *cobra.Command {
+	broker := cmd.Flags().String("broker", "", "name of the FelixBroker, if the namespace has several")
+	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
+	cmd.RunE = func(cmd *cobra.Command, streams []string) error {
+		var name, flags []string
+		if *broker != "" {
+			name = []string{*broker}
+		}
+		cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+			if f.Changed && f.Name != "broker" {
+				flags = append(flags, "--"+f.Name+"="+f.Value.String())
+			}
+		})
+		api, b, err := a.connectTo(cmd.Context(), name)
+		if err != nil {
+			return err
+		}
+		pod, err := runningMirrorPod(cmd.Context(), api, b)
+		if err != nil {
+			return err
+		}
+		if cmd.Name() == "status" && len(streams) == 0 {
+			streams = b.Spec.Mirror.Streams
+		}
+		in := a.env.Stdin
+		if cmd.Name() == "status" || slices.Contains(flags, "--yes=true") {
+			in = nil // leave the input to the script that runs this command
+		}
+		command := append([]string{"/felix"}, desired.MirrorArgs(b, cmd.Name(), flags, streams)...)
+		status, err := api.Exec(cmd.Context(), pod, desired.Container, command, in, a.env.Stdout, a.env.Stderr)
+		switch {
+		case cmd.Context().Err() != nil:
+			return partialErrorf(cmd.Context().Err(), "the command may continue in pod %s; check 'kubectl felix mirror status'", pod)
+		case status != exitOK:
+			return &statusError{status: status}
+		}
+		return err
+	}
+	return cmd
+}
+
+// runningMirrorPod returns the name of the newest ready pod of b's mirror.
+func runningMirrorPod(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (string, error) {
+	if reason := desired.MirrorBlocked(b); reason != "" {
+		return "", fmt.Errorf("the mirror of %s/%s is not running: %s", b.Namespace, b.Name, reason)
+	}
+	pods, err := api.MirrorPods(ctx, b)
+	if err != nil {
+		return "", err
+	}
+	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool {
+		return p.DeletionTimestamp != nil || !slices.ContainsFunc(p.Status.Conditions, ready)
+	})
+	if len(pods) == 0 {
+		return "", fmt.Errorf("no pod of Deployment %s is ready; 'kubectl felix status %s' shows the reason", desired.MirrorName(b), b.Name)
+	}
+	return slices.MaxFunc(pods, func(x, y corev1.Pod) int { return x.CreationTimestamp.Compare(y.CreationTimestamp.Time) }).Name, nil
+}

@@ -1,0 +1,58 @@
+package kubectl
+
+import (
+	"crypto/tls"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/controllers/pki"
+	"felix.dev/felix/internal/testkit"
+)
+
+// configureMirror sets spec.mirror and spec.mirrorAccess, and creates their objects.
+func (w *testEnv) configureMirror() {
+	b := broker()
+	b.Spec.Mirror, b.Spec.MirrorAccess = &v1alpha1.Mirror{SourceSecret: "east"}, &v1alpha1.MirrorAccess{SourceRanges: []string{"192.0.2.0/24"}}
+	p := pod(b, 0, true)
+	p.Name, p.Labels = "felix-mirror-a", desired.MirrorSelector(b)
+	service := &corev1.Service{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-mirror-access"}}
+	service.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "2001:db8::1"}}
+	issued, err := pki.Step(pki.Input{Now: now, Duration: 2 * time.Hour, RenewBefore: time.Hour})
+	testkit.Must(w.t, err)
+	w.put(b, p, service, &corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Name: "felix-ca"}, Data: issued.CA})
+}
+
+func TestMirrorCommandsRunInThePod(t *testing.T) {
+	w := newTestEnv(t)
+	w.fails("spec.mirror is not set", "mirror", "status")
+	w.configureMirror()
+	w.ExecStatus = 2
+	got := w.runWith("no\n", "mirror", "promote", "orders", "--force", "--broker", "felix", "-n", "shop")
+	want := result{status: 2, stdout: "/felix mirror promote --server-name=felix-0.felix-brokers.shop.svc --force=true -- orders"}
+	if in := w.Stdin("felix-mirror-a"); got != want || in != "no\n" {
+		t.Errorf("promote = %+v with input %q, want %+v with the answer", got, in, want)
+	}
+}
+
+func TestMirrorSecret(t *testing.T) {
+	w := newTestEnv(t)
+	w.fails("set spec.mirrorAccess", "mirror", "secret")
+	w.configureMirror()
+	var s corev1.Secret
+	testkit.Must(t, yaml.UnmarshalStrict([]byte(w.run("mirror", "secret", "--valid-for", "48h").stdout), &s))
+	if got, want := string(s.Data["context.yaml"]), `admin: "https://[2001:db8::1]:5001"`; !strings.Contains(got, want) || len(s.Data) != 4 {
+		t.Errorf("Secret has %d keys and the context %q, want 4 and %q", len(s.Data), got, want)
+	}
+	pair, err := tls.X509KeyPair(s.Data["tls.crt"], s.Data["tls.key"])
+	testkit.Must(t, err)
+	if c, want := pair.Leaf, now.Add(48*time.Hour); c.URIs[0].String() != "felix://mirror" || !c.NotAfter.Equal(want) {
+		t.Errorf("certificate is for %v until %v, want felix://mirror until %v", c.URIs, c.NotAfter, want)
+	}
+}

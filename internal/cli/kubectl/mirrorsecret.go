@@ -1,0 +1,103 @@
+package kubectl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/controllers/pki"
+	"felix.dev/felix/internal/cli/kubectl/kube"
+)
+
+func (a *app) mirrorSecretCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "secret [NAME]", Short: "Print the Secret that another cluster needs to mirror this one",
+		Long: `Print a Secret for spec.mirror.sourceSecret of another FelixBroker. It contains the address of this
+cluster's admin API, its CA and a new client certificate.
+
+The certificate can read all data and demote every stream. To revoke it, rotate the CA.`,
+		Example: "  kubectl felix mirror secret --context east | kubectl apply --context west -f -",
+		Args:    argCount(0, 1),
+	}
+	name := cmd.Flags().String("name", "", "name of the Secret (default NAME-source)")
+	addrs := cmd.Flags().StringSlice("address", nil, "HOST:PORT at which the mirror reaches the admin API (default from spec.mirrorAccess)")
+	validFor := cmd.Flags().Duration("valid-for", 365*24*time.Hour, "lifetime of the certificate")
+	a.registerBrokerCompletion(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *validFor <= 0 {
+			return usagef("--valid-for must be positive")
+		}
+		for _, addr := range *addrs {
+			if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" || strings.Contains(addr, "/") {
+				return usagef("invalid --address %q: expected HOST:PORT", addr)
+			}
+		}
+		api, b, err := a.connectTo(cmd.Context(), args)
+		if err != nil {
+			return err
+		}
+		if len(*addrs) == 0 {
+			host, err := mirrorAccessHost(cmd.Context(), api, b)
+			if err != nil {
+				return err
+			}
+			*addrs = []string{net.JoinHostPort(host, strconv.Itoa(int(desired.PortAdmin)))}
+		}
+		return a.printMirrorSecret(cmd.Context(), api, b, cmp.Or(*name, b.Name+"-source"), *addrs, *validFor)
+	}
+	return cmd
+}
+
+// mirrorAccessHost returns the host at which spec.mirrorAccess exposes the admin API.
+func mirrorAccessHost(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (string, error) {
+	switch access := b.Spec.MirrorAccess; {
+	case access == nil:
+		return "", fmt.Errorf("the admin API of %s/%s is not exposed to mirrors; set spec.mirrorAccess, or pass --address", b.Namespace, b.Name)
+	case len(access.SourceRanges) == 0:
+		return desired.AdminServiceName(b) + "." + b.Namespace + ".svc", nil
+	}
+	s, err := api.MirrorAccessService(ctx, b)
+	switch {
+	case err != nil:
+		return "", err
+	case s.Spec.Type == corev1.ServiceTypeNodePort && len(s.Spec.Ports) > 0:
+		return "", fmt.Errorf("spec.mirrorAccess uses a node port; pass --address NODE:%d for each node that runs a broker", s.Spec.Ports[0].NodePort)
+	case len(s.Status.LoadBalancer.Ingress) == 0:
+		return "", fmt.Errorf("the load balancer of Service %s has no address yet; try again, or pass --address", s.Name)
+	}
+	return cmp.Or(s.Status.LoadBalancer.Ingress[0].Hostname, s.Status.LoadBalancer.Ingress[0].IP), nil
+}
+
+func (a *app) printMirrorSecret(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, name string, addrs []string, validFor time.Duration) error {
+	ca, err := api.Secret(ctx, desired.CAName(b))
+	if err != nil {
+		return err
+	}
+	// The operator's bundle also verifies a server certificate that another CA issued.
+	operator, err := api.Secret(ctx, desired.OperatorSecretName(b))
+	if err != nil {
+		return err
+	}
+	data, expiry, err := pki.IssueMirror(ca.Data, a.env.Now(), validFor)
+	if err != nil {
+		return err
+	}
+	urls := "https://" + strings.Join(addrs, ",https://")
+	data[pki.KeyBundle] = operator.Data[pki.KeyBundle]
+	data[desired.MirrorContextKey] = fmt.Appendf(nil, "admin: %q\nserver_name: %s\nca_file: %s\ncert_file: %s\nkey_file: %s\n",
+		urls, desired.PodHost(b, desired.PodName(b, 0)), pki.KeyBundle, pki.KeyCert, pki.KeyKey)
+	fmt.Fprintf(a.env.Stderr, "Secret %s can read and demote all streams of %s until %s\n", name, urls, expiry.UTC().Format(time.DateOnly))
+	return a.printEncoded("yaml", &corev1.Secret{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data,
+	})
+}

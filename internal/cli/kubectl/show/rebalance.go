@@ -1,0 +1,46 @@
+package show
+
+import (
+	"fmt"
+	"io"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
+)
+
+// RebalanceText describes rebalances with this package's format for sizes.
+var RebalanceText = steering.Text{Bytes: term.Bytes[uint64]}
+
+// Rebalance prints the moves of a rebalance and its summary.
+func Rebalance(w io.Writer, r *admin.Rebalance) {
+	t := term.NewKubectlTable(steering.MoveColumns()...)
+	for i := range r.Moves {
+		t.Row(RebalanceText.MoveRow(&r.Moves[i])...)
+	}
+	if fmt.Fprint(w, t); len(r.Moves) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, line := range RebalanceText.Summary(r) {
+		fmt.Fprintln(w, line)
+	}
+}
+
+// printPlacement prints the state of rebalancing, the brokers with full memory, the pins and the blocked drains.
+func printPlacement(w io.Writer, c *admin.ClusterStatus) {
+	if c.Rebalancing != nil {
+		fmt.Fprintln(w, steering.State(c.Rebalancing))
+	}
+	for _, line := range steering.MemoryWarnings(c, "kubectl felix") {
+		fmt.Fprintln(w, line)
+	}
+	for _, p := range steering.Pins(c) {
+		fmt.Fprintln(w, usertext.Escape(fmt.Sprintf("%s is pinned to %s", p, p.Node)))
+	}
+	for i := range c.Brokers {
+		for _, blocked := range c.Brokers[i].DrainBlocked {
+			fmt.Fprintln(w, usertext.Escape("drain of "+c.Brokers[i].Node+": "+blocked))
+		}
+	}
+}

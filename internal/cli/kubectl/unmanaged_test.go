@@ -1,0 +1,28 @@
+package kubectl
+
+import (
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+)
+
+func TestStreamsShowsOtherNamespacesData(t *testing.T) {
+	w := newTestEnv(t)
+	w.Brokers.Set(cluster(), []admin.Stream{{
+		Spec:   admin.StreamSpec{Name: admin.Name{Tenant: "team-b", Namespace: "default", Stream: "orders"}, Durability: "Quorum"},
+		Shards: []admin.Shard{{LogBytes: 1 << 20}, {LogBytes: 2 << 20}},
+	}}, nil)
+	for command, want := range map[string]string{
+		"streams":               "team-b/default/orders stream Quorum 2 3 MiB felix",
+		"streams felix -o json": `"unmanaged": [ { "name": "team-b/default/orders"`,
+	} {
+		if got := strings.Join(strings.Fields(w.ok(strings.Fields(command)...)), " "); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q in it", command, got, want)
+		}
+	}
+	w.Deny("get secrets")
+	if r := w.run("streams"); r.status != 0 || !strings.Contains(r.stderr, "not shown: missing permission to get secrets") {
+		t.Errorf("streams without access to the brokers: got %+v, want success and a warning", r)
+	}
+}
