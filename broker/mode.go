@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/broker/internal/ops/nodeinfo"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/server"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // mode is the wiring that differs between a standalone broker, a cluster member and a relay.

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/fieldtest"
 	"felix.dev/felix/internal/testkit/simcluster"

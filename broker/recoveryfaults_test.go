@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"
 	"felix.dev/felix/internal/testkit/simcluster"

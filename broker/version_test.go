@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

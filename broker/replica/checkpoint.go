@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 var errNoStateDir = errors.New("replica: config: StateDir is required for shards with state")

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // Opening is the set of parameters with which a shard is opened.

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // These constants define the entry encoding, whose integers are big-endian. Any change requires a new entryVersion and

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const (

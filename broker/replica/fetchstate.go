@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/statemem"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ServeOwnedState makes f also serve the state of unreplicated shards, using the read function. Call it before Serve.

@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // The fetch protocol, with big-endian integers. Peers run the same or adjacent releases, so it has a

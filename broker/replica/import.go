@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // These are the sizes of import entries without records.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // copyableLog is a Log that can contain compressed batches and compacted offsets. Its methods are those of seglog.Log.

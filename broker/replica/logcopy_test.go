@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // A manifest is the content of a snapshot: every shard's position and settings, without its records. The

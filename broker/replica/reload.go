@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // reloadInterval is how often a replica checks whether unloaded state fits in memory.

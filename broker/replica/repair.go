@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 const repairRetryDelay = 2 * time.Second

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

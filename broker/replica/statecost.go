@@ -2,7 +2,7 @@ package replica
 
 import (
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // syncCost is the estimated cost of syncing one shard, expressed as the number of bytes that take as long to write.

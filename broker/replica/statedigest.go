@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // minRetainedSums is the minimum number of recent state checksums that a replica retains.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // SnapshotShard is a shard that a group's snapshot lists.

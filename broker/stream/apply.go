@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Apply appends committed batches to a replica and stores their outcomes in results, which needs one element per batch.

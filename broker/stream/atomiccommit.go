@@ -6,7 +6,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Limits of an atomic commit. A commit that exceeds one is rejected, and nothing is written.

@@ -6,7 +6,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Bounds are the offsets at which a shard begins and ends. Oldest <= End <= Mark.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // commitFence rejects state changes while shards are added, because adding shards routes keys to different shards. A

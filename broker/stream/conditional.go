@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // OffsetMismatchError rejects a conditional write. Nothing was written.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // KnownIDs is the result of FindMessageIDs. Brokers exchange its JSON form.

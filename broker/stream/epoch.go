@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ErrCommitState is returned by SealEpoch for a shard with commit state, which would not move with its entities.

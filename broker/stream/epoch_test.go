@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

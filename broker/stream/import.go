@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ErrImportOffset reports that imported records do not line up with the shard's next offset.

@@ -5,7 +5,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memory stream has none")

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // A shard remembers a message ID for MessageIDWindow. It remembers its newest NewestMessageIDs for NewestMessageIDWindow,

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // A shard remembers message IDs in two tables. TableMessageIDs maps the hash of an ID to the offset of its first record.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Proposer submits the publishes of a replica to its Raft group, or those of a mirror to its source.

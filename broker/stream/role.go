@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ErrStandby is the cause of errors for writes to a standby. Nothing was written.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/commitdelay"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // maxInlineWriteGroups is how many write groups a publisher's goroutine writes before a new goroutine takes over.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ReasonShardState is the Reason of a command that is rejected because not all brokers support shard state yet.

@@ -3,7 +3,7 @@ package stream
 import (
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // ReasonStateNotLoaded is the Reason of a request to a shard whose stored state does not fit in its broker's memory.

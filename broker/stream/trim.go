@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // MaxTrimHeaderBytes is the size limit of Trim.Headers. A trim with larger headers is rejected.

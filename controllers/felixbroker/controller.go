@@ -32,7 +32,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/internal/spread"
 	"felix.dev/felix/controllers/plan"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
 // Config configures the controller. Client, Live, Dialer and Recorder are required.

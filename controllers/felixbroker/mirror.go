@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/status"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
 const (

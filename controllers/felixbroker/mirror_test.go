@@ -12,7 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 

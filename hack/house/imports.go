@@ -9,8 +9,8 @@ import (
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
-	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/groupformat", "internal/grouppolicy", "internal/iolock",
-	"internal/kernelmem", "internal/logvalue", "internal/mirrorstatus", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
+	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/format/groupformat", "internal/grouppolicy", "internal/iolock",
+	"internal/kernelmem", "internal/logvalue", "internal/format/mirrorstatus", "internal/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
 	"internal/offsetgap", "internal/reload", "internal/sleep", "internal/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
 }
 
@@ -27,7 +27,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardplan", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/format/logpage", "internal/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},

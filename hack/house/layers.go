@@ -34,7 +34,7 @@ var layers = []layer{
 	{"Access", "Tokens and identity providers", "broker/auth broker/kubeauth broker/internal/access/", false},
 	{
 		"Components", "Logs, metadata, peer connections, and the Go client, which relays use",
-		"broker/catalog broker/peer broker/peer/faultnet broker/peer/pki broker/seglog broker/wal client internal/inventory internal/logpage internal/statelog", false,
+		"broker/catalog broker/peer broker/peer/faultnet broker/peer/pki broker/seglog broker/wal client internal/format/inventory internal/format/logpage internal/format/statelog", false,
 	},
 	{
 		"Base", "Encodings, sockets, files, memory budgets, metrics and CRD types",

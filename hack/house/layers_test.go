@@ -51,8 +51,8 @@ func TestLayerViolations(t *testing.T) {
 			},
 		},
 		{
-			name: "internal package imports a higher layer", from: "internal/statelog", imports: []string{module + "/broker/replica"},
-			want: []string{"internal/statelog imports broker/replica: broker/replica is in a layer above internal/statelog"},
+			name: "internal package imports a higher layer", from: "internal/format/statelog", imports: []string{module + "/broker/replica"},
+			want: []string{"internal/format/statelog imports broker/replica: broker/replica is in a layer above internal/format/statelog"},
 		},
 		{
 			name: "internal package without a layer", from: "broker/internal/misc", imports: []string{"io"},

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/cmd/felix/backuptest"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 

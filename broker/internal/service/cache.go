@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // cacheDirectory has the methods of server.CacheDirectory.

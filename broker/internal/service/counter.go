@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var (

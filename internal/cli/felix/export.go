@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/copy/offline"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/shardplan"
 	"felix.dev/felix/internal/term"
 )

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"felix.dev/felix/internal/copy/offline"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // exportedEntry is a line of `felix export --state`. Keys and values that are not UTF-8 are in base64.

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/copy/offline"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/term"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 

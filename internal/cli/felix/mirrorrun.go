@@ -17,7 +17,7 @@ import (
 
 	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/copy/mirror"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/sleep"
 )
 

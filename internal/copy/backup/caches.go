@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // expiryBytes is the size of the expiry that starts a value in TableCache and a key in TableCacheExpiry. See

@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // maxReuseFactor limits the size of reused chunks, as a multiple of the size of the compacted log.

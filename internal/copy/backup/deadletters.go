@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const reasonRedriven = "its redrive was unfinished in the restored backup"

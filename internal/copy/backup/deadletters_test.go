@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

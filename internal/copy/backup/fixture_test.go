@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/copy/objstore"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // isGroupEntry reports whether an entry is part of the progress of a native or Kafka group.

@@ -3,7 +3,7 @@ package backup
 import (
 	"bytes"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // kafkaStampBytes is the size of the fence and the time of last use, which start the value of a Kafka group's offset.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // A value in TableMessageIDAges is a time and the hashes of a batch's IDs. See docs/internals/formats/state.md.

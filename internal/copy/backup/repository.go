@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/copy/objstore"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // ErrPartial reports that Restore completed all streams except those that the broker rejected.

@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/copy/offline"
-	"felix.dev/felix/internal/inventory"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/testkit"
 )
 

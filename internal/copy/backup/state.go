@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // stateHeader is the prefix of an object that contains a page of shard state.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var errNoUndo = errors.New("a commit cannot be undone")

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/internal/copy/adminretry"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // upload stores an object unless the target already has an intact copy.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // sendBounds calls send. Earlier releases reject LogBounds.Kept, so it tries again without a list that keeps nothing.

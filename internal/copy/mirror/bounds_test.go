@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 func TestEarlierTargetReceivesBoundsUnlessTombstonesAreKept(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 

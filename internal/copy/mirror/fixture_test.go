@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/sleep"
 )
 

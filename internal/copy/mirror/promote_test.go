@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/backup"
 	"felix.dev/felix/internal/copy/objstore"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/sleep"
 )
 

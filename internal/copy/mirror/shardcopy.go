@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // shardCopy transfers the pages of one shard during one mirror epoch.

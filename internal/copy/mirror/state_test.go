@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

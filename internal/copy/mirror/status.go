@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/mirrorstatus"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
 // statusWorkers limits the streams that Status reads at once, and the shards of each.

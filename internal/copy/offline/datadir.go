@@ -18,10 +18,10 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/shardplan"
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
 )
 
 // ErrIncompleteCopy reports a log that lacks the successors of records that compaction removed.

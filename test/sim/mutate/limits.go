@@ -37,5 +37,5 @@ var limits = []limit{
 	{"broker/stream/queue.go", "maxGroupPublishes", 2},
 	{"broker/wal/config.go", "defaultBatchBytes", 4 << 10},
 	{"broker/wal/config.go", "defaultCacheBytes", 4 << 10},
-	{"internal/statelog/open.go", "maxSegmentBytes", 4 << 10},
+	{"internal/format/statelog/open.go", "maxSegmentBytes", 4 << 10},
 }

@@ -3,7 +3,7 @@ package compaction
 import (
 	"cmp"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // quietDivisor lowers the dirty bytes that a shard without recent writes needs, so that it settles near its minimum size.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Review computes a shard's next shardstate.Kept. Call Add for each tombstone in Spans, in order, and then Finish.

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Account charges the state of one shard. It is safe for concurrent use.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const valueBytes = 64 << 10

@@ -2,7 +2,7 @@ package statemem
 
 import (
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Admit reserves the memory that a command may add to the current state. It fails if this broker or another replica

@@ -1,6 +1,6 @@
 package statemem
 
-import "felix.dev/felix/internal/shardstate"
+import "felix.dev/felix/internal/format/shardstate"
 
 // kind is a use of the memory for shard state.
 type kind uint8

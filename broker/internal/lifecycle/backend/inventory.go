@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"felix.dev/felix/broker/internal/base/capability"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // CheckInventory checks whether files were removed from a log. It returns an error if opening the log could reuse

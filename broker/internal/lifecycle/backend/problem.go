@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // Problem describes why a shard is impaired and how an operator can fix it.

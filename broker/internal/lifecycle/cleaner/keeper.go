@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/shardplan"
-	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/sleep"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // A removed broker rejoins its cluster as a new instance, because its logs no longer match

@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // Sweep completes a standalone broker's interrupted deletions before its streams are opened. A directory that is not in

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // baselineMarker is a file whose presence means that a standalone broker is still finalized at capability.Baseline. The

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const formatVersion = 1

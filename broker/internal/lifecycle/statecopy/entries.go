@@ -6,7 +6,7 @@ import (
 
 	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // settled is the version of shardstate.KeyComplete after Settle. The gap of a forced promotion then moves the log's end.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // settleTag marks the cursor of Settle. The tags of a source's positions are odd.

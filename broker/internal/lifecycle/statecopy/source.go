@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Shard is the part of a stream.Shard that a copy needs.

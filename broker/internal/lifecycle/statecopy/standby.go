@@ -9,7 +9,7 @@ import (
 	"iter"
 	"slices"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Import is one step of a copy to a standby.

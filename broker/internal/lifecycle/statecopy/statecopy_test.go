@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

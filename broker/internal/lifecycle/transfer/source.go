@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/replica"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // source is the destination's connection to a shard's owner.

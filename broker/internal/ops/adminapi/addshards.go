@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/sleep"
 )
 

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // Backups implements admin.Backups. It forwards each log operation to the broker that serves the shard.

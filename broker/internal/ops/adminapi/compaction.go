@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 func compactionView(s compaction.Status) admin.ShardCompaction {

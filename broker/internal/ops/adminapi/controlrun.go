@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // describeFinalControlRun stores shardstate.KeyControlRun if an imported log ends in a trim whose state was not imported.

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 // afterOverlap compares the last offset that a page shares with a standby's log, and returns the records from the

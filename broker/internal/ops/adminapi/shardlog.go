@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var _ admin.StateBackups = Backups{}

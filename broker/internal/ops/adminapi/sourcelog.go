@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // recordOverhead is at least the size of a record's header in a page.

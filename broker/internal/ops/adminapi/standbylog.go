@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var _ admin.StandbyLogs = Backups{}

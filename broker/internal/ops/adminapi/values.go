@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/shardplan"
-	"felix.dev/felix/internal/shardstate"
 	"felix.dev/felix/internal/sleep"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // counterOf decodes an entry of TableCounters. The entry's version is the counter's deadline, or 0 if it has none.

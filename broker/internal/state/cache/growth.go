@@ -1,6 +1,6 @@
 package cache
 
-import "felix.dev/felix/internal/shardstate"
+import "felix.dev/felix/internal/format/shardstate"
 
 // growth implements shardstate.GrowthFunc. It assumes that a conditional write succeeds.
 func growth(s *shardstate.State, data []byte) int64 {

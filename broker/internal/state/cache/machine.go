@@ -2,7 +2,7 @@ package cache
 
 import (
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // expireBatch is the maximum number of keys that one command expires. It must be the same on all replicas.

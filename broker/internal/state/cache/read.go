@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // A scan page ends once it has pageEntries entries or has reached pageBytes.

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
+	"felix.dev/felix/internal/format/groupformat"
 )
 
 var errCorrupt = errors.New("groups: the stored state is corrupt")

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
+	"felix.dev/felix/internal/format/groupformat"
 )
 
 const redrivenFlagV1 = 4

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // deadLetterStore is a group's stored dead letters, record copies and last errors, with the changes of the current commit.

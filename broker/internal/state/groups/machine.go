@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var machine = shardstate.Register(shardstate.MachineGroupPatch, applyPatch).WithGrowth(patchGrowth)

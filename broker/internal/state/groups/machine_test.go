@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 var machineV1 = shardstate.Register(shardstate.MachineGroups, replace).WithGrowth(replaceGrowth)

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"felix.dev/felix/internal/groupformat"
+	"felix.dev/felix/internal/format/groupformat"
 )
 
 // pageSpan is the number of consecutive offsets that a page covers. It is part of the stored format.

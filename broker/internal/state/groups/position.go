@@ -1,8 +1,8 @@
 package groups
 
 import (
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Position returns the header of a group that has the same settings, no pages and no dead letters, and continues at

@@ -7,8 +7,8 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // UsesPolicies reports whether an entry is the header of a group in format version 2.

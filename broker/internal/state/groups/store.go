@@ -9,8 +9,8 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/groupformat"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // newShardView returns the part of a shardView that listing groups needs.

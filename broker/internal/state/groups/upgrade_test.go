@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/groupformat"
+	"felix.dev/felix/internal/format/groupformat"
 )
 
 func FuzzRestoreUpgradesLikeTheBroker(f *testing.F) {

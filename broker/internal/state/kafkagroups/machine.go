@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // These constants are part of the replicated format, which docs/internals/formats/kafka-groups.md describes.

@@ -3,7 +3,7 @@ package local
 import (
 	"sync"
 
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const (

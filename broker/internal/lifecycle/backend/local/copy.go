@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // Copy is the local copy of a Durable shard that is moving to this broker. Until Close, the shard's directory is neither

@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/vfs/faultfs"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/testkit"
 )
 

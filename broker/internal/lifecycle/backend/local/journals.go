@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/statelog"
 )
 
 // checkpointConcurrency limits how many logs Relieve flushes at once. It is low because flushes slow down publishes.

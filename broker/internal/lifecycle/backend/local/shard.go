@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // Shard is an open shard that this broker owns.

@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // statefulLog combines a Durable shard's record log with the log of its key-value state.

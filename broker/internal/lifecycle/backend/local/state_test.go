@@ -25,10 +25,10 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/inventory"
-	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/format/shardstate"
+	"felix.dev/felix/internal/format/statelog"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/inventory"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // logState is a replica's open segment log with its health tracker.

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
+	"felix.dev/felix/internal/format/inventory"
 )
 
 // Replica returns the local replica of a group, or nil.

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const recoveryPageBytes = 1 << 20

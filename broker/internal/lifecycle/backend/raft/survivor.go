@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/inventory"
-	"felix.dev/felix/internal/statelog"
+	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/format/statelog"
 )
 
 // CheckReplicas reads every shard replica in a data directory. It returns an error if any has corruption or losses that

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )
 

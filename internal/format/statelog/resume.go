@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Resume is like Open, but does not load the state. The caller must already have it in memory, because this process

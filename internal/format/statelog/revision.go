@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/shardstate"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 // Revision verifies the files of a closed shard and returns the revision of its state, without loading the state into

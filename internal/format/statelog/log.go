@@ -8,8 +8,8 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/shardstate"
 )
 
 // Log is the write-ahead log of a Durable shard's state. An entry contains the changes of a batch
