@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"felix.dev/felix/internal/oidcrule"
+	"felix.dev/felix/internal/rules/oidcrule"
 )
 
 // securityWarnings describes the valid settings that expose tokens or records. The defaults must have been applied.

@@ -6,7 +6,7 @@ import (
 
 	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
 func (c *Config) groupPolicy() grouppolicy.Policy {

@@ -7,7 +7,7 @@ import (
 	"iter"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // ShardBatch contains consecutive events of one shard.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 

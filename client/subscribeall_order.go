@@ -5,7 +5,7 @@ import (
 	"io"
 	"sort"
 
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // This file selects the events that are due. Except for take, its methods require StreamSubscription.mu.

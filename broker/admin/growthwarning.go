@@ -2,7 +2,7 @@ package admin
 
 import (
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // growthWarnings returns the warnings of an update that adds shards.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // Epochs is a stream's progress through sealed additions of shards. Any other value than zero requires format version 8.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // maxPlacements is the number of flags, because each placement adds at least one.

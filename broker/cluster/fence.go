@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // surveyPeers contacts every known peer address once and returns the other brokers that are running as members of this

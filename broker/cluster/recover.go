@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // Recovery requests the forced recovery of a cluster from one surviving broker. The other brokers ignore the request,

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 	"felix.dev/felix/internal/testkit"
 )
 

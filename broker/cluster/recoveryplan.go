@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // RecoveryPlan describes a forced recovery from one broker.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/internal/offsetgap"
+	"felix.dev/felix/internal/rules/offsetgap"
 )
 
 const (

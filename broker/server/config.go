@@ -22,8 +22,8 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/grouppolicy"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/grouppolicy"
+	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/tuning"
 )

@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/plan"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (plan.Observed, error) {

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/fleet"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // ReplicasAnnotation records on the StatefulSet the replica count that the operator assigned. The operator reverts a direct

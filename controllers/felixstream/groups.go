@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
 // reconcileGroups applies spec.groups to a stream that the FelixStream owns, and returns d with the result.

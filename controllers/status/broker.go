@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // Broker computes the status of a FelixBroker without modifying b.Status. Fields that cannot be observed now, such as the

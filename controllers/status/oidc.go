@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/internal/oidcrule"
+	"felix.dev/felix/internal/rules/oidcrule"
 )
 
 // oidcRulesCondition returns the state of OIDCRulesRestricted. It is only a warning, so the rules still apply.

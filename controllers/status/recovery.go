@@ -5,7 +5,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/plan"
-	"felix.dev/felix/internal/clusterid"
+	"felix.dev/felix/internal/rules/clusterid"
 )
 
 // recoveryStatus returns status.recovery, accepting or rejecting each request exactly once. Brokers receive a request

@@ -21,7 +21,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/crdtest"
 )

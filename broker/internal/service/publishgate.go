@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // epochWait is how long a publish waits for the next epoch. It exceeds the times after which an addition is postponed

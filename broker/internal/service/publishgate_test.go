@@ -15,7 +15,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // distantShard delays the publishes to a memory shard, in order.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // PinMode specifies what happens to a batch whose pin a sealed addition of shards has outdated.

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/copy/offline"
 	"felix.dev/felix/internal/format/logpage"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/term"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // exportHoles returns the removed ranges that can have newer records of an exported key. It returns nil if e is nil.

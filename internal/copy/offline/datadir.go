@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/internal/format/inventory"
 	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/format/statelog"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // ErrIncompleteCopy reports a log that lacks the successors of records that compaction removed.

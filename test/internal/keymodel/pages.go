@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/testkit/wstest"
 )
 

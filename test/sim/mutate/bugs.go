@@ -39,17 +39,17 @@ var bugs = []bug{
 		"if a.Shard != nil && BUG { a.Epoch = 0 }; ${0}",
 	},
 	{
-		"merge-needs-an-addition", explorer("TestExploreKeyOrder"), "internal/shardplan/placement.go",
+		"merge-needs-an-addition", explorer("TestExploreKeyOrder"), "internal/rules/shardplan/placement.go",
 		"l.Epoch != 0 ||",
 		"l.Epoch != 0 && !BUG ||",
 	},
 	{
-		"hash-not-recorded", explorer("TestExploreKeyOrder"), "internal/shardplan/explain.go",
+		"hash-not-recorded", explorer("TestExploreKeyOrder"), "internal/rules/shardplan/explain.go",
 		"if !covered {",
 		"if !covered && !BUG {",
 	},
 	{
-		"hole-not-reported", explorer("TestExploreKeyOrder"), "internal/shardplan/holes.go",
+		"hole-not-reported", explorer("TestExploreKeyOrder"), "internal/rules/shardplan/holes.go",
 		"from < b.Start",
 		"${0} && !BUG",
 	},
@@ -59,7 +59,7 @@ var bugs = []bug{
 		"if BUG { return uint64(murmur2(key)) }; ${0}",
 	},
 	{
-		"copy-hides-hole", scripted("broker", "TestCopyReportsAHoleBeforeItsFirstOffset"), "internal/shardplan/holes.go",
+		"copy-hides-hole", scripted("broker", "TestCopyReportsAHoleBeforeItsFirstOffset"), "internal/rules/shardplan/holes.go",
 		"d.GroupIncarnation != d.Incarnation",
 		"${0} && !BUG",
 	},

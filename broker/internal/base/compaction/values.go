@@ -1,6 +1,6 @@
 package compaction
 
-import "felix.dev/felix/internal/shardplan"
+import "felix.dev/felix/internal/rules/shardplan"
 
 // Survey summarizes a shard's values below an offset, so that most keys need no search there.
 type Survey struct {

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
 // Groups implements admin.GroupManager.

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/lifecycle/statecopy"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 const methodRole = "shard.role.v1"

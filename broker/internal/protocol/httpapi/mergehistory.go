@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/sleep"
 )
 

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // producerInit issues a random producer ID. A shard learns of the producer only from the producer's first batch.

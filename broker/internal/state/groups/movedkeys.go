@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // On a Routed stream, a key's older records are all in the earlier ranges of its chain, and those ranges are sealed. A

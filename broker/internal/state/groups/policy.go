@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/grouppolicy"
+	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
 // findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/shardplan"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // OpenTimeout limits how long Request and Describe wait for the upstream brokers. The client's request then fails.

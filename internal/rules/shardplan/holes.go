@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/offsetgap"
+	"felix.dev/felix/internal/rules/offsetgap"
 )
 
 // Holes returns the removed ranges that a new request must report as gaps. Retention applies to each shard separately, so
