@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // The delay between attempts of a shard request starts at the minimum and doubles up to the maximum.

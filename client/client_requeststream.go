@@ -10,8 +10,8 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
-	"felix.dev/felix/internal/multiplex"
 	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // maxUnsentRequestBytes limits the bytes queued for a request stream. Once the queue has reached this size, new

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 func TestEachRequestExpiresAtItsOwnDeadline(t *testing.T) {

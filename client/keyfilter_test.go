@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // An older broker ignores the fields that it does not know, and would return other keys' records.

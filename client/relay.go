@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // Frame is one encoded batch of records, as returned by [Subscription.NextFrames].

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
-	"felix.dev/felix/internal/framezip"
+	"felix.dev/felix/internal/transport/framezip"
 )
 
 // decoder converts the frames of a subscription's event streams to events. It rejects duplicate offsets and reports

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/prefetch"
 	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // LanePolicy picks the lane of a subscription.

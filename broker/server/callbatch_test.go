@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // batchedStream returns a multiplexed stream to a broker that serves state_get in batches, on two shards.

@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"felix.dev/felix/broker/udp"
-	"felix.dev/felix/internal/sockerr"
 	"felix.dev/felix/internal/transport/network"
+	"felix.dev/felix/internal/transport/sockerr"
 )
 
 // portAttempts limits the tries to find an ephemeral port that is free for UDP and TCP, before serving only QUIC.

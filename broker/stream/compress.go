@@ -3,7 +3,7 @@ package stream
 import (
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/framezip"
+	"felix.dev/felix/internal/transport/framezip"
 )
 
 // compressedShape compresses the event frames of another shape.

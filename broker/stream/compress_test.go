@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/framezip"
+	"felix.dev/felix/internal/transport/framezip"
 )
 
 func TestCompressionIsNegotiatedAndShared(t *testing.T) {

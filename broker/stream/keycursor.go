@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 const (

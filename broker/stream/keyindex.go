@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // slotsPerWord is the number of slots of a keyIndex for each word of its Bloom filter.

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // maxLookups is the number of index lookups whose cache misses overlap.

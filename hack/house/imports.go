@@ -10,13 +10,13 @@ import (
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
 	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/iolock",
-	"internal/kernelmem", "internal/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/parse", "internal/prefetch", "internal/rafttrace",
-	"internal/rules/offsetgap", "internal/reload", "internal/sleep", "internal/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
+	"internal/kernelmem", "internal/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/parse", "internal/transport/prefetch", "internal/rafttrace",
+	"internal/rules/offsetgap", "internal/reload", "internal/sleep", "internal/transport/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
 }
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var allowedPackages = map[string][]string{
-	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/rules/shardplan", "internal/transport"},
+	"client":              {"internal/transport/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/transport/freeport", "internal/transport/multiplex", "internal/rules/shardplan", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/wire":         {},
@@ -27,7 +27,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/format/logpage", "internal/rules/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/transport/freeport", "internal/format/logpage", "internal/rules/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"felix.dev/felix/internal/freeport"
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 // FreeAddr returns a loopback address, free for UDP and TCP, that no other test receives while this process lives.

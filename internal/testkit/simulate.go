@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"felix.dev/felix/internal/framezip"
 	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/transport/framezip"
 )
 
 // frozenClockTimeout is the real time for which a simulated clock may stand still before watchClock panics.

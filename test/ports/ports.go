@@ -3,8 +3,8 @@ package ports
 import (
 	"testing"
 
-	"felix.dev/felix/internal/freeport"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 // Free returns a loopback address that is free for UDP and TCP.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"felix.dev/felix/internal/freeport"
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 // Server is a PostgreSQL server that can be stopped and restarted.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/internal/freeport"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/freeport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 

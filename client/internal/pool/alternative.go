@@ -9,7 +9,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/client/internal/dialer"
-	"felix.dev/felix/internal/sockerr"
+	"felix.dev/felix/internal/transport/sockerr"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sockerr"
 	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/transport/sockerr"
 	"felix.dev/felix/internal/usertext"
 )
 

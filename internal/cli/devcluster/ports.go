@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/internal/freeport"
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 const loopbackHost = "127.0.0.1"

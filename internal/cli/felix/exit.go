@@ -21,8 +21,8 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/bench"
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/sockerr"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/sockerr"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
 
-	"felix.dev/felix/internal/freeport"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 // leakTested checks for leaked goroutines after the tests. The scripts' commands run in separate processes and are not

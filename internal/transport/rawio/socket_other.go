@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // Writer is a stub on this platform, so every write falls back to the connection's own Write.

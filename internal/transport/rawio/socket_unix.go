@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // Writer writes to a socket without blocking. It must not be copied after Init.

@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // AddToPrefetch adds the memory that TryWriteAll uses.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/internal/sockerr"
 	"felix.dev/felix/internal/transport/rawio"
+	"felix.dev/felix/internal/transport/sockerr"
 )
 
 // lostError reports a connection that ended without a CLOSE frame. It does not wrap its cause: callers would mistake

@@ -1,6 +1,6 @@
 """Loopback ports that stay reserved until this process exits, also while their broker is down.
 
-The locking scheme is that of internal/freeport, so Go tests can run at the same time: a UDP socket bound to
+The locking scheme is that of internal/transport/freeport, so Go tests can run at the same time: a UDP socket bound to
 port + COUNT locks the port. The range lies below the kernel's ephemeral ports.
 """
 

@@ -1,6 +1,6 @@
 package httpapi
 
-import "felix.dev/felix/internal/prefetch"
+import "felix.dev/felix/internal/transport/prefetch"
 
 // AddToPrefetch adds the memory that TryWriteAll uses.
 func (s *shardWriter) AddToPrefetch(l *prefetch.List) {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 // serveCall serves a shard request on a stream that is not multiplexed, where responses must keep their order.

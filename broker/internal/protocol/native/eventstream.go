@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/prefetch"
 	"felix.dev/felix/internal/transport"
+	"felix.dev/felix/internal/transport/prefetch"
 )
 
 // resetFlushTimeout limits how long CancelWrite waits for earlier writes to be sent before it resets the stream.

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/multiplex"
+	"felix.dev/felix/internal/transport/multiplex"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/gobwas/ws"
 
 	"felix.dev/felix/broker/bufpool"
-	"felix.dev/felix/internal/prefetch"
+	"felix.dev/felix/internal/transport/prefetch"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 

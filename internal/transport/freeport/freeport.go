@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"felix.dev/felix/internal/sockerr"
+	"felix.dev/felix/internal/transport/sockerr"
 )
 
 // Ports come from [firstPort, firstPort+portCount). A UDP socket bound to port+portCount locks a port across
